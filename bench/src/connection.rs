@@ -17,13 +17,13 @@ use quorate_e2e::peers::client::framed;
 pub const SESSION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Timeout for the TCP connect and for the session handshake.
-const CONNECT_LIMIT: Duration = Duration::from_secs(30);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Initial size of the read buffer, in bytes. The buffer doubles whenever a read fills it.
-const UNREAD_LEN: usize = 4 << 10;
+const READ_BUFFER_LEN: usize = 4 << 10;
 
 /// Size in bytes beyond which the read buffer grows only to fit a larger frame.
-const UNREAD_LEN_MAX: usize = 1 << 20;
+const READ_BUFFER_LEN_MAX: usize = 1 << 20;
 
 /// Sizes in bytes of a frame's length prefix and of the reply header that follows it.
 const LENGTH_LEN: usize = 4;
@@ -31,7 +31,7 @@ const HEADER_LEN: usize = 16;
 
 /// A message received from a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Heard {
+pub enum ServerMessage {
     /// The reply to the oldest request in flight.
     Reply {
         /// Time from which the request's latency is measured, in ns on the generator's clock.
@@ -43,7 +43,7 @@ pub enum Heard {
 
 /// A request that is waiting for its reply.
 #[derive(Debug)]
-struct UnderWay {
+struct InFlightRequest {
     due: u64,
     xid: i32,
     op: OpCode,
@@ -53,17 +53,17 @@ struct UnderWay {
 #[derive(Debug)]
 pub struct Connection {
     stream: TcpStream,
-    unread: Vec<u8>,
+    read_buffer: Vec<u8>,
     /// Start and end of the bytes in `read_buffer` that have been received but not yet parsed.
     filled: (usize, usize),
-    unsent: Vec<u8>,
+    write_buffer: Vec<u8>,
     sent: usize,
-    under_way: VecDeque<UnderWay>,
+    in_flight: VecDeque<InFlightRequest>,
     next_xid: i32,
     /// Time of the last write to the socket, in ns on the generator's clock.
     pub written_at: u64,
     /// Whether the socket's send buffer was full, so that the poller watches it for writability.
-    pub waits_for_room: bool,
+    pub awaits_writable: bool,
 }
 
 impl Connection {
@@ -82,21 +82,21 @@ impl Connection {
         let request = framed(&request.encode());
         let mut streams = Vec::new();
         for address in addresses {
-            let mut stream = TcpStream::connect_timeout(address, CONNECT_LIMIT)
+            let mut stream = TcpStream::connect_timeout(address, CONNECT_TIMEOUT)
                 .with_context(|| format!("cannot connect to {address}"))?;
             stream.set_nodelay(true)?;
-            stream.set_read_timeout(Some(CONNECT_LIMIT))?;
+            stream.set_read_timeout(Some(CONNECT_TIMEOUT))?;
             stream.write_all(&request)?;
             streams.push(stream);
         }
-        streams.into_iter().map(Self::begin).collect()
+        streams.into_iter().map(Self::finish_handshake).collect()
     }
 
-    fn begin(mut stream: TcpStream) -> Result<Self> {
+    fn finish_handshake(mut stream: TcpStream) -> Result<Self> {
         let mut length = [0; LENGTH_LEN];
         let no_session = "the server gave no session";
         stream.read_exact(&mut length).context(no_session)?;
-        let mut frame = vec![0; usize::try_from(u32::from_be_bytes(length))?.min(UNREAD_LEN)];
+        let mut frame = vec![0; usize::try_from(u32::from_be_bytes(length))?.min(READ_BUFFER_LEN)];
         stream.read_exact(&mut frame).context(no_session)?;
         if ConnectResponse::decode(frame.into())?.timeout_ms <= 0 {
             bail!("{no_session}");
@@ -104,14 +104,14 @@ impl Connection {
         stream.set_nonblocking(true)?;
         Ok(Self {
             stream,
-            unread: vec![0; UNREAD_LEN],
+            read_buffer: vec![0; READ_BUFFER_LEN],
             filled: (0, 0),
-            unsent: Vec::new(),
+            write_buffer: Vec::new(),
             sent: 0,
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             next_xid: 1,
             written_at: 0,
-            waits_for_room: false,
+            awaits_writable: false,
         })
     }
 
@@ -123,26 +123,26 @@ impl Connection {
 
     /// Number of requests that are waiting for a reply.
     #[must_use]
-    pub fn under_way(&self) -> usize {
-        self.under_way.len()
+    pub fn in_flight(&self) -> usize {
+        self.in_flight.len()
     }
 
     /// Whether the write buffer holds unsent bytes.
     #[must_use]
     pub fn has_unsent(&self) -> bool {
-        !self.unsent.is_empty()
+        !self.write_buffer.is_empty()
     }
 
     /// Appends a request to the write buffer. Its latency is measured from `due`.
-    pub fn put(&mut self, request: &Request<'_>, due: u64) {
+    pub fn enqueue(&mut self, request: &Request<'_>, due: u64) {
         if matches!(request, Request::Ping) {
-            return request.encode(PING_XID, &mut self.unsent);
+            return request.encode(PING_XID, &mut self.write_buffer);
         }
         let xid = self.next_xid;
         self.next_xid = xid.checked_add(1).unwrap_or(1);
-        request.encode(xid, &mut self.unsent);
+        request.encode(xid, &mut self.write_buffer);
         let op = request.op();
-        self.under_way.push_back(UnderWay { due, xid, op });
+        self.in_flight.push_back(InFlightRequest { due, xid, op });
     }
 
     /// Writes buffered bytes until the socket would block. The remainder stays in the buffer.
@@ -150,7 +150,11 @@ impl Connection {
     /// # Errors
     /// Fails if the connection is lost.
     pub fn write(&mut self) -> Result<()> {
-        while let Some(rest) = self.unsent.get(self.sent..).filter(|rest| !rest.is_empty()) {
+        while let Some(rest) = self
+            .write_buffer
+            .get(self.sent..)
+            .filter(|rest| !rest.is_empty())
+        {
             match self.stream.write(rest) {
                 Ok(len) => self.sent += len,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
@@ -158,7 +162,7 @@ impl Connection {
                 Err(error) => return Err(error).context("a connection was lost"),
             }
         }
-        self.unsent.clear();
+        self.write_buffer.clear();
         self.sent = 0;
         Ok(())
     }
@@ -171,21 +175,24 @@ impl Connection {
         let (begin, end) = self.filled;
         if begin == end {
             self.filled = (0, 0);
-        } else if end == self.unread.len() {
-            self.unread.copy_within(begin..end, 0);
+        } else if end == self.read_buffer.len() {
+            self.read_buffer.copy_within(begin..end, 0);
             self.filled = (0, end - begin);
             if end - begin > end / 2 {
-                self.unread.resize(end * 2, 0);
+                self.read_buffer.resize(end * 2, 0);
             }
         }
-        let room = self.unread.get_mut(self.filled.1..).unwrap_or_default();
+        let room = self
+            .read_buffer
+            .get_mut(self.filled.1..)
+            .unwrap_or_default();
         let all = room.len();
         match self.stream.read(room) {
             Ok(0) => bail!("the server closed a connection"),
             Ok(len) => {
                 self.filled.1 += len;
-                if len == all && self.unread.len() < UNREAD_LEN_MAX {
-                    self.unread.resize(self.unread.len() * 2, 0);
+                if len == all && self.read_buffer.len() < READ_BUFFER_LEN_MAX {
+                    self.read_buffer.resize(self.read_buffer.len() * 2, 0);
                 }
                 Ok(())
             }
@@ -199,13 +206,13 @@ impl Connection {
     ///
     /// # Errors
     /// Fails if a reply is malformed, arrives out of order or carries an error code.
-    pub fn take_heard(&mut self) -> Result<Option<Heard>> {
+    pub fn next_message(&mut self) -> Result<Option<ServerMessage>> {
         while let Some((xid, error)) = self.take_header()? {
             if xid == event::EVENT_XID.0 {
-                return Ok(Some(Heard::Event));
+                return Ok(Some(ServerMessage::Event));
             }
             if xid != PING_XID {
-                return self.answered(xid, error).map(Some);
+                return self.complete_request(xid, error).map(Some);
             }
         }
         Ok(None)
@@ -213,7 +220,7 @@ impl Connection {
 
     /// Consumes the next complete frame and returns the xid and error code from its header.
     fn take_header(&mut self) -> Result<Option<(i32, i32)>> {
-        let unread = self.unread.get(self.filled.0..self.filled.1);
+        let unread = self.read_buffer.get(self.filled.0..self.filled.1);
         let Some((length, rest)) = unread.and_then(<[u8]>::split_first_chunk::<LENGTH_LEN>) else {
             return Ok(None);
         };
@@ -229,14 +236,14 @@ impl Connection {
         Ok(Some((xid, i32::from_be_bytes([w, x, y, z]))))
     }
 
-    fn answered(&mut self, xid: i32, error: i32) -> Result<Heard> {
-        let request = self.under_way.pop_front();
+    fn complete_request(&mut self, xid: i32, error: i32) -> Result<ServerMessage> {
+        let request = self.in_flight.pop_front();
         let request = request.filter(|request| request.xid == xid);
         let request = request.with_context(|| format!("a reply to xid {xid}, which is not due"))?;
         if error != 0 {
             let name = ErrorCode::from_wire(error).map_or("unknown", ErrorCode::name);
             bail!("{} was refused: {name} ({error})", request.op.name());
         }
-        Ok(Heard::Reply { due: request.due })
+        Ok(ServerMessage::Reply { due: request.due })
     }
 }

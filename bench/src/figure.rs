@@ -48,13 +48,13 @@ figures! {
     /// Longest interval without any reply, in ms.
     Pause = "longest_pause_ms", "longest pause ms", 1;
     /// Time from a write until the last watching client is notified, in ms.
-    LastReported = "last_told_ms", "all told ms", 2;
+    AllNotified = "last_told_ms", "all told ms", 2;
     /// CPU time of all servers per request, in microseconds.
     ServerTime = "server_us_per_request", "server us/request", 1;
     /// Time for which Quorate's servers held the core lock, as a percentage of their CPU time.
-    Serial = "serial_percent", "serial %", 1;
+    CoreLockShare = "serial_percent", "serial %", 1;
     /// CPU time that the servers use to start up, in seconds.
-    StartTime = "server_cpu_seconds", "server cpu s", 2;
+    StartupCpu = "server_cpu_seconds", "server cpu s", 2;
     /// Resident memory of the largest server at the end of the measurement, in MiB.
     Memory = "resident_mib", "MiB", 0;
     /// Highest peak resident memory of any server, in MiB.
@@ -70,9 +70,9 @@ figures! {
     /// CPU time of the load generator per request, in microseconds.
     GeneratorTime = "generator_us_per_request", "generator us/request", 1;
     /// 99th percentile of the delay between a request's scheduled and actual send time under fixed-rate load, in ms.
-    Late = "sent_late_p99_ms", "sent late p99 ms", 2;
+    SendDelay = "sent_late_p99_ms", "sent late p99 ms", 2;
     /// Percentage of the machine's CPU capacity used by processes other than the servers and the generator.
-    Others = "others_percent", "others %", 0;
+    BackgroundCpu = "others_percent", "others %", 0;
 }
 
 /// The metrics of one measurement with their values, in table column order.

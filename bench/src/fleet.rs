@@ -7,8 +7,8 @@ use anyhow::{Context, Result};
 use tempfile::TempDir;
 
 use super::options::Options;
-use super::space::{Keeper, Space};
-use super::tree::Trees;
+use super::space::{DiskBudget, DiskBudgetMonitor};
+use super::tree::TreeCache;
 use super::usage;
 use quorate_e2e::peers::{Ensemble, Kind, Server, Settings, four_letter};
 
@@ -21,11 +21,11 @@ const HEAP_KIB_PER_NODE: u64 = 1;
 
 /// The parameters for running one scenario against one server implementation.
 #[derive(Debug)]
-pub struct Turn<'a> {
+pub struct ScenarioContext<'a> {
     /// The command-line options.
     pub options: &'a Options,
     /// Cache of generated snapshots that prepopulate the servers.
-    pub trees: &'a mut Trees,
+    pub trees: &'a mut TreeCache,
     /// The server implementation: Quorate or Apache.
     pub kind: Kind,
     /// Number of servers in the ensemble.
@@ -37,7 +37,7 @@ pub struct Turn<'a> {
 pub struct Fleet {
     /// The server processes.
     pub ensemble: Ensemble,
-    keeper: Keeper,
+    disk_monitor: DiskBudgetMonitor,
     /// The transaction log directory. Declared last, so that it is removed after the servers have stopped.
     _logs: Option<TempDir>,
 }
@@ -46,7 +46,7 @@ pub struct Fleet {
 #[derive(Debug, Clone)]
 pub struct Usage {
     /// Total CPU time of all servers.
-    pub processor: Duration,
+    pub cpu_time: Duration,
     /// Total time for which the servers held their core locks. `None` if any server does not report this metric.
     pub locked: Option<Duration>,
     /// Resident memory of each server, in bytes.
@@ -58,7 +58,7 @@ pub struct Usage {
 impl Usage {
     /// Growth of the servers' combined resident memory since `before`, in bytes.
     #[must_use]
-    pub fn grown(&self, before: &Self) -> f64 {
+    pub fn memory_growth(&self, before: &Self) -> f64 {
         let sum = |usage: &Self| usage.resident.iter().sum::<u64>() as f64;
         sum(self) - sum(before)
     }
@@ -71,7 +71,7 @@ impl Fleet {
     /// # Errors
     /// Fails if a server does not start serving.
     pub fn start(
-        turn: &mut Turn<'_>,
+        turn: &mut ScenarioContext<'_>,
         nodes: u64,
         nodes_max: u64,
         lines: Vec<String>,
@@ -98,13 +98,13 @@ impl Fleet {
         })?;
         let data = || ensemble.servers.iter().map(Server::data_directory);
         for directory in data() {
-            turn.trees.plant(nodes, options.data, &directory)?;
+            turn.trees.install(nodes, options.data, &directory)?;
         }
         let servers = ensemble.servers.iter();
         let directories = data().chain(servers.filter_map(|s| s.data_log_directory.clone()));
         let directories = directories.map(|data| data.join("version-2")).collect();
         let mut fleet = Self {
-            keeper: Keeper::new(Space::new(directories, options.space << 30)),
+            disk_monitor: DiskBudgetMonitor::new(DiskBudget::new(directories, options.space << 30)),
             ensemble,
             _logs: logs,
         };
@@ -125,7 +125,7 @@ impl Fleet {
     /// Fails if a server has exited.
     pub fn usage(&mut self) -> Result<Usage> {
         let mut usage = Usage {
-            processor: Duration::ZERO,
+            cpu_time: Duration::ZERO,
             locked: Some(Duration::ZERO),
             resident: Vec::new(),
             peak: 0,
@@ -138,7 +138,7 @@ impl Fleet {
             let memory = process
                 .memory()
                 .with_context(|| format!("server {id} ended"))?;
-            usage.processor += usage::of_process(process.id())?;
+            usage.cpu_time += usage::process_cpu_time(process.id())?;
             usage.resident.push(memory.resident);
             usage.peak = usage.peak.max(memory.peak);
         }
@@ -161,7 +161,7 @@ impl Fleet {
     /// # Errors
     /// Fails if the data directories exceed the `--space` limit.
     pub fn snapshots(&self) -> Result<usize> {
-        self.keeper.look()
+        self.disk_monitor.enforce()
     }
 }
 

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-use super::connection::{Connection, Heard, SESSION_TIMEOUT};
+use super::connection::{Connection, SESSION_TIMEOUT, ServerMessage};
 use super::poller::{Poller, Ready};
-use super::record::Record;
+use super::record::LatencyRecorder;
 use super::request::Request;
 use super::stop;
 
@@ -16,7 +16,7 @@ use super::stop;
 const OPENED_AT_ONCE: usize = 32;
 
 /// A session that has sent nothing for this long is pinged.
-const SILENCE_MAX: Duration = Duration::from_secs(SESSION_TIMEOUT.as_secs() / 3);
+const IDLE_MAX: Duration = Duration::from_secs(SESSION_TIMEOUT.as_secs() / 3);
 
 /// Maximum number of fixed-rate requests to send before polling for replies.
 const SENT_AT_ONCE: u64 = 256;
@@ -25,7 +25,7 @@ const SENT_AT_ONCE: u64 = 256;
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Timeout for the outstanding replies at the end of a run.
-const REPLY_LIMIT: Duration = Duration::from_secs(120);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Supplies the requests that the generator sends.
 pub trait Source {
@@ -52,14 +52,14 @@ pub enum Schedule {
 
 /// The limits of a run, which ends when either is reached.
 #[derive(Debug, Clone, Copy)]
-pub struct Until {
+pub struct RunLimits {
     /// Maximum duration of the run.
     pub time: Duration,
     /// Maximum number of requests to send.
     pub requests: u64,
 }
 
-impl Until {
+impl RunLimits {
     /// Limits a run by duration only.
     #[must_use]
     pub fn time(time: Duration) -> Self {
@@ -84,7 +84,7 @@ pub struct Received {
     /// Index of the session.
     pub session: usize,
     /// The reply or watch notification.
-    pub heard: Heard,
+    pub message: ServerMessage,
     /// Arrival time, in ns on the generator's clock.
     pub at: u64,
 }
@@ -111,15 +111,15 @@ impl Generator {
     /// # Errors
     /// Fails if a server is unreachable or refuses a session.
     pub fn add(&mut self, addresses: &[SocketAddr], sessions: usize) -> Result<()> {
-        let places: Vec<SocketAddr> = addresses.iter().cycle().take(sessions).copied().collect();
-        for places in places.chunks(OPENED_AT_ONCE) {
+        let targets: Vec<SocketAddr> = addresses.iter().cycle().take(sessions).copied().collect();
+        for places in targets.chunks(OPENED_AT_ONCE) {
             for mut connection in Connection::open(places)? {
                 connection.written_at = self.now();
                 let key = self.connections.len();
                 self.poller.add(connection.stream(), key)?;
                 self.connections.push(connection);
             }
-            self.keep_sessions()?;
+            self.ping_idle_sessions()?;
         }
         Ok(())
     }
@@ -138,8 +138,8 @@ impl Generator {
 
     /// Number of requests in flight on all sessions.
     #[must_use]
-    pub fn under_way(&self) -> usize {
-        self.connections.iter().map(Connection::under_way).sum()
+    pub fn in_flight(&self) -> usize {
+        self.connections.iter().map(Connection::in_flight).sum()
     }
 
     /// Sends requests from `source` until a limit in `until` is reached, then waits for the outstanding replies.
@@ -151,8 +151,8 @@ impl Generator {
         &mut self,
         source: &mut impl Source,
         schedule: Schedule,
-        until: Until,
-        record: &mut Record,
+        until: RunLimits,
+        record: &mut LatencyRecorder,
     ) -> Result<()> {
         let began = self.now();
         record.begin(began);
@@ -170,36 +170,41 @@ impl Generator {
     fn run_closed(
         &mut self,
         source: &mut impl Source,
-        under_way: usize,
+        in_flight: usize,
         began: u64,
-        until: Until,
-        record: &mut Record,
+        until: RunLimits,
+        record: &mut LatencyRecorder,
     ) -> Result<()> {
         let end = began.saturating_add(nanos(until.time));
         let mut left = until.requests;
-        for _ in 0..under_way {
+        for _ in 0..in_flight {
             for session in 0..self.sessions() {
                 if left > 0 {
                     left -= 1;
-                    self.put(session, &source.next(session), began)?;
+                    self.enqueue(session, &source.next(session), began)?;
                 }
             }
         }
         self.write_all()?;
         let mut reported = Vec::new();
-        while self.turn(end, &mut reported)? < end {
-            for Received { session, heard, at } in reported.drain(..) {
-                let Heard::Reply { due } = heard else {
+        while self.poll(end, &mut reported)? < end {
+            for Received {
+                session,
+                message: heard,
+                at,
+            } in reported.drain(..)
+            {
+                let ServerMessage::Reply { due } = heard else {
                     continue;
                 };
                 record.reply(due, at)?;
                 if left > 0 {
                     left -= 1;
-                    self.put(session, &source.next(session), at)?;
+                    self.enqueue(session, &source.next(session), at)?;
                 }
             }
             self.write_ready()?;
-            if left == 0 && self.under_way() == 0 {
+            if left == 0 && self.in_flight() == 0 {
                 return Ok(());
             }
         }
@@ -213,8 +218,8 @@ impl Generator {
         rate: u64,
         burst: NonZeroU64,
         began: u64,
-        until: Until,
-        record: &mut Record,
+        until: RunLimits,
+        record: &mut LatencyRecorder,
     ) -> Result<()> {
         let end = began.saturating_add(nanos(until.time));
         let sessions = NonZeroU64::new(u64::try_from(self.sessions())?).context("no sessions")?;
@@ -229,7 +234,7 @@ impl Generator {
                     break due;
                 }
                 let session = usize::try_from(n / burst % sessions)?;
-                self.put(session, &source.next(session), due)?;
+                self.enqueue(session, &source.next(session), due)?;
                 record.sent(due, now);
                 n += 1;
             };
@@ -240,7 +245,7 @@ impl Generator {
             if due >= end || n >= until.requests {
                 return self.finish(record);
             }
-            self.turn(due, &mut reported)?;
+            self.poll(due, &mut reported)?;
             record_all(&reported, record)?;
         }
     }
@@ -249,15 +254,15 @@ impl Generator {
     ///
     /// # Errors
     /// Fails if a request fails, or if the replies do not arrive within two minutes.
-    pub fn finish(&mut self, record: &mut Record) -> Result<()> {
-        let limit = self.now().saturating_add(nanos(REPLY_LIMIT));
+    pub fn finish(&mut self, record: &mut LatencyRecorder) -> Result<()> {
+        let limit = self.now().saturating_add(nanos(REPLY_TIMEOUT));
         let mut reported = Vec::new();
-        while self.under_way() > 0 {
-            if self.turn(limit, &mut reported)? >= limit {
-                let seconds = REPLY_LIMIT.as_secs();
+        while self.in_flight() > 0 {
+            if self.poll(limit, &mut reported)? >= limit {
+                let seconds = REPLY_TIMEOUT.as_secs();
                 bail!(
                     "{} replies did not come within {seconds} s",
-                    self.under_way()
+                    self.in_flight()
                 );
             }
             record_all(&reported, record)?;
@@ -269,8 +274,8 @@ impl Generator {
     ///
     /// # Errors
     /// Fails if the session index is out of range.
-    pub fn put(&mut self, session: usize, request: &Request<'_>, due: u64) -> Result<()> {
-        self.connection(session)?.put(request, due);
+    pub fn enqueue(&mut self, session: usize, request: &Request<'_>, due: u64) -> Result<()> {
+        self.connection(session)?.enqueue(request, due);
         Ok(())
     }
 
@@ -285,7 +290,7 @@ impl Generator {
             connection.write()?;
             connection.written_at = now;
             let waits = connection.has_unsent();
-            self.watch_room(session, waits)?;
+            self.set_write_interest(session, waits)?;
         }
         Ok(())
     }
@@ -313,12 +318,12 @@ impl Generator {
     ///
     /// # Errors
     /// Fails if a connection is lost, a request fails or a stop signal was received.
-    pub fn turn(&mut self, until: u64, reported: &mut Vec<Received>) -> Result<u64> {
+    pub fn poll(&mut self, until: u64, reported: &mut Vec<Received>) -> Result<u64> {
         stop::check()?;
         reported.clear();
         let now = self.now();
         if now >= self.next_ping {
-            self.keep_sessions()?;
+            self.ping_idle_sessions()?;
         }
         let until = until.min(self.next_ping);
         let limit = Duration::from_nanos(until.saturating_sub(now));
@@ -335,9 +340,13 @@ impl Generator {
                 let connection = self.connection(key)?;
                 connection.read()?;
                 let at = nanos(clock.elapsed());
-                while let Some(heard) = connection.take_heard()? {
+                while let Some(heard) = connection.next_message()? {
                     let session = key;
-                    reported.push(Received { session, heard, at });
+                    reported.push(Received {
+                        session,
+                        message: heard,
+                        at,
+                    });
                 }
             }
         }
@@ -345,28 +354,28 @@ impl Generator {
     }
 
     /// Pings idle sessions so that they do not expire.
-    fn keep_sessions(&mut self) -> Result<()> {
+    fn ping_idle_sessions(&mut self) -> Result<()> {
         let now = self.now();
         self.next_ping = now.saturating_add(nanos(PING_INTERVAL));
         for session in 0..self.sessions() {
             let silent = now.saturating_sub(self.connection(session)?.written_at);
-            if silent > nanos(SILENCE_MAX) {
-                self.put(session, &Request::Ping, now)?;
+            if silent > nanos(IDLE_MAX) {
+                self.enqueue(session, &Request::Ping, now)?;
                 self.write(session)?;
             }
         }
         Ok(())
     }
 
-    fn watch_room(&mut self, session: usize, watch: bool) -> Result<()> {
+    fn set_write_interest(&mut self, session: usize, watch: bool) -> Result<()> {
         let connection = self
             .connections
             .get_mut(session)
             .context("no such session")?;
-        if connection.waits_for_room != watch {
-            connection.waits_for_room = watch;
+        if connection.awaits_writable != watch {
+            connection.awaits_writable = watch;
             self.poller
-                .watch_room(connection.stream(), session, watch)?;
+                .set_write_interest(connection.stream(), session, watch)?;
         }
         Ok(())
     }
@@ -382,9 +391,9 @@ fn due_after(n: u64, rate: u64) -> u64 {
     u64::try_from(nanos).unwrap_or(u64::MAX)
 }
 
-fn record_all(reported: &[Received], record: &mut Record) -> Result<()> {
+fn record_all(reported: &[Received], record: &mut LatencyRecorder) -> Result<()> {
     for reported in reported {
-        if let Heard::Reply { due } = reported.heard {
+        if let ServerMessage::Reply { due } = reported.message {
             record.reply(due, reported.at)?;
         }
     }
@@ -407,7 +416,7 @@ mod tests {
     use zk_wire::client::ConnectResponse;
 
     use super::*;
-    use crate::traffic::{Job, Traffic};
+    use crate::traffic::{Traffic, Workload};
     use quorate_e2e::peers::client::framed;
 
     /// A mock server for one client. Sleeps for `pause` on the first request, and replies in batches of `together`.
@@ -448,14 +457,19 @@ mod tests {
         Some(frame)
     }
 
-    fn run(together: usize, pause: Duration, schedule: Schedule, until: Until) -> (Record, usize) {
+    fn run(
+        together: usize,
+        pause: Duration,
+        schedule: Schedule,
+        until: RunLimits,
+    ) -> (LatencyRecorder, usize) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         thread::scope(|scope| {
             let server = scope.spawn(|| serve(&listener, together, pause));
-            let mut record = Record::new(Duration::from_millis(50)).unwrap();
+            let mut record = LatencyRecorder::new(Duration::from_millis(50)).unwrap();
             let mut generator = Generator::connect(&[address], 1).unwrap();
-            let mut traffic = Traffic::new(Job::Set, 10, 100);
+            let mut traffic = Traffic::new(Workload::Set, 10, 100);
             let ran = generator.run(&mut traffic, schedule, until, &mut record);
             ran.unwrap();
             drop(generator);
@@ -465,7 +479,7 @@ mod tests {
 
     #[test]
     fn a_closed_loop_keeps_so_many_under_way_and_ends_with_its_number() {
-        let until = Until {
+        let until = RunLimits {
             time: Duration::MAX,
             requests: 1_000,
         };
@@ -479,14 +493,14 @@ mod tests {
         let size = NonZeroU64::new(8).unwrap();
         let schedule = Schedule::Bursts { rate: 100, size };
         // Two bursts of 8 are scheduled, at 0 and 80 ms. Evenly spaced requests would total only 10.
-        let until = Until::time(Duration::from_millis(100));
+        let until = RunLimits::time(Duration::from_millis(100));
         let (record, served) = run(1, Duration::ZERO, schedule, until);
         assert_eq!((record.replies(), served), (16, 16));
     }
 
     #[test]
     fn a_pause_counts_for_each_request_that_was_due_in_it() {
-        let until = Until::time(Duration::from_millis(500));
+        let until = RunLimits::time(Duration::from_millis(500));
         let pause = Duration::from_millis(300);
         let (record, served) = run(1, pause, Schedule::Open(1_000), until);
         assert_eq!((record.replies(), served), (500, 500));

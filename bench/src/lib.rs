@@ -30,9 +30,9 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 pub use self::options::Options;
 
 use self::figure::Outcome;
-use self::fleet::Turn;
+use self::fleet::ScenarioContext;
 use self::options::Scenario;
-use self::tree::Trees;
+use self::tree::TreeCache;
 use quorate_e2e::peers::Kind;
 use quorate_e2e::progress::Progress;
 
@@ -68,7 +68,7 @@ pub fn run(progress: &Progress, options: &Options) -> Result<()> {
 }
 
 fn measure_all(progress: &Progress, options: &Options, runs: &mut Vec<Run>) -> Result<()> {
-    let mut trees = Trees::new(&options.directory()?)?;
+    let mut trees = TreeCache::new(&options.directory()?)?;
     for &scenario in &options.scenarios {
         for &servers in &options.servers {
             for round in 1..=options.rounds {
@@ -80,7 +80,7 @@ fn measure_all(progress: &Progress, options: &Options, runs: &mut Vec<Run>) -> R
                         kind.name()
                     );
                     progress.say(format!("round {round}: {name}"));
-                    let mut turn = Turn {
+                    let mut turn = ScenarioContext {
                         options,
                         trees: &mut trees,
                         kind,

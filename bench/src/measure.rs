@@ -7,8 +7,8 @@ use anyhow::Result;
 
 use super::figure::{Chart, Figure, Figures, Line};
 use super::fleet::{Fleet, Usage};
-use super::generator::{Generator, Schedule, Source, Until};
-use super::record::{Record, Slice};
+use super::generator::{Generator, RunLimits, Schedule, Source};
+use super::record::{LatencyRecorder, Slice};
 use super::usage;
 
 /// The unmeasured warm-up lasts for the measurement's duration divided by this number.
@@ -40,8 +40,8 @@ impl Meter {
             snapshots: fleet.snapshots()?,
             began: Instant::now(),
             servers: fleet.usage()?,
-            generator: usage::of_thread()?,
-            machine: usage::of_machine()?,
+            generator: usage::thread_cpu_time()?,
+            machine: usage::machine_cpu_time()?,
         })
     }
 
@@ -49,13 +49,13 @@ impl Meter {
     ///
     /// # Errors
     /// Fails if a server has exited.
-    pub fn figures(&self, fleet: &mut Fleet, record: &Record) -> Result<Figures> {
+    pub fn figures(&self, fleet: &mut Fleet, record: &LatencyRecorder) -> Result<Figures> {
         let servers = fleet.usage()?;
-        let generator = usage::of_thread()?.saturating_sub(self.generator);
-        let machine = usage::of_machine()?.saturating_sub(self.machine);
+        let generator = usage::thread_cpu_time()?.saturating_sub(self.generator);
+        let machine = usage::machine_cpu_time()?.saturating_sub(self.machine);
         let time = self.began.elapsed();
         let snapshots = fleet.snapshots()?.saturating_sub(self.snapshots);
-        let processor = servers.processor.saturating_sub(self.servers.processor);
+        let processor = servers.cpu_time.saturating_sub(self.servers.cpu_time);
         let others = machine.saturating_sub(processor + generator);
         let cores = thread::available_parallelism()?.get() as f64;
         let each = |time: Duration| time.as_secs_f64() * 1e6 / record.replies().max(1) as f64;
@@ -72,15 +72,15 @@ impl Meter {
             (Figure::PeakMemory, mib(servers.peak)),
             (Figure::Snapshots, snapshots as f64),
             (Figure::GeneratorTime, each(generator)),
-            (Figure::Late, record.late()),
+            (Figure::SendDelay, record.send_delay_p99()),
             (
-                Figure::Others,
+                Figure::BackgroundCpu,
                 others.as_secs_f64() / time.as_secs_f64() / cores * 100.0,
             ),
         ];
         if let Some((now, before)) = servers.locked.zip(self.servers.locked) {
             let serial = each(now.saturating_sub(before)) / each(processor);
-            figures.push((Figure::Serial, serial * 100.0));
+            figures.push((Figure::CoreLockShare, serial * 100.0));
         }
         Ok(figures)
     }
@@ -98,18 +98,18 @@ pub fn measure(
     time: Duration,
 ) -> Result<(Figures, Vec<Chart>)> {
     let slice = (time / SLICES).max(SLICE_MIN);
-    let warm_up = Until::time(time / WARM_UP_DIVISOR);
-    generator.run(source, schedule, warm_up, &mut Record::new(slice)?)?;
+    let warm_up = RunLimits::time(time / WARM_UP_DIVISOR);
+    generator.run(source, schedule, warm_up, &mut LatencyRecorder::new(slice)?)?;
     let meter = Meter::new(fleet)?;
-    let mut record = Record::new(slice)?;
-    generator.run(source, schedule, Until::time(time), &mut record)?;
+    let mut record = LatencyRecorder::new(slice)?;
+    generator.run(source, schedule, RunLimits::time(time), &mut record)?;
     let figures = meter.figures(fleet, &record)?;
     Ok((figures, vec![latency_chart(&record)]))
 }
 
 /// Builds a chart of median and maximum latency over time.
 #[must_use]
-pub fn latency_chart(record: &Record) -> Chart {
+pub fn latency_chart(record: &LatencyRecorder) -> Chart {
     let line = |name, value: fn(Slice) -> f64| Line {
         name,
         points: record

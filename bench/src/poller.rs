@@ -22,7 +22,7 @@ const TIMER: u64 = u64::MAX;
 
 /// Waits shorter than this use the timerfd. Longer waits use epoll's timeout, and wake up early by half of this
 /// duration.
-const EXACT: Duration = Duration::from_millis(10);
+const TIMERFD_THRESHOLD: Duration = Duration::from_millis(10);
 
 /// An epoll instance with a timerfd for precise timeouts.
 pub struct Poller {
@@ -80,7 +80,7 @@ impl Poller {
     ///
     /// # Errors
     /// Fails if `epoll_ctl` fails.
-    pub fn watch_room(&self, socket: impl AsFd, key: usize, watch: bool) -> Result<()> {
+    pub fn set_write_interest(&self, socket: impl AsFd, key: usize, watch: bool) -> Result<()> {
         let key = EventData::new_u64(u64::try_from(key)?);
         let room = if watch {
             EventFlags::OUT
@@ -97,12 +97,12 @@ impl Poller {
     /// # Errors
     /// Fails if `epoll_wait` or setting the timer fails.
     pub fn wait(&mut self, limit: Duration, ready: &mut Vec<Ready>) -> Result<()> {
-        let exact = limit < EXACT && !limit.is_zero();
+        let exact = limit < TIMERFD_THRESHOLD && !limit.is_zero();
         if exact || self.armed {
             // Setting a timerfd clears its expiration count, so it never has to be read.
             self.set_timer(if exact { limit } else { Duration::ZERO })?;
         }
-        let coarse = Timespec::try_from(limit.saturating_sub(EXACT / 2))?;
+        let coarse = Timespec::try_from(limit.saturating_sub(TIMERFD_THRESHOLD / 2))?;
         let timeout = Some(coarse).filter(|_| !exact);
         self.events.clear();
         match epoll::wait(
@@ -166,7 +166,7 @@ mod tests {
                 write: false
             }]
         ));
-        poller.watch_room(&far, 7, true).unwrap();
+        poller.set_write_interest(&far, 7, true).unwrap();
         poller.wait(Duration::from_secs(60), &mut ready).unwrap();
         assert!(matches!(
             ready[..],

@@ -16,11 +16,11 @@ const SLICES_MAX: usize = 1_000;
 
 /// The latency statistics of one generator run.
 #[derive(Debug)]
-pub struct Record {
+pub struct LatencyRecorder {
     all: Histogram<u64>,
     slice: u64,
     slices: Vec<Histogram<u32>>,
-    late: Histogram<u64>,
+    send_delays: Histogram<u64>,
     began: Option<u64>,
     last_reply: u64,
     longest_pause: u64,
@@ -37,7 +37,7 @@ pub struct Slice {
     pub max: f64,
 }
 
-impl Record {
+impl LatencyRecorder {
     /// Creates an empty recorder with one histogram per time slice of length `slice`.
     ///
     /// # Errors
@@ -47,7 +47,7 @@ impl Record {
             all: Histogram::new_with_bounds(LATENCY_MIN, LATENCY_MAX, 3)?,
             slice: nanos(slice).max(1),
             slices: Vec::new(),
-            late: Histogram::new_with_bounds(LATENCY_MIN, LATENCY_MAX, 3)?,
+            send_delays: Histogram::new_with_bounds(LATENCY_MIN, LATENCY_MAX, 3)?,
             began: None,
             last_reply: 0,
             longest_pause: 0,
@@ -63,7 +63,7 @@ impl Record {
 
     /// Records the send delay of a request that was scheduled for `due` and sent at `now`.
     pub fn sent(&mut self, due: u64, now: u64) {
-        self.late.saturating_record(now.saturating_sub(due));
+        self.send_delays.saturating_record(now.saturating_sub(due));
     }
 
     /// Records a reply that arrived at `now` for a request scheduled at `due`.
@@ -108,8 +108,8 @@ impl Record {
 
     /// The latency at the given quantile (0 to 1), in ms.
     #[must_use]
-    pub fn quantile(&self, part: f64) -> f64 {
-        ms(self.all.value_at_quantile(part))
+    pub fn quantile(&self, quantile: f64) -> f64 {
+        ms(self.all.value_at_quantile(quantile))
     }
 
     /// Maximum latency, in ms.
@@ -126,8 +126,8 @@ impl Record {
 
     /// 99th percentile of the delay between a request's scheduled and actual send time under fixed-rate load, in ms.
     #[must_use]
-    pub fn late(&self) -> f64 {
-        ms(self.late.value_at_quantile(0.99))
+    pub fn send_delay_p99(&self) -> f64 {
+        ms(self.send_delays.value_at_quantile(0.99))
     }
 
     /// Latency statistics of each non-empty time slice.
@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn latencies_are_those_of_the_time_in_which_requests_were_due() {
-        let mut record = Record::new(Duration::from_millis(100)).unwrap();
+        let mut record = LatencyRecorder::new(Duration::from_millis(100)).unwrap();
         record.begin(1000 * MS);
         // One request per ms; the server stalls from 100 to 200 ms.
         for n in 0..300 {

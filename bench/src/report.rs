@@ -16,7 +16,7 @@ use super::{Options, Run};
 /// # Errors
 /// Fails if a file cannot be written.
 pub fn show(options: &Options, runs: &[Run]) -> Result<()> {
-    let summaries = summary::of(runs);
+    let summaries = summary::summarize(runs);
     print!("{}", table::markdown(&summaries));
     if let Some(file) = &options.json {
         let text = json::text(runs)?;

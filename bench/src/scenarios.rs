@@ -13,21 +13,21 @@ pub mod watch;
 use anyhow::Result;
 
 use super::figure::Outcome;
-use super::fleet::Turn;
+use super::fleet::ScenarioContext;
 use super::options::Scenario;
-use super::traffic::Job;
+use super::traffic::Workload;
 
 /// Runs one scenario against one server implementation.
 ///
 /// # Errors
 /// Fails if a server does not start or a request fails.
-pub fn run(turn: &mut Turn<'_>, scenario: Scenario) -> Result<Vec<Outcome>> {
+pub fn run(turn: &mut ScenarioContext<'_>, scenario: Scenario) -> Result<Vec<Outcome>> {
     match scenario {
-        Scenario::Set => rates::run(turn, Job::Set),
-        Scenario::Create => rates::run(turn, Job::Create),
-        Scenario::Get => rates::run(turn, Job::Get),
-        Scenario::Mixed => rates::run(turn, Job::Mixed),
-        Scenario::Churn => rates::run(turn, Job::Churn),
+        Scenario::Set => rates::run(turn, Workload::Set),
+        Scenario::Create => rates::run(turn, Workload::Create),
+        Scenario::Get => rates::run(turn, Workload::Get),
+        Scenario::Mixed => rates::run(turn, Workload::Mixed),
+        Scenario::Churn => rates::run(turn, Workload::Churn),
         Scenario::Steady => steady::run(turn),
         Scenario::Flood => growth::run(turn, &growth::FLOOD),
         Scenario::Trickle => growth::run(turn, &growth::TRICKLE),

@@ -24,13 +24,13 @@ const BLOCK_LEN: u64 = 512;
 
 /// A set of directories with a limit on their total size.
 #[derive(Debug)]
-pub struct Space {
+pub struct DiskBudget {
     directories: Vec<PathBuf>,
     limit: u64,
     snapshots: BTreeSet<PathBuf>,
 }
 
-impl Space {
+impl DiskBudget {
     /// Limits the total size of `directories` to `limit` bytes.
     #[must_use]
     pub fn new(directories: Vec<PathBuf>, limit: u64) -> Self {
@@ -46,7 +46,7 @@ impl Space {
     ///
     /// # Errors
     /// Fails if usage still exceeds the limit, or on an I/O error.
-    pub fn look(&mut self) -> Result<usize> {
+    pub fn enforce(&mut self) -> Result<usize> {
         let mut used = 0;
         let mut old = Vec::new();
         for directory in &self.directories {
@@ -89,7 +89,7 @@ fn files(directory: &Path) -> Result<Vec<(PathBuf, u64)>> {
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();
         match fs::metadata(&path) {
-            Ok(about) if about.is_file() => files.push((path, about.blocks() * BLOCK_LEN)),
+            Ok(metadata) if metadata.is_file() => files.push((path, metadata.blocks() * BLOCK_LEN)),
             Ok(_) => {}
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error.into()),
@@ -105,16 +105,16 @@ fn snapshot_zxid(file: &Path) -> Option<u64> {
 
 /// Enforces a [`DiskBudget`] periodically on a background thread, until dropped.
 #[derive(Debug)]
-pub struct Keeper {
-    space: Arc<Mutex<Space>>,
+pub struct DiskBudgetMonitor {
+    space: Arc<Mutex<DiskBudget>>,
     done: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Keeper {
+impl DiskBudgetMonitor {
     /// Starts the background thread that enforces the disk budget.
     #[must_use]
-    pub fn new(space: Space) -> Self {
+    pub fn new(space: DiskBudget) -> Self {
         let space = Arc::new(Mutex::new(space));
         let done = Arc::new(AtomicBool::new(false));
         let thread = thread::spawn({
@@ -122,7 +122,7 @@ impl Keeper {
             move || {
                 while !done.load(Ordering::Relaxed) {
                     // Ignore errors: the measuring thread runs the same check and reports them.
-                    drop(look(&space));
+                    drop(lock_and_enforce(&space));
                     thread::park_timeout(INTERVAL);
                 }
             }
@@ -138,16 +138,19 @@ impl Keeper {
     ///
     /// # Errors
     /// Fails if disk usage exceeds the limit, or on an I/O error.
-    pub fn look(&self) -> Result<usize> {
-        look(&self.space)
+    pub fn enforce(&self) -> Result<usize> {
+        lock_and_enforce(&self.space)
     }
 }
 
-fn look(space: &Mutex<Space>) -> Result<usize> {
-    space.lock().unwrap_or_else(PoisonError::into_inner).look()
+fn lock_and_enforce(space: &Mutex<DiskBudget>) -> Result<usize> {
+    space
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .enforce()
 }
 
-impl Drop for Keeper {
+impl Drop for DiskBudgetMonitor {
     fn drop(&mut self) {
         self.done.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
@@ -174,18 +177,18 @@ mod tests {
             let name = |file: PathBuf| file.file_name().unwrap().to_str().unwrap().to_owned();
             names.into_iter().map(name).collect::<Vec<_>>()
         };
-        let mut space = Space::new(vec![directory.clone()], 700 << 10);
+        let mut space = DiskBudget::new(vec![directory.clone()], 700 << 10);
         for name in ["log.1", "snapshot.9", "snapshot.a0"] {
             write(name);
         }
-        assert_eq!(space.look().unwrap(), 2);
+        assert_eq!(space.enforce().unwrap(), 2);
         assert_eq!(names(), ["log.1", "snapshot.9", "snapshot.a0"]);
         write("snapshot.10");
-        assert_eq!(space.look().unwrap(), 3);
+        assert_eq!(space.enforce().unwrap(), 3);
         assert_eq!(names(), ["log.1", "snapshot.10", "snapshot.a0"]);
         for n in 2..8 {
             write(&format!("log.{n}"));
         }
-        assert!(space.look().unwrap_err().to_string().contains("--space"));
+        assert!(space.enforce().unwrap_err().to_string().contains("--space"));
     }
 }

@@ -11,7 +11,7 @@ use tokio::signal::unix::{SignalKind, signal};
 /// The conventional exit code after Ctrl-C (128 + SIGINT).
 const INTERRUPTED: i32 = 130;
 
-static ASKED: AtomicBool = AtomicBool::new(false);
+static STOP_REQUESTED: AtomicBool = AtomicBool::new(false);
 
 /// Installs handlers for SIGINT and SIGTERM. The first signal requests a graceful stop; the second exits immediately.
 ///
@@ -33,7 +33,7 @@ pub fn on_signals() -> Result<()> {
                     _ = interrupt.recv() => {}
                     _ = terminate.recv() => {}
                 }
-                if ASKED.swap(true, Ordering::Relaxed) {
+                if STOP_REQUESTED.swap(true, Ordering::Relaxed) {
                     process::exit(INTERRUPTED);
                 }
             }
@@ -47,7 +47,7 @@ pub fn on_signals() -> Result<()> {
 /// # Errors
 /// Fails if a stop signal has been received.
 pub fn check() -> Result<()> {
-    if ASKED.load(Ordering::Relaxed) {
+    if STOP_REQUESTED.load(Ordering::Relaxed) {
         bail!("stopped by a signal");
     }
     Ok(())

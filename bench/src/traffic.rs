@@ -6,7 +6,7 @@ use super::tree;
 
 /// The mix of operations that the clients send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Job {
+pub enum Workload {
     /// `setData` on random nodes.
     Set,
     /// `create` of new nodes.
@@ -20,13 +20,13 @@ pub enum Job {
 }
 
 /// In [`Workload::Mixed`], one in this many requests is a write.
-const READS_PER_WRITE: u64 = 10;
+const REQUESTS_PER_WRITE: u64 = 10;
 
 /// Generates the requests of a workload for all sessions.
 #[derive(Debug)]
 pub struct Traffic {
     /// The mix of operations to generate.
-    pub job: Job,
+    pub job: Workload,
     /// Number of nodes in the tree, which is also the index of the next node to create.
     pub nodes: u64,
     /// Initial number of nodes. Random picks stay below it, because later creates may still be in flight.
@@ -36,13 +36,13 @@ pub struct Traffic {
     path: Vec<u8>,
     data: Vec<u8>,
     /// For the churn workload: whether each session's own node currently exists.
-    made: Vec<bool>,
+    own_node_exists: Vec<bool>,
 }
 
 impl Traffic {
     /// Creates a request stream for a tree of `nodes` nodes, with `data_len` bytes per write.
     #[must_use]
-    pub fn new(job: Job, nodes: u64, data_len: usize) -> Self {
+    pub fn new(job: Workload, nodes: u64, data_len: usize) -> Self {
         Self {
             job,
             nodes,
@@ -51,7 +51,7 @@ impl Traffic {
             random: 0x9e37_79b9_7f4a_7c15,
             path: Vec::new(),
             data: vec![b'y'; data_len],
-            made: Vec::new(),
+            own_node_exists: Vec::new(),
         }
     }
 
@@ -64,14 +64,14 @@ impl Traffic {
     }
 
     fn churn(&mut self, session: usize) -> Request<'_> {
-        if self.made.len() <= session {
-            self.made.resize(session + 1, false);
+        if self.own_node_exists.len() <= session {
+            self.own_node_exists.resize(session + 1, false);
         }
         self.path.clear();
         self.path
             .extend_from_slice(format!("/bench/0/own-{session}").as_bytes());
         let made = self
-            .made
+            .own_node_exists
             .get_mut(session)
             .map(|made| std::mem::replace(made, !*made));
         let path = &self.path;
@@ -87,16 +87,16 @@ impl Source for Traffic {
     fn next(&mut self, session: usize) -> Request<'_> {
         self.count += 1;
         let write = match self.job {
-            Job::Set => true,
-            Job::Get => false,
-            Job::Mixed => self.count.is_multiple_of(READS_PER_WRITE),
-            Job::Create => {
+            Workload::Set => true,
+            Workload::Get => false,
+            Workload::Mixed => self.count.is_multiple_of(REQUESTS_PER_WRITE),
+            Workload::Create => {
                 tree::path(self.nodes, &mut self.path);
                 self.nodes += 1;
                 let (path, data) = (&self.path, &self.data);
                 return Request::Create { path, data };
             }
-            Job::Churn => return self.churn(session),
+            Workload::Churn => return self.churn(session),
         };
         self.choose();
         let path = &self.path;
@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn one_request_in_ten_of_the_mix_writes_and_none_leaves_the_tree() {
-        let mut traffic = Traffic::new(Job::Mixed, 3, 5);
+        let mut traffic = Traffic::new(Workload::Mixed, 3, 5);
         let mut writes = 0;
         for _ in 0..1_000 {
             let (path, write) = match traffic.next(0) {
@@ -141,11 +141,11 @@ mod tests {
 
     #[test]
     fn new_nodes_come_behind_the_tree_and_own_ones_come_and_go() {
-        let mut traffic = Traffic::new(Job::Create, 1_000, 5);
+        let mut traffic = Traffic::new(Workload::Create, 1_000, 5);
         for expected in ["/bench/0/1", "/bench/1/1"].map(padded) {
             assert!(matches!(traffic.next(0), Request::Create { path, .. } if path == expected));
         }
-        traffic.job = Job::Churn;
+        traffic.job = Workload::Churn;
         assert!(matches!(traffic.next(1), Request::Create { .. }));
         assert!(matches!(traffic.next(0), Request::Create { .. }));
         assert!(matches!(traffic.next(1), Request::Delete { .. }));

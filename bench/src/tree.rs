@@ -23,7 +23,7 @@ const PARENTS: u64 = 1_000;
 const FIRST_ZXID: u64 = (1 << 32) + 1;
 
 /// Index of the open ACL (`world:anyone`) in the snapshot's ACL table.
-const OPEN: i64 = 1;
+const OPEN_ACL_INDEX: i64 = 1;
 
 /// Number of bytes to buffer before writing to the snapshot file.
 const CHUNK_LEN: usize = 1 << 20;
@@ -79,21 +79,21 @@ fn digits(mut number: u64, out: &mut Vec<u8>) {
 
 /// A cache of generated snapshot files, keyed by node count and data size.
 #[derive(Debug)]
-pub struct Trees {
+pub struct TreeCache {
     directory: TempDir,
     written: BTreeMap<(u64, usize), PathBuf>,
 }
 
-impl Trees {
+impl TreeCache {
     /// Creates an empty cache in a temporary directory under `parent`, which is removed on drop.
     ///
     /// # Errors
     /// Fails if the directory cannot be created.
-    pub fn new(place: &Path) -> Result<Self> {
-        let made = fs::create_dir_all(place)
-            .and_then(|()| tempfile::Builder::new().prefix("trees-").tempdir_in(place));
+    pub fn new(parent: &Path) -> Result<Self> {
+        let made = fs::create_dir_all(parent)
+            .and_then(|()| tempfile::Builder::new().prefix("trees-").tempdir_in(parent));
         Ok(Self {
-            directory: made.with_context(|| format!("cannot write to {}", place.display()))?,
+            directory: made.with_context(|| format!("cannot write to {}", parent.display()))?,
             written: BTreeMap::new(),
         })
     }
@@ -102,7 +102,7 @@ impl Trees {
     ///
     /// # Errors
     /// Fails if the snapshot cannot be written or linked.
-    pub fn plant(&mut self, nodes: u64, data_len: usize, data_directory: &Path) -> Result<()> {
+    pub fn install(&mut self, nodes: u64, data_len: usize, data_directory: &Path) -> Result<()> {
         let name = format!("snapshot.{:x}", last_zxid(nodes));
         let file = match self.written.get(&(nodes, data_len)) {
             Some(file) => file.clone(),
@@ -165,7 +165,7 @@ fn write(nodes: u64, data_len: usize, path: &Path) -> Result<()> {
     chunk.raw(&HEADER);
     chunk.count(0);
     chunk.count(1);
-    chunk.i64(OPEN);
+    chunk.i64(OPEN_ACL_INDEX);
     Acl::encode_all(&[Acl::world(zk_wire::data::perms::ALL)], chunk);
     let stat = StatPersisted::default();
     for own in ["", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"] {
@@ -182,10 +182,15 @@ fn write(nodes: u64, data_len: usize, path: &Path) -> Result<()> {
             ..StatPersisted::default()
         })
     };
-    snapshot.node(ROOT, b"", OPEN, &stat(PARENTS)?)?;
+    snapshot.node(ROOT, b"", OPEN_ACL_INDEX, &stat(PARENTS)?)?;
     for parent in 0..PARENTS {
         let children = nodes / PARENTS + u64::from(parent < nodes % PARENTS);
-        snapshot.node(&format!("{ROOT}/{parent}"), b"", OPEN, &stat(children)?)?;
+        snapshot.node(
+            &format!("{ROOT}/{parent}"),
+            b"",
+            OPEN_ACL_INDEX,
+            &stat(children)?,
+        )?;
     }
     let data = vec![b'x'; data_len];
     // Write the nodes in path order, as Quorate does. The order makes no difference to Apache.
@@ -196,7 +201,7 @@ fn write(nodes: u64, data_len: usize, path: &Path) -> Result<()> {
         let mut paths = children.map(path_text).collect::<Result<Vec<_>>>()?;
         paths.sort_unstable();
         for path in paths {
-            snapshot.node(&path, &data, OPEN, &stat(0)?)?;
+            snapshot.node(&path, &data, OPEN_ACL_INDEX, &stat(0)?)?;
         }
     }
     snapshot.chunk.string("/");
@@ -219,9 +224,9 @@ mod tests {
     #[test]
     fn a_snapshot_has_each_node_behind_its_parent() {
         let place = tempfile::tempdir().unwrap();
-        let mut trees = Trees::new(place.path()).unwrap();
+        let mut trees = TreeCache::new(place.path()).unwrap();
         let data = place.path().join("data");
-        trees.plant(2_500, 7, &data).unwrap();
+        trees.install(2_500, 7, &data).unwrap();
         let file = fs::read(data.join("version-2/snapshot.100000dad")).unwrap();
         let mut rest = BytesMut::from(&file[HEADER.len()..]);
         let mut parser = BodyParser::new(1 << 10);

@@ -13,15 +13,15 @@ const TICK: Duration = Duration::from_millis(10);
 ///
 /// # Errors
 /// Fails if the process has exited.
-pub fn of_process(id: u32) -> Result<Duration> {
+pub fn process_cpu_time(id: u32) -> Result<Duration> {
     let path = format!("/proc/{id}/stat");
     let text = fs::read_to_string(&path).with_context(|| format!("no {path}"))?;
-    process_time(&text).with_context(|| format!("no times in {path}"))
+    parse_process_time(&text).with_context(|| format!("no times in {path}"))
 }
 
 /// Parses `utime + stime` from `/proc/PID/stat`. Fields are counted from the last parenthesis, because the command name
 /// may contain any character.
-fn process_time(stat: &str) -> Option<Duration> {
+fn parse_process_time(stat: &str) -> Option<Duration> {
     let (_, fields) = stat.rsplit_once(") ")?;
     let mut times = fields.split(' ').skip(11);
     let mut next = || times.next()?.parse::<u32>().ok();
@@ -43,7 +43,7 @@ pub fn open_files(id: u32) -> Result<usize> {
 ///
 /// # Errors
 /// Does not fail in practice, because the clock is never negative.
-pub fn of_thread() -> Result<Duration> {
+pub fn thread_cpu_time() -> Result<Duration> {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     Ok(Duration::try_from(time)?)
 }
@@ -52,13 +52,13 @@ pub fn of_thread() -> Result<Duration> {
 ///
 /// # Errors
 /// Fails if `/proc/stat` cannot be read or parsed.
-pub fn of_machine() -> Result<Duration> {
+pub fn machine_cpu_time() -> Result<Duration> {
     let text = fs::read_to_string("/proc/stat").context("no /proc/stat")?;
-    machine_time(&text).context("no times in /proc/stat")
+    parse_machine_time(&text).context("no times in /proc/stat")
 }
 
 /// Sums the first eight CPU time fields of `/proc/stat`, except `idle` and `iowait`.
-fn machine_time(stat: &str) -> Option<Duration> {
+fn parse_machine_time(stat: &str) -> Option<Duration> {
     let line = stat.lines().next()?.strip_prefix("cpu ")?;
     let times = line.split_whitespace().map(|time| time.parse::<u64>().ok());
     let times: Vec<u64> = times.take(8).collect::<Option<_>>()?;
@@ -74,9 +74,9 @@ mod tests {
     #[test]
     fn times_are_read_whatever_the_program_is_called() {
         let stat = "7 (a) b (c) S 1 7 7 0 -1 4194560 9 0 0 0 250 50 0 0 20 0 1 0 5 6 7";
-        assert_eq!(process_time(stat), Some(Duration::from_secs(3)));
-        assert_eq!(process_time("7 (a"), None);
+        assert_eq!(parse_process_time(stat), Some(Duration::from_secs(3)));
+        assert_eq!(parse_process_time("7 (a"), None);
         let machine = "cpu  100 0 50 9999 9999 1 2 47 0 0\ncpu0 1 2 3\n";
-        assert_eq!(machine_time(machine), Some(Duration::from_secs(2)));
+        assert_eq!(parse_machine_time(machine), Some(Duration::from_secs(2)));
     }
 }

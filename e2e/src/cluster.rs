@@ -17,8 +17,6 @@ use crate::progress::Progress;
 use crate::tools::kubernetes::Release;
 use crate::tools::{self, Tools};
 
-/// Fault injection for the API server.
-pub mod bad_api;
 mod cgroups;
 mod containerd;
 /// etcd, API server, controllers and scheduler.
@@ -27,24 +25,26 @@ mod credentials;
 /// Cluster DNS.
 pub mod dns;
 mod down;
+/// Fault injection for the API server.
+pub mod faulty_api;
 mod kernel;
 pub mod kind;
 mod kubelet;
 /// Names, addresses and paths.
 pub mod layout;
-/// Simulated node outages.
-pub mod lost;
 mod mounts;
 /// The node network and its fault injection.
 pub mod network;
+/// Simulated node outages.
+pub mod node_outage;
 mod objects;
 /// Management of detached processes.
 pub mod processes;
 pub mod provisioner;
-/// Bandwidth throttling for pods.
-pub mod slow;
 /// The state file of a running cluster.
 pub mod state;
+/// Bandwidth throttling for pods.
+pub mod throttle;
 mod up;
 
 pub use layout::{Layout, Node};

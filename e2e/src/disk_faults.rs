@@ -2,19 +2,19 @@
 //! lost. The affected server must either recover, or exit with a message that names the file and the remedy.
 
 pub(crate) mod bad_disk;
+mod corruption;
 mod damage;
 mod device;
-mod every_file;
-mod failing;
-mod forgotten;
-mod place;
+mod fixture;
+mod fsync_failure;
+mod io_errors;
 mod votes;
 
 use anyhow::{Context, Result};
 use clap::Args;
 
 use crate::progress::Progress;
-use place::Place;
+use fixture::CorruptionFixture;
 
 /// Command-line options of the disk fault tests.
 #[derive(Debug, Clone, Args)]
@@ -41,8 +41,8 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
         "disk faults: quorate-e2e disk-faults --samples {} --seed {seed}",
         arguments.samples
     ));
-    let mut place = Place::prepare()?;
-    let swept = every_file::run(progress, &mut place, arguments.samples, seed);
+    let mut place = CorruptionFixture::prepare()?;
+    let swept = corruption::run(progress, &mut place, arguments.samples, seed);
     let outcomes = match swept {
         Ok(outcomes) => outcomes,
         Err(error) => {
@@ -56,7 +56,7 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
         failed_fsync(progress)?;
         println!("what a failed fsync left in memory was not promised: nothing lost");
     }
-    let failing = failing::run(progress, arguments.short)?;
+    let failing = io_errors::run(progress, arguments.short)?;
     println!("{failing} kinds of failing calls: nothing lost");
     for (role, outcomes) in outcomes {
         println!(
@@ -72,5 +72,5 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
 /// # Errors
 /// When something is lost that a server said to be there.
 pub fn failed_fsync(progress: &Progress) -> Result<()> {
-    forgotten::run(progress)
+    fsync_failure::run(progress)
 }

@@ -1,7 +1,7 @@
 //! Extracts and runs the shell commands in the `docs/` pages. The checks that need no cluster are in `xtask`.
 
 pub mod blocks;
-pub mod place;
+pub mod runner;
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,4 @@
 //! Helpers for invalid-input tests: malformed network traffic, and directory digests that detect changed files.
 
+pub mod directory_digest;
 pub mod garbage;
-pub mod snapshot_of;

@@ -12,9 +12,9 @@ pub mod demo;
 mod images;
 mod install;
 mod kubectl;
+mod library_clients;
 mod load;
-mod lock;
-mod locks;
+mod lock_clients;
 mod object_store;
 mod old_ensemble;
 mod prometheus;
@@ -39,7 +39,7 @@ const CLIENT_PORT: u16 = 2181;
 
 /// A cluster with the operator installed.
 #[derive(Debug)]
-pub struct Installed {
+pub struct PreparedCluster {
     /// A kubectl configured for the cluster.
     pub kubectl: Kubectl,
     layout: Layout,
@@ -49,12 +49,12 @@ pub struct Installed {
 ///
 /// # Errors
 /// When any step fails; the text says which.
-pub fn prepare(progress: &Progress, layout: Layout) -> Result<Installed> {
+pub fn prepare(progress: &Progress, layout: Layout) -> Result<PreparedCluster> {
     let kubeconfig = cluster::ensure(progress, &layout)?;
     let images = images::load(progress, &layout)?;
     let kubectl = Kubectl::new(kubeconfig)?;
     install::operator(progress, &kubectl, &images)?;
-    Ok(Installed { kubectl, layout })
+    Ok(PreparedCluster { kubectl, layout })
 }
 
 /// A file of this checkout.

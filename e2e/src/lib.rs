@@ -26,12 +26,12 @@ pub mod monitoring;
 pub mod overload;
 /// Local Quorate and Apache servers, and clients for them.
 pub mod peers;
-pub mod pictures;
 /// A minimal HTTP client for tests.
 pub mod plain_http;
 /// Progress output and polling.
 pub mod progress;
 pub mod reconfig;
+pub mod screenshots;
 /// Helpers to run external programs.
 pub mod shell;
 pub mod suites;

@@ -2,10 +2,10 @@
 //! limit at once, on servers with little memory and few file descriptors. Well-behaved clients must be unaffected, and
 //! all resources must be released afterwards.
 
-pub(crate) mod cage;
-pub(crate) mod honest;
+pub(crate) mod cgroup;
 mod pressure;
 mod state;
+pub(crate) mod well_behaved;
 
 use std::fs;
 use std::thread;
@@ -17,11 +17,11 @@ use clap::Args;
 use crate::peers::client::flags::PERSISTENT;
 use crate::peers::{Client, Ensemble, Kind, Settings, ports, wait_for};
 use crate::progress::Progress;
-use cage::Cage;
-use honest::Honest;
-pub use pressure::Part;
+use cgroup::MemoryCgroup;
+pub use pressure::PressureKind;
 use pressure::{LARGE_LEN, LARGE_PATH, Pressure, SUPER, Target};
-use state::State;
+use state::ResourceUsage;
+use well_behaved::WellBehavedClients;
 
 /// File descriptor limit of each server.
 const DESCRIPTORS: u64 = 1024;
@@ -61,7 +61,7 @@ pub struct Plan {
     pub memory: u64,
     /// What to test. Defaults to everything.
     #[arg(long, value_delimiter = ',')]
-    pub only: Vec<Part>,
+    pub only: Vec<PressureKind>,
 }
 
 /// Runs it.
@@ -72,12 +72,12 @@ pub struct Plan {
 pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     let memory_max = plan.memory << 20;
     let mut parts = match plan.only.as_slice() {
-        [] => Part::ALL.to_vec(),
+        [] => PressureKind::ALL.to_vec(),
         only => only.to_vec(),
     };
-    let cages: Result<Vec<Cage>> = (1..=plan.servers)
+    let cages: Result<Vec<MemoryCgroup>> = (1..=plan.servers)
         .map(|id| {
-            Cage::new(
+            MemoryCgroup::new(
                 &format!("quorate-limits-{}-{id}", std::process::id()),
                 memory_max,
             )
@@ -91,7 +91,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
                  their memory is measured; long requests, whose room has no setting, are left out",
                 plan.memory
             ));
-            parts.retain(|part| *part != Part::Requests);
+            parts.retain(|part| *part != PressureKind::Requests);
             let share = memory_max / 8;
             let keys = ["quorate.replies.bytesMax", "quorate.watches.bytesMax"];
             (Vec::new(), keys.map(|key| format!("{key}={share}")).into())
@@ -100,13 +100,13 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     extra.push(format!("quorate.sessions.max={SESSIONS_MAX}"));
     extra.push(SUPER.to_owned());
     let mut ensemble = configured(plan.servers, extra)?;
-    cage::open_many()?;
+    cgroup::open_many()?;
     for (n, server) in ensemble.servers.iter_mut().enumerate() {
         match cages.get(n) {
             Some(cage) => cage.within(|| server.start())?,
             None => server.start()?,
         }
-        cage::limit_files(server.process()?, DESCRIPTORS)?;
+        cgroup::limit_files(server.process()?, DESCRIPTORS)?;
     }
     ensemble.wait_serving()?;
     let outcome = press(progress, plan, &parts, &mut ensemble, memory_max);
@@ -150,7 +150,7 @@ fn configured(servers: usize, mut extra: Vec<String>) -> Result<Ensemble> {
 fn press(
     progress: &Progress,
     plan: &Plan,
-    parts: &[Part],
+    parts: &[PressureKind],
     ensemble: &mut Ensemble,
     memory_max: u64,
 ) -> Result<()> {
@@ -163,9 +163,9 @@ fn press(
         client.create(&format!("{LARGE_PATH}-{n}"), &data, PERSISTENT)?;
     }
     client.close()?;
-    let honest = Honest::start(&addresses)?;
+    let honest = WellBehavedClients::start(&addresses)?;
     let before = states(ensemble)?;
-    progress.say(format!("before: {}", State::line(&before)));
+    progress.say(format!("before: {}", ResourceUsage::line(&before)));
 
     let targets = ensemble
         .servers
@@ -173,14 +173,15 @@ fn press(
         .map(Target::of)
         .collect::<Result<Vec<_>>>()?;
     // Those with a session come first: connections alone may leave no place for them.
-    let (strangers, clients): (Vec<Part>, Vec<Part>) =
-        parts.iter().partition(|part| **part == Part::Silent);
+    let (strangers, clients): (Vec<PressureKind>, Vec<PressureKind>) = parts
+        .iter()
+        .partition(|part| **part == PressureKind::Silent);
     let mut pressure = vec![Pressure::start(&targets, &clients)?];
     let half = Duration::from_secs(plan.seconds) / 2;
     let mut most = watch(ensemble, &honest, half, memory_max)?;
     pressure.push(Pressure::start(&targets, &strangers)?);
     let mut patience = LATENCY_MAX;
-    if plan.servers > 1 && parts.contains(&Part::Held) {
+    if plan.servers > 1 && parts.contains(&PressureKind::Held) {
         patience += stand_still(progress, ensemble)?;
     }
     most = most.max(watch(ensemble, &honest, half, memory_max)?);
@@ -194,7 +195,12 @@ fn press(
 }
 
 /// Looks at servers and clients for a while; gives the most memory that a server had, bytes.
-fn watch(ensemble: &mut Ensemble, honest: &Honest, time: Duration, memory_max: u64) -> Result<u64> {
+fn watch(
+    ensemble: &mut Ensemble,
+    honest: &WellBehavedClients,
+    time: Duration,
+    memory_max: u64,
+) -> Result<u64> {
     let began = Instant::now();
     let mut most = 0;
     while began.elapsed() < time {
@@ -221,12 +227,16 @@ fn stand_still(progress: &Progress, ensemble: &mut Ensemble) -> Result<Duration>
     Ok(3 * LEADERLESS)
 }
 
-fn states(ensemble: &mut Ensemble) -> Result<Vec<State>> {
-    ensemble.servers.iter_mut().map(State::of).collect()
+fn states(ensemble: &mut Ensemble) -> Result<Vec<ResourceUsage>> {
+    ensemble.servers.iter_mut().map(ResourceUsage::of).collect()
 }
 
 /// Waits until all servers have again what they had before.
-fn nothing_left(progress: &Progress, ensemble: &mut Ensemble, before: &[State]) -> Result<()> {
+fn nothing_left(
+    progress: &Progress,
+    ensemble: &mut Ensemble,
+    before: &[ResourceUsage],
+) -> Result<()> {
     let waited = wait_for("the end of what clients left", RETURN_MAX, || {
         thread::sleep(Duration::from_millis(200));
         let after = states(ensemble).map_err(|error| format!("{error:#}"))?;
@@ -241,16 +251,16 @@ fn nothing_left(progress: &Progress, ensemble: &mut Ensemble, before: &[State]) 
         }
         Err(format!(
             "{}, before {}",
-            State::line(&after),
-            State::line(before)
+            ResourceUsage::line(&after),
+            ResourceUsage::line(before)
         ))
     })?;
-    progress.say(format!("after: {}", State::line(&waited)));
+    progress.say(format!("after: {}", ResourceUsage::line(&waited)));
     Ok(())
 }
 
 /// Whether the limits were reached that were to be.
-fn reached(parts: &[Part], address: std::net::SocketAddr) -> Result<()> {
+fn reached(parts: &[PressureKind], address: std::net::SocketAddr) -> Result<()> {
     for limit in parts.iter().filter_map(|part| part.limit()) {
         let key = format!("zk_limit_reached_{limit}_total");
         let times = state::number(address, &key)?;

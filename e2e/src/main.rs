@@ -13,16 +13,16 @@ use quorate_e2e::gray;
 use quorate_e2e::histories;
 use quorate_e2e::image::{self, Image};
 use quorate_e2e::kube;
-use quorate_e2e::kube::checks::Choice;
+use quorate_e2e::kube::checks::CheckSelection;
 use quorate_e2e::limits;
 use quorate_e2e::migrate;
 use quorate_e2e::mixed;
 use quorate_e2e::monitoring;
 use quorate_e2e::overload;
 use quorate_e2e::peers::tool::{self, PeerJob};
-use quorate_e2e::pictures;
 use quorate_e2e::progress::Progress;
 use quorate_e2e::reconfig;
+use quorate_e2e::screenshots;
 use quorate_e2e::suites;
 use quorate_e2e::tools::Tools;
 use quorate_e2e::transfers;
@@ -85,7 +85,7 @@ enum Job {
     /// Compare which keys and certificates Apache and Quorate accept, from clients and from other servers.
     Certificates(certificates::Plan),
     /// Take the screenshots for docs/images.
-    Pictures(pictures::Arguments),
+    Pictures(screenshots::Arguments),
     /// Run the demo: a cluster, the operator, an ensemble, a write and a read.
     Demo {
         /// Name of the cluster.
@@ -100,7 +100,7 @@ enum Job {
         #[arg(long, default_value = CLUSTER)]
         name: String,
         #[command(flatten)]
-        choice: Choice,
+        choice: CheckSelection,
         /// List the selected checks, and run none.
         #[arg(long)]
         list: bool,
@@ -238,7 +238,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
             histories::run(&progress, &job)?;
         }
         Job::ReconfigMatrix(job) => reconfig::run(&progress, &job)?,
-        Job::Pictures(job) => pictures::run(&progress, &job)?,
+        Job::Pictures(job) => screenshots::run(&progress, &job)?,
         Job::Limits(plan) => limits::run(&progress, &plan)?,
         Job::Overload(plan) => overload::run(&progress, &plan)?,
         Job::Gray(plan) => gray::run(&progress, &plan)?,

@@ -2,8 +2,8 @@
 //! other implementation, and then migrates back. The new servers either reuse the data directories, or join empty
 //! through reconfiguration.
 
+mod disconnects;
 mod in_place;
-mod losses;
 mod members;
 
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::lab::programs::Program;
 use crate::peers::ensemble::START_LIMIT;
 use crate::peers::{Kind, Settings, programs};
 use crate::progress::Progress;
-use losses::Turn;
+use disconnects::MigrationStep;
 
 /// Number of clients per client program.
 const CLIENTS: usize = 6;
@@ -60,7 +60,7 @@ struct Migration<'a> {
     settings: Settings,
     lab: &'a mut Lab,
     /// The completed steps, with their time intervals.
-    turns: Vec<Turn>,
+    turns: Vec<MigrationStep>,
     /// Longest time without an acknowledged write.
     longest: Duration,
     replaced: u32,
@@ -141,7 +141,7 @@ impl Migration<'_> {
     }
 
     fn end(self, programs: Vec<Program>) -> Result<()> {
-        let explain = |program| losses::explain(program, &self.turns);
+        let explain = |program| disconnects::explain(program, &self.turns);
         let reports = programs
             .into_iter()
             .map(explain)

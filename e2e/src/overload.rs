@@ -12,8 +12,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 
-use crate::limits::cage::{self, Cage};
-use crate::limits::honest::Honest;
+use crate::limits::cgroup::{self, MemoryCgroup};
+use crate::limits::well_behaved::WellBehavedClients;
 use crate::peers::{Ensemble, Kind, Settings, admin};
 use crate::progress::Progress;
 use cases::{CASES, Case};
@@ -52,8 +52,8 @@ pub struct Plan {
 /// When one of the promises above is broken, or a request is not answered as expected.
 pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     let name = |id| format!("quorate-overload-{}-{id}", std::process::id());
-    let cages: Vec<Cage> = (1..=3)
-        .map(|id| Cage::new(&name(id), MEMORY))
+    let cages: Vec<MemoryCgroup> = (1..=3)
+        .map(|id| MemoryCgroup::new(&name(id), MEMORY))
         .collect::<Result<_>>()?;
     let extra = [
         "initLimit=10",
@@ -73,7 +73,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
         Kind::Quorate
     };
     let mut ensemble = Ensemble::configured(&[Kind::Quorate, Kind::Quorate, third], &settings)?;
-    cage::open_many()?;
+    cgroup::open_many()?;
     for (n, cage) in (1..).zip(&cages) {
         if n == 3 {
             // So that one of the first two leads.
@@ -118,7 +118,7 @@ fn judge(progress: &Progress, ensemble: &mut Ensemble, case: &Case) -> Result<()
         .context("no follower")?
         .client_address();
     let leader_address = ensemble.server(leader)?.client_address();
-    let honest = Honest::start(&addresses)?;
+    let honest = WellBehavedClients::start(&addresses)?;
     let mut cpu = [Duration::ZERO; 2];
     for (scale, cpu) in [1, SCALE].into_iter().zip(&mut cpu) {
         let before = cpu_time(ensemble)?;

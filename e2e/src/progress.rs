@@ -20,7 +20,7 @@ pub struct Progress {
 
 /// The result of polling a condition once.
 #[derive(Debug)]
-pub enum Look<T> {
+pub enum PollResult<T> {
     /// The condition holds.
     Done(T),
     /// The condition does not hold yet. The text describes the current state.
@@ -53,14 +53,14 @@ impl Progress {
         &self,
         what: &str,
         limit: Duration,
-        mut look: impl FnMut() -> Result<Look<T>>,
+        mut look: impl FnMut() -> Result<PollResult<T>>,
     ) -> Result<T> {
         let began = Instant::now();
         let mut said: Option<(String, Instant)> = None;
         loop {
             let detail = match look()? {
-                Look::Done(value) => return Ok(value),
-                Look::Waiting(detail) => detail,
+                PollResult::Done(value) => return Ok(value),
+                PollResult::Waiting(detail) => detail,
             };
             if began.elapsed() > limit {
                 bail!("{what}: not within {} s ({detail})", limit.as_secs());

@@ -8,7 +8,7 @@ use std::{env, fs};
 
 use anyhow::{Context, Result, bail};
 
-use crate::progress::{Look, Progress};
+use crate::progress::{PollResult, Progress};
 
 /// Directories of system programs, which some systems omit from a user's `PATH`.
 const SYSTEM_DIRECTORIES: [&str; 3] = ["/usr/sbin", "/sbin", "/usr/local/sbin"];
@@ -69,8 +69,8 @@ pub fn run_logged(
         .with_context(|| format!("cannot start {}", shown(command)))?;
     let waited = progress.wait(what, limit, || {
         Ok(match child.try_wait()? {
-            Some(status) => Look::Done(status),
-            None => Look::Waiting(format!("running, output in {}", log.display())),
+            Some(status) => PollResult::Done(status),
+            None => PollResult::Waiting(format!("running, output in {}", log.display())),
         })
     });
     match waited {

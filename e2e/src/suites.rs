@@ -4,6 +4,7 @@
 //! The suites run as released. Each module describes how it makes its suite start the server under test. The required
 //! helper programs and settings are in `e2e/suites`.
 
+pub mod baseline;
 pub mod checks;
 pub mod clickhouse;
 pub mod curator;
@@ -13,12 +14,11 @@ pub mod hbase;
 pub mod junit;
 pub mod kafka;
 pub mod kazoo;
-pub mod place;
-pub mod record;
 pub mod report;
 pub mod result;
 pub mod servers;
 pub mod solr;
+pub mod workspace;
 
 use std::fs;
 use std::path::PathBuf;
@@ -27,9 +27,9 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::peers::Kind;
 use crate::progress::Progress;
-use place::Place;
 use report::Comparison;
 use result::{TestResults, failed};
+use workspace::SuiteWorkspace;
 
 /// A third-party test suite or application.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -177,7 +177,7 @@ fn compare(progress: &Progress, suite: Suite, plan: &Plan) -> Result<Comparison>
             Kind::Quorate => quorate = results,
             Kind::Apache => {
                 if plan.record {
-                    record::write(suite.name(), &results)?;
+                    baseline::write(suite.name(), &results)?;
                 }
                 apache = Some(results);
             }
@@ -185,7 +185,7 @@ fn compare(progress: &Progress, suite: Suite, plan: &Plan) -> Result<Comparison>
     }
     let mut apache = match apache {
         Some(results) => results,
-        None => record::read(suite.name())?,
+        None => baseline::read(suite.name())?,
     };
     if only.is_some() {
         apache.retain(|name, _| plan.tests.contains(name));
@@ -198,7 +198,7 @@ fn compare(progress: &Progress, suite: Suite, plan: &Plan) -> Result<Comparison>
 }
 
 /// Runs the tests of a suite, or those with these names.
-type Run = fn(&Progress, &Place, Option<&[String]>) -> Result<TestResults>;
+type Run = fn(&Progress, &SuiteWorkspace, Option<&[String]>) -> Result<TestResults>;
 
 /// Runs a suite. Each test has one try.
 ///
@@ -220,7 +220,7 @@ pub fn run_one(
         Suite::Go => go::run,
         Suite::Curator => curator::run,
     };
-    let place = Place::new(kind)?;
+    let place = SuiteWorkspace::new(kind)?;
     let results = run(progress, &place, only)?;
     if !failed(&results).is_empty() {
         progress.say(format!(

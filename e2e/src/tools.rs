@@ -31,7 +31,7 @@ pub mod package_root;
 #[derive(Debug, Clone)]
 pub struct Tools {
     /// Programs unpacked from Debian packages.
-    pub debian: debian::Unpacked,
+    pub debian: debian::UnpackedPrograms,
     /// Kubernetes, CoreDNS and the pause image.
     pub kubernetes: kubernetes::Built,
     /// kubectl.
@@ -65,7 +65,7 @@ impl Tools {
             bail!("missing programs: {}", missing.join(", "));
         }
         Ok(Self {
-            debian: debian::Unpacked::locate()?,
+            debian: debian::UnpackedPrograms::locate()?,
             kubernetes: kubernetes::Built::locate()?,
             kubectl: clients::locate("kubectl")?,
             helm: clients::locate("helm")?,

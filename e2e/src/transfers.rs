@@ -5,7 +5,7 @@
 //! or duplicated watch event shows in the events that precede a reply. The same restarts and kills also run against
 //! Apache servers, to compare the gaps between successful writes.
 
-mod away;
+mod downtime;
 mod gaps;
 mod session;
 
@@ -22,7 +22,7 @@ use crate::lab::Lab;
 use crate::lab::programs::{Program, now_ms};
 use crate::peers::{Kind, Settings, admin, programs};
 use crate::progress::Progress;
-use away::{Away, Loss};
+use downtime::{Downtimes, LostConnection};
 use session::{Ledger, Session};
 
 /// Pause between two leader changes.
@@ -72,13 +72,13 @@ pub(crate) struct Shared {
 
 /// The cause of a leader change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum What {
+pub(crate) enum LeaderChangeKind {
     Transfer,
     Restart,
     Kill,
 }
 
-impl What {
+impl LeaderChangeKind {
     const ALL: [Self; 3] = [Self::Transfer, Self::Restart, Self::Kill];
 
     fn name(self) -> &'static str {
@@ -92,8 +92,8 @@ impl What {
 
 /// A leader change that the test triggered.
 #[derive(Debug)]
-pub(crate) struct Change {
-    what: What,
+pub(crate) struct LeaderChange {
+    what: LeaderChangeKind,
     at: Instant,
     /// The server that was stopped.
     gone: Option<u8>,
@@ -155,7 +155,7 @@ fn test(progress: &Progress, kind: Kind, plan: &Plan, lab: &mut Lab) -> Result<(
         threads.push(thread::spawn(move || session.run()));
     }
     thread::sleep(CALM);
-    let mut away = Away::default();
+    let mut away = Downtimes::default();
     let changed = change_leaders(progress, lab, plan, &mut away);
     shared.stop.store(true, Ordering::SeqCst);
     let mut ledgers: Vec<Ledger> = Vec::new();
@@ -164,7 +164,7 @@ fn test(progress: &Progress, kind: Kind, plan: &Plan, lab: &mut Lab) -> Result<(
         ledgers.push(ledger.map_err(|_| anyhow::anyhow!("a session's thread failed"))?);
     }
     let mut problems: Vec<String> = Vec::new();
-    let mut losses: Vec<Loss> = Vec::new();
+    let mut losses: Vec<LostConnection> = Vec::new();
     for ledger in &mut ledgers {
         problems.append(&mut ledger.problems);
         losses.append(&mut ledger.losses);
@@ -179,7 +179,7 @@ fn test(progress: &Progress, kind: Kind, plan: &Plan, lab: &mut Lab) -> Result<(
         ));
         problems.extend(report.errors.iter().map(|error| format!("{name}, {error}")));
         for (at_ms, server) in report.losses() {
-            losses.push(Loss {
+            losses.push(LostConnection {
                 at_ms,
                 server: server.try_into()?,
                 what: format!("{name}: connection lost"),
@@ -208,22 +208,22 @@ fn change_leaders(
     progress: &Progress,
     lab: &mut Lab,
     plan: &Plan,
-    away: &mut Away,
-) -> Result<Vec<Change>> {
+    away: &mut Downtimes,
+) -> Result<Vec<LeaderChange>> {
     let mut changes = Vec::new();
     for n in 0..plan.count {
         let leader = lab.ensemble.leader()?;
         let server = lab.server(leader)?;
         if server.kind == Kind::Apache {
-            stop_one(lab, leader, What::Kill, &mut changes, away)?;
+            stop_one(lab, leader, LeaderChangeKind::Kill, &mut changes, away)?;
             continue;
         }
         let address = server.admin_address();
         // The last server is Apache's if any is: every other time it is to lead.
         let has_target = plan.apache > 0 && n.is_multiple_of(2);
         let target = has_target.then(|| u8::try_from(plan.servers)).transpose()?;
-        changes.push(Change {
-            what: What::Transfer,
+        changes.push(LeaderChange {
+            what: LeaderChangeKind::Transfer,
             at: Instant::now(),
             gone: None,
         });
@@ -237,13 +237,13 @@ fn change_leaders(
     progress.say(format!("{} leadership transfers", plan.count));
     for _ in 0..plan.restarts {
         for id in lab.restart_order()? {
-            stop_one(lab, id, What::Restart, &mut changes, away)?;
+            stop_one(lab, id, LeaderChangeKind::Restart, &mut changes, away)?;
         }
     }
     progress.say(format!("{} rolling restarts", plan.restarts));
     for _ in 0..plan.kills {
         let leader = lab.ensemble.leader()?;
-        stop_one(lab, leader, What::Kill, &mut changes, away)?;
+        stop_one(lab, leader, LeaderChangeKind::Kill, &mut changes, away)?;
     }
     progress.say(format!("{} leaders killed", plan.kills));
     Ok(changes)
@@ -253,24 +253,24 @@ fn change_leaders(
 fn stop_one(
     lab: &mut Lab,
     id: u8,
-    what: What,
-    changes: &mut Vec<Change>,
-    away: &mut Away,
+    what: LeaderChangeKind,
+    changes: &mut Vec<LeaderChange>,
+    away: &mut Downtimes,
 ) -> Result<()> {
     // Apache's servers neither seal an epoch nor report which sessions moved, so the others must close their connections.
     let has = |kind| lab.ensemble.servers.iter().any(|s| s.kind == kind);
     let is_mixed = has(Kind::Apache) && has(Kind::Quorate);
-    let is_unsealed = what == What::Kill || lab.server(id)?.kind == Kind::Apache;
+    let is_unsealed = what == LeaderChangeKind::Kill || lab.server(id)?.kind == Kind::Apache;
     let closes_all = is_mixed && is_unsealed && lab.ensemble.leader()? == id;
-    changes.push(Change {
+    changes.push(LeaderChange {
         what,
         at: Instant::now(),
         gone: Some(id),
     });
     let from_ms = now_ms();
     match what {
-        What::Kill => lab.kill(&[id])?,
-        What::Transfer | What::Restart => lab.terminate(id)?,
+        LeaderChangeKind::Kill => lab.kill(&[id])?,
+        LeaderChangeKind::Transfer | LeaderChangeKind::Restart => lab.terminate(id)?,
     }
     lab.ensemble.leader()?;
     for server in lab.ensemble.servers.iter().filter(|_| closes_all) {

@@ -7,7 +7,6 @@
 //! `scenarios` reads the scripts in `e2e/twin/`, using the syntax of `text`. `random` generates scripts from a seed,
 //! and `shrink` minimizes a script that shows a difference.
 
-pub mod heard;
 pub mod job;
 pub mod link;
 pub mod login;
@@ -22,3 +21,4 @@ pub mod shrink;
 pub mod side;
 pub mod text;
 pub mod tls;
+pub mod transcript;

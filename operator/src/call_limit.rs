@@ -18,16 +18,16 @@ use tower::layer::util::Stack;
 use tower::retry::RetryLayer;
 use tower::{BoxError, Layer, Service};
 
-use crate::calls::Target;
+use crate::calls::ApiCall;
 
 /// Timeout of one API server request, including its retries and their delays.
-const ANSWER_WITHIN: Duration = Duration::from_secs(15);
+const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Maximum number of retries after a 429, 503 or 504 response.
-const AGAIN_MAX: u32 = 4;
+const RETRIES_MAX: u32 = 4;
 
 /// Minimum and maximum delay between retries, unless the API server sends `Retry-After`.
-const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(2)];
+const BACKOFF_RANGE: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(2)];
 
 /// Capacity of the buffer in which requests wait for the underlying service.
 const REQUESTS_MAX: usize = 1024;
@@ -37,31 +37,31 @@ const REQUESTS_MAX: usize = 1024;
 /// # Errors
 ///
 /// Fails if `BACKOFF_RANGE` is not a valid range, which would be a bug in this file.
-pub fn again() -> Result<Stack<BufferLayer<Request<Body>>, RetryLayer<RetryPolicy>>, InvalidBackoff>
-{
-    let [shortest, longest] = PAUSES;
-    let policy = RetryPolicy::new(shortest, longest, AGAIN_MAX, true)?;
+pub fn retry_layer()
+-> Result<Stack<BufferLayer<Request<Body>>, RetryLayer<RetryPolicy>>, InvalidBackoff> {
+    let [shortest, longest] = BACKOFF_RANGE;
+    let policy = RetryPolicy::new(shortest, longest, RETRIES_MAX, true)?;
     let buffer = BufferLayer::new(REQUESTS_MAX);
     Ok(Stack::new(buffer, RetryLayer::new(policy)))
 }
 
 /// Tower layer that applies a timeout to every API server request except watches.
 #[derive(Clone, Copy, Debug)]
-pub struct CallLimit {
+pub struct CallTimeoutLayer {
     within: Duration,
 }
 
-impl Default for CallLimit {
+impl Default for CallTimeoutLayer {
     fn default() -> Self {
         Self {
-            within: ANSWER_WITHIN,
+            within: CALL_TIMEOUT,
         }
     }
 }
 
 /// Tower service that fails a request, other than a watch, if its response does not arrive in time.
 #[derive(Clone, Debug)]
-pub struct LimitedCalls<S> {
+pub struct CallTimeoutService<S> {
     inner: S,
     within: Duration,
 }
@@ -69,20 +69,20 @@ pub struct LimitedCalls<S> {
 /// Error for an API server request that timed out.
 #[derive(Debug, thiserror::Error)]
 #[error("the API server did not answer within {} s", within.as_secs_f32())]
-pub struct NoAnswer {
+pub struct CallTimedOut {
     within: Duration,
 }
 
-impl<S> Layer<S> for CallLimit {
-    type Service = LimitedCalls<S>;
+impl<S> Layer<S> for CallTimeoutLayer {
+    type Service = CallTimeoutService<S>;
 
-    fn layer(&self, inner: S) -> LimitedCalls<S> {
+    fn layer(&self, inner: S) -> CallTimeoutService<S> {
         let within = self.within;
-        LimitedCalls { inner, within }
+        CallTimeoutService { inner, within }
     }
 }
 
-impl<S, B, R> Service<Request<B>> for LimitedCalls<S>
+impl<S, B, R> Service<Request<B>> for CallTimeoutService<S>
 where
     S: Service<Request<B>, Response = Response<R>>,
     S::Future: Send + 'static,
@@ -98,7 +98,7 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        let watches = Target::of(&request).is_some_and(|target| target.verb == "watch");
+        let watches = ApiCall::from_request(&request).is_some_and(|target| target.verb == "watch");
         let (answer, within) = (self.inner.call(request), self.within);
         Box::pin(async move {
             if watches {
@@ -106,7 +106,7 @@ where
             }
             match timeout(within, answer).await {
                 Ok(answer) => answer.map_err(Into::into),
-                Err(_) => Err(NoAnswer { within }.into()),
+                Err(_) => Err(CallTimedOut { within }.into()),
             }
         })
     }
@@ -119,13 +119,13 @@ mod tests {
     use super::*;
 
     /// Sends a request with a 5 ms timeout to a mock server that responds after 60 ms.
-    async fn ask(uri: &str) -> Result<(), String> {
+    async fn send(uri: &str) -> Result<(), String> {
         let server = service_fn(|_: Request<()>| async {
             tokio::time::sleep(Duration::from_millis(60)).await;
             Ok::<_, BoxError>(Response::new(()))
         });
         let within = Duration::from_millis(5);
-        let mut limited = CallLimit { within }.layer(server);
+        let mut limited = CallTimeoutLayer { within }.layer(server);
         let request = Request::get(uri).body(()).unwrap();
         let answer = limited.call(request).await;
         answer.map(drop).map_err(|error| error.to_string())
@@ -133,8 +133,8 @@ mod tests {
 
     #[tokio::test]
     async fn all_but_watches_are_answered_in_time() {
-        let late = ask("/api/v1/namespaces/a/pods/b").await.unwrap_err();
+        let late = send("/api/v1/namespaces/a/pods/b").await.unwrap_err();
         assert_eq!(late, "the API server did not answer within 0.005 s");
-        assert_eq!(ask("/api/v1/pods?watch=true").await, Ok(()));
+        assert_eq!(send("/api/v1/pods?watch=true").await, Ok(()));
     }
 }

@@ -5,7 +5,7 @@ use hyper::{Method, Request};
 
 /// The verb and target object of a Kubernetes API request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Target {
+pub(crate) struct ApiCall {
     /// The API verb: `get`, `list`, `watch`, `create`, `replace`, `apply`, `patch` or `delete`.
     pub(crate) verb: &'static str,
     /// Plural resource name, e.g. `pods`.
@@ -18,9 +18,9 @@ pub(crate) struct Target {
     pub(crate) subresource: Option<String>,
 }
 
-impl Target {
+impl ApiCall {
     /// Parses the method, path and query of a request. Returns `None` if it does not address an API resource.
-    pub(crate) fn of<B>(request: &Request<B>) -> Option<Self> {
+    pub(crate) fn from_request<B>(request: &Request<B>) -> Option<Self> {
         let mut path = request.uri().path().split('/').skip(1);
         match path.next()? {
             "api" => drop(path.next()?),
@@ -43,7 +43,7 @@ impl Target {
     }
 
     /// Returns `VERB-RESOURCE[-SUBRESOURCE]`, e.g. `apply-zkensembles-status`.
-    pub(crate) fn call(&self) -> String {
+    pub(crate) fn call_name(&self) -> String {
         let part = self.subresource.iter().map(String::as_str);
         // A new Event is created and a repeated Event is patched; both count as `publish`.
         let verb = if self.resource == "events" {
@@ -85,7 +85,7 @@ mod tests {
     fn call(method: &str, uri: &str, content: &str) -> Option<String> {
         let request = Request::builder().method(method).uri(uri);
         let request = request.header(CONTENT_TYPE, content).body(()).unwrap();
-        Target::of(&request).map(|target| target.call())
+        ApiCall::from_request(&request).map(|target| target.call_name())
     }
 
     #[test]

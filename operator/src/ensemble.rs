@@ -34,9 +34,9 @@ pub mod refusals;
 mod rehearsal;
 pub mod retained;
 mod retry;
-pub mod status;
 #[cfg(test)]
-mod trials;
+mod simulation;
+pub mod status;
 mod turns;
 pub mod undone;
 pub mod validate;
@@ -46,18 +46,18 @@ use kube::runtime::controller::Action;
 use quorate_crd::{ZkEnsemble, ZkEnsembleStatus};
 
 pub use self::context::Context;
-use self::context::{name_of, write};
-use self::deeds::{Deeds, Found};
+use self::context::{name_of, write_status};
+use self::deeds::{ReconcileInput, ReconcileOutcome};
 use self::error::ReconcileError;
-pub use self::neighbours::Neighbours;
+pub use self::neighbours::OwnershipTracker;
 use self::observe::Observed;
-use self::ownership::Whose;
+use self::ownership::Ownership;
 use self::plan::Plan;
-use self::retained::Hindrance;
-pub use self::turns::Turns;
+use self::retained::AdoptionBlocker;
+pub use self::turns::RolloutGate;
 use self::validate::ValidatedEnsemble;
 use crate::members::Members;
-use crate::metrics::View;
+use crate::metrics::MetricInputs;
 
 /// Requeue interval for an ensemble that cannot be reconciled, e.g. with an invalid spec. A spec change triggers a
 /// reconcile immediately.
@@ -68,7 +68,7 @@ const REQUEUE_INVALID: std::time::Duration = std::time::Duration::from_secs(60);
 const REQUEUE_REFUSED: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// Condition reason while a new ensemble waits for the objects of a deleted ensemble of the same name to disappear.
-const LEAVING: &str = "EarlierEnsembleLeaving";
+const REASON_EARLIER_ENSEMBLE: &str = "EarlierEnsembleLeaving";
 
 /// Requeue interval while the objects of an earlier ensemble of the same name are being deleted. Their deletion may not
 /// trigger a reconcile.
@@ -89,16 +89,16 @@ pub async fn reconcile<M: Members>(
     name: &str,
 ) -> Result<Action, ReconcileError> {
     // The large reconcile futures are boxed: inline, they would overflow the thread's stack.
-    let looked = Box::pin(look(context, namespace, name)).await;
-    match looked {
+    let result = Box::pin(try_reconcile(context, namespace, name)).await;
+    match result {
         Ok(next) => {
             let now = (context.clock)();
-            context.metrics.looked(namespace, name, now);
+            context.metrics.reconcile_succeeded(namespace, name, now);
             Ok(next)
         }
         // An object changed after it was read. Retry soon with fresh state, without counting a failure.
         Err(error) if error.is_conflict() => Ok(Action::requeue(REQUEUE_CONFLICT)),
-        Err(error) if error.is_of_terminating_namespace() => {
+        Err(error) if error.is_namespace_terminating() => {
             tracing::info!(namespace, ensemble = name, "the namespace is being deleted");
             Ok(Action::requeue(REQUEUE_INVALID))
         }
@@ -107,7 +107,7 @@ pub async fn reconcile<M: Members>(
 }
 
 /// Reads, validates and observes an ensemble, then plans and executes unless something blocks the reconcile.
-async fn look<M: Members>(
+async fn try_reconcile<M: Members>(
     context: &Context<M>,
     namespace: &str,
     name: &str,
@@ -118,15 +118,17 @@ async fn look<M: Members>(
         forget(context, namespace, name);
         return Ok(Action::await_change());
     };
-    context.metrics.looks(namespace, name, (context.clock)());
-    let object = match ownership::whose(context, object).await? {
-        Whose::Mine(object) => *object,
-        Whose::Another(again) => {
+    context
+        .metrics
+        .reconcile_started(namespace, name, (context.clock)());
+    let object = match ownership::resolve(context, object).await? {
+        Ownership::Owned(object) => *object,
+        Ownership::Foreign(again) => {
             forget(context, namespace, name);
             return Ok(Action::requeue(again));
         }
     };
-    context.defaults.key.renew(client).await;
+    context.defaults.key.reload(client).await;
     let ensemble = match validate::validate(&object, &context.defaults)? {
         Ok(ensemble) => ensemble,
         Err(invalid) => return refuse(context, &object, "InvalidSpec", &invalid.to_string()).await,
@@ -139,12 +141,12 @@ async fn look<M: Members>(
         );
         return refuse(context, &object, "NameTaken", &message).await;
     }
-    if !observed.of_earlier.is_empty() {
+    if !observed.owned_by_predecessor.is_empty() {
         let message = format!(
             "waiting until Kubernetes has deleted {}, which belongs to an earlier ensemble of this name",
-            observed.of_earlier.join(", ")
+            observed.owned_by_predecessor.join(", ")
         );
-        refuse(context, &object, LEAVING, &message).await?;
+        refuse(context, &object, REASON_EARLIER_ENSEMBLE, &message).await?;
         return Ok(Action::requeue(REQUEUE_DELETING));
     }
     let is_new = object
@@ -152,22 +154,22 @@ async fn look<M: Members>(
         .as_ref()
         .is_none_or(|s| s.ensemble_id.is_none());
     let ensemble = match is_new {
-        true => retained::take_over(ensemble, &observed),
+        true => retained::adopt(ensemble, &observed),
         false => Ok(ensemble),
     };
     match ensemble {
-        Ok(ensemble) => match observed.old.not_found(&ensemble) {
+        Ok(ensemble) => match observed.old.discovery_error(&ensemble) {
             Some(message) => {
                 refuse(context, &object, "OldEnsembleNotFound", &message).await?;
                 Ok(Action::requeue(REQUEUE_REFUSED))
             }
-            None => Box::pin(go_on(context, object, &ensemble, &observed)).await,
+            None => Box::pin(plan_and_execute(context, object, &ensemble, &observed)).await,
         },
-        Err(Hindrance::Leaving(message)) => {
-            refuse(context, &object, LEAVING, &message).await?;
+        Err(AdoptionBlocker::Terminating(message)) => {
+            refuse(context, &object, REASON_EARLIER_ENSEMBLE, &message).await?;
             Ok(Action::requeue(REQUEUE_DELETING))
         }
-        Err(Hindrance::Unclear(message)) => {
+        Err(AdoptionBlocker::AmbiguousVolumes(message)) => {
             refuse(context, &object, "VolumesUnclear", &message).await
         }
     }
@@ -176,12 +178,12 @@ async fn look<M: Members>(
 /// Drops the metrics and rollout state of an ensemble that was deleted or is managed by another operator.
 fn forget<M>(context: &Context<M>, namespace: &str, name: &str) {
     context.metrics.forget(namespace, name);
-    context.turns.forget(namespace, name);
+    context.rollout_gate.forget(namespace, name);
 }
 
 /// Plans from the observed state, executes the plan and publishes the resulting status. Objects are written with their
 /// observed `resourceVersion` as a precondition.
-async fn go_on<M: Members>(
+async fn plan_and_execute<M: Members>(
     context: &Context<M>,
     object: ZkEnsemble,
     ensemble: &ValidatedEnsemble,
@@ -192,53 +194,64 @@ async fn go_on<M: Members>(
     let mut plan = plan::plan(ensemble, observed, now);
     let before = object.status.clone();
     let reported = before.as_ref().and_then(|s| s.observed_generation);
-    context.turns.sees(ensemble, reported, plan.rests);
+    context
+        .rollout_gate
+        .observe(ensemble, reported, plan.is_converged);
     // Use the plan's bootstrap state and peer TLS phase for the rest of this reconcile.
     let mut planned = ensemble.clone();
     (planned.formation, planned.tls.peer_phase) = (plan.formation.clone(), plan.peer_tls);
     let ensemble = &planned;
     // Persist the plan's decisions first, so that an operator that restarts acts on the same ones.
-    let latched = status::latch(before.as_ref(), ensemble, &plan);
-    let object = write(context, object, namespace, name, &latched).await?;
-    let decided = latched.recovery.as_ref();
+    let persisted = status::with_decisions(before.as_ref(), ensemble, &plan);
+    let object = write_status(context, object, namespace, name, &persisted).await?;
+    let decided = persisted.recovery.as_ref();
     let known = before.as_ref().and_then(|status| status.recovery.as_ref());
     if let Some(decided) = decided.filter(|_| decided != known) {
-        events::recovered(&context.recorder, &object, decided).await;
+        events::publish_recovery(&context.recorder, &object, decided).await;
     }
-    let found = Found {
+    let found = ReconcileInput {
         object: &object,
         ensemble,
         observed,
         plan: &plan,
-        latched: &latched,
+        persisted: &persisted,
     };
-    let mut deeds = Deeds::default();
-    let done = Box::pin(deeds.carry_out(context, &found)).await;
+    let mut outcome = ReconcileOutcome::default();
+    let done = Box::pin(outcome.execute(context, &found)).await;
     let failed = match done {
-        Ok(()) if deeds.issued => return Ok(Action::requeue(REQUEUE_CONFLICT)),
+        Ok(()) if outcome.certificate_issued => return Ok(Action::requeue(REQUEUE_CONFLICT)),
         Ok(()) => None,
-        Err(error) if error.leaves_status() => Some(error),
+        Err(error) if error.allows_status_write() => Some(error),
         Err(error) => return Err(error),
     };
-    deeds.show(&mut plan);
-    deeds.tell(context, &object, before.as_ref()).await;
-    let said = deeds.failed.clone();
-    let status = status::report(Some(&latched), ensemble, observed, &plan, said, now);
-    let news = status::news(before.as_ref(), &status, observed);
-    events::happened(&context.recorder, &object, &news).await;
+    outcome.update_conditions(&mut plan);
+    outcome
+        .publish_events(context, &object, before.as_ref())
+        .await;
+    let step_failure = outcome.step_failure.clone();
+    let status = status::compose(
+        Some(&persisted),
+        ensemble,
+        observed,
+        &plan,
+        step_failure,
+        now,
+    );
+    let incidents = status::new_incidents(before.as_ref(), &status, observed);
+    events::publish_incidents(&context.recorder, &object, &incidents).await;
     log_changes(ensemble, before.as_ref(), &plan);
-    let view = View {
-        steps: deeds.stepped,
+    let view = MetricInputs {
+        step_attempted: outcome.step_attempted,
         found: Some((ensemble, observed)),
     };
-    let published = publish(context, object, &status, &view).await;
+    let published = publish_status(context, object, &status, &view).await;
     if let Some(error) = failed {
         return Err(error);
     }
     published?;
-    let again = match deeds.is_refused() {
-        true => plan.look_again.min(REQUEUE_REFUSED),
-        false => plan.look_again,
+    let again = match outcome.has_refusals() {
+        true => plan.requeue_after.min(REQUEUE_REFUSED),
+        false => plan.requeue_after,
     };
     Ok(Action::requeue(again))
 }
@@ -257,28 +270,28 @@ async fn refuse<M: Members>(
         message,
         "the ensemble is not changed"
     );
-    let status = status::refusal(object, reason, message, (context.clock)());
+    let status = status::compose_blocked(object, reason, message, (context.clock)());
     if object.status.as_ref() != Some(&status) {
-        events::refused(&context.recorder, object, reason, message).await;
-        context.metrics.refused(reason);
+        events::publish_blocked(&context.recorder, object, reason, message).await;
+        context.metrics.count_refusal(reason);
     }
-    publish(context, object.clone(), &status, &View::default()).await?;
+    publish_status(context, object.clone(), &status, &MetricInputs::default()).await?;
     Ok(Action::requeue(REQUEUE_INVALID))
 }
 
 /// Writes the status and updates the ensemble's metrics to match it.
-async fn publish<M: Members>(
+async fn publish_status<M: Members>(
     context: &Context<M>,
     object: ZkEnsemble,
     status: &ZkEnsembleStatus,
-    view: &View<'_>,
+    view: &MetricInputs<'_>,
 ) -> Result<(), ReconcileError> {
     let (namespace, name) = name_of(&object)?;
     let (namespace, name) = (namespace.to_owned(), name.to_owned());
     let before = object.clone();
-    write(context, object, &namespace, &name, status).await?;
+    write_status(context, object, &namespace, &name, status).await?;
     let now = (context.clock)();
-    context.metrics.shows(&before, status, view, now);
+    context.metrics.update_ensemble(&before, status, view, now);
     Ok(())
 }
 

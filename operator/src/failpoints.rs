@@ -89,7 +89,7 @@ pub struct Barrier {
 
 /// An enabled failpoint, parsed from e.g. `after:delete-pods:1:exit`.
 #[derive(Clone, Debug)]
-pub struct Switch {
+pub struct FailpointRule {
     /// The failpoint to trigger.
     pub site: Site,
     /// Triggers on the nth time that the failpoint is reached, counting from 1.
@@ -104,12 +104,12 @@ pub struct Switch {
     "{0:?} is not a failpoint; write before:CALL:N:exit, after:CALL:N:exit, before:CALL:N:error or \
      after:CALL:N:error, where N is 1 or more and CALL one of {calls}", calls = CALLS.join(", ")
 )]
-pub struct NoSwitch(String);
+pub struct ParseFailpointError(String);
 
-impl FromStr for Switch {
-    type Err = NoSwitch;
+impl FromStr for FailpointRule {
+    type Err = ParseFailpointError;
 
-    fn from_str(text: &str) -> Result<Self, NoSwitch> {
+    fn from_str(text: &str) -> Result<Self, ParseFailpointError> {
         let read = || {
             let mut words = text.split(':');
             let when = match words.next()? {
@@ -128,7 +128,7 @@ impl FromStr for Switch {
             let site = Site { when, call };
             words.next().is_none().then_some(Self { site, nth, action })
         };
-        read().ok_or_else(|| NoSwitch(text.to_owned()))
+        read().ok_or_else(|| ParseFailpointError(text.to_owned()))
     }
 }
 
@@ -137,10 +137,10 @@ impl FromStr for Switch {
 pub enum Fault {
     /// The error injected by an enabled failpoint.
     #[error("failpoint {0}")]
-    Asked(Site),
+    Injected(Site),
     /// The call is missing from [`CALLS`].
     #[error("{0} has no failpoint: add it to failpoints::CALLS")]
-    Unnamed(String),
+    UnknownCall(String),
 }
 
 /// The enabled failpoints of a process, and a hit count for every failpoint.
@@ -149,7 +149,7 @@ pub struct Failpoints(Arc<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    switches: Vec<Switch>,
+    rules: Vec<FailpointRule>,
     /// Probability, in thousandths, that the process exits at any failpoint that it reaches.
     exits_per_mille: u64,
     reached: Mutex<BTreeMap<Site, u32>>,
@@ -157,17 +157,17 @@ struct State {
 
 impl Failpoints {
     /// Enables the given failpoints.
-    pub fn new(switches: Vec<Switch>) -> Self {
+    pub fn new(rules: Vec<FailpointRule>) -> Self {
         Self(Arc::new(State {
-            switches,
+            rules,
             ..State::default()
         }))
     }
 
     /// Enables the given failpoints, and also exits at any failpoint with a probability of `exits_per_mille` / 1000.
-    pub fn at_random(switches: Vec<Switch>, exits_per_mille: u64) -> Self {
+    pub fn with_random_exits(rules: Vec<FailpointRule>, exits_per_mille: u64) -> Self {
         Self(Arc::new(State {
-            switches,
+            rules,
             exits_per_mille,
             ..State::default()
         }))
@@ -193,7 +193,7 @@ impl Failpoints {
     /// Fails if the failpoint injects an error, or `name` is not in [`CALLS`].
     pub async fn hit(&self, when: When, name: &str) -> Result<(), Fault> {
         let call = CALLS.into_iter().find(|call| *call == name);
-        let call = call.ok_or_else(|| Fault::Unnamed(name.to_owned()))?;
+        let call = call.ok_or_else(|| Fault::UnknownCall(name.to_owned()))?;
         let site = Site { when, call };
         let nth = {
             let mut counts = self.counts();
@@ -201,16 +201,16 @@ impl Failpoints {
             *count = count.saturating_add(1);
             *count
         };
-        let mut switches = self.0.switches.iter();
-        let Some(switch) = switches.find(|switch| switch.site == site && switch.nth == nth) else {
+        let mut rules = self.0.rules.iter();
+        let Some(rule) = rules.find(|switch| switch.site == site && switch.nth == nth) else {
             if RandomState::new().hash_one(nth) % 1000 < self.0.exits_per_mille {
                 exit(site, nth);
             }
             return Ok(());
         };
-        match &switch.action {
+        match &rule.action {
             Action::Exit => exit(site, nth),
-            Action::Error => Err(Fault::Asked(site)),
+            Action::Error => Err(Fault::Injected(site)),
             #[cfg(test)]
             Action::Unwind => std::panic::resume_unwind(Box::new(Killed)),
             #[cfg(test)]
@@ -235,7 +235,7 @@ mod tests {
     #[test]
     fn switches_are_read_and_what_is_none_is_refused() {
         for site in Site::all() {
-            let switch: Switch = format!("{site}:3:exit").parse().unwrap();
+            let switch: FailpointRule = format!("{site}:3:exit").parse().unwrap();
             assert_eq!((switch.site, switch.nth), (site, 3));
             assert!(matches!(switch.action, Action::Exit));
         }
@@ -248,7 +248,7 @@ mod tests {
             "after:delete-nodes:1:exit",
             "after:delete-pods:1:exit:2",
         ] {
-            let why = wrong.parse::<Switch>().unwrap_err().to_string();
+            let why = wrong.parse::<FailpointRule>().unwrap_err().to_string();
             assert!(why.contains("one of get-leases"), "{why}");
         }
     }
@@ -263,6 +263,6 @@ mod tests {
         }
         assert_eq!(outcomes, [true, true, true, false, true, true]);
         let unnamed = failpoints.hit(When::Before, "delete-nodes").await;
-        assert!(matches!(unnamed, Err(Fault::Unnamed(_))), "{unnamed:?}");
+        assert!(matches!(unnamed, Err(Fault::UnknownCall(_))), "{unnamed:?}");
     }
 }

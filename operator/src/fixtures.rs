@@ -10,17 +10,17 @@ pub(crate) use quorate_crd::fixtures::{backup, ensemble, from_backup, issuer, li
 use quorate_crd::{Bootstrap, ClientTlsMode, FromEnsemble, ObserverZone, Observers, PeerTlsMode};
 
 use crate::ensemble::build;
-use crate::ensemble::build::Servers;
+use crate::ensemble::build::ServerGroup;
 use crate::ensemble::observe::{
-    BackupPod, Fault, Observed, ObserverPods, Origin, ServerPod, ServerSet, ServerVolume,
-    SetIdentity,
+    BackupPod, Fault, Observed, ObserverPods, ServerPod, ServerSet, ServerVolume, SetIdentity,
+    VolumeOrigin,
 };
 use crate::ensemble::validate::backup::BACKUP_ID;
 use crate::ensemble::validate::issuing::IssuingRules;
 use crate::ensemble::validate::observers::ObserverGroup;
-use crate::ensemble::validate::{Defaults, ValidatedEnsemble, validate};
+use crate::ensemble::validate::{OperatorSettings, ValidatedEnsemble, validate};
 use crate::members::{
-    ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedRole, RootKey,
+    ConfigVersion, Learner, MemberReport, ReportedConfig, ReportedHistory, ReportedRole, RootKey,
 };
 
 /// The fixed current time of all tests. Fixture objects were created an hour earlier.
@@ -32,8 +32,8 @@ pub(crate) fn seconds_ago(seconds: i64) -> Timestamp {
     Timestamp::from_second(1_800_000_000 - seconds).unwrap()
 }
 
-pub(crate) fn defaults() -> Defaults {
-    Defaults {
+pub(crate) fn defaults() -> OperatorSettings {
+    OperatorSettings {
         pods: Default::default(),
         key: RootKey::from_bytes(&[7; 32]).unwrap().into(),
         server_image: "registry.example/quorate:1".to_owned(),
@@ -103,7 +103,7 @@ pub(crate) fn valid_from_ensemble(replicas: i32) -> ValidatedEnsemble {
 
 /// The observed state of a healthy, idle ensemble: all pods have the desired revision and follow `leader`.
 pub(crate) fn healthy(ensemble: &ValidatedEnsemble, leader: u8) -> Observed {
-    let members = ensemble.founders().voters;
+    let members = ensemble.initial_membership().voters;
     let voters = members
         .iter()
         .map(|id| (*id, voter(ensemble, *id, &members, leader)));
@@ -111,12 +111,12 @@ pub(crate) fn healthy(ensemble: &ValidatedEnsemble, leader: u8) -> Observed {
         voter_set: Some(ServerSet {
             template_fingerprint: Some(build::template_fingerprint(
                 ensemble,
-                Servers::Voters,
+                ServerGroup::Voters,
                 &build::ConfigHashes::default(),
             )),
             update_revision: Some("new".to_owned()),
             created: Some(seconds_ago(3600)),
-            voter_replicas: ensemble.formation.voters,
+            replicas: ensemble.formation.voters,
             identity: SetIdentity {
                 uid: "uid-of-set".to_owned(),
                 version: "7".to_owned(),
@@ -161,8 +161,13 @@ pub(crate) fn healthy(ensemble: &ValidatedEnsemble, leader: u8) -> Observed {
 /// A healthy backup pod whose agent has uploaded all writes.
 fn backed_up(ensemble: &ValidatedEnsemble, leader: u8) -> BackupPod {
     let config_hashes = build::ConfigHashes::default();
-    let template = build::template_fingerprint(ensemble, Servers::Backup, &config_hashes);
-    let mut pod = voter(ensemble, BACKUP_ID, &ensemble.founders().voters, leader);
+    let template = build::template_fingerprint(ensemble, ServerGroup::Backup, &config_hashes);
+    let mut pod = voter(
+        ensemble,
+        BACKUP_ID,
+        &ensemble.initial_membership().voters,
+        leader,
+    );
     pod.pod = ensemble.backup_pod();
     if let Some(report) = &mut pod.report {
         report.role = ReportedRole::Observer;
@@ -172,14 +177,14 @@ fn backed_up(ensemble: &ValidatedEnsemble, leader: u8) -> BackupPod {
             template_fingerprint: Some(template),
             update_revision: Some("new".to_owned()),
             created: Some(seconds_ago(3600)),
-            voter_replicas: 1,
+            replicas: 1,
             claim_size: Some(ensemble.storage.size.clone()),
             log_claim_size: ensemble.log_storage.as_ref().map(|log| log.size.clone()),
             settings_hash: Some(build::settings_revision(ensemble)),
             ..ServerSet::default()
         }),
         pod: Some(pod),
-        end: None,
+        agent_exit: None,
         report: Some(BackupPage {
             archived_at: Some(seconds_ago(20)),
             archived_zxid: Some("0x100000005".to_owned()),
@@ -199,7 +204,7 @@ fn observers(
     members: &BTreeSet<u8>,
     leader: u8,
 ) -> ObserverPods {
-    let servers = Servers::Observers(group);
+    let servers = ServerGroup::Observers(group);
     let pod = |id: u8| {
         let mut pod = voter(ensemble, id, members, leader);
         pod.pod = ensemble.observer_pod(group, id);
@@ -219,13 +224,13 @@ fn observers(
             )),
             update_revision: Some("new".to_owned()),
             created: Some(seconds_ago(3600)),
-            voter_replicas: group.replicas,
+            replicas: group.replicas,
             identity: SetIdentity::default(),
             claim_size: None,
             settings_hash: Some(build::settings_revision(ensemble)),
             ..ServerSet::default()
         }),
-        pods: group.wanted().map(|id| (id, pod(id))).collect(),
+        pods: group.desired_ids().map(|id| (id, pod(id))).collect(),
     }
 }
 
@@ -265,7 +270,7 @@ pub(crate) fn voter(
             serving: true,
             leader: Some(leader),
             epoch: 1,
-            history: History::Whole,
+            history: ReportedHistory::Whole,
             zxid_logged: "0x100000005".to_owned(),
             restored: None,
             migration: None,
@@ -311,10 +316,10 @@ pub(crate) fn volume(ensemble: &ValidatedEnsemble, id: u8) -> ServerVolume {
         capacity: Some(ensemble.storage.size.clone()),
         class: Some("fast".to_owned()),
         expandable: Some(true),
-        pending_since: None,
-        trouble: None,
+        resize_pending_since: None,
+        resize_error: None,
         owned: false,
-        origin: Origin::default(),
+        origin: VolumeOrigin::default(),
         lacks_metadata: false,
     }
 }
@@ -343,8 +348,8 @@ impl Observed {
         let mut observed = self.starting(id, 300);
         let voter = observed.voter_mut(id);
         voter.crashing = true;
-        voter.trouble = Some("ended with code 1: zoo.cfg: tickTime: not a number".to_owned());
-        voter.fault = Some(Fault::End);
+        voter.problem = Some("ended with code 1: zoo.cfg: tickTime: not a number".to_owned());
+        voter.fault = Some(Fault::Exited);
         observed
     }
 

@@ -50,13 +50,13 @@ pub enum KeyError {
 #[derive(Clone, Debug)]
 pub struct OperatorKey {
     /// The Secret to reload the key from; `None` for a fixed key.
-    place: Option<Place>,
-    known: Arc<Mutex<RootKey>>,
+    secret: Option<KeySecretRef>,
+    cached: Arc<Mutex<RootKey>>,
 }
 
 /// Namespace and name of the root key's Secret.
 #[derive(Clone, Debug)]
-struct Place {
+struct KeySecretRef {
     namespace: String,
     name: String,
 }
@@ -64,8 +64,8 @@ struct Place {
 impl From<RootKey> for OperatorKey {
     fn from(key: RootKey) -> Self {
         Self {
-            place: None,
-            known: Arc::new(Mutex::new(key)),
+            secret: None,
+            cached: Arc::new(Mutex::new(key)),
         }
     }
 }
@@ -73,20 +73,20 @@ impl From<RootKey> for OperatorKey {
 impl OperatorKey {
     /// Derives the operator's credential for the ensemble with this uid.
     pub fn credential(&self, ensemble_uid: &str) -> Credential {
-        self.known().credential(ensemble_uid)
+        self.cached().credential(ensemble_uid)
     }
 
     /// Reloads the root key from its Secret. On failure, logs a warning and keeps the cached key.
-    pub async fn renew(&self, client: &Client) {
-        let Some(place) = &self.place else {
+    pub async fn reload(&self, client: &Client) {
+        let Some(place) = &self.secret else {
             return;
         };
-        let known = self.known().clone();
-        match read(client, place, Some(&known)).await {
+        let known = self.cached().clone();
+        match read_or_create(client, place, Some(&known)).await {
             Ok(key) if key == known => {}
             Ok(key) => {
                 tracing::info!(secret = %place.name, "using a new key");
-                *self.known() = key;
+                *self.cached() = key;
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot read the key again; using the previous one")
@@ -94,9 +94,9 @@ impl OperatorKey {
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, RootKey> {
+    fn cached(&self) -> MutexGuard<'_, RootKey> {
         // Ignore poisoning: the key is only ever replaced as a whole.
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cached.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -107,22 +107,22 @@ impl OperatorKey {
 ///
 /// Fails if the Secret cannot be read or created, or holds an invalid key.
 pub async fn ensure(client: &Client, namespace: &str, name: &str) -> Result<OperatorKey, KeyError> {
-    let place = Place {
+    let secret = KeySecretRef {
         namespace: namespace.to_owned(),
         name: name.to_owned(),
     };
-    let key = read(client, &place, None).await?;
+    let key = read_or_create(client, &secret, None).await?;
     Ok(OperatorKey {
-        place: Some(place),
+        secret: Some(secret),
         ..key.into()
     })
 }
 
 /// Reads the root key from its Secret. A missing Secret is created with a new key, and with `known` as the previous
 /// key.
-async fn read(
+async fn read_or_create(
     client: &Client,
-    Place { namespace, name }: &Place,
+    KeySecretRef { namespace, name }: &KeySecretRef,
     known: Option<&RootKey>,
 ) -> Result<RootKey, KeyError> {
     let api: Api<Secret> = Api::namespaced(client.clone(), namespace);
@@ -133,7 +133,7 @@ async fn read(
     let found = match api.get_opt(name).await.map_err(failed)? {
         Some(secret) => secret,
         None => match api
-            .create(&PostParams::default(), &fresh(name, known)?)
+            .create(&PostParams::default(), &new_secret(name, known)?)
             .await
         {
             Ok(secret) => secret,
@@ -154,13 +154,13 @@ async fn read(
     };
     let key = of(FIELD)?;
     match data.contains_key(PREVIOUS) {
-        true => Ok(key.after(&of(PREVIOUS)?)),
+        true => Ok(key.with_previous(&of(PREVIOUS)?)),
         false => Ok(key),
     }
 }
 
 /// Builds a Secret with a new random root key and, if given, the previous key.
-fn fresh(name: &str, previous: Option<&RootKey>) -> Result<Secret, KeyError> {
+fn new_secret(name: &str, previous: Option<&RootKey>) -> Result<Secret, KeyError> {
     let mut bytes = [0; KEY_LEN];
     getrandom::fill(&mut bytes).map_err(|error| KeyError::Random(error.into()))?;
     let previous = previous.map(|key| (PREVIOUS, key.bytes().to_vec()));

@@ -6,8 +6,8 @@
 
 mod candidate;
 mod lease;
-mod witness;
+mod probe;
 
-pub use candidate::{Candidate, Record, Turn};
+pub use candidate::{Candidate, ElectionRecord, LeaseAction};
 pub use lease::Leadership;
-pub use witness::{NotSeen, see_operator};
+pub use probe::{LeaseProbeError, wait_for_active_operator};

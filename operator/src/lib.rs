@@ -27,8 +27,8 @@ pub mod log_levels;
 pub mod members;
 pub mod metrics;
 pub mod quantity;
-pub mod read_again;
 #[cfg(test)]
-mod rights;
+mod rbac_tests;
+pub mod read_retry;
 pub mod scope;
 pub mod traces;

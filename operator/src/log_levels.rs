@@ -8,7 +8,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_telemetry::{BadLevels, Levels, Log};
+use quorate_telemetry::{Levels, Log, ParseLevelsError};
 use tokio::task::spawn_blocking;
 
 /// Interval at which the log level file is polled.
@@ -32,7 +32,7 @@ async fn follow(log: Log, file: PathBuf, period: Duration) {
         };
         // Act only on changes, so that a persistent error is logged once.
         if last.as_ref() != Some(&found) {
-            take(&log, &file, &found);
+            apply(&log, &file, &found);
             last = Some(found);
         }
         tokio::time::sleep(period).await;
@@ -47,15 +47,15 @@ fn read(path: &Path) -> Result<Levels, String> {
         .map_err(|e| e.to_string())?;
     // Strip the byte order mark that some editors add.
     let text = text.trim_start_matches('\u{feff}').trim();
-    text.parse().map_err(|e: BadLevels| e.to_string())
+    text.parse().map_err(|e: ParseLevelsError| e.to_string())
 }
 
 /// Applies the parsed log levels. On an error, logs a warning and keeps the current levels.
-fn take(log: &Log, file: &Path, found: &Result<Levels, String>) {
+fn apply(log: &Log, file: &Path, found: &Result<Levels, String>) {
     match found {
-        Ok(levels) => log.set(Some(levels.clone())),
+        Ok(levels) => log.set_configured(Some(levels.clone())),
         Err(e) => {
-            let stay = log.in_force().levels;
+            let stay = log.active_levels().levels;
             tracing::warn!(file = %file.display(), "the log levels stay {stay}: {e}");
         }
     }
@@ -65,16 +65,16 @@ fn take(log: &Log, file: &Path, found: &Result<Levels, String>) {
 mod tests {
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     /// Waits until `levels` are the active log levels.
-    async fn waits_for(log: &Log, levels: &str) {
-        let look = async {
-            while log.in_force().levels != levels {
+    async fn wait_for(log: &Log, levels: &str) {
+        let poll = async {
+            while log.active_levels().levels != levels {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, look).await.unwrap();
+        tokio::time::timeout(TIMEOUT, poll).await.unwrap();
     }
 
     #[tokio::test]
@@ -83,23 +83,23 @@ mod tests {
         std::fs::create_dir_all(&directory).unwrap();
         let file = directory.join("level");
         std::fs::write(&file, "warn\n").unwrap();
-        let log = Log::unread();
+        let log = Log::detached();
         let watching = tokio::spawn(follow(log.clone(), file.clone(), Duration::from_millis(1)));
-        waits_for(&log, "warn").await;
+        wait_for(&log, "warn").await;
         std::fs::write(&file, "\u{feff}info,kube=debug\r\n").unwrap();
-        waits_for(&log, "info,kube=debug").await;
+        wait_for(&log, "info,kube=debug").await;
         watching.abort();
         std::fs::remove_dir_all(&directory).unwrap();
     }
 
     #[test]
     fn what_is_no_level_changes_nothing() {
-        let log = Log::unread();
+        let log = Log::detached();
         let file = Path::new("/no/such/file");
-        take(&log, file, &Ok(Levels::warn()));
+        apply(&log, file, &Ok(Levels::warn()));
         let bad = read(file);
         assert!(bad.is_err());
-        take(&log, file, &bad);
-        assert_eq!(log.in_force().levels, "warn");
+        apply(&log, file, &bad);
+        assert_eq!(log.active_levels().levels, "warn");
     }
 }

@@ -16,20 +16,20 @@ use kube::api::{Api, ListParams};
 use kube::client::ClientBuilder;
 use kube::runtime::events::{Recorder, Reporter};
 use quorate_crd::{ZkEnsemble, api_reference, chart_schema, crd_yaml};
-use quorate_operator::call_limit::{self, CallLimit};
-use quorate_operator::ensemble::validate::Defaults;
+use quorate_operator::call_limit::{self, CallTimeoutLayer};
+use quorate_operator::ensemble::validate::OperatorSettings;
 use quorate_operator::ensemble::validate::issuing::{AllowedHostName, AllowedIssuer, IssuingRules};
 use quorate_operator::ensemble::validate::pods::{Permission, PodRules};
 use quorate_operator::ensemble::{Context, controller};
 #[cfg(feature = "failpoints")]
-use quorate_operator::failpoints::{FailpointLayer, FailpointMembers, Failpoints, Switch};
+use quorate_operator::failpoints::{FailpointLayer, FailpointMembers, FailpointRule, Failpoints};
 use quorate_operator::health::{self, Readiness};
-use quorate_operator::leadership::{Leadership, see_operator};
+use quorate_operator::leadership::{Leadership, wait_for_active_operator};
 use quorate_operator::members::{HttpMembers, Members};
 use quorate_operator::metrics::Metrics;
 use quorate_operator::scope::{self, Scope};
 use quorate_operator::traces::{ReconcileTraces, TracedMembers};
-use quorate_operator::{key, log_levels, read_again};
+use quorate_operator::{key, log_levels, read_retry};
 use quorate_telemetry::traces::{Collector, Endpoint};
 use quorate_telemetry::{Levels, Log, LogFormat, MovedModules, Targets};
 use tokio::runtime::Handle;
@@ -76,11 +76,11 @@ struct RunArguments {
     #[arg(long, env = "QUORATE_POD_NAME", default_value = "quorate-operator")]
     pod_name: String,
     #[command(flatten)]
-    place: PlaceArguments,
+    place: ScopeArguments,
     /// Comma-separated failpoints to turn on, e.g. after:delete-pods:1:exit
     #[cfg(feature = "failpoints")]
     #[arg(long, env = "QUORATE_FAILPOINTS", value_delimiter = ',')]
-    failpoints: Vec<Switch>,
+    failpoints: Vec<FailpointRule>,
     /// Probability, in thousandths, that the operator exits at a failpoint
     #[cfg(feature = "failpoints")]
     #[arg(long, env = "QUORATE_FAILPOINT_EXITS", default_value_t = 0)]
@@ -101,7 +101,7 @@ struct RunArguments {
 
 /// Options for the operators' Lease and the namespaces to watch.
 #[derive(Debug, clap::Args)]
-struct PlaceArguments {
+struct ScopeArguments {
     /// Namespace of the operators' Lease and key Secret. Defaults to the namespace of the kubeconfig's context
     #[arg(long, env = "QUORATE_POD_NAMESPACE")]
     pod_namespace: Option<String>,
@@ -113,7 +113,7 @@ struct PlaceArguments {
     namespaces: Vec<String>,
 }
 
-impl PlaceArguments {
+impl ScopeArguments {
     /// Returns the namespace of the operators' Lease and key Secret.
     fn namespace(&self, client: &Client) -> String {
         let given = self.pod_namespace.clone();
@@ -197,7 +197,7 @@ impl TraceArguments {
 #[derive(Debug, clap::Args)]
 struct CheckArguments {
     #[command(flatten)]
-    place: PlaceArguments,
+    place: ScopeArguments,
     /// Timeout in seconds
     #[arg(long, default_value_t = 60)]
     within: u64,
@@ -240,7 +240,7 @@ async fn check(arguments: &CheckArguments) -> anyhow::Result<()> {
         .context("cannot find the configuration of a Kubernetes cluster")?;
     let place = &arguments.place;
     let scope = place.scope()?;
-    for namespace in scope.places() {
+    for namespace in scope.watch_targets() {
         let ensembles: Api<ZkEnsemble> = scope::api(&client, namespace);
         ensembles
             .list(&ListParams::default().limit(1))
@@ -249,7 +249,7 @@ async fn check(arguments: &CheckArguments) -> anyhow::Result<()> {
     }
     let namespace = place.namespace(&client);
     let within = Duration::from_secs(arguments.within);
-    let operator = see_operator(client, &namespace, &place.lease, within).await?;
+    let operator = wait_for_active_operator(client, &namespace, &place.lease, within).await?;
     writeln!(std::io::stdout(), "{operator} is active").context("cannot print")
 }
 
@@ -283,16 +283,16 @@ async fn run(arguments: RunArguments, log: Log) -> anyhow::Result<()> {
     );
     let served =
         served.map(|end| end.with_context(|| format!("cannot listen on {}", arguments.listen)));
-    let worked = work(&arguments, &scope, readiness, metrics, &traces, stop);
+    let worked = run_controller(&arguments, &scope, readiness, metrics, &traces, stop);
     let ended = futures::try_join!(served, worked);
-    traces.end().await;
+    traces.shutdown().await;
     ended?;
     tracing::info!("stopped");
     Ok(())
 }
 
 /// Waits for the CRD and the Lease, then runs the controller until shutdown or until the Lease is lost.
-async fn work(
+async fn run_controller(
     arguments: &RunArguments,
     scope: &Scope,
     readiness: Readiness,
@@ -300,7 +300,7 @@ async fn work(
     traces: &ReconcileTraces,
     stop: watch::Receiver<bool>,
 ) -> anyhow::Result<()> {
-    let (client, members) = ways_out(arguments, traces)
+    let (client, members) = build_clients(arguments, traces)
         .await
         .context("cannot find the configuration of a Kubernetes cluster")?;
     tokio::select! {
@@ -309,12 +309,12 @@ async fn work(
     }
     readiness.set();
     tracing::info!(image = %arguments.server_image, namespaces = ?arguments.place.namespaces, "operator started");
-    let leadership = Arc::new(lead(&client, arguments));
+    let leadership = Arc::new(new_leadership(&client, arguments));
     tokio::select! {
-        () = leadership.acquired() => {}
+        () = leadership.acquire() => {}
         () = stopped(stop.clone()) => return Ok(()),
     }
-    metrics.leads(true);
+    metrics.set_leading(true);
     let namespace = arguments.place.namespace(&client);
     let key = key::ensure(
         &client,
@@ -326,7 +326,7 @@ async fn work(
         client: client.clone(),
         members,
         leadership: leadership.clone(),
-        defaults: Defaults {
+        defaults: OperatorSettings {
             key,
             server_image: arguments.server_image.clone(),
             cluster_domain: arguments.cluster_domain.clone(),
@@ -337,18 +337,18 @@ async fn work(
         metrics: metrics.clone(),
         clock: Timestamp::now,
         recorder: Recorder::new(client, reporter(arguments)),
-        ledger: Arc::default(),
-        neighbours: Arc::default(),
-        turns: Arc::default(),
+        cache: Arc::default(),
+        ownership: Arc::default(),
+        rollout_gate: Arc::default(),
         traces: traces.clone(),
     };
     let ended = tokio::select! {
         () = controller::run(Arc::new(context), scope, stopped(stop)) => Ok(()),
         // Losing the Lease cancels all reconciles and exits; the restarted process waits for the Lease again.
-        () = leadership.lost() => Err(anyhow::anyhow!("another operator may be active")),
+        () = leadership.renew_until_lost() => Err(anyhow::anyhow!("another operator may be active")),
     };
-    metrics.leads(false);
-    leadership.give_back().await;
+    metrics.set_leading(false);
+    leadership.release().await;
     ended
 }
 
@@ -361,30 +361,30 @@ async fn configuration() -> Result<Config, kube::config::InferConfigError> {
 
 /// Builds the clients for the API server and for the ensembles' servers.
 #[cfg(not(feature = "failpoints"))]
-async fn ways_out(
+async fn build_clients(
     _: &RunArguments,
     traces: &ReconcileTraces,
 ) -> anyhow::Result<(Client, impl Members + Clone)> {
     let client = ClientBuilder::try_from(configuration().await?)?
-        .with_layer(&call_limit::again()?)
-        .with_layer(&CallLimit::default())
-        .with_layer(&read_again::layer())
+        .with_layer(&call_limit::retry_layer()?)
+        .with_layer(&CallTimeoutLayer::default())
+        .with_layer(&read_retry::layer())
         .build();
     Ok((client, TracedMembers::new(HttpMembers, traces.clone())))
 }
 
 /// Builds the clients for the API server and for the ensembles' servers, both with failpoints.
 #[cfg(feature = "failpoints")]
-async fn ways_out(
+async fn build_clients(
     arguments: &RunArguments,
     traces: &ReconcileTraces,
 ) -> anyhow::Result<(Client, impl Members + Clone)> {
     let switches = arguments.failpoints.clone();
-    let failpoints = Failpoints::at_random(switches, arguments.failpoint_exits);
+    let failpoints = Failpoints::with_random_exits(switches, arguments.failpoint_exits);
     let client = ClientBuilder::try_from(configuration().await?)?
-        .with_layer(&call_limit::again()?)
-        .with_layer(&CallLimit::default())
-        .with_layer(&read_again::layer())
+        .with_layer(&call_limit::retry_layer()?)
+        .with_layer(&CallTimeoutLayer::default())
+        .with_layer(&read_retry::layer())
         .with_layer(&FailpointLayer(failpoints.clone()))
         .build();
     let members = FailpointMembers::new(HttpMembers, failpoints);
@@ -393,7 +393,7 @@ async fn ways_out(
 
 /// Creates this process's leader election candidate. A random suffix keeps its identity unique across container
 /// restarts in the same pod.
-fn lead(client: &Client, arguments: &RunArguments) -> Leadership {
+fn new_leadership(client: &Client, arguments: &RunArguments) -> Leadership {
     let random = RandomState::new().hash_one(std::process::id());
     let me = format!("{}_{random:016x}", arguments.pod_name);
     let namespace = arguments.place.namespace(client);
@@ -433,8 +433,8 @@ async fn stopped(mut flag: watch::Receiver<bool>) {
 
 /// Waits until ZkEnsembles can be listed, because a Helm chart may install the CRD and the operator at the same time.
 async fn wait_for_crd(client: &Client, scope: &Scope) {
-    let place = scope.places().first().copied().flatten();
-    let api: Api<ZkEnsemble> = scope::api(client, place);
+    let namespace = scope.watch_targets().first().copied().flatten();
+    let api: Api<ZkEnsemble> = scope::api(client, namespace);
     while let Err(error) = api.list(&ListParams::default().limit(1)).await {
         tracing::warn!(%error, "cannot list ZkEnsembles yet");
         tokio::time::sleep(START_RETRY).await;

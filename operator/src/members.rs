@@ -19,30 +19,31 @@ use quorate_admin::{ADMIN_PORT, BACKUP_PORT, BackupPage};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use self::http::{Question, exchange};
+use self::http::{MemberRequest, exchange};
 
 pub use credential::{Credential, KEY_LEN, RootKey};
 pub use old::OldReport;
 pub use report::{
-    ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedMigration, ReportedRole,
+    ConfigVersion, Learner, MemberReport, ReportedConfig, ReportedHistory, ReportedMigration,
+    ReportedRole,
 };
 
 /// Timeout of a server status request: far above a round trip, and below the requeue interval.
-const STATUS_WITHIN: Duration = Duration::from_secs(2);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Timeout of a reconfiguration request; longer than the server's own timeout.
-const CHANGE_WITHIN: Duration = Duration::from_secs(35);
+const RECONFIG_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// Timeout of a bootstrap or migration vote request. Shorter than the Lease duration, because such a request must not
 /// arrive after another operator has taken over.
-const FORM_WITHIN: Duration = Duration::from_secs(5);
+const VOTE_COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of characters of a server's error message that are shown to users.
-const WORDS_LEN_MAX: usize = 300;
+const ERROR_MESSAGE_LEN_MAX: usize = 300;
 
 /// A failure to get a usable response from a server.
 #[derive(Debug, thiserror::Error)]
-pub enum Silence {
+pub enum MemberCallError {
     /// The server did not respond within the given timeout.
     #[error("no answer within {} s", .0.as_secs())]
     Timeout(Duration),
@@ -60,24 +61,24 @@ pub enum Silence {
     Parse(#[source] serde_json::Error),
     /// The request could not be built, or a failpoint injected an error.
     #[error("cannot create the request: {0}")]
-    Unaskable(String),
+    InvalidRequest(String),
 }
 
 /// A command to a server that was rejected or whose outcome is unknown.
 #[derive(Debug, thiserror::Error)]
-pub enum Undone {
+pub enum MemberCommandError {
     /// The server rejected the command with this error message.
     #[error("refused: {0}")]
     Refused(String),
     /// The command may or may not have been executed; the next reconcile observes the result.
     #[error(transparent)]
-    Unknown(#[from] Silence),
+    Unknown(#[from] MemberCallError),
 }
 
 /// Body of `POST /v1/reconfig`: a membership change that is conditional on the current config version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Change {
+pub struct MembershipChange {
     /// The config version that the change applies to, in hexadecimal.
     pub from_version: String,
     /// The `server.N=...` lines of members to add or update.
@@ -88,7 +89,7 @@ pub struct Change {
 
 /// Parameters of the request that allows an empty server to vote in a new ensemble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Beginning<'a> {
+pub struct BootstrapRequest<'a> {
     /// Id of the ensemble being bootstrapped.
     pub ensemble_id: &'a str,
     /// Instance id of the observed server process; a restarted process rejects the request.
@@ -122,25 +123,31 @@ pub struct VoteRequest<'a> {
 /// Client interface to an ensemble's servers. Tests substitute simulated servers.
 pub trait Members: Send + Sync + 'static {
     /// Fetches the status of the server at `ip`.
-    fn ask(&self, ip: IpAddr) -> impl Future<Output = Result<MemberReport, Silence>> + Send;
+    fn fetch_status(
+        &self,
+        ip: IpAddr,
+    ) -> impl Future<Output = Result<MemberReport, MemberCallError>> + Send;
 
     /// Allows the empty server at `ip` to vote because its ensemble is being bootstrapped. Valid only for the observed
     /// process: after a restart, the empty volume might be a different one.
-    fn form(
+    fn bootstrap(
         &self,
         ip: IpAddr,
         credential: &Credential,
-        beginning: Beginning<'_>,
-    ) -> impl Future<Output = Result<(), Undone>> + Send;
+        request: BootstrapRequest<'_>,
+    ) -> impl Future<Output = Result<(), MemberCommandError>> + Send;
 
     /// Fetches the backup status from the agent in the pod at `ip`.
-    fn ask_backup(&self, ip: IpAddr) -> impl Future<Output = Result<BackupPage, Silence>> + Send;
+    fn fetch_backup_status(
+        &self,
+        ip: IpAddr,
+    ) -> impl Future<Output = Result<BackupPage, MemberCallError>> + Send;
 
     /// Fetches the status of a server being migrated from, using four-letter words on its client port.
-    fn ask_old(
+    fn fetch_old_status(
         &self,
         address: SocketAddr,
-    ) -> impl Future<Output = Result<OldReport, Silence>> + Send;
+    ) -> impl Future<Output = Result<OldReport, MemberCallError>> + Send;
 
     /// Tells the new server at `ip` to take over or give back the vote of an old server.
     fn move_vote(
@@ -148,15 +155,15 @@ pub trait Members: Send + Sync + 'static {
         ip: IpAddr,
         credential: &Credential,
         request: VoteRequest<'_>,
-    ) -> impl Future<Output = Result<(), Undone>> + Send;
+    ) -> impl Future<Output = Result<(), MemberCommandError>> + Send;
 
     /// Sends a membership change to the server at `ip`.
     fn reconfigure(
         &self,
         ip: IpAddr,
         credential: &Credential,
-        change: &Change,
-    ) -> impl Future<Output = Result<(), Undone>> + Send;
+        change: &MembershipChange,
+    ) -> impl Future<Output = Result<(), MemberCommandError>> + Send;
 }
 
 /// The production `Members` client, which sends requests directly to the pods' IP addresses.
@@ -164,26 +171,33 @@ pub trait Members: Send + Sync + 'static {
 pub struct HttpMembers;
 
 impl Members for HttpMembers {
-    async fn ask(&self, ip: IpAddr) -> Result<MemberReport, Silence> {
-        report_of(SocketAddr::new(ip, ADMIN_PORT)).await
+    async fn fetch_status(&self, ip: IpAddr) -> Result<MemberReport, MemberCallError> {
+        get_report(SocketAddr::new(ip, ADMIN_PORT)).await
     }
 
-    async fn form(
+    async fn bootstrap(
         &self,
         ip: IpAddr,
         credential: &Credential,
-        beginning: Beginning<'_>,
-    ) -> Result<(), Undone> {
+        request: BootstrapRequest<'_>,
+    ) -> Result<(), MemberCommandError> {
         let at = SocketAddr::new(ip, ADMIN_PORT);
-        deed(at, beginning.path(), credential, Bytes::new(), FORM_WITHIN).await
+        send_command(
+            at,
+            request.path(),
+            credential,
+            Bytes::new(),
+            VOTE_COMMAND_TIMEOUT,
+        )
+        .await
     }
 
-    async fn ask_backup(&self, ip: IpAddr) -> Result<BackupPage, Silence> {
-        reported(SocketAddr::new(ip, BACKUP_PORT), "/v1/backup").await
+    async fn fetch_backup_status(&self, ip: IpAddr) -> Result<BackupPage, MemberCallError> {
+        get_json(SocketAddr::new(ip, BACKUP_PORT), "/v1/backup").await
     }
 
-    async fn ask_old(&self, address: SocketAddr) -> Result<OldReport, Silence> {
-        old::ask(address).await
+    async fn fetch_old_status(&self, address: SocketAddr) -> Result<OldReport, MemberCallError> {
+        old::fetch_report(address).await
     }
 
     async fn move_vote(
@@ -191,25 +205,32 @@ impl Members for HttpMembers {
         ip: IpAddr,
         credential: &Credential,
         request: VoteRequest<'_>,
-    ) -> Result<(), Undone> {
+    ) -> Result<(), MemberCommandError> {
         let at = SocketAddr::new(ip, ADMIN_PORT);
-        deed(at, request.path(), credential, Bytes::new(), FORM_WITHIN).await
+        send_command(
+            at,
+            request.path(),
+            credential,
+            Bytes::new(),
+            VOTE_COMMAND_TIMEOUT,
+        )
+        .await
     }
 
     async fn reconfigure(
         &self,
         ip: IpAddr,
         credential: &Credential,
-        change: &Change,
-    ) -> Result<(), Undone> {
-        let body = serde_json::to_vec(change).map_err(Silence::Parse)?;
+        change: &MembershipChange,
+    ) -> Result<(), MemberCommandError> {
+        let body = serde_json::to_vec(change).map_err(MemberCallError::Parse)?;
         let path = "/v1/reconfig".to_owned();
         let at = SocketAddr::new(ip, ADMIN_PORT);
-        deed(at, path, credential, body.into(), CHANGE_WITHIN).await
+        send_command(at, path, credential, body.into(), RECONFIG_TIMEOUT).await
     }
 }
 
-impl Beginning<'_> {
+impl BootstrapRequest<'_> {
     fn path(&self) -> String {
         let Self {
             ensemble_id,
@@ -234,51 +255,56 @@ impl VoteRequest<'_> {
     }
 }
 
-async fn report_of(address: SocketAddr) -> Result<MemberReport, Silence> {
-    reported(address, "/v1/status").await
+async fn get_report(address: SocketAddr) -> Result<MemberReport, MemberCallError> {
+    get_json(address, "/v1/status").await
 }
 
-async fn reported<T: DeserializeOwned>(address: SocketAddr, path: &str) -> Result<T, Silence> {
-    let (status, body) = exchange(address, Question::get(path, STATUS_WITHIN)).await?;
+async fn get_json<T: DeserializeOwned>(
+    address: SocketAddr,
+    path: &str,
+) -> Result<T, MemberCallError> {
+    let (status, body) = exchange(address, MemberRequest::get(path, STATUS_TIMEOUT)).await?;
     if status != StatusCode::OK {
-        return Err(Silence::Status(status));
+        return Err(MemberCallError::Status(status));
     }
-    serde_json::from_slice(&body).map_err(Silence::Parse)
+    serde_json::from_slice(&body).map_err(MemberCallError::Parse)
 }
 
-async fn deed(
+async fn send_command(
     address: SocketAddr,
     path: String,
     credential: &Credential,
     body: Bytes,
     within: Duration,
-) -> Result<(), Undone> {
+) -> Result<(), MemberCommandError> {
     let end = Instant::now() + within;
     let mut why = String::new();
     for authorization in credential.headers() {
-        let question = Question {
+        let request = MemberRequest {
             method: Method::POST,
             path: path.clone(),
             authorization: Some(authorization),
             body: body.clone(),
-            within: end.saturating_duration_since(Instant::now()),
+            timeout: end.saturating_duration_since(Instant::now()),
         };
-        let (status, answer) = exchange(address, question).await?;
+        let (status, answer) = exchange(address, request).await?;
         match status {
             StatusCode::OK => return Ok(()),
             // The server timed out, so the command's outcome is unknown.
-            StatusCode::GATEWAY_TIMEOUT => return Err(Silence::Status(status).into()),
+            StatusCode::GATEWAY_TIMEOUT => return Err(MemberCallError::Status(status).into()),
             // The command was not executed. Try the next password, in case a key rotation is in progress.
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => why = words(status, &answer),
-            _ => return Err(Undone::Refused(words(status, &answer))),
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
+                why = error_message(status, &answer)
+            }
+            _ => return Err(MemberCommandError::Refused(error_message(status, &answer))),
         }
     }
-    Err(Undone::Refused(why))
+    Err(MemberCommandError::Refused(why))
 }
 
 /// Extracts a server's error message from the JSON `error` field or the plain body, truncated and without control
 /// characters.
-fn words(status: StatusCode, body: &[u8]) -> String {
+fn error_message(status: StatusCode, body: &[u8]) -> String {
     #[derive(Deserialize)]
     struct Refusal {
         error: String,
@@ -290,7 +316,7 @@ fn words(status: StatusCode, body: &[u8]) -> String {
     let text: String = text
         .chars()
         .map(|c| if c.is_control() { ' ' } else { c })
-        .take(WORDS_LEN_MAX)
+        .take(ERROR_MESSAGE_LEN_MAX)
         .collect();
     if text.is_empty() {
         status.to_string()
@@ -310,7 +336,10 @@ mod tests {
     use super::*;
 
     /// Runs `ask` against a mock server that sends `answer` once. Returns the raw request and the result of `ask`.
-    async fn answering<T>(answer: &str, ask: impl AsyncFnOnce(SocketAddr) -> T) -> (String, T) {
+    async fn with_mock_server<T>(
+        answer: &str,
+        ask: impl AsyncFnOnce(SocketAddr) -> T,
+    ) -> (String, T) {
         let answer = answer.to_owned();
         let listener = TcpListener::bind((IpAddr::from([127, 0, 0, 1]), 0))
             .await
@@ -331,7 +360,7 @@ mod tests {
     async fn report_is_read_from_the_status() {
         let page = serde_json::to_string(&report::tests::leader_page()).unwrap();
         let answer = format!("HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{page}");
-        let (asked, report) = answering(&answer, report_of).await;
+        let (asked, report) = with_mock_server(&answer, get_report).await;
         assert!(asked.starts_with("GET /v1/status HTTP/1.1\r\n"));
         assert_eq!(report.unwrap().leader, Some(2));
     }
@@ -339,7 +368,7 @@ mod tests {
     #[test]
     fn only_who_was_restored_learns_of_that() {
         let path = |restored: bool| {
-            let beginning = Beginning {
+            let beginning = BootstrapRequest {
                 ensemble_id: "u",
                 instance_id: "l",
                 restored,
@@ -352,15 +381,24 @@ mod tests {
 
     #[tokio::test]
     async fn unusable_answers_are_silences() {
-        let (_, cut) =
-            answering("HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{", report_of).await;
-        assert!(matches!(cut, Err(Silence::Exchange(_))), "{cut:?}");
+        let (_, cut) = with_mock_server(
+            "HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{",
+            get_report,
+        )
+        .await;
+        assert!(matches!(cut, Err(MemberCallError::Exchange(_))), "{cut:?}");
         let refused = "HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n";
-        let (_, refused) = answering(refused, report_of).await;
-        assert!(matches!(refused, Err(Silence::Status(_))), "{refused:?}");
+        let (_, refused) = with_mock_server(refused, get_report).await;
+        assert!(
+            matches!(refused, Err(MemberCallError::Status(_))),
+            "{refused:?}"
+        );
         let garbage = "HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\n{\"a\"";
-        let (_, garbage) = answering(garbage, report_of).await;
-        assert!(matches!(garbage, Err(Silence::Parse(_))), "{garbage:?}");
+        let (_, garbage) = with_mock_server(garbage, get_report).await;
+        assert!(
+            matches!(garbage, Err(MemberCallError::Parse(_))),
+            "{garbage:?}"
+        );
     }
 
     #[tokio::test]
@@ -372,9 +410,9 @@ mod tests {
             "{\"error\":\"BadVersion: no\\n\"}"
         );
         let body = Bytes::from_static(b"{}");
-        let (asked, outcome) = answering(answer, async |address| {
+        let (asked, outcome) = with_mock_server(answer, async |address| {
             let path = "/v1/reconfig".to_owned();
-            deed(address, path, &credential, body, CHANGE_WITHIN).await
+            send_command(address, path, &credential, body, RECONFIG_TIMEOUT).await
         })
         .await;
         assert!(
@@ -386,36 +424,56 @@ mod tests {
             "{asked}"
         );
         assert!(
-            matches!(&outcome, Err(Undone::Refused(why)) if why == "BadVersion: no "),
+            matches!(&outcome, Err(MemberCommandError::Refused(why)) if why == "BadVersion: no "),
             "{outcome:?}"
         );
         let refusal = "HTTP/1.1 403 Forbidden\r\ncontent-length: 2\r\n\r\nno";
-        let (_, outcome) = answering(refusal, async |address| {
+        let (_, outcome) = with_mock_server(refusal, async |address| {
             let path = "/v1/form".to_owned();
-            deed(address, path, &credential, Bytes::new(), FORM_WITHIN).await
+            send_command(
+                address,
+                path,
+                &credential,
+                Bytes::new(),
+                VOTE_COMMAND_TIMEOUT,
+            )
+            .await
         })
         .await;
         assert!(
-            matches!(&outcome, Err(Undone::Refused(why)) if why == "no"),
+            matches!(&outcome, Err(MemberCommandError::Refused(why)) if why == "no"),
             "{outcome:?}"
         );
         let late = "HTTP/1.1 504 Gateway Timeout\r\ncontent-length: 0\r\n\r\n";
-        let (_, outcome) = answering(late, async |address| {
+        let (_, outcome) = with_mock_server(late, async |address| {
             let path = "/v1/form".to_owned();
-            deed(address, path, &credential, Bytes::new(), FORM_WITHIN).await
+            send_command(
+                address,
+                path,
+                &credential,
+                Bytes::new(),
+                VOTE_COMMAND_TIMEOUT,
+            )
+            .await
         })
         .await;
-        assert!(matches!(outcome, Err(Undone::Unknown(_))), "{outcome:?}");
+        assert!(
+            matches!(outcome, Err(MemberCommandError::Unknown(_))),
+            "{outcome:?}"
+        );
     }
 
     /// Sends a command with the credential `presented` to a mock server that accepts only `accepted`. Returns the
     /// number of requests and the result.
-    async fn knowing(known: &Credential, shown: &Credential) -> (usize, Result<(), Undone>) {
+    async fn send_with_credential(
+        accepted: &Credential,
+        presented: &Credential,
+    ) -> (usize, Result<(), MemberCommandError>) {
         let listener = TcpListener::bind((IpAddr::from([127, 0, 0, 1]), 0))
             .await
             .unwrap();
         let address = listener.local_addr().unwrap();
-        let password = known.known().concat().swap_remove(0);
+        let password = accepted.passwords_and_digests().concat().swap_remove(0);
         let asked = Arc::new(AtomicUsize::new(0));
         let count = asked.clone();
         let server = tokio::spawn(async move {
@@ -434,7 +492,8 @@ mod tests {
             }
         });
         let path = "/v1/form".to_owned();
-        let outcome = deed(address, path, shown, Bytes::new(), FORM_WITHIN).await;
+        let outcome =
+            send_command(address, path, presented, Bytes::new(), VOTE_COMMAND_TIMEOUT).await;
         server.abort();
         (asked.load(Ordering::Relaxed), outcome)
     }
@@ -442,14 +501,14 @@ mod tests {
     #[tokio::test]
     async fn a_server_may_know_the_password_of_the_key_before() {
         let [old, new] = [1, 2].map(|n| RootKey::from_bytes(&[n; KEY_LEN]).unwrap());
-        let both = new.clone().after(&old).credential("uid");
+        let both = new.clone().with_previous(&old).credential("uid");
         let [old, new] = [old, new].map(|key| key.credential("uid"));
         for (known, shown, times, done) in [
             (&new, &both, 1, true),
             (&old, &both, 2, true),
             (&old, &new, 1, false),
         ] {
-            let (asked, outcome) = knowing(known, shown).await;
+            let (asked, outcome) = send_with_credential(known, shown).await;
             assert_eq!((asked, outcome.is_ok()), (times, done), "{outcome:?}");
         }
     }

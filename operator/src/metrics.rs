@@ -13,8 +13,8 @@ use prometheus::{
 };
 use quorate_crd::{Operation, ZkEnsemble, ZkEnsembleStatus, operation_type};
 
-use self::ensembles::Ensembles;
-pub(crate) use self::ensembles::View;
+use self::ensembles::EnsembleCollector;
+pub(crate) use self::ensembles::MetricInputs;
 use crate::ensemble::error::ReconcileError;
 
 /// The operator's metrics and their Prometheus registry.
@@ -28,7 +28,7 @@ pub struct Metrics {
     refusals: IntCounterVec,
     status_writes: IntCounter,
     leading: IntGauge,
-    ensembles: Ensembles,
+    ensembles: EnsembleCollector,
 }
 
 impl Metrics {
@@ -82,7 +82,7 @@ impl Metrics {
                 "quorate_operator_leading",
                 "1 on the operator that holds the Lease and is active",
             )?,
-            ensembles: Ensembles::new()?,
+            ensembles: EnsembleCollector::new()?,
         };
         let registry = &metrics.registry;
         registry.register(Box::new(metrics.reconciles.clone()))?;
@@ -96,7 +96,7 @@ impl Metrics {
         Ok(metrics)
     }
 
-    pub(crate) fn reconciled(&self, took: Duration, error: Option<&ReconcileError>) {
+    pub(crate) fn record_reconcile(&self, took: Duration, error: Option<&ReconcileError>) {
         self.reconciles.inc();
         self.seconds.observe(took.as_secs_f64());
         if let Some(error) = error {
@@ -105,22 +105,22 @@ impl Metrics {
     }
 
     /// Counts an executed step or an issued certificate, labelled by `reason`.
-    pub(crate) fn stepped(&self, reason: &'static str) {
+    pub(crate) fn count_step(&self, reason: &'static str) {
         self.steps.with_label_values(&[reason]).inc();
     }
 
     /// Counts a spec, object or step that the operator, a server or the API server rejected, labelled by `reason`.
-    pub(crate) fn refused(&self, reason: &'static str) {
+    pub(crate) fn count_refusal(&self, reason: &'static str) {
         self.refusals.with_label_values(&[reason]).inc();
     }
 
     /// Updates an ensemble's gauges from its new `status`. If the operation in the previous status, `object.status`,
     /// has ended, records its duration.
-    pub(crate) fn shows(
+    pub(crate) fn update_ensemble(
         &self,
         object: &ZkEnsemble,
         status: &ZkEnsembleStatus,
-        view: &View<'_>,
+        view: &MetricInputs<'_>,
         now: Timestamp,
     ) {
         let (Some(namespace), Some(name)) = (&object.metadata.namespace, &object.metadata.name)
@@ -128,21 +128,23 @@ impl Metrics {
             return;
         };
         let before = object.status.as_ref().and_then(|s| s.operation.as_ref());
-        if let Some((operation, seconds)) = ended(before, status.operation.as_ref(), now) {
-            self.ensembles.ended(namespace, name, operation, seconds);
+        if let Some((operation, seconds)) = ended_operation(before, status.operation.as_ref(), now)
+        {
+            self.ensembles
+                .record_operation(namespace, name, operation, seconds);
         }
         self.ensembles
-            .show(namespace, name, object.spec.suspend, status, view);
+            .update(namespace, name, object.spec.suspend, status, view);
     }
 
     /// Records the start of a reconcile. Only an ensemble's first reconcile sets `zke_looked_at_seconds` here.
-    pub(crate) fn looks(&self, namespace: &str, name: &str, now: Timestamp) {
-        self.ensembles.looks(namespace, name, now);
+    pub(crate) fn reconcile_started(&self, namespace: &str, name: &str, now: Timestamp) {
+        self.ensembles.reconcile_started(namespace, name, now);
     }
 
     /// Sets `zke_looked_at_seconds` after a successful reconcile of the ensemble.
-    pub(crate) fn looked(&self, namespace: &str, name: &str, now: Timestamp) {
-        self.ensembles.looked(namespace, name, now);
+    pub(crate) fn reconcile_succeeded(&self, namespace: &str, name: &str, now: Timestamp) {
+        self.ensembles.reconcile_succeeded(namespace, name, now);
     }
 
     /// Removes all metric series of the ensemble.
@@ -155,7 +157,7 @@ impl Metrics {
     }
 
     /// Sets whether this operator holds the Lease. A standby operator exports no ensemble metrics.
-    pub fn leads(&self, leads: bool) {
+    pub fn set_leading(&self, leads: bool) {
         self.leading.set(i64::from(leads));
         if !leads {
             self.ensembles.forget_all();
@@ -175,7 +177,7 @@ impl Metrics {
 }
 
 /// Returns the kind and duration, in seconds, of the operation that ended between two consecutive statuses.
-fn ended(
+fn ended_operation(
     before: Option<&Operation>,
     after: Option<&Operation>,
     now: Timestamp,

@@ -49,7 +49,7 @@ impl Scope {
     }
 
     /// Returns each namespace to watch, or a single `None` for the whole cluster.
-    pub fn places(&self) -> Vec<Option<&str>> {
+    pub fn watch_targets(&self) -> Vec<Option<&str>> {
         if self.namespaces.is_empty() {
             vec![None]
         } else {
@@ -88,9 +88,9 @@ mod tests {
 
     #[test]
     fn no_namespace_stands_for_all_and_none_is_watched_twice() {
-        assert_eq!(scope(&[]).unwrap().places(), [None]);
+        assert_eq!(scope(&[]).unwrap().watch_targets(), [None]);
         let some = scope(&["shop", "bank", "shop"]).unwrap();
-        assert_eq!(some.places(), [Some("bank"), Some("shop")]);
+        assert_eq!(some.watch_targets(), [Some("bank"), Some("shop")]);
     }
 
     #[test]

@@ -37,12 +37,12 @@ impl ReconcileTraces {
         let Some(collector) = collector else {
             return Ok(Self::default());
         };
-        let about = vec![
+        let attributes = vec![
             KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
             KeyValue::new("service.instance.id", pod_name.to_owned()),
             KeyValue::new("k8s.pod.name", pod_name.to_owned()),
         ];
-        let traces = Traces::start(collector, SERVICE, about, runtime)?;
+        let traces = Traces::start(collector, SERVICE, attributes, runtime)?;
         Ok(Self(Some(traces)))
     }
 
@@ -59,7 +59,7 @@ impl ReconcileTraces {
         let Some(traces) = &self.0 else {
             return reconcile.await;
         };
-        let about = vec![
+        let attributes = vec![
             KeyValue::new("k8s.namespace.name", namespace.to_owned()),
             KeyValue::new("quorate.ensemble", ensemble.to_owned()),
         ];
@@ -67,18 +67,18 @@ impl ReconcileTraces {
             .tracer()
             .span_builder("reconcile")
             .with_kind(SpanKind::Internal)
-            .with_attributes(about);
+            .with_attributes(attributes);
         let span = traces.tracer().build_with_context(builder, &Context::new());
         let within = Context::new().with_span(span);
         let result = reconcile.with_context(within.clone()).await;
-        end(&within, result.as_ref().err());
+        end_span(&within, result.as_ref().err());
         result
     }
 
     /// Wraps `client` so that its requests become child spans of the current reconcile. Returns `None` outside a
     /// reconcile or if tracing is off.
     pub fn client(&self, client: &Client) -> Option<Client> {
-        let reconcile = self.under_way()?;
+        let reconcile = self.current_reconcile()?;
         let namespace = client.default_namespace().to_owned();
         let traced = TracedClient {
             inner: client.clone(),
@@ -89,33 +89,38 @@ impl ReconcileTraces {
     }
 
     /// Returns the trace context of the reconcile running on this task, if tracing is on.
-    fn under_way(&self) -> Option<Context> {
+    fn current_reconcile(&self) -> Option<Context> {
         self.0.as_ref()?;
         Some(Context::current()).filter(Context::has_active_span)
     }
 
     /// Starts the span of an outgoing call as a child of the `reconcile` span.
-    fn call(&self, reconcile: &Context, name: String, about: Vec<KeyValue>) -> Option<Context> {
+    fn start_call_span(
+        &self,
+        reconcile: &Context,
+        name: String,
+        attributes: Vec<KeyValue>,
+    ) -> Option<Context> {
         let traces = self.0.as_ref()?;
         let builder = traces
             .tracer()
             .span_builder(name)
             .with_kind(SpanKind::Client)
-            .with_attributes(about);
+            .with_attributes(attributes);
         let span = traces.tracer().build_with_context(builder, reconcile);
         Some(reconcile.with_span(span))
     }
 
     /// Flushes pending spans and stops the exporter.
-    pub async fn end(self) {
+    pub async fn shutdown(self) {
         if let Some(traces) = self.0 {
-            traces.end().await;
+            traces.shutdown().await;
         }
     }
 }
 
 /// Ends the span in `context`, marking it as failed if there is an error.
-fn end<E: Display + ?Sized>(context: &Context, error: Option<&E>) {
+fn end_span<E: Display + ?Sized>(context: &Context, error: Option<&E>) {
     let span = context.span();
     if let Some(error) = error {
         span.set_status(Status::error(error.to_string()));

@@ -14,24 +14,24 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::report::Report;
-use crate::text::clean;
+use crate::text::sanitize;
 use crate::{exec, forward};
 
 /// Timeout for fetching one server's status, including the setup of the port-forward.
-const STATUS_WITHIN: Duration = Duration::from_secs(4);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Added to the deadline of a leadership transfer to give the timeout of the HTTP request.
 const TRANSFER_MARGIN: Duration = Duration::from_secs(5);
 
 /// Timeout for the backup agent to upload the latest writes to the object store.
-const BACKUP_WITHIN: Duration = Duration::from_secs(120);
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Name of the server's container, in which `PRINT_TOKEN` runs to print the admin token.
 const CONTAINER: &str = "quorate";
 const PRINT_TOKEN: [&str; 3] = ["/quorate", "admin-token", "/data"];
 
 /// Maximum size of an HTTP response body, in bytes.
-const ANSWER_LEN_MAX: usize = 1024 * 1024;
+const RESPONSE_LEN_MAX: usize = 1024 * 1024;
 
 /// Fetches the status of the server in `pod`.
 ///
@@ -43,11 +43,11 @@ pub async fn status(cluster: &Cluster, namespace: &str, pod: &str) -> Result<Rep
         let mut forwarded = forward::connect(&cluster.client, namespace, pod, ADMIN_PORT)
             .await
             .map_err(|failure| failure.to_string())?;
-        ask(&mut forwarded.stream, Method::GET, "/v1/status", None).await
+        send_request(&mut forwarded.stream, Method::GET, "/v1/status", None).await
     };
-    let (status, body) = tokio::time::timeout(STATUS_WITHIN, exchange)
+    let (status, body) = tokio::time::timeout(STATUS_TIMEOUT, exchange)
         .await
-        .map_err(|_| format!("no answer within {} s", STATUS_WITHIN.as_secs()))??;
+        .map_err(|_| format!("no answer within {} s", STATUS_TIMEOUT.as_secs()))??;
     read_status(status, &body)
 }
 
@@ -73,17 +73,17 @@ pub async fn transfer(
     if let Some(target) = target {
         path = format!("{path}&target={target}");
     }
-    let silent = |why| Failure::Silent {
+    let silent = |why| Failure::NoResponse {
         pod: pod.to_owned(),
         why,
     };
-    let within = Duration::from_millis(deadline_ms) + TRANSFER_MARGIN;
+    let timeout = Duration::from_millis(deadline_ms) + TRANSFER_MARGIN;
     let post = async |token: Option<&str>| {
         let mut forwarded = forward::connect(&cluster.client, namespace, pod, ADMIN_PORT).await?;
-        let exchange = ask(&mut forwarded.stream, Method::POST, &path, token);
-        let answer = tokio::time::timeout(within, exchange).await;
+        let exchange = send_request(&mut forwarded.stream, Method::POST, &path, token);
+        let answer = tokio::time::timeout(timeout, exchange).await;
         answer
-            .map_err(|_| silent(format!("no answer within {} s", within.as_secs())))?
+            .map_err(|_| silent(format!("no answer within {} s", timeout.as_secs())))?
             .map_err(silent)
     };
     let (mut status, mut body) = post(None).await?;
@@ -113,10 +113,10 @@ fn read_transfer(status: StatusCode, body: &[u8]) -> Result<u8, String> {
         }) if status == StatusCode::OK => Ok(leader),
         Some(Outcome {
             error: Some(error), ..
-        }) => Err(clean(&error)),
+        }) => Err(sanitize(&error)),
         _ => Err(format!(
             "{status}: {}",
-            clean(String::from_utf8_lossy(body).trim())
+            sanitize(String::from_utf8_lossy(body).trim())
         )),
     }
 }
@@ -128,14 +128,14 @@ fn read_transfer(status: StatusCode, body: &[u8]) -> Result<u8, String> {
 /// field of the status instead.
 pub async fn backup(cluster: &Cluster, namespace: &str, pod: &str) -> Result<BackupPage, Failure> {
     let mut forwarded = forward::connect(&cluster.client, namespace, pod, BACKUP_PORT).await?;
-    let silent = |why| Failure::Silent {
+    let silent = |why| Failure::NoResponse {
         pod: pod.to_owned(),
         why,
     };
-    let exchange = ask(&mut forwarded.stream, Method::POST, "/v1/backup", None);
-    let (status, body) = tokio::time::timeout(BACKUP_WITHIN, exchange)
+    let exchange = send_request(&mut forwarded.stream, Method::POST, "/v1/backup", None);
+    let (status, body) = tokio::time::timeout(BACKUP_TIMEOUT, exchange)
         .await
-        .map_err(|_| silent(format!("no answer within {} s", BACKUP_WITHIN.as_secs())))?
+        .map_err(|_| silent(format!("no answer within {} s", BACKUP_TIMEOUT.as_secs())))?
         .map_err(silent)?;
     read_backup(status, &body).map_err(|why| Failure::Refused {
         pod: pod.to_owned(),
@@ -147,14 +147,14 @@ pub async fn backup(cluster: &Cluster, namespace: &str, pod: &str) -> Result<Bac
 fn read_backup(status: StatusCode, body: &[u8]) -> Result<BackupPage, String> {
     let report: Option<BackupPage> = serde_json::from_slice(body).ok();
     let is_reported = |report: &BackupPage| status == StatusCode::OK || report.error.is_some();
-    let words = || clean(String::from_utf8_lossy(body).trim());
+    let words = || sanitize(String::from_utf8_lossy(body).trim());
     report
         .filter(is_reported)
         .ok_or_else(|| format!("{status}: {}", words()))
 }
 
 /// Sends one HTTP request over `stream`, and returns the status code and body of the response.
-async fn ask<S>(
+async fn send_request<S>(
     stream: S,
     method: Method,
     path: &str,
@@ -173,7 +173,7 @@ where
     let request = request
         .body(Full::new(Bytes::new()))
         .map_err(|error| format!("cannot send the request: {error}"))?;
-    http::over(stream, request, ANSWER_LEN_MAX)
+    http::send_request(stream, request, RESPONSE_LEN_MAX)
         .await
         .map_err(|silence| silence.to_string())
 }
@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     /// Sends a request to a mock server that replies with `answer`. Returns the raw request and the client's result.
-    async fn answered(
+    async fn exchange_with_mock(
         answer: &str,
         method: Method,
         path: &str,
@@ -198,13 +198,14 @@ mod tests {
             drop(theirs);
             String::from_utf8_lossy(&asked[..len]).into_owned()
         };
-        tokio::join!(serve, ask(ours, method, path, None))
+        tokio::join!(serve, send_request(ours, method, path, None))
     }
 
     #[tokio::test]
     async fn a_new_leader_and_a_refusal_are_read() {
         let ok = "HTTP/1.1 200 OK\r\ncontent-length: 25\r\n\r\n{\"leader\":3,\"error\":null}";
-        let (asked, answer) = answered(ok, Method::POST, "/v1/leader/transfer?target=3").await;
+        let (asked, answer) =
+            exchange_with_mock(ok, Method::POST, "/v1/leader/transfer?target=3").await;
         assert!(
             asked.starts_with("POST /v1/leader/transfer?target=3 HTTP/1.1\r\n"),
             "{asked}"
@@ -231,10 +232,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_that_ends_is_no_answer() {
-        let (_, answer) = answered("", Method::GET, "/v1/status").await;
+        let (_, answer) = exchange_with_mock("", Method::GET, "/v1/status").await;
         assert!(answer.unwrap_err().starts_with("HTTP exchange failed"));
         let cut = "HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{";
-        let (_, answer) = answered(cut, Method::GET, "/v1/status").await;
+        let (_, answer) = exchange_with_mock(cut, Method::GET, "/v1/status").await;
         assert!(answer.is_err());
         assert!(read_status(StatusCode::OK, b"{}").is_err());
     }

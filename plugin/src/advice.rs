@@ -14,15 +14,18 @@ pub fn next_steps(view: &View) -> Vec<String> {
     let (name, namespace) = (&view.name, &view.namespace);
     let mut steps = Vec::new();
     if view.leader.is_none() && !view.conditions.is_empty() {
-        steps.push(without_a_leader(view));
+        steps.push(no_leader_advice(view));
     }
     if view.leader.is_some()
-        && has_reason(view, condition_type::ZONE_FAULT_TOLERANT, "ZoneHoldsQuorum")
+        && is_false_with_reason(view, condition_type::ZONE_FAULT_TOLERANT, "ZoneHoldsQuorum")
     {
         steps.push("move a voter to another zone: see the message of ZoneFaultTolerant".to_owned());
     }
-    let away = view.members.iter().filter(|member| needs_a_look(member));
-    steps.extend(away.take(MEMBERS_MAX).map(|member| about(member, view)));
+    let away = view.members.iter().filter(|member| needs_attention(member));
+    steps.extend(
+        away.take(MEMBERS_MAX)
+            .map(|member| member_advice(member, view)),
+    );
     if view.no_operator.is_some() {
         steps.push(format!(
             "find out why no operator is active; until then {name} is neither repaired nor changed: kubectl \
@@ -51,20 +54,20 @@ pub fn next_steps(view: &View) -> Vec<String> {
 }
 
 /// Whether the condition of type `kind` has status `False` with the given `reason`.
-fn has_reason(view: &View, kind: &str, reason: &str) -> bool {
+fn is_false_with_reason(view: &View, kind: &str, reason: &str) -> bool {
     let condition = view.condition(kind);
     condition.is_some_and(|condition| condition.status == "False" && condition.reason == reason)
 }
 
-fn without_a_leader(view: &View) -> String {
-    if has_reason(view, condition_type::QUORUM_AVAILABLE, "QuorumDataLost") {
+fn no_leader_advice(view: &View) -> String {
+    if is_false_with_reason(view, condition_type::QUORUM_AVAILABLE, "QuorumDataLost") {
         return format!(
             "the data of a quorum is lost, so the ensemble cannot elect a leader: do not delete any volume; to \
              see what is left, and continue with it: kubectl quorate recover {} -n {}",
             view.name, view.namespace
         );
     }
-    let (present, quorum) = (view.voters_present(), view.quorum());
+    let (present, quorum) = (view.serving_voters(), view.quorum());
     let looking = view
         .members
         .iter()
@@ -95,11 +98,11 @@ fn without_a_leader(view: &View) -> String {
     )
 }
 
-fn needs_a_look(member: &Member) -> bool {
+fn needs_attention(member: &Member) -> bool {
     member.role == Role::Away && member.trouble.is_some()
 }
 
-fn about(member: &Member, view: &View) -> String {
+fn member_advice(member: &Member, view: &View) -> String {
     let (pod, namespace) = (&member.pod, &view.namespace);
     if !member.has_pod {
         let set = pod.rsplit_once('-').map_or(pod.as_str(), |(set, _)| set);
@@ -116,7 +119,7 @@ fn about(member: &Member, view: &View) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::made_up::healthy;
+    use crate::view::fixtures::healthy;
 
     fn steps(kind: &str, reason: &str, looking: &[u8]) -> Vec<String> {
         let made = healthy().looking(looking);

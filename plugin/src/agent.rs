@@ -5,7 +5,7 @@ use kube::ResourceExt as _;
 
 use crate::cluster::Cluster;
 use crate::failure::Failure;
-use crate::text::clean;
+use crate::text::sanitize;
 use crate::{admin, exec};
 
 const CONTAINER: &str = "backup";
@@ -23,7 +23,7 @@ pub(crate) struct Agent {
 impl Agent {
     /// Finds the backup agent of ensemble `name` and makes it upload the latest writes. The restore point may be only
     /// seconds old, and a restore can be undone only if the backup contains the current state.
-    pub(crate) async fn up_to_date(cluster: &Cluster, name: &str) -> Result<Self, Failure> {
+    pub(crate) async fn find_and_flush(cluster: &Cluster, name: &str) -> Result<Self, Failure> {
         let namespace = &cluster.namespace;
         if cluster.ensemble(name).await?.spec.backup.is_none() {
             let (name, namespace) = (name.to_owned(), namespace.clone());
@@ -32,17 +32,17 @@ impl Agent {
         let pod = format!("{name}-backup-0");
         let pods = cluster.pods(namespace, name).await?;
         let found = pods.iter().find(|found| found.name_any() == pod);
-        let agent = found.and_then(Self::of).ok_or_else(|| {
+        let agent = found.and_then(Self::from_pod).ok_or_else(|| {
             Failure::Command(format!("there is no pod {pod} with a backup agent; see kubectl quorate status {name} -n {namespace}"))
         })?;
         if let Some(error) = &admin::backup(cluster, namespace, &pod).await?.error {
-            let error = clean(error);
+            let error = sanitize(error);
             anstream::eprintln!("warning: the last writes are not in the backup: {error}");
         }
         Ok(agent)
     }
 
-    pub(crate) fn of(pod: &Pod) -> Option<Self> {
+    pub(crate) fn from_pod(pod: &Pod) -> Option<Self> {
         let mut containers = pod.spec.as_ref()?.containers.iter();
         let agent = containers.find(|c| c.name == CONTAINER)?;
         let [_backup, _run, url, options @ ..] = agent.args.as_deref()? else {
@@ -68,10 +68,14 @@ impl Agent {
     }
 
     /// Runs `command` in the agent's container and prints its output.
-    pub(crate) async fn show(&self, cluster: &Cluster, command: &[String]) -> Result<(), Failure> {
+    pub(crate) async fn run_and_print(
+        &self,
+        cluster: &Cluster,
+        command: &[String],
+    ) -> Result<(), Failure> {
         let output = exec::run(cluster, &self.pod, CONTAINER, command).await?;
         for line in output.lines() {
-            anstream::println!("{}", clean(line));
+            anstream::println!("{}", sanitize(line));
         }
         Ok(())
     }

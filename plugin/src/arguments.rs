@@ -68,12 +68,12 @@ pub struct Status {
     pub all_namespaces: bool,
     /// Machine-readable output format
     #[arg(short, long, value_enum)]
-    pub output: Option<Form>,
+    pub output: Option<OutputFormat>,
 }
 
 /// A machine-readable output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Form {
+pub enum OutputFormat {
     /// Print a single JSON document
     Json,
 }

@@ -11,54 +11,54 @@ use crate::agent::Agent;
 use crate::arguments::Backup;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
-use crate::text::{clean, pad};
+use crate::text::{pad, sanitize};
 
 /// Runs `kubectl quorate backup` or `backup history`, and returns the exit code.
 ///
 /// # Errors
 /// Fails if the ensemble has no backup configured, its agent does not respond, or the upload fails.
-pub async fn run(cluster: &Cluster, asked: &Backup) -> Result<u8, Failure> {
-    if let (Some(name), Some(path)) = (&asked.history_of, &asked.path) {
-        return history(cluster, asked, name, path).await;
+pub async fn run(cluster: &Cluster, args: &Backup) -> Result<u8, Failure> {
+    if let (Some(name), Some(path)) = (&args.history_of, &args.path) {
+        return history(cluster, args, name, path).await;
     }
-    let object: ZkEnsemble = cluster.ensemble(&asked.name).await?;
+    let object: ZkEnsemble = cluster.ensemble(&args.name).await?;
     let namespace = object.namespace().unwrap_or_default();
     let Some(wanted) = &object.spec.backup else {
         return Err(Failure::NoBackup {
-            name: asked.name.clone(),
+            name: args.name.clone(),
             namespace,
         });
     };
-    let pod = format!("{}-backup-0", asked.name);
+    let pod = format!("{}-backup-0", args.name);
     let report = admin::backup(cluster, &namespace, &pod).await?;
     if let Some(error) = &report.error {
         return Err(Failure::Refused {
             pod,
-            why: clean(error),
+            why: sanitize(error),
         });
     }
-    anstream::print!("{}", text(&asked.name, wanted, &report));
+    anstream::print!("{}", format_status(&args.name, wanted, &report));
     Ok(0)
 }
 
-async fn history(cluster: &Cluster, asked: &Backup, name: &str, path: &str) -> Result<u8, Failure> {
-    if asked.name != "history" {
+async fn history(cluster: &Cluster, args: &Backup, name: &str, path: &str) -> Result<u8, Failure> {
+    if args.name != "history" {
         let usage =
             "write kubectl quorate backup NAME, or kubectl quorate backup history NAME PATH";
         return Err(Failure::Command(usage.to_owned()));
     }
-    let agent = Agent::up_to_date(cluster, name).await?;
+    let agent = Agent::find_and_flush(cluster, name).await?;
     let mut command = agent.command(&["backup", "history"], &["--key-file"]);
-    command.extend(asked.since.map(|since| format!("--since={since}")));
-    command.extend(asked.limit.map(|limit| format!("--limit={limit}")));
+    command.extend(args.since.map(|since| format!("--since={since}")));
+    command.extend(args.limit.map(|limit| format!("--limit={limit}")));
     command.extend(["--".to_owned(), path.to_owned()]);
-    agent.show(cluster, &command).await?;
+    agent.run_and_print(cluster, &command).await?;
     Ok(0)
 }
 
 /// Formats the backup status for the terminal: location, last archived zxid, last snapshot and last verification.
-fn text(name: &str, wanted: &Wanted, report: &BackupPage) -> String {
-    let place = match (&wanted.url, &wanted.volume) {
+fn format_status(name: &str, spec: &Wanted, report: &BackupPage) -> String {
+    let location = match (&spec.url, &spec.volume) {
         (Some(url), _) => url.clone(),
         (None, Some(volume)) => format!("volume {}, {}/", volume.claim_name, volume.path),
         (None, None) => String::new(),
@@ -69,8 +69,8 @@ fn text(name: &str, wanted: &Wanted, report: &BackupPage) -> String {
     };
     let zxid = report.archived_zxid.as_deref().unwrap_or("none yet");
     let rows = [
-        ("stored in", clean(&place)),
-        ("last transaction", clean(zxid)),
+        ("stored in", sanitize(&location)),
+        ("last transaction", sanitize(zxid)),
         ("last snapshot", time(report.snapshot_at)),
         ("last proof", time(report.proven_at)),
     ];
@@ -85,8 +85,8 @@ mod tests {
 
     use super::*;
     use crate::arguments::{Arguments, Command};
-    use crate::made_up_api;
-    use crate::view::made_up;
+    use crate::mock_api;
+    use crate::view::fixtures;
 
     #[test]
     fn the_backup_is_shown_with_what_is_known() {
@@ -104,13 +104,13 @@ all writes of orders are in the backup
   last snapshot     2026-03-01T06:00:00Z
   last proof        none yet
 ";
-        assert_eq!(text("orders", &wanted, &report), expected);
+        assert_eq!(format_status("orders", &wanted, &report), expected);
     }
 
     #[tokio::test]
     async fn an_ensemble_without_a_backup_says_how_to_have_one() {
-        let object = json!(made_up::healthy().looked().object);
-        let cluster = made_up_api::cluster(move |_, _| Ok(object.clone()));
+        let object = json!(fixtures::healthy().observed().object);
+        let cluster = mock_api::cluster(move |_, _| Ok(object.clone()));
         for words in ["quorate backup orders", "quorate backup history orders /a"] {
             let Command::Backup(asked) = Arguments::parse_from(words.split(' ')).command else {
                 panic!("{words} is another command");

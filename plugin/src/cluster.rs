@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::arguments::ConnectionOptions;
-use crate::failure::{Asked, Failure, chain};
+use crate::failure::{ApiRequest, Failure, error_chain};
 use crate::proxy;
 
 /// The RBAC resource name of `ZkEnsemble`.
@@ -53,7 +53,7 @@ impl Cluster {
     /// # Errors
     /// Fails if no cluster is configured or its configuration is invalid.
     pub async fn connect(options: &ConnectionOptions) -> Result<Self, Failure> {
-        let unusable = |error: &dyn std::error::Error| Failure::NoCluster(chain(error));
+        let unusable = |error: &dyn std::error::Error| Failure::NoCluster(error_chain(error));
         let chosen = KubeConfigOptions {
             context: options.context.clone(),
             ..KubeConfigOptions::default()
@@ -75,7 +75,8 @@ impl Cluster {
             None => Kubeconfig::read(),
         };
         let named = file.ok();
-        let named = named.and_then(|file| proxy::named(&file, options.context.as_deref()));
+        let named =
+            named.and_then(|file| proxy::from_kubeconfig(&file, options.context.as_deref()));
         let variable = |name: &str| std::env::var(name).ok();
         config.proxy_url =
             proxy::choose(&config.cluster_url, named, variable).map_err(Failure::NoCluster)?;
@@ -92,14 +93,14 @@ impl Cluster {
     /// ensembles.
     pub async fn ensemble(&self, name: &str) -> Result<ZkEnsemble, Failure> {
         let api: Api<ZkEnsemble> = Api::namespaced(self.client.clone(), &self.namespace);
-        let asked = self.asked("get", ENSEMBLES);
+        let request = self.api_request("get", ENSEMBLES);
         let got = api.get_opt(name).await;
-        if let Some(object) = got.map_err(|error| asked.failed(&error))? {
+        if let Some(object) = got.map_err(|error| request.failed(&error))? {
             return Ok(object);
         }
         let others = match self.ensembles(false).await {
-            Ok(others) => listed(&others),
-            Err(Failure::NoKind) => return Err(Failure::NoKind),
+            Ok(others) => describe_existing(&others),
+            Err(Failure::CrdMissing) => return Err(Failure::CrdMissing),
             Err(failure) => failure.to_string(),
         };
         Err(Failure::NoEnsemble {
@@ -121,7 +122,7 @@ impl Cluster {
             let namespace = self.namespace.as_str();
             (Api::namespaced(client, namespace), namespace)
         };
-        let asked = Asked {
+        let request = ApiRequest {
             verb: "list",
             resource: ENSEMBLES,
             namespace,
@@ -129,8 +130,8 @@ impl Cluster {
         let list = api.list(&ListParams::default().limit(ENSEMBLES_MAX)).await;
         match list {
             Ok(list) => Ok(list.items),
-            Err(kube::Error::Api(status)) if status.code == 404 => Err(Failure::NoKind),
-            Err(error) => Err(asked.failed(&error)),
+            Err(kube::Error::Api(status)) if status.code == 404 => Err(Failure::CrdMissing),
+            Err(error) => Err(request.failed(&error)),
         }
     }
 
@@ -161,13 +162,13 @@ impl Cluster {
         };
         let api: Api<K> = Api::namespaced(self.client.clone(), &self.namespace);
         let patched = api.patch(name, &params, &Patch::Merge(change)).await;
-        patched.map_err(|error| self.asked("patch", resource).failed(&error))?;
+        patched.map_err(|error| self.api_request("patch", resource).failed(&error))?;
         Ok(())
     }
 
     /// Builds the error for an ensemble with `spec.suspend` set, including the command that resumes it.
     #[must_use]
-    pub fn suspended(&self, name: &str) -> Failure {
+    pub fn suspended_error(&self, name: &str) -> Failure {
         Failure::Suspended(format!(
             "{name} is suspended, so the operator restarts nothing: kubectl patch zke {name} -n {} --type \
              merge -p '{{\"spec\":{{\"suspend\":false}}}}', then run this command again",
@@ -181,7 +182,7 @@ impl Cluster {
     /// Fails if the API request fails.
     pub async fn pods(&self, namespace: &str, ensemble: &str) -> Result<Vec<Pod>, Failure> {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
-        let asked = Asked {
+        let request = ApiRequest {
             verb: "list",
             resource: "pods",
             namespace,
@@ -192,7 +193,7 @@ impl Cluster {
         let list = api
             .list(&params)
             .await
-            .map_err(|error| asked.failed(&error))?;
+            .map_err(|error| request.failed(&error))?;
         let mut pods = list.items;
         pods.sort_by_key(kube::ResourceExt::name_any);
         Ok(pods)
@@ -205,12 +206,12 @@ impl Cluster {
             .iter()
             .filter_map(|pod| pod.spec.as_ref()?.node_name.as_ref())
             .collect();
-        let asked = Asked {
+        let request = ApiRequest {
             verb: "get",
             resource: "nodes",
             namespace: "*",
         };
-        let looked: Vec<_> = futures::stream::iter(names)
+        let nodes: Vec<_> = futures::stream::iter(names)
             .map(|name| {
                 let api = &api;
                 async move { (name, api.get_metadata_opt(name).await) }
@@ -219,28 +220,28 @@ impl Cluster {
             .collect()
             .await;
         let mut zones = BTreeMap::new();
-        let mut trouble = None;
-        for (name, node) in looked {
+        let mut warning = None;
+        for (name, node) in nodes {
             match node {
                 Ok(node) => {
                     let zone = node.and_then(|node| node.labels().get(ZONE_LABEL).cloned());
                     zones.extend(zone.map(|zone| (name.clone(), zone)));
                 }
                 Err(error) => {
-                    let why = asked.failed(&error);
-                    trouble = Some(format!(
+                    let why = request.failed(&error);
+                    warning = Some(format!(
                         "the zones are taken from the status of the ensemble: {why}"
                     ));
                 }
             }
         }
-        (zones, trouble)
+        (zones, warning)
     }
 
     /// Describes an API request in the current namespace, for use in error messages.
     #[must_use]
-    pub fn asked(&self, verb: &'static str, resource: &'static str) -> Asked<'_> {
-        Asked {
+    pub fn api_request(&self, verb: &'static str, resource: &'static str) -> ApiRequest<'_> {
+        ApiRequest {
             verb,
             resource,
             namespace: &self.namespace,
@@ -249,7 +250,7 @@ impl Cluster {
 }
 
 /// Lists the names of `ensembles` for the "no such ensemble" error.
-fn listed(ensembles: &[ZkEnsemble]) -> String {
+fn describe_existing(ensembles: &[ZkEnsemble]) -> String {
     if ensembles.is_empty() {
         return "there are no ensembles in this namespace: see kubectl quorate status -A"
             .to_owned();
@@ -278,7 +279,7 @@ mod tests {
     use super::*;
 
     /// Timeout for the exchange with the mock proxy.
-    const WITHIN: Duration = Duration::from_secs(20);
+    const TIMEOUT: Duration = Duration::from_secs(20);
 
     /// Reads an HTTP request line and headers, up to the blank line.
     async fn head(stream: &mut TcpStream) -> String {
@@ -336,7 +337,7 @@ mod tests {
             "spec": { "voters": { "storage": { "size": 1 } } },
         });
         let both = async { tokio::join!(cluster.ensemble("orders"), proxy(listener, answer)) };
-        let (found, [connect, request]) = tokio::time::timeout(WITHIN, both).await.unwrap();
+        let (found, [connect, request]) = tokio::time::timeout(TIMEOUT, both).await.unwrap();
         assert_eq!(found.unwrap().name_any(), "orders");
         assert!(
             connect.starts_with("CONNECT 127.0.0.1:9 ")

@@ -5,7 +5,7 @@ use std::io::{BufRead as _, Write as _};
 use crate::failure::Failure;
 
 /// Prompts the user to type the ensemble's name, and returns whether the input matches `name`.
-pub(crate) fn agrees(name: &str) -> Result<bool, Failure> {
+pub(crate) fn ask_confirmation(name: &str) -> Result<bool, Failure> {
     anstream::print!("\nTo continue, type the name of the ensemble: ");
     let failed = |error| Failure::System("cannot ask", error);
     std::io::stdout().flush().map_err(failed)?;

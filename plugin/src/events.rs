@@ -13,12 +13,12 @@ use quorate_crd::ZkEnsemble;
 
 use crate::arguments::Events;
 use crate::cluster::Cluster;
-use crate::failure::{Asked, Failure};
-use crate::names::Names;
-use crate::text::{clean, pad};
+use crate::failure::{ApiRequest, Failure};
+use crate::names::PodNameParser;
+use crate::text::{pad, sanitize};
 
 /// Number of events requested per page of the list call.
-const PAGE: u32 = 500;
+const PAGE_SIZE: u32 = 500;
 
 /// Maximum number of events fetched from the namespace before filtering.
 const EVENTS_MAX: usize = 50_000;
@@ -27,53 +27,53 @@ const EVENTS_MAX: usize = 50_000;
 ///
 /// # Errors
 /// Fails if the ensemble does not exist or an API request fails.
-pub async fn run(cluster: &Cluster, asked: &Events) -> Result<u8, Failure> {
-    let object = cluster.ensemble(&asked.name).await?;
-    let about = About::of(&object);
+pub async fn run(cluster: &Cluster, args: &Events) -> Result<u8, Failure> {
+    let object = cluster.ensemble(&args.name).await?;
+    let filter = EventFilter::for_ensemble(&object);
     let api: Api<Event> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
-    if asked.watch {
-        watch(api, &about, cluster.asked("watch", "events")).await?;
+    if args.watch {
+        watch(api, &filter, cluster.api_request("watch", "events")).await?;
         return Ok(0);
     }
-    let events = list(&api, cluster.asked("list", "events")).await?;
-    let mut events: Vec<Event> = events.into_iter().filter(|e| about.covers(e)).collect();
-    events.sort_by_key(time);
+    let events = list(&api, cluster.api_request("list", "events")).await?;
+    let mut events: Vec<Event> = events.into_iter().filter(|e| filter.matches(e)).collect();
+    events.sort_by_key(last_seen);
     if events.is_empty() {
         anstream::println!(
             "no events of {}: the API server keeps them for an hour only",
-            asked.name
+            args.name
         );
     }
     for event in &events {
-        anstream::println!("{}", line(event));
+        anstream::println!("{}", format_event(event));
     }
     Ok(0)
 }
 
 /// Selects the events of one ensemble and of its StatefulSets, pods and PVCs.
 #[derive(Debug)]
-struct About {
+struct EventFilter {
     ensemble: String,
-    names: Names,
+    names: PodNameParser,
 }
 
-impl About {
-    fn of(object: &ZkEnsemble) -> Self {
+impl EventFilter {
+    fn for_ensemble(object: &ZkEnsemble) -> Self {
         Self {
             ensemble: object.metadata.name.clone().unwrap_or_default(),
-            names: Names::of(object),
+            names: PodNameParser::for_ensemble(object),
         }
     }
 
-    fn covers(&self, event: &Event) -> bool {
+    fn matches(&self, event: &Event) -> bool {
         let object = &event.involved_object;
         let name = object.name.as_deref().unwrap_or_default();
         match object.kind.as_deref() {
-            Some("Pod") => self.names.read(name).is_some(),
+            Some("Pod") => self.names.parse(name).is_some(),
             Some("StatefulSet") => self.names.has_set(name),
             Some("PersistentVolumeClaim") => {
                 let pod = name.strip_prefix("data-").or(name.strip_prefix("txlog-"));
-                pod.is_some_and(|pod| self.names.read(pod).is_some())
+                pod.is_some_and(|pod| self.names.parse(pod).is_some())
             }
             Some(kind) => kind == ZkEnsemble::kind(&()) && name == self.ensemble,
             None => false,
@@ -81,14 +81,14 @@ impl About {
     }
 }
 
-async fn list(api: &Api<Event>, asked: Asked<'_>) -> Result<Vec<Event>, Failure> {
+async fn list(api: &Api<Event>, request: ApiRequest<'_>) -> Result<Vec<Event>, Failure> {
     let mut events = Vec::new();
-    let mut params = ListParams::default().limit(PAGE);
+    let mut params = ListParams::default().limit(PAGE_SIZE);
     loop {
         let page = api
             .list(&params)
             .await
-            .map_err(|error| asked.failed(&error))?;
+            .map_err(|error| request.failed(&error))?;
         events.extend(page.items);
         match page.metadata.continue_.filter(|token| !token.is_empty()) {
             Some(token) if events.len() < EVENTS_MAX => params = params.continue_token(&token),
@@ -98,7 +98,11 @@ async fn list(api: &Api<Event>, asked: Asked<'_>) -> Result<Vec<Event>, Failure>
 }
 
 /// Prints the existing events, then streams new ones until the process is interrupted.
-async fn watch(api: Api<Event>, about: &About, asked: Asked<'_>) -> Result<(), Failure> {
+async fn watch(
+    api: Api<Event>,
+    filter: &EventFilter,
+    request: ApiRequest<'_>,
+) -> Result<(), Failure> {
     let mut shown: HashMap<String, Timestamp> = HashMap::new();
     let mut first: Vec<Event> = Vec::new();
     let mut begun = false;
@@ -112,7 +116,7 @@ async fn watch(api: Api<Event>, about: &About, asked: Asked<'_>) -> Result<(), F
             Ok(Some(watcher::Event::Apply(event))) => vec![event],
             Ok(Some(watcher::Event::InitDone)) => {
                 begun = true;
-                first.sort_by_key(time);
+                first.sort_by_key(last_seen);
                 std::mem::take(&mut first)
             }
             Ok(Some(watcher::Event::Init)) => Vec::new(),
@@ -128,28 +132,28 @@ async fn watch(api: Api<Event>, about: &About, asked: Asked<'_>) -> Result<(), F
                 continue;
             }
             Err(watcher::Error::InitialListFailed(error)) => {
-                return Err(asked.failed(&error));
+                return Err(request.failed(&error));
             }
             Err(error) => {
                 return Err(Failure::Api {
-                    verb: asked.verb,
-                    resource: asked.resource,
-                    namespace: asked.namespace.to_owned(),
+                    verb: request.verb,
+                    resource: request.resource,
+                    namespace: request.namespace.to_owned(),
                     why: error.to_string(),
                 });
             }
         };
-        for event in news.iter().filter(|event| about.covers(event)) {
+        for event in news.iter().filter(|event| filter.matches(event)) {
             let uid = event.metadata.uid.clone().unwrap_or_default();
-            if shown.insert(uid, time(event)) != Some(time(event)) {
-                anstream::println!("{}", line(event));
+            if shown.insert(uid, last_seen(event)) != Some(last_seen(event)) {
+                anstream::println!("{}", format_event(event));
             }
         }
     }
 }
 
 /// Returns the time of the event's most recent occurrence.
-fn time(event: &Event) -> Timestamp {
+fn last_seen(event: &Event) -> Timestamp {
     let series = event
         .series
         .as_ref()
@@ -166,9 +170,9 @@ fn time(event: &Event) -> Timestamp {
 }
 
 /// Formats an event as one line of output.
-fn line(event: &Event) -> String {
-    let at = time(event).strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
-    let text = |text: &Option<String>| clean(text.as_deref().unwrap_or_default());
+fn format_event(event: &Event) -> String {
+    let at = last_seen(event).strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
+    let text = |text: &Option<String>| sanitize(text.as_deref().unwrap_or_default());
     let times = event
         .series
         .as_ref()
@@ -190,7 +194,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::view::made_up;
+    use crate::view::fixtures;
 
     fn event(kind: &str, name: &str, at: serde_json::Value) -> Event {
         let mut event = json!({
@@ -207,8 +211,8 @@ mod tests {
 
     #[test]
     fn events_of_the_ensemble_and_of_what_belongs_to_it_are_shown_and_no_others() {
-        let about = About::of(&made_up::healthy().observers().looked().object);
-        let covers = |kind, name| about.covers(&event(kind, name, json!({})));
+        let about = EventFilter::for_ensemble(&fixtures::healthy().observers().observed().object);
+        let covers = |kind, name| about.matches(&event(kind, name, json!({})));
         assert!(covers("ZkEnsemble", "orders") && covers("Pod", "orders-voter-4"));
         assert!(covers("StatefulSet", "orders-voter"));
         assert!(covers("StatefulSet", "orders-observer-a"));
@@ -225,13 +229,13 @@ mod tests {
         let old = json!({ "firstTimestamp": "2026-01-01T00:00:01Z",
             "lastTimestamp": "2026-01-01T00:00:09Z", "count": 3 });
         assert_eq!(
-            line(&event("Pod", "orders-voter-0", old)),
+            format_event(&event("Pod", "orders-voter-0", old)),
             "2026-01-01T00:00:09Z  Normal   orders-voter-0        Restart               restarting \
              orders-voter-0 (3 times)"
         );
         let new = json!({ "eventTime": "2026-01-01T00:00:01.000000Z",
             "series": { "count": 2, "lastObservedTime": "2026-01-01T00:00:07.500000Z" } });
-        let shown = line(&event("Pod", "orders-voter-0", new));
+        let shown = format_event(&event("Pod", "orders-voter-0", new));
         assert!(shown.starts_with("2026-01-01T00:00:07Z") && shown.ends_with("(2 times)"));
     }
 }

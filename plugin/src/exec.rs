@@ -5,8 +5,8 @@ use kube::api::{Api, AttachParams};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use crate::cluster::Cluster;
-use crate::failure::{Asked, Failure};
-use crate::text::clean;
+use crate::failure::{ApiRequest, Failure};
+use crate::text::sanitize;
 
 /// Maximum number of bytes read from each of stdout and stderr.
 const OUTPUT_LEN_MAX: u64 = 1 << 20;
@@ -24,7 +24,7 @@ pub(crate) async fn run(
 ) -> Result<String, Failure> {
     let namespace = &cluster.namespace;
     // The RBAC verb required for pods/exec depends on the Kubernetes version, so the error message names both.
-    let asked = Asked {
+    let request = ApiRequest {
         verb: "get and create",
         resource: "pods/exec",
         namespace,
@@ -34,7 +34,7 @@ pub(crate) async fn run(
     let mut process = api
         .exec(pod, command, &params)
         .await
-        .map_err(|error| asked.failed(&error))?;
+        .map_err(|error| request.failed(&error))?;
     let (output, errors) = tokio::try_join!(read(process.stdout()), read(process.stderr()))?;
     let status = match process.take_status() {
         Some(status) => status.await,
@@ -53,7 +53,7 @@ pub(crate) async fn run(
     } else {
         errors
     };
-    Err(Failure::Command(format!("{pod}: {}", clean(why.trim()))))
+    Err(Failure::Command(format!("{pod}: {}", sanitize(why.trim()))))
 }
 
 async fn read(stream: Option<impl AsyncRead + Unpin>) -> Result<String, Failure> {

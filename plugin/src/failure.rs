@@ -3,7 +3,7 @@
 use kube::client::UpgradeConnectionError;
 use thiserror::Error;
 
-use crate::text::clean;
+use crate::text::sanitize;
 
 /// An error that ends a plugin command.
 #[derive(Debug, Error)]
@@ -17,7 +17,7 @@ pub enum Failure {
     #[error(
         "the cluster has no resource type ZkEnsemble: install the operator (helm install quorate ..)"
     )]
-    NoKind,
+    CrdMissing,
     /// The named ensemble does not exist.
     #[error("there is no ensemble {name:?} in namespace {namespace:?}; {others}")]
     NoEnsemble {
@@ -31,7 +31,7 @@ pub enum Failure {
     /// The API server rejected a request with 401 or 403.
     #[error(
         "permission denied{by}: you need the {} {verb} on {resource} in namespace {namespace:?}",
-        called(.verb)
+        verb_noun(.verb)
     )]
     Forbidden {
         /// The API server's message in parentheses, with a leading space; empty if unavailable.
@@ -95,7 +95,7 @@ pub enum Failure {
     },
     /// A server or the backup agent did not respond, so the outcome of the request is unknown.
     #[error("{pod} did not answer: {why}; to see whether it was done, run kubectl quorate status")]
-    Silent {
+    NoResponse {
         /// Name of the pod that did not respond.
         pod: String,
         /// Description of the timeout or connection error.
@@ -106,10 +106,10 @@ pub enum Failure {
     Tls(String),
     /// An invalid argument: a malformed zxid, or an option that `quorate cli` rejects.
     #[error("{0}")]
-    Word(String),
+    InvalidArgument(String),
     /// The user passed a `quorate cli` connection option that the plugin sets itself.
     #[error("remove {0}: kubectl quorate zk connects to the ensemble by itself")]
-    Taken(&'static str),
+    ReservedOption(&'static str),
     /// No pod of the ensemble is ready to serve clients.
     #[error("no pod of {name} is ready; see kubectl quorate status {name} -n {namespace}")]
     NoPod {
@@ -129,12 +129,12 @@ pub enum Failure {
     Migration(String),
     /// Recovery is unnecessary or impossible: the ensemble has a leader, or the chosen voter has no usable data.
     #[error("{0}")]
-    NotLost(String),
+    CannotRecover(String),
     /// The wait for the operator timed out. The operation itself continues.
     #[error(
         "not finished after {seconds} s: {state}; it continues, see kubectl quorate status {name}"
     )]
-    Late {
+    TimedOut {
         /// The timeout that expired, in seconds.
         seconds: u64,
         /// The last progress message before the timeout.
@@ -153,13 +153,13 @@ pub enum Failure {
     Json(#[from] serde_json::Error),
 }
 
-fn called(verbs: &str) -> &'static str {
+fn verb_noun(verbs: &str) -> &'static str {
     if verbs.contains(' ') { "verbs" } else { "verb" }
 }
 
 /// Describes a Kubernetes API request, so that its error message can name the verb, resource and namespace.
 #[derive(Clone, Copy, Debug)]
-pub struct Asked<'a> {
+pub struct ApiRequest<'a> {
     /// The API verb, such as `list`.
     pub verb: &'static str,
     /// The resource name as written in an RBAC rule.
@@ -168,7 +168,7 @@ pub struct Asked<'a> {
     pub namespace: &'a str,
 }
 
-impl Asked<'_> {
+impl ApiRequest<'_> {
     /// Converts this request's error to [`Failure::Forbidden`] for 401 and 403, and to [`Failure::Api`] otherwise.
     #[must_use]
     pub fn failed(self, error: &kube::Error) -> Failure {
@@ -177,7 +177,7 @@ impl Asked<'_> {
         let by = if let kube::Error::Api(status) = error
             && matches!(status.code, 401 | 403)
         {
-            Some(format!(" ({})", clean(&status.message)))
+            Some(format!(" ({})", sanitize(&status.message)))
         } else if let kube::Error::UpgradeConnection(why) = error
             && let UpgradeConnectionError::ProtocolSwitch(status) = why
             && matches!(status.as_u16(), 401 | 403)
@@ -197,7 +197,7 @@ impl Asked<'_> {
                 verb,
                 resource,
                 namespace,
-                why: words(error),
+                why: kube_error_message(error),
             },
         }
     }
@@ -205,16 +205,16 @@ impl Asked<'_> {
 
 /// Returns a readable message for a kube error: the API server's own message if there is one, or else the error chain.
 #[must_use]
-pub fn words(error: &kube::Error) -> String {
+pub fn kube_error_message(error: &kube::Error) -> String {
     if let kube::Error::Api(status) = error {
-        return clean(&status.message);
+        return sanitize(&status.message);
     }
-    chain(error)
+    error_chain(error)
 }
 
 /// Joins the messages of an error and its sources, skipping those that are already included.
 #[must_use]
-pub fn chain(error: &dyn std::error::Error) -> String {
+pub fn error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(inner) = source {
@@ -224,7 +224,7 @@ pub fn chain(error: &dyn std::error::Error) -> String {
         }
         source = inner.source();
     }
-    clean(&text)
+    sanitize(&text)
 }
 
 #[cfg(test)]
@@ -233,8 +233,8 @@ mod tests {
 
     use super::*;
 
-    fn asked() -> Asked<'static> {
-        Asked {
+    fn patch_request() -> ApiRequest<'static> {
+        ApiRequest {
             verb: "patch",
             resource: "zkensembles.quorate.dev",
             namespace: "shop",
@@ -247,7 +247,7 @@ mod tests {
             code: 403,
             ..Status::failure("user \"ann\" cannot", "Forbidden")
         };
-        let text = asked()
+        let text = patch_request()
             .failed(&kube::Error::Api(status.boxed()))
             .to_string();
         assert_eq!(
@@ -256,7 +256,7 @@ mod tests {
              in namespace \"shop\""
         );
         let upgrade = UpgradeConnectionError::ProtocolSwitch(hyper::StatusCode::FORBIDDEN);
-        let text = asked().failed(&kube::Error::UpgradeConnection(upgrade));
+        let text = patch_request().failed(&kube::Error::UpgradeConnection(upgrade));
         assert!(matches!(text, Failure::Forbidden { .. }), "{text}");
     }
 
@@ -266,7 +266,7 @@ mod tests {
             code: 409,
             ..Status::failure("changed\u{1b} meanwhile", "Conflict")
         };
-        let text = asked()
+        let text = patch_request()
             .failed(&kube::Error::Api(status.boxed()))
             .to_string();
         assert!(text.ends_with(": changed  meanwhile"), "{text}");

@@ -5,14 +5,14 @@ use kube::Client;
 use kube::api::Api;
 use tokio::io::DuplexStream;
 
-use crate::failure::{Asked, Failure};
+use crate::failure::{ApiRequest, Failure};
 
 /// The RBAC resource name for port-forwarding.
 const RESOURCE: &str = "pods/portforward";
 
 /// A port-forward connection to a pod. Dropping it closes the connection.
 #[derive(Debug)]
-pub struct Forwarded {
+pub struct PortForward {
     /// The byte stream to the pod's port. The pod sees the connection as coming from its loopback address.
     pub stream: DuplexStream,
     _task: AbortOnDrop,
@@ -54,8 +54,8 @@ pub async fn connect(
     namespace: &str,
     pod: &str,
     port: u16,
-) -> Result<Forwarded, Failure> {
-    let asked = Asked {
+) -> Result<PortForward, Failure> {
+    let request = ApiRequest {
         verb: "create",
         resource: RESOURCE,
         namespace,
@@ -63,7 +63,7 @@ pub async fn connect(
     let api: Api<Pod> = Api::namespaced(client.clone(), namespace);
     let opened = api.portforward(pod, &[port]).await;
     let mut forwarder = opened.map_err(|error| {
-        let failure = asked.failed(&error);
+        let failure = request.failed(&error);
         if matches!(failure, Failure::Forbidden { .. }) {
             forbidden(namespace)
         } else {
@@ -71,12 +71,12 @@ pub async fn connect(
         }
     })?;
     let stream = forwarder.take_stream(port).ok_or_else(|| Failure::Api {
-        verb: asked.verb,
-        resource: asked.resource,
+        verb: request.verb,
+        resource: request.resource,
         namespace: namespace.to_owned(),
         why: "no stream was opened".to_owned(),
     })?;
-    Ok(Forwarded {
+    Ok(PortForward {
         stream,
         _task: AbortOnDrop(forwarder),
     })

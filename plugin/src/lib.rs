@@ -19,9 +19,9 @@ pub mod events;
 mod exec;
 pub mod failure;
 pub mod forward;
-#[cfg(test)]
-mod made_up_api;
 pub mod migrate;
+#[cfg(test)]
+mod mock_api;
 pub mod names;
 pub mod operators;
 pub mod pods;

@@ -18,54 +18,55 @@ use serde_json::json;
 
 use crate::arguments::Migrate;
 use crate::cluster::{Cluster, ENSEMBLES};
-use crate::confirm::agrees;
+use crate::confirm::ask_confirmation;
 use crate::failure::Failure;
-use crate::text::clean;
+use crate::text::sanitize;
 use crate::wait::Wait;
 
-const SETS: &str = "statefulsets.apps";
+const STATEFUL_SETS: &str = "statefulsets.apps";
 
 /// Runs `kubectl quorate migrate` or `migrate plan`, and returns the exit code. Unless `--yes` is given, the user must
 /// confirm a preview before the migration stage is changed.
 ///
 /// # Errors
 /// Fails if there is no migration, the migration is blocked, the user declines, or the wait times out.
-pub async fn run(cluster: &Cluster, asked: &Migrate) -> Result<u8, Failure> {
-    match &asked.stateful_set {
-        None => advance(cluster, asked).await,
-        Some(set) if asked.name == "plan" => {
-            plan::run(cluster, set, asked.new_name.as_deref()).await
-        }
+pub async fn run(cluster: &Cluster, args: &Migrate) -> Result<u8, Failure> {
+    match &args.stateful_set {
+        None => advance(cluster, args).await,
+        Some(set) if args.name == "plan" => plan::run(cluster, set, args.new_name.as_deref()).await,
         Some(set) => Err(Failure::Migration(format!(
             "unexpected argument {set:?}; to inspect a StatefulSet, run kubectl quorate migrate plan STATEFULSET"
         ))),
     }
 }
 
-async fn advance(cluster: &Cluster, asked: &Migrate) -> Result<u8, Failure> {
-    let name = &asked.name;
+async fn advance(cluster: &Cluster, args: &Migrate) -> Result<u8, Failure> {
+    let name = &args.name;
     let object = cluster.ensemble(name).await?;
-    let (set, status) = migration(&object).map_err(Failure::Migration)?;
+    let (set, status) = active_migration(&object).map_err(Failure::Migration)?;
     if object.spec.suspend {
-        return Err(cluster.suspended(name));
+        return Err(cluster.suspended_error(name));
     }
-    let stage = asked.stage();
+    let stage = args.stage();
     if stage != MigrationStage::Finish && status.state == MigrationState::Finishing {
         let why = format!("the migration of {name} is being finished; there is no way back");
         return Err(Failure::Migration(why));
     }
     let sets: Api<StatefulSet> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     let old = sets.get_opt(set).await;
-    let old = old.map_err(|error| cluster.asked("get", SETS).failed(&error))?;
+    let old = old.map_err(|error| cluster.api_request("get", STATEFUL_SETS).failed(&error))?;
     let old = old.map(|set| Installation {
         set,
         ..Installation::default()
     });
-    let pauses = old.as_ref().map(plan::pauses).unwrap_or_default();
+    let pauses = old
+        .as_ref()
+        .map(plan::pause_instructions)
+        .unwrap_or_default();
     // Ignore the blocker about the missing migrate-to annotation: this command sets the annotation itself.
     let blockers = status.blockers.iter();
     let blockers = blockers.filter(|blocker| !blocker.contains(MIGRATE_TO_ANNOTATION));
-    let blockers: Vec<String> = blockers.map(|blocker| clean(blocker)).collect();
+    let blockers: Vec<String> = blockers.map(|blocker| sanitize(blocker)).collect();
     anstream::print!("{}", preview(set, status, stage, &pauses, &blockers));
     // Blockers only prevent the start of the switch. A migration in progress may be stalled by them, and the user must
     // still be able to continue or roll back.
@@ -73,21 +74,23 @@ async fn advance(cluster: &Cluster, asked: &Migrate) -> Result<u8, Failure> {
     if begins && !blockers.is_empty() {
         return Err(Failure::Migration("the switch cannot begin".to_owned()));
     }
-    if asked.dry_run {
+    if args.dry_run {
         return Ok(0);
     }
-    if !asked.yes && !agrees(name)? {
+    if !args.yes && !ask_confirmation(name)? {
         return Err(Failure::Declined);
     }
     if old.is_some() && stage != MigrationStage::Follow {
         let given = json!({"metadata": {"annotations": {MIGRATE_TO_ANNOTATION: name}}});
-        cluster.merge::<StatefulSet>(SETS, set, &given).await?;
+        cluster
+            .merge::<StatefulSet>(STATEFUL_SETS, set, &given)
+            .await?;
     }
     let wanted = json!({"spec": {"migration": {"stage": stage}}});
     cluster
         .merge::<ZkEnsemble>(ENSEMBLES, name, &wanted)
         .await?;
-    let mut wait = Wait::new(name, Duration::from_secs(asked.timeout_s));
+    let mut wait = Wait::new(name, Duration::from_secs(args.timeout_s));
     loop {
         match progress(&cluster.ensemble(name).await?, stage) {
             Ok(done) => {
@@ -97,7 +100,7 @@ async fn advance(cluster: &Cluster, asked: &Migrate) -> Result<u8, Failure> {
                     let servers = servers.map_or(0, |formation| formation.voters.into());
                     anstream::println!(
                         "\n{}",
-                        plan::retirement(&old, servers, &status.services).join("\n")
+                        plan::retirement_steps(&old, servers, &status.services).join("\n")
                     );
                 }
                 return Ok(0);
@@ -108,7 +111,7 @@ async fn advance(cluster: &Cluster, asked: &Migrate) -> Result<u8, Failure> {
 }
 
 /// Returns the name of the old StatefulSet and the migration status, or an error message if no migration is active.
-fn migration(object: &ZkEnsemble) -> Result<(&str, &MigrationStatus), String> {
+fn active_migration(object: &ZkEnsemble) -> Result<(&str, &MigrationStatus), String> {
     let name = object.name_any();
     let from = object.spec.bootstrap.as_ref();
     let from = from.and_then(|b| b.from_ensemble.as_ref()).ok_or_else(|| {
@@ -173,7 +176,7 @@ fn preview(
     }
     lines.iter().fold(String::new(), |mut text, line| {
         let indent = &line[..line.len() - line.trim_start().len()];
-        let written = writeln!(text, "{indent}{}", clean(line.trim_start()));
+        let written = writeln!(text, "{indent}{}", sanitize(line.trim_start()));
         debug_assert!(written.is_ok(), "writing to a String");
         text
     })
@@ -186,7 +189,7 @@ fn progress(object: &ZkEnsemble, stage: MigrationStage) -> Result<String, String
     let status = status.ok_or("waiting for the operator")?;
     let mut conditions = status.conditions.iter();
     let progressing = conditions.find(|c| c.type_ == condition_type::PROGRESSING);
-    let message = progressing.map_or_else(String::new, |c| clean(&c.message));
+    let message = progressing.map_or_else(String::new, |c| sanitize(&c.message));
     match (stage, status.migration.as_ref().map(|m| m.state)) {
         (MigrationStage::Follow, Some(MigrationState::Following)) => {
             Ok("the old servers have all votes".to_owned())

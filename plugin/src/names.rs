@@ -4,7 +4,7 @@ use quorate_crd::ZkEnsemble;
 
 /// Recognizes the names of one ensemble's pods and StatefulSets.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Names {
+pub struct PodNameParser {
     ensemble: String,
     /// Each observer zone with the server id of its pod 0, or `None` if the operator has not assigned ids yet.
     zones: Vec<(String, Option<u8>)>,
@@ -12,17 +12,17 @@ pub struct Names {
 
 /// The server id and observer zone derived from a pod name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Named {
+pub struct ParsedPodName {
     /// The server id; `None` if the operator has not yet assigned ids to the observer's zone.
     pub id: Option<u8>,
     /// Zone of an observer; `None` for voters.
     pub zone: Option<String>,
 }
 
-impl Names {
+impl PodNameParser {
     /// Collects the ensemble's name and its observer zones from the spec and status.
     #[must_use]
-    pub fn of(object: &ZkEnsemble) -> Self {
+    pub fn for_ensemble(object: &ZkEnsemble) -> Self {
         let status = object.status.as_ref();
         let on_record = status.and_then(|status| status.observers.as_ref());
         let mut zones: Vec<(String, Option<u8>)> = on_record
@@ -44,10 +44,10 @@ impl Names {
 
     /// Parses a pod name. Returns `None` if the pod is not a voter or observer of this ensemble.
     #[must_use]
-    pub fn read(&self, pod: &str) -> Option<Named> {
+    pub fn parse(&self, pod: &str) -> Option<ParsedPodName> {
         let rest = pod.strip_prefix(self.ensemble.as_str())?;
         if let Some(ordinal) = rest.strip_prefix("-voter-").and_then(ordinal) {
-            return Some(Named {
+            return Some(ParsedPodName {
                 id: ordinal.checked_add(1),
                 zone: None,
             });
@@ -56,7 +56,7 @@ impl Names {
         self.zones.iter().find_map(|(zone, base)| {
             let tail = rest.strip_prefix(zone.as_str())?.strip_prefix('-')?;
             let ordinal = ordinal(tail)?;
-            Some(Named {
+            Some(ParsedPodName {
                 id: base.and_then(|base| base.checked_add(ordinal)),
                 zone: Some(zone.clone()),
             })
@@ -66,7 +66,7 @@ impl Names {
     /// Whether `set` is the name of one of this ensemble's voter or observer StatefulSets.
     #[must_use]
     pub fn has_set(&self, set: &str) -> bool {
-        self.read(&format!("{set}-0")).is_some()
+        self.parse(&format!("{set}-0")).is_some()
     }
 }
 
@@ -82,7 +82,7 @@ mod tests {
 
     use super::*;
 
-    fn names() -> Names {
+    fn names() -> PodNameParser {
         let object = json!({
             "apiVersion": "quorate.dev/v1alpha1",
             "kind": "ZkEnsemble",
@@ -96,12 +96,12 @@ mod tests {
                 "zones": [{ "name": "a", "idBase": 64, "desired": 1, "current": 1, "ready": 1 }],
             } },
         });
-        Names::of(&serde_json::from_value(object).unwrap())
+        PodNameParser::for_ensemble(&serde_json::from_value(object).unwrap())
     }
 
     #[test]
     fn names_of_pods_tell_ids_and_zones() {
-        let read = |pod| names().read(pod).map(|named| (named.id, named.zone));
+        let read = |pod| names().parse(pod).map(|named| (named.id, named.zone));
         assert_eq!(read("orders-voter-2"), Some((Some(3), None)));
         let zone = |name: &str| Some(name.to_owned());
         assert_eq!(read("orders-observer-a-1"), Some((Some(65), zone("a"))));
@@ -120,7 +120,7 @@ mod tests {
             "invoices-voter-0",
             "orders",
         ] {
-            assert_eq!(names().read(pod), None, "{pod}");
+            assert_eq!(names().parse(pod), None, "{pod}");
         }
     }
 }

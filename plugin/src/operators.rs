@@ -18,11 +18,11 @@ pub const SELECTOR: &str = "app.kubernetes.io/name=quorate-operator";
 const OPERATORS_MAX: u32 = 100;
 
 /// Lease duration to assume if the Lease has no `leaseDurationSeconds`.
-const LASTS: SignedDuration = SignedDuration::from_secs(15);
+const LEASE_DURATION_DEFAULT: SignedDuration = SignedDuration::from_secs(15);
 
 /// Number of times to read a Lease that appears expired. The cause may be clock skew, so a changing `renewTime` also
 /// counts as active.
-const LOOKS: u32 = 4;
+const LEASE_POLLS: u32 = 4;
 
 /// Delay between two reads of a Lease. An active operator renews it every two seconds.
 const INTERVAL: Duration = Duration::from_millis(1_500);
@@ -42,13 +42,13 @@ struct Operator {
     /// Whether the Deployment has at least one available pod.
     available: bool,
     /// The reason why no replica is active; `None` if one is, or if that is unknown.
-    trouble: Option<String>,
+    inactive_reason: Option<String>,
 }
 
 impl Operators {
     /// Explains why no operator is active for `namespace`. Returns `None` if one is active, or if that is unknown.
     #[must_use]
-    pub fn absence(&self, namespace: &str) -> Option<String> {
+    pub fn inactive_reason(&self, namespace: &str) -> Option<String> {
         let all = self.0.as_ref()?;
         let covers = |operator: &&Operator| {
             operator.scope.is_empty() || operator.scope.iter().any(|name| name == namespace)
@@ -57,32 +57,33 @@ impl Operators {
         if here.is_empty() {
             return Some(format!("there is none for the namespace {namespace}"));
         }
-        let troubles: Option<Vec<&str>> = here.iter().map(|o| o.trouble.as_deref()).collect();
+        let troubles: Option<Vec<&str>> =
+            here.iter().map(|o| o.inactive_reason.as_deref()).collect();
         troubles.map(|troubles| troubles.join("; "))
     }
 }
 
 /// Lists the operator Deployments and checks whether each has an active replica.
-pub async fn look(cluster: &Cluster) -> Operators {
-    look_with_interval(cluster, INTERVAL).await
+pub async fn discover(cluster: &Cluster) -> Operators {
+    discover_with_interval(cluster, INTERVAL).await
 }
 
-async fn look_with_interval(cluster: &Cluster, interval: Duration) -> Operators {
+async fn discover_with_interval(cluster: &Cluster, interval: Duration) -> Operators {
     let api: Api<Deployment> = Api::all(cluster.client.clone());
     let params = ListParams::default().labels(SELECTOR).limit(OPERATORS_MAX);
     let Ok(list) = api.list(&params).await else {
         return Operators::default();
     };
-    let looked = list.items.iter().map(|deployment| async move {
-        let mut operator = Operator::read(deployment);
-        operator.trouble = trouble(cluster, &operator, interval).await;
+    let checks = list.items.iter().map(|deployment| async move {
+        let mut operator = Operator::from_deployment(deployment);
+        operator.inactive_reason = check_liveness(cluster, &operator, interval).await;
         operator
     });
-    Operators(Some(join_all(looked).await))
+    Operators(Some(join_all(checks).await))
 }
 
 impl Operator {
-    fn read(deployment: &Deployment) -> Self {
+    fn from_deployment(deployment: &Deployment) -> Self {
         let spec = deployment.spec.as_ref();
         let pod = spec.and_then(|spec| spec.template.spec.as_ref());
         let containers = pod.map_or(&[][..], |pod| &pod.containers);
@@ -99,27 +100,31 @@ impl Operator {
             lease: variable("QUORATE_LEASE").unwrap_or_else(|| "quorate-operator".to_owned()),
             scope: scope.map(str::to_owned).collect(),
             available: status.is_some_and(|s| s.available_replicas.unwrap_or(0) > 0),
-            trouble: None,
+            inactive_reason: None,
         }
     }
 }
 
 /// Explains why no replica of `operator` is active. Returns `None` if its Lease is being renewed, or if the Lease is
 /// unreadable but a pod is available.
-async fn trouble(cluster: &Cluster, operator: &Operator, interval: Duration) -> Option<String> {
+async fn check_liveness(
+    cluster: &Cluster,
+    operator: &Operator,
+    interval: Duration,
+) -> Option<String> {
     let (name, namespace) = (&operator.name, &operator.namespace);
     let no_pod = format!("no pod of the Deployment {name} in {namespace} is available");
     let api: Api<Lease> = Api::namespaced(cluster.client.clone(), namespace);
     let mut before = None;
-    for look in 0..LOOKS {
+    for attempt in 0..LEASE_POLLS {
         let Ok(lease) = api.get_opt(&operator.lease).await else {
             return (!operator.available).then_some(no_pod);
         };
-        let renewed = lease.as_ref().and_then(renewed);
+        let renewed = lease.as_ref().and_then(renew_time);
         if lease
             .as_ref()
             .is_some_and(|lease| is_fresh(lease, Timestamp::now()))
-            || (look > 0 && renewed != before && renewed.is_some())
+            || (attempt > 0 && renewed != before && renewed.is_some())
         {
             return None;
         }
@@ -127,7 +132,7 @@ async fn trouble(cluster: &Cluster, operator: &Operator, interval: Duration) -> 
             return Some(no_pod);
         }
         before = renewed;
-        if look + 1 < LOOKS {
+        if attempt + 1 < LEASE_POLLS {
             tokio::time::sleep(interval).await;
         }
     }
@@ -141,7 +146,7 @@ async fn trouble(cluster: &Cluster, operator: &Operator, interval: Duration) -> 
     })
 }
 
-fn renewed(lease: &Lease) -> Option<Timestamp> {
+fn renew_time(lease: &Lease) -> Option<Timestamp> {
     Some(lease.spec.as_ref()?.renew_time.as_ref()?.0)
 }
 
@@ -150,8 +155,10 @@ fn is_fresh(lease: &Lease, now: Timestamp) -> bool {
     let spec = lease.spec.as_ref();
     let held = spec.and_then(|spec| spec.holder_identity.as_deref());
     let lasts = spec.and_then(|spec| spec.lease_duration_seconds);
-    let lasts = lasts.map_or(LASTS, |s| SignedDuration::from_secs(s.into()));
-    let age = renewed(lease).map(|renewed| now.duration_since(renewed));
+    let lasts = lasts.map_or(LEASE_DURATION_DEFAULT, |s| {
+        SignedDuration::from_secs(s.into())
+    });
+    let age = renew_time(lease).map(|renewed| now.duration_since(renewed));
     held.is_some_and(|holder| !holder.is_empty()) && age.is_some_and(|age| age <= lasts)
 }
 
@@ -160,7 +167,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::made_up_api::{self, Answer};
+    use crate::mock_api::{self, MockResponse};
 
     const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/quorate-system/leases/lease";
 
@@ -187,21 +194,23 @@ mod tests {
     }
 
     /// Returns `inactive_reason` for namespace `shop`, against a mock API server with the given Deployments and Lease.
-    async fn absence(
-        deployments: Answer,
-        lease: impl Fn() -> Answer + Send + Sync + 'static,
+    async fn inactive_reason(
+        deployments: MockResponse,
+        lease: impl Fn() -> MockResponse + Send + Sync + 'static,
     ) -> Option<String> {
-        let cluster = made_up_api::cluster(move |_, path| match path {
+        let cluster = mock_api::cluster(move |_, path| match path {
             "/apis/apps/v1/deployments" => deployments.clone(),
             LEASES => lease(),
             _ => panic!("{path}"),
         });
         let interval = Duration::from_millis(1);
-        look_with_interval(&cluster, interval).await.absence("shop")
+        discover_with_interval(&cluster, interval)
+            .await
+            .inactive_reason("shop")
     }
 
-    fn one(available: i32, scope: &str) -> Answer {
-        made_up_api::list(vec![deployment(available, scope)])
+    fn one_deployment(available: i32, scope: &str) -> MockResponse {
+        mock_api::list(vec![deployment(available, scope)])
     }
 
     fn ago(seconds: i64) -> Timestamp {
@@ -210,25 +219,35 @@ mod tests {
 
     #[tokio::test]
     async fn an_operator_that_renews_its_lease_works_whatever_the_clocks_say() {
-        assert_eq!(absence(one(1, ""), || Ok(lease(ago(3)))).await, None);
+        assert_eq!(
+            inactive_reason(one_deployment(1, ""), || Ok(lease(ago(3)))).await,
+            None
+        );
         // Simulates clock skew: `renewTime` is always an hour old, but advances with every read.
-        assert_eq!(absence(one(1, ""), || Ok(lease(ago(3600)))).await, None);
+        assert_eq!(
+            inactive_reason(one_deployment(1, ""), || Ok(lease(ago(3600)))).await,
+            None
+        );
     }
 
     #[tokio::test]
     async fn one_whose_lease_is_old_or_not_there_does_not() {
         let at: Timestamp = "2026-01-02T03:04:05Z".parse().unwrap();
         assert_eq!(
-            absence(one(1, ""), move || Ok(lease(at))).await.as_deref(),
+            inactive_reason(one_deployment(1, ""), move || Ok(lease(at)))
+                .await
+                .as_deref(),
             Some("the Lease lease in quorate-system was last renewed at 2026-01-02T03:04:05Z")
         );
         assert_eq!(
-            absence(one(1, "bank,shop"), || Err(404)).await.as_deref(),
+            inactive_reason(one_deployment(1, "bank,shop"), || Err(404))
+                .await
+                .as_deref(),
             Some("the Lease lease in quorate-system does not exist")
         );
         let no_pod = "no pod of the Deployment operator in quorate-system is available";
         for answer in [404, 403] {
-            let found = absence(one(0, ""), move || Err(answer)).await;
+            let found = inactive_reason(one_deployment(0, ""), move || Err(answer)).await;
             assert_eq!(found.as_deref(), Some(no_pod), "{answer}");
         }
     }
@@ -236,14 +255,20 @@ mod tests {
     #[tokio::test]
     async fn where_none_looks_after_the_namespace_that_is_said() {
         let none = Some("there is none for the namespace shop".to_owned());
-        assert_eq!(absence(made_up_api::list(vec![]), || Err(404)).await, none);
-        let elsewhere = absence(one(1, "bank"), || Ok(lease(ago(0)))).await;
+        assert_eq!(
+            inactive_reason(mock_api::list(vec![]), || Err(404)).await,
+            none
+        );
+        let elsewhere = inactive_reason(one_deployment(1, "bank"), || Ok(lease(ago(0)))).await;
         assert_eq!(elsewhere, none);
     }
 
     #[tokio::test]
     async fn what_a_person_may_not_see_is_not_called_absent() {
-        assert_eq!(absence(Err(403), || Err(403)).await, None);
-        assert_eq!(absence(one(1, ""), || Err(403)).await, None);
+        assert_eq!(inactive_reason(Err(403), || Err(403)).await, None);
+        assert_eq!(
+            inactive_reason(one_deployment(1, ""), || Err(403)).await,
+            None
+        );
     }
 }

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 
-use crate::text::clean;
+use crate::text::sanitize;
 
 /// Name of the server's container. It is not necessarily the first one in the pod.
 const SERVER: &str = "quorate";
@@ -20,7 +20,7 @@ pub fn is_ready(pod: &Pod) -> bool {
 
 /// Whether the pod's server container is running, so that it can be queried.
 #[must_use]
-pub fn runs(pod: &Pod) -> bool {
+pub fn is_running(pod: &Pod) -> bool {
     let state = container(pod).and_then(|container| container.state.as_ref());
     state.is_some_and(|state| state.running.is_some())
 }
@@ -35,18 +35,18 @@ pub fn restarts(pod: &Pod) -> u32 {
 /// Explains why the pod is not running: it is terminating, crashing, waiting or unschedulable. `None` if none of these
 /// applies.
 #[must_use]
-pub fn trouble(pod: &Pod) -> Option<String> {
+pub fn problem(pod: &Pod) -> Option<String> {
     if pod.metadata.deletion_timestamp.is_some() {
         return Some("it is being deleted".to_owned());
     }
-    if let Some(text) = container(pod).and_then(container_trouble) {
-        return Some(clean(&text));
+    if let Some(text) = container(pod).and_then(container_problem) {
+        return Some(sanitize(&text));
     }
     let conditions = pod.status.as_ref()?.conditions.as_deref()?;
     let unscheduled = conditions
         .iter()
         .find(|c| c.type_ == "PodScheduled" && c.status == "False")?;
-    Some(clean(
+    Some(sanitize(
         unscheduled.message.as_deref().unwrap_or("it has no node"),
     ))
 }
@@ -57,7 +57,7 @@ fn container(pod: &Pod) -> Option<&ContainerStatus> {
     server.or_else(|| containers.first())
 }
 
-fn container_trouble(container: &ContainerStatus) -> Option<String> {
+fn container_problem(container: &ContainerStatus) -> Option<String> {
     let state = container.state.as_ref()?;
     if state.running.is_some() {
         return None;
@@ -113,14 +113,14 @@ mod tests {
         } });
         let crashing = with_container(waits, ended);
         assert_eq!(
-            trouble(&crashing).as_deref(),
+            problem(&crashing).as_deref(),
             Some("CrashLoopBackOff, ended with code 2: zoo.cfg: tickTime=soon: not a number")
         );
-        assert_eq!((restarts(&crashing), runs(&crashing)), (4, false));
+        assert_eq!((restarts(&crashing), is_running(&crashing)), (4, false));
         let no_image = json!({ "waiting": { "reason": "ErrImagePull", "message": "no such tag" } });
         let no_image = with_container(no_image, json!({}));
         assert_eq!(
-            trouble(&no_image).as_deref(),
+            problem(&no_image).as_deref(),
             Some("ErrImagePull: no such tag")
         );
     }
@@ -137,7 +137,7 @@ mod tests {
         let beside = container("mesh", ended);
         let server = container(SERVER, json!({ "running": {} }));
         let pod = pod(json!({ "containerStatuses": [beside, server] }));
-        assert!(runs(&pod) && trouble(&pod).is_none());
+        assert!(is_running(&pod) && problem(&pod).is_none());
     }
 
     #[test]
@@ -146,7 +146,7 @@ mod tests {
             "type": "PodScheduled", "status": "False", "message": "0/3 nodes are available",
         }] }));
         assert_eq!(
-            trouble(&waiting).as_deref(),
+            problem(&waiting).as_deref(),
             Some("0/3 nodes are available")
         );
         assert!(!is_ready(&waiting));
@@ -155,10 +155,10 @@ mod tests {
     #[test]
     fn a_pod_that_goes_is_not_ready() {
         let mut going = pod(json!({ "conditions": [{ "type": "Ready", "status": "True" }] }));
-        assert!(is_ready(&going) && trouble(&going).is_none());
+        assert!(is_ready(&going) && problem(&going).is_none());
         let gone = json!({ "deletionTimestamp": "2026-01-02T03:04:05Z" });
         going.metadata = serde_json::from_value(gone).unwrap();
         assert!(!is_ready(&going));
-        assert_eq!(trouble(&going).as_deref(), Some("it is being deleted"));
+        assert_eq!(problem(&going).as_deref(), Some("it is being deleted"));
     }
 }

@@ -7,11 +7,11 @@ use hyper_util::client::proxy::matcher::Matcher;
 use kube::config::Kubeconfig;
 
 /// Environment variables that list the hosts to reach without a proxy.
-const NONE_FOR: [&str; 2] = ["NO_PROXY", "no_proxy"];
+const NO_PROXY_VARIABLES: [&str; 2] = ["NO_PROXY", "no_proxy"];
 
 /// Returns the kubeconfig's `proxy-url` for the cluster of `context`, or of the current context if that is `None`.
 #[must_use]
-pub fn named(file: &Kubeconfig, context: Option<&str>) -> Option<String> {
+pub fn from_kubeconfig(file: &Kubeconfig, context: Option<&str>) -> Option<String> {
     let wanted = context.or(file.current_context.as_deref())?;
     let context = file.contexts.iter().find(|found| found.name == wanted)?;
     let cluster = &context.context.as_ref()?.cluster;
@@ -27,10 +27,10 @@ pub fn named(file: &Kubeconfig, context: Option<&str>) -> Option<String> {
 /// Fails if the proxy URL cannot be parsed.
 pub fn choose(
     server: &Uri,
-    named: Option<String>,
+    configured: Option<String>,
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<Option<Uri>, String> {
-    let Some(url) = named.or_else(|| of_environment(server, variable)) else {
+    let Some(url) = configured.or_else(|| from_environment(server, variable)) else {
         return Ok(None);
     };
     let whole = match url.split_once("://") {
@@ -46,12 +46,12 @@ pub fn choose(
     parsed.map(Some)
 }
 
-fn of_environment(server: &Uri, variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+fn from_environment(server: &Uri, variable: impl Fn(&str) -> Option<String>) -> Option<String> {
     let first = |names: [&str; 2]| {
         let mut values = names.into_iter().filter_map(&variable);
         values.find(|value| !value.trim().is_empty())
     };
-    if is_here(server.host()?) {
+    if is_loopback_host(server.host()?) {
         return None;
     }
     let secure = server.scheme_str() == Some("https");
@@ -61,8 +61,8 @@ fn of_environment(server: &Uri, variable: impl Fn(&str) -> Option<String>) -> Op
         ["HTTP_PROXY", "http_proxy"]
     })?;
     let port = server.port_u16().unwrap_or(if secure { 443 } else { 80 });
-    let none_for = first(NONE_FOR).unwrap_or_default();
-    let entries = none_for.split(',').filter_map(|entry| host_of(entry, port));
+    let no_proxy = first(NO_PROXY_VARIABLES).unwrap_or_default();
+    let entries = no_proxy.split(',').filter_map(|entry| host_of(entry, port));
     let entries = entries.collect::<Vec<_>>().join(",");
     // The matcher only evaluates `NO_PROXY`, so its proxy URL is a placeholder.
     let matcher = Matcher::builder().all("http://proxy").no(entries).build();
@@ -70,7 +70,7 @@ fn of_environment(server: &Uri, variable: impl Fn(&str) -> Option<String>) -> Op
 }
 
 /// Whether `host` is `localhost` or a loopback address.
-fn is_here(host: &str) -> bool {
+fn is_loopback_host(host: &str) -> bool {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     let address: Option<IpAddr> = bare.parse().ok();
     host.eq_ignore_ascii_case("localhost") || address.is_some_and(|address| address.is_loopback())

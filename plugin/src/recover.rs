@@ -1,7 +1,7 @@
 //! `kubectl quorate recover`: after the loss of a quorum, makes the ensemble continue from one voter, by default the
 //! one with the newest data.
 
-mod left;
+mod survivors;
 
 use std::time::Duration;
 
@@ -10,15 +10,15 @@ use kube::ResourceExt as _;
 use quorate_crd::recovery_request::{RECOVER_ANNOTATION, Request, parse_zxid};
 use quorate_crd::{Recovery, ZkEnsemble, condition_type};
 
-use self::left::survey;
+use self::survivors::survey;
 use crate::arguments::Recover;
 use crate::cluster::Cluster;
-use crate::confirm::agrees;
+use crate::confirm::ask_confirmation;
 use crate::failure::Failure;
 use crate::forward;
-use crate::status::look;
-use crate::text::clean;
-use crate::view::{Answer, assemble};
+use crate::status::observe;
+use crate::text::sanitize;
+use crate::view::{StatusResponse, assemble};
 use crate::wait::Wait;
 
 /// Prints the surviving data, asks for confirmation, requests the recovery from the operator and waits for it. Returns
@@ -27,58 +27,64 @@ use crate::wait::Wait;
 /// # Errors
 /// Fails if the ensemble has a leader, no voter has data, the user declines, the operator refuses, or the wait times
 /// out.
-pub async fn run(cluster: &Cluster, asked: &Recover) -> Result<u8, Failure> {
-    let name = &asked.name;
+pub async fn run(cluster: &Cluster, args: &Recover) -> Result<u8, Failure> {
+    let name = &args.name;
     let object = cluster.ensemble(name).await?;
     if object.spec.suspend {
-        return Err(cluster.suspended(name));
+        return Err(cluster.suspended_error(name));
     }
-    let looked = look(cluster, object).await?;
-    let view = assemble(&looked);
-    if looked.answers.values().any(|a| *a == Answer::NotAsked) {
+    let observed = observe(cluster, object).await?;
+    let view = assemble(&observed);
+    if observed
+        .responses
+        .values()
+        .any(|a| *a == StatusResponse::Forbidden)
+    {
         return Err(forward::forbidden(&view.namespace));
     }
     if let Some(leader) = view.leader {
         let leads = view.members.iter().find(|member| member.id == Some(leader));
         let pod = leads.map_or_else(|| format!("server {leader}"), |m| m.pod.clone());
-        return Err(Failure::NotLost(format!(
+        return Err(Failure::CannotRecover(format!(
             "{pod} is the leader of {name}: there is nothing to recover"
         )));
     }
-    let left = survey(&looked);
+    let left = survey(&observed);
     anstream::print!("{}", left.table());
-    let from = left.choose(asked.from.as_deref())?;
+    let from = left.choose(args.from.as_deref())?;
     anstream::println!("\n{}", left.consequences(from, name));
-    let zxid = match &asked.zxid {
-        Some(zxid) => parse_zxid(zxid).ok_or_else(|| Failure::Word(no_zxid(zxid)))?,
+    let zxid = match &args.zxid {
+        Some(zxid) => {
+            parse_zxid(zxid).ok_or_else(|| Failure::InvalidArgument(invalid_zxid_message(zxid)))?
+        }
         None => from.zxid,
     };
-    if !asked.yes && !agrees(name)? {
+    if !args.yes && !ask_confirmation(name)? {
         return Err(Failure::Declined);
     }
     let request = Request {
         from: from.pod.clone(),
         zxid,
-        abandoned: asked.abandon.iter().cloned().collect(),
+        abandoned: args.abandon.iter().cloned().collect(),
         at: Timestamp::now().to_string(),
     };
     let text = request.to_string();
     cluster.annotate(name, RECOVER_ANNOTATION, &text).await?;
-    follow(cluster, name, &text, Duration::from_secs(asked.timeout_s)).await
+    wait_for_recovery(cluster, name, &text, Duration::from_secs(args.timeout_s)).await
 }
 
-fn no_zxid(zxid: &str) -> String {
+fn invalid_zxid_message(zxid: &str) -> String {
     format!("{zxid:?} is not a zxid; write it as the table shows it, such as 0x500000012")
 }
 
 /// Waits until the operator has accepted the recovery request and the ensemble has a leader.
-async fn follow(
+async fn wait_for_recovery(
     cluster: &Cluster,
     name: &str,
     request: &str,
-    within: Duration,
+    timeout: Duration,
 ) -> Result<u8, Failure> {
-    let mut wait = Wait::new(name, within);
+    let mut wait = Wait::new(name, timeout);
     loop {
         let object = cluster.ensemble(name).await?;
         let state = match progress(&object, request) {
@@ -92,7 +98,7 @@ async fn follow(
                 anstream::println!("{state}");
                 return Ok(0);
             }
-            Progress::Goes(state) => state,
+            Progress::Pending(state) => state,
         };
         wait.pending(state).await?;
     }
@@ -106,20 +112,20 @@ enum Progress {
     /// The ensemble has a leader again. Holds the final message.
     Done(String),
     /// The recovery is still pending. Holds a progress message.
-    Goes(String),
+    Pending(String),
 }
 
 fn progress(object: &ZkEnsemble, request: &str) -> Progress {
     let status = object.status.as_ref();
     let decided = status.and_then(|status| status.recovery.as_ref());
     let Some(decided) = decided.filter(|decided| decided.request == request) else {
-        return Progress::Goes("waiting for the operator to decide".to_owned());
+        return Progress::Pending("waiting for the operator to decide".to_owned());
     };
     if let Some(why) = &decided.refused {
-        return Progress::Refused(clean(why));
+        return Progress::Refused(sanitize(why));
     }
     let Recovery { from, .. } = decided;
-    let from = clean(from.as_deref().unwrap_or_default());
+    let from = sanitize(from.as_deref().unwrap_or_default());
     let conditions = status.map_or(&[][..], |status| &status.conditions);
     let has_leader = conditions
         .iter()
@@ -131,7 +137,7 @@ fn progress(object: &ZkEnsemble, request: &str) -> Progress {
              {namespace}"
         ));
     }
-    Progress::Goes(format!(
+    Progress::Pending(format!(
         "the ensemble continues from {from}; waiting until it is the leader"
     ))
 }

@@ -11,30 +11,30 @@ use crate::arguments::Restart;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::pods;
-use crate::text::clean;
+use crate::text::sanitize;
 use crate::wait::Wait;
 
 /// Requests a rolling restart by annotating the ensemble, and returns the exit code.
 ///
 /// # Errors
 /// Fails if the ensemble does not exist or is suspended, an API request fails, or `--watch` times out.
-pub async fn run(cluster: &Cluster, asked: &Restart) -> Result<u8, Failure> {
-    let name = &asked.name;
+pub async fn run(cluster: &Cluster, args: &Restart) -> Result<u8, Failure> {
+    let name = &args.name;
     let object = cluster.ensemble(name).await?;
     if object.spec.suspend {
-        return Err(cluster.suspended(name));
+        return Err(cluster.suspended_error(name));
     }
     let at = Timestamp::now().to_string();
     cluster.annotate(name, RESTARTED_AT_ANNOTATION, &at).await?;
     anstream::println!("requested a restart of {name} ({RESTARTED_AT_ANNOTATION}={at})");
-    if asked.watch {
-        follow(cluster, name, Duration::from_secs(asked.timeout_s)).await?;
+    if args.watch {
+        wait_for_restart(cluster, name, Duration::from_secs(args.timeout_s)).await?;
     }
     Ok(0)
 }
 
-async fn follow(cluster: &Cluster, name: &str, within: Duration) -> Result<(), Failure> {
-    let mut wait = Wait::new(name, within);
+async fn wait_for_restart(cluster: &Cluster, name: &str, timeout: Duration) -> Result<(), Failure> {
+    let mut wait = Wait::new(name, timeout);
     loop {
         let object = cluster.ensemble(name).await?;
         let pods = cluster.pods(&cluster.namespace, name).await?;
@@ -43,7 +43,7 @@ async fn follow(cluster: &Cluster, name: &str, within: Duration) -> Result<(), F
                 anstream::println!("all {} servers have been restarted", pods.len());
                 return Ok(());
             }
-            Progress::Goes(state) => state,
+            Progress::Pending(state) => state,
         };
         wait.pending(state).await?;
     }
@@ -55,7 +55,7 @@ enum Progress {
     /// All servers have been restarted and are ready.
     Done,
     /// The restart is still in progress. Holds a progress message.
-    Goes(String),
+    Pending(String),
 }
 
 /// Counts a pod as restarted if it is ready and has the ensemble's current restarted-at annotation. The restart is done
@@ -79,38 +79,47 @@ fn progress(object: &ZkEnsemble, pods: &[Pod]) -> Progress {
     }
     let step = operation.map_or_else(
         || "waiting for the operator".to_owned(),
-        |operation| format!("{}: {}", clean(&operation.kind), clean(&operation.step)),
+        |operation| {
+            format!(
+                "{}: {}",
+                sanitize(&operation.kind),
+                sanitize(&operation.step)
+            )
+        },
     );
-    Progress::Goes(format!("{new} of {} servers restarted; {step}", pods.len()))
+    Progress::Pending(format!("{new} of {} servers restarted; {step}", pods.len()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::made_up;
+    use crate::view::fixtures;
 
-    fn goes(text: &str) -> Progress {
-        Progress::Goes(text.to_owned())
+    fn pending(text: &str) -> Progress {
+        Progress::Pending(text.to_owned())
     }
 
     #[test]
     fn restarts_are_done_when_all_pods_are_new_and_the_operator_rests() {
-        let mut looked = made_up::healthy().looked();
+        let mut looked = fixtures::healthy().observed();
         let annotation = [(RESTARTED_AT_ANNOTATION.to_owned(), "now".to_owned())];
         looked.object.metadata.annotations = Some(annotation.clone().into());
-        let waits = goes("0 of 3 servers restarted; waiting for the operator");
+        let waits = pending("0 of 3 servers restarted; waiting for the operator");
         assert_eq!(progress(&looked.object, &looked.pods), waits);
         for pod in &mut looked.pods {
             pod.metadata.annotations = Some(annotation.clone().into());
         }
         assert_eq!(progress(&looked.object, &looked.pods), Progress::Done);
-        let mut busy = made_up::healthy()
+        let mut busy = fixtures::healthy()
             .operation("RollingUpdate", "waiting for it")
-            .looked();
+            .observed();
         busy.object.metadata.annotations = Some(annotation.into());
         busy.pods = looked.pods.clone();
-        let all = goes("3 of 3 servers restarted; RollingUpdate: waiting for it");
+        let all = pending("3 of 3 servers restarted; RollingUpdate: waiting for it");
         assert_eq!(progress(&busy.object, &busy.pods), all);
-        assert!(matches!(progress(&looked.object, &[]), Progress::Goes(_)));
+        assert!(matches!(
+            progress(&looked.object, &[]),
+            Progress::Pending(_)
+        ));
     }
 }

@@ -13,30 +13,30 @@ const SHARED_OPTIONS: [&str; 3] = ["--data-dir", "--admin", "--key-file"];
 ///
 /// # Errors
 /// Fails if the ensemble has no backup, the user declines, or the restore fails.
-pub async fn run(cluster: &Cluster, asked: &Restore) -> Result<u8, Failure> {
-    let agent = Agent::up_to_date(cluster, &asked.name).await?;
-    let mut command = command(&agent, asked);
-    if !asked.yes {
-        agent.show(cluster, &command).await?;
-        if asked.dry_run {
+pub async fn run(cluster: &Cluster, args: &Restore) -> Result<u8, Failure> {
+    let agent = Agent::find_and_flush(cluster, &args.name).await?;
+    let mut command = command(&agent, args);
+    if !args.yes {
+        agent.run_and_print(cluster, &command).await?;
+        if args.dry_run {
             return Ok(0);
         }
-        if !confirm::agrees(&asked.name)? {
+        if !confirm::ask_confirmation(&args.name)? {
             return Err(Failure::Declined);
         }
     }
     command.push("--yes".to_owned());
-    agent.show(cluster, &command).await?;
+    agent.run_and_print(cluster, &command).await?;
     Ok(0)
 }
 
 /// Builds the `quorate restore` command line without `--yes`, so that it only prints a preview.
-fn command(agent: &Agent, asked: &Restore) -> Vec<String> {
+fn command(agent: &Agent, args: &Restore) -> Vec<String> {
     let mut command = agent.command(&["restore"], &SHARED_OPTIONS);
-    command.push(format!("--path={}", asked.path));
-    command.extend(asked.at.map(|at| format!("--at={at}")));
-    command.extend(asked.zxid.as_ref().map(|zxid| format!("--zxid={zxid}")));
-    command.extend((asked.before_delete).then(|| format!("--before-delete={}", asked.path)));
+    command.push(format!("--path={}", args.path));
+    command.extend(args.at.map(|at| format!("--at={at}")));
+    command.extend(args.zxid.as_ref().map(|zxid| format!("--zxid={zxid}")));
+    command.extend((args.before_delete).then(|| format!("--before-delete={}", args.path)));
     command
 }
 
@@ -64,9 +64,9 @@ mod tests {
             yes: false,
         };
         assert_eq!(
-            command(&Agent::of(&pod).unwrap(), &asked).join("|"),
+            command(&Agent::from_pod(&pod).unwrap(), &asked).join("|"),
             "/quorate|restore|s3://b/o|--data-dir|/d|--admin|http://a|--key-file|/k|--path=/a --yes|--zxid=0x5"
         );
-        assert!(Agent::of(&Default::default()).is_none());
+        assert!(Agent::from_pod(&Default::default()).is_none());
     }
 }

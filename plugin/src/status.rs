@@ -11,17 +11,17 @@ use serde::Serialize;
 
 use crate::admin;
 use crate::advice::next_steps;
-use crate::arguments::{Form, Status};
+use crate::arguments::{OutputFormat, Status};
 use crate::cluster::{CONCURRENCY, Cluster};
 use crate::failure::Failure;
 use crate::operators;
 use crate::pods;
 use crate::tree;
-use crate::view::{Answer, Looked, View, assemble};
+use crate::view::{ObservedEnsemble, StatusResponse, View, assemble};
 
 /// Prefix of the error from `admin::status` when the user may not port-forward. Must match the message of
 /// `Failure::Forbidden`.
-const NOT_ALLOWED: &str = "permission denied";
+const FORBIDDEN_PREFIX: &str = "permission denied";
 
 /// One ensemble in the output of `--output json`.
 #[derive(Serialize)]
@@ -37,26 +37,26 @@ struct Summary {
 /// # Errors
 /// Fails if the ensemble does not exist or an API request fails. An unreachable server is shown in the output and is
 /// not an error.
-pub async fn run(cluster: &Cluster, asked: &Status) -> Result<u8, Failure> {
-    let objects = match &asked.name {
+pub async fn run(cluster: &Cluster, args: &Status) -> Result<u8, Failure> {
+    let objects = match &args.name {
         Some(name) => vec![cluster.ensemble(name).await?],
-        None => cluster.ensembles(asked.all_namespaces).await?,
+        None => cluster.ensembles(args.all_namespaces).await?,
     };
-    let look_at_all = async {
-        let mut looked = Vec::with_capacity(objects.len());
+    let observe_all = async {
+        let mut observed = Vec::with_capacity(objects.len());
         for object in objects {
-            looked.push(look(cluster, object).await?);
+            observed.push(observe(cluster, object).await?);
         }
-        Ok::<_, Failure>(looked)
+        Ok::<_, Failure>(observed)
     };
-    let (looked, operators) = tokio::join!(look_at_all, operators::look(cluster));
+    let (observed, operators) = tokio::join!(observe_all, operators::discover(cluster));
     let mut views = Vec::new();
-    for mut looked in looked? {
+    for mut looked in observed? {
         let namespace = looked.object.namespace().unwrap_or_default();
-        looked.no_operator = operators.absence(&namespace);
+        looked.no_operator = operators.inactive_reason(&namespace);
         views.push(assemble(&looked));
     }
-    if asked.output == Some(Form::Json) {
+    if args.output == Some(OutputFormat::Json) {
         let reported = views.into_iter().map(|view| Summary {
             next: next_steps(&view),
             view,
@@ -67,7 +67,7 @@ pub async fn run(cluster: &Cluster, asked: &Status) -> Result<u8, Failure> {
         return Ok(0);
     }
     if views.is_empty() {
-        let place = if asked.all_namespaces {
+        let scope = if args.all_namespaces {
             "the cluster".to_owned()
         } else {
             format!(
@@ -75,7 +75,7 @@ pub async fn run(cluster: &Cluster, asked: &Status) -> Result<u8, Failure> {
                 cluster.namespace
             )
         };
-        anstream::println!("no ensembles in {place}");
+        anstream::println!("no ensembles in {scope}");
     }
     let width = terminal_width();
     let drawn: Vec<String> = views.iter().map(|view| tree::draw(view, width)).collect();
@@ -87,15 +87,15 @@ pub async fn run(cluster: &Cluster, asked: &Status) -> Result<u8, Failure> {
 ///
 /// # Errors
 /// Fails if the pods cannot be listed.
-pub async fn look(cluster: &Cluster, object: ZkEnsemble) -> Result<Looked, Failure> {
+pub async fn observe(cluster: &Cluster, object: ZkEnsemble) -> Result<ObservedEnsemble, Failure> {
     let namespace = object.namespace().unwrap_or_default();
     let pods = cluster.pods(&namespace, &object.name_any()).await?;
     let running: Vec<String> = pods
         .iter()
-        .filter(|pod| pods::runs(pod))
+        .filter(|pod| pods::is_running(pod))
         .map(Pod::name_any)
         .collect();
-    let asked = futures::stream::iter(running)
+    let queries = futures::stream::iter(running)
         .map(|pod| {
             let namespace = &namespace;
             async move {
@@ -105,29 +105,29 @@ pub async fn look(cluster: &Cluster, object: ZkEnsemble) -> Result<Looked, Failu
         })
         .buffer_unordered(CONCURRENCY)
         .collect::<Vec<_>>();
-    let (answers, (zones, trouble)) = tokio::join!(asked, cluster.zones(&pods));
+    let (answers, (zones, trouble)) = tokio::join!(queries, cluster.zones(&pods));
     let mut remarks: BTreeSet<String> = trouble.into_iter().collect();
-    let answers: BTreeMap<String, Answer> = answers
+    let answers: BTreeMap<String, StatusResponse> = answers
         .into_iter()
         .map(|(pod, answer)| {
             let answer = match answer {
-                Ok(report) => Answer::Summary(Box::new(report)),
-                Err(why) if why.starts_with(NOT_ALLOWED) => {
+                Ok(report) => StatusResponse::Received(Box::new(report)),
+                Err(why) if why.starts_with(FORBIDDEN_PREFIX) => {
                     remarks.insert(format!(
                         "the roles are taken from the status of the ensemble: {why}"
                     ));
-                    Answer::NotAsked
+                    StatusResponse::Forbidden
                 }
-                Err(why) => Answer::Silent(why),
+                Err(why) => StatusResponse::Failed(why),
             };
             (pod, answer)
         })
         .collect();
-    Ok(Looked {
+    Ok(ObservedEnsemble {
         object,
         pods,
         zones,
-        answers,
+        responses: answers,
         no_operator: None,
         remarks: remarks.into_iter().collect(),
     })

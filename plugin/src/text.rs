@@ -9,7 +9,7 @@ pub const WIDTH_MIN: usize = 60;
 /// Replaces control characters with spaces, so that untrusted text cannot manipulate the terminal, and truncates very
 /// long text.
 #[must_use]
-pub fn clean(text: &str) -> String {
+pub fn sanitize(text: &str) -> String {
     text.chars()
         .map(|c| if c.is_control() { ' ' } else { c })
         .take(SHOWN_LEN_MAX)
@@ -22,7 +22,7 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = String::new();
     for word in text.split_whitespace() {
-        if !line.is_empty() && len(&line) + 1 + len(word) > width {
+        if !line.is_empty() && display_width(&line) + 1 + display_width(word) > width {
             lines.push(std::mem::take(&mut line));
         }
         if !line.is_empty() {
@@ -39,14 +39,14 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
 /// Pads `text` with trailing spaces to `width` columns.
 #[must_use]
 pub fn pad(text: &str, width: usize) -> String {
-    let missing = width.saturating_sub(len(text));
+    let missing = width.saturating_sub(display_width(text));
     format!("{text}{}", " ".repeat(missing))
 }
 
 /// Truncates `text` to `width` columns, ending it with an ellipsis if it was shortened.
 #[must_use]
-pub fn cut(text: &str, width: usize) -> String {
-    if len(text) <= width {
+pub fn truncate(text: &str, width: usize) -> String {
+    if display_width(text) <= width {
         return text.to_owned();
     }
     let kept = text.chars().take(width.saturating_sub(1));
@@ -56,7 +56,7 @@ pub fn cut(text: &str, width: usize) -> String {
 /// Returns the display width of `text`, assuming one column per character. That holds for Kubernetes names and the
 /// plugin's own messages.
 #[must_use]
-pub fn len(text: &str) -> usize {
+pub fn display_width(text: &str) -> usize {
     text.chars().count()
 }
 
@@ -73,14 +73,14 @@ mod tests {
 
     #[test]
     fn control_characters_go() {
-        assert_eq!(clean("a\u{1b}[2Jb\n"), "a [2Jb ");
-        assert_eq!(len(&clean(&"x".repeat(5_000))), SHOWN_LEN_MAX);
+        assert_eq!(sanitize("a\u{1b}[2Jb\n"), "a [2Jb ");
+        assert_eq!(display_width(&sanitize(&"x".repeat(5_000))), SHOWN_LEN_MAX);
     }
 
     #[test]
     fn what_is_too_long_says_so() {
-        assert_eq!(cut("abcdef", 4), "abc…");
-        assert_eq!(cut("abcd", 4), "abcd");
+        assert_eq!(truncate("abcdef", 4), "abc…");
+        assert_eq!(truncate("abcd", 4), "abcd");
         assert_eq!(pad("ab", 4), "ab  ");
     }
 }

@@ -7,26 +7,26 @@ use crate::arguments::Transfer;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::forward;
-use crate::status::look;
-use crate::view::{Answer, Member, Role, View, assemble};
+use crate::status::observe;
+use crate::view::{Member, Role, StatusResponse, View, assemble};
 
 /// Transfers the leadership, prints the new leader, and returns the exit code.
 ///
 /// # Errors
 /// Fails if the user may not port-forward to the servers, there is no leader, the target is not a voter, or the leader
 /// refuses.
-pub async fn run(cluster: &Cluster, asked: &Transfer) -> Result<u8, Failure> {
-    let object: ZkEnsemble = cluster.ensemble(&asked.name).await?;
-    let looked = look(cluster, object).await?;
-    let view = assemble(&looked);
-    if looked
-        .answers
+pub async fn run(cluster: &Cluster, args: &Transfer) -> Result<u8, Failure> {
+    let object: ZkEnsemble = cluster.ensemble(&args.name).await?;
+    let observed = observe(cluster, object).await?;
+    let view = assemble(&observed);
+    if observed
+        .responses
         .values()
-        .any(|answer| *answer == Answer::NotAsked)
+        .any(|answer| *answer == StatusResponse::Forbidden)
     {
         return Err(forward::forbidden(&view.namespace));
     }
-    let target = asked.to.as_deref().map(|to| target(&view, to));
+    let target = args.to.as_deref().map(|to| target(&view, to));
     let target = target.transpose()?;
     let leader = leader(&view)?;
     if target.is_some() && target == leader.id {
@@ -34,10 +34,10 @@ pub async fn run(cluster: &Cluster, asked: &Transfer) -> Result<u8, Failure> {
         return Ok(0);
     }
     let (namespace, pod) = (&view.namespace, &leader.pod);
-    let now = admin::transfer(cluster, namespace, pod, target, asked.deadline_ms).await?;
+    let now = admin::transfer(cluster, namespace, pod, target, args.deadline_ms).await?;
     anstream::println!(
         "leadership transferred to {} from {pod}",
-        called(&view, now)
+        display_name(&view, now)
     );
     Ok(0)
 }
@@ -85,7 +85,7 @@ fn target(view: &View, to: &str) -> Result<u8, Failure> {
     })
 }
 
-fn called(view: &View, id: u8) -> String {
+fn display_name(view: &View, id: u8) -> String {
     let member = view.members.iter().find(|member| member.id == Some(id));
     member.map_or_else(|| format!("server {id}"), |member| member.pod.clone())
 }
@@ -93,12 +93,12 @@ fn called(view: &View, id: u8) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::made_up_api;
-    use crate::view::made_up;
+    use crate::mock_api;
+    use crate::view::fixtures;
 
     #[test]
     fn a_voter_is_meant_by_its_id_or_its_pod() {
-        let view = made_up::healthy().view();
+        let view = fixtures::healthy().view();
         assert_eq!(target(&view, "3").unwrap(), 3);
         assert_eq!(target(&view, "orders-voter-2").unwrap(), 3);
         assert_eq!(leader(&view).unwrap().pod, "orders-voter-1");
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn who_is_no_voter_cannot_lead() {
-        let view = made_up::healthy().observers().view();
+        let view = fixtures::healthy().observers().view();
         for to in ["9", "64", "orders-observer-a-0", "orders-voter-3", "03", ""] {
             let text = target(&view, to).unwrap_err().to_string();
             assert!(
@@ -118,16 +118,16 @@ mod tests {
 
     #[tokio::test]
     async fn who_may_not_ask_the_servers_learns_which_right_is_missing() {
-        let looked = made_up::healthy().looked();
+        let looked = fixtures::healthy().observed();
         let object = serde_json::json!(looked.object);
         let pods: Vec<_> = looked
             .pods
             .iter()
             .map(|pod| serde_json::json!(pod))
             .collect();
-        let cluster = made_up_api::cluster(move |_, path| match path {
+        let cluster = mock_api::cluster(move |_, path| match path {
             "/apis/quorate.dev/v1alpha1/namespaces/shop/zkensembles/orders" => Ok(object.clone()),
-            "/api/v1/namespaces/shop/pods" => made_up_api::list(pods.clone()),
+            "/api/v1/namespaces/shop/pods" => mock_api::list(pods.clone()),
             _ => Err(403),
         });
         let asked = Transfer {
@@ -144,13 +144,13 @@ mod tests {
 
     #[test]
     fn without_a_leader_it_says_what_the_servers_say() {
-        let looking = made_up::healthy().looking(&[1, 2, 3]).view();
+        let looking = fixtures::healthy().looking(&[1, 2, 3]).view();
         let text = leader(&looking).unwrap_err().to_string();
         assert!(
             text.contains("3 servers answer, but none is the leader"),
             "{text}"
         );
-        let silent = made_up::healthy().silent(&[1, 2, 3]).view();
+        let silent = fixtures::healthy().unresponsive(&[1, 2, 3]).view();
         let text = leader(&silent).unwrap_err().to_string();
         assert!(
             text.contains("no server answers: no answer within 4 s"),

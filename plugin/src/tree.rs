@@ -12,14 +12,14 @@ use anstyle::{AnsiColor, Style};
 use quorate_crd::condition_type;
 
 use crate::advice::next_steps;
-use crate::text::{WIDTH_MIN, len, pad, wrap};
+use crate::text::{WIDTH_MIN, display_width, pad, wrap};
 use crate::view::{Backup, Condition, Member, View};
 
 const STRONG: Style = Style::new().bold();
 const GOOD: Style = AnsiColor::Green.on_default();
 const BAD: Style = AnsiColor::Red.on_default();
-const UNSURE: Style = AnsiColor::Yellow.on_default();
-const QUIET: Style = Style::new().dimmed();
+const WARNING: Style = AnsiColor::Yellow.on_default();
+const DIMMED: Style = Style::new().dimmed();
 
 /// Minimum number of columns for a message next to its condition. With less room, the message goes on the lines below.
 const MESSAGE_WIDTH_MIN: usize = 40;
@@ -32,14 +32,14 @@ const WIDTH_UNBOUNDED: usize = usize::MAX;
 pub fn draw(view: &View, width: Option<usize>) -> String {
     let width = width.map_or(WIDTH_UNBOUNDED, |width| width.max(WIDTH_MIN));
     let mut out = Lines::default();
-    head(&mut out, view, width);
+    header(&mut out, view, width);
     table::draw(&mut out, &by_zone(view), width);
     out.line("");
     conditions(&mut out, view, width);
     out.line("");
     let backup = view.backup.as_ref().map(backup);
     section(&mut out, "Backup", backup.as_slice(), width);
-    section(&mut out, "Doing", &[doing(view)], width);
+    section(&mut out, "Doing", &[current_activity(view)], width);
     section(&mut out, "Next", &next_steps(view), width);
     section(&mut out, "Not seen", &view.remarks, width);
     out.0
@@ -80,7 +80,7 @@ fn by_zone(view: &View) -> Vec<(String, Vec<&Member>)> {
     zones.map(|(key, members)| (title(key), members)).collect()
 }
 
-fn head(out: &mut Lines, view: &View, width: usize) {
+fn header(out: &mut Lines, view: &View, width: usize) {
     let voters = format!("{}/{} voters", view.voters.serving, view.voters.wanted);
     let observers = view.observers.map_or_else(String::new, |counts| {
         format!(", {}/{} observers", counts.serving, counts.wanted)
@@ -124,11 +124,14 @@ fn head(out: &mut Lines, view: &View, width: usize) {
 
 fn conditions(out: &mut Lines, view: &View, width: usize) {
     if view.conditions.is_empty() {
-        out.line(paint(UNSURE, "no conditions yet"));
+        out.line(paint(WARNING, "no conditions yet"));
         return;
     }
     let widest = |of: fn(&Condition) -> &str| {
-        let lens = view.conditions.iter().map(|condition| len(of(condition)));
+        let lens = view
+            .conditions
+            .iter()
+            .map(|condition| display_width(of(condition)));
         lens.max().unwrap_or(0)
     };
     let kinds = widest(|condition| &condition.kind);
@@ -165,13 +168,13 @@ fn style_of(condition: &Condition) -> Style {
     };
     match condition.status.as_str() {
         status if status == good => GOOD,
-        "Unknown" => UNSURE,
+        "Unknown" => WARNING,
         _ => BAD,
     }
 }
 
 /// Describes the operator's current operation, or why it is idle.
-fn doing(view: &View) -> String {
+fn current_activity(view: &View) -> String {
     if let Some(why) = &view.no_operator {
         return format!("nothing, because no operator is active: {why}");
     }

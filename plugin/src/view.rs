@@ -3,11 +3,11 @@
 
 mod assemble;
 #[cfg(test)]
-pub(crate) mod made_up;
+pub(crate) mod fixtures;
 
 use serde::Serialize;
 
-pub use assemble::{Answer, Looked, assemble};
+pub use assemble::{ObservedEnsemble, StatusResponse, assemble};
 
 /// The state of one ensemble, as shown by `kubectl quorate status`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -42,7 +42,7 @@ pub struct View {
     /// Status of the backup, if the ensemble has one.
     pub backup: Option<Backup>,
     /// The operator's operation in progress, if any.
-    pub operation: Option<Doing>,
+    pub operation: Option<OperationSummary>,
     /// The reason why no operator is active; `None` if one is, or if that is unknown.
     pub no_operator: Option<String>,
     /// The conditions from the ensemble's status.
@@ -76,7 +76,7 @@ pub struct Backup {
 
 /// An operation that the operator is performing, from `status.operation`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Doing {
+pub struct OperationSummary {
     /// The type of the operation, such as `RollingUpdate`.
     #[serde(rename = "type")]
     pub kind: String,
@@ -153,7 +153,7 @@ pub enum Role {
 impl Role {
     /// Returns the lowercase name of the role, as shown in the member table.
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Leader => "leader",
             Self::Follower => "follower",
@@ -166,7 +166,7 @@ impl Role {
 
     /// Whether the role is leader, follower or observer, the roles that serve clients.
     #[must_use]
-    pub fn takes_part(self) -> bool {
+    pub fn is_serving(self) -> bool {
         matches!(self, Self::Leader | Self::Follower | Self::Observer)
     }
 }
@@ -191,8 +191,8 @@ impl View {
 
     /// Counts the voters of the active configuration that are currently leading or following.
     #[must_use]
-    pub fn voters_present(&self) -> usize {
-        let present = |member: &&Member| member.votes && member.role.takes_part();
+    pub fn serving_voters(&self) -> usize {
+        let present = |member: &&Member| member.votes && member.role.is_serving();
         self.members.iter().filter(present).count()
     }
 

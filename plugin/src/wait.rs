@@ -35,7 +35,7 @@ impl<'a> Wait<'a> {
             self.printed.clone_from(&state);
         }
         if self.began.elapsed() >= self.limit {
-            return Err(Failure::Late {
+            return Err(Failure::TimedOut {
                 seconds: self.limit.as_secs(),
                 state,
                 name: self.ensemble.to_owned(),

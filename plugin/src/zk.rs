@@ -16,7 +16,7 @@ use zk_client::TlsFiles;
 use crate::arguments::Zk;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
-use crate::forward::{self, Forwarded};
+use crate::forward::{self, PortForward};
 use crate::pods;
 
 /// The servers' plaintext client port.
@@ -30,12 +30,12 @@ const CONNECTIONS_MAX: usize = 16;
 
 /// A local TCP proxy that port-forwards each connection of the shell to a ready pod.
 #[derive(Clone)]
-struct Way {
+struct LocalProxy {
     cluster: Cluster,
     ensemble: String,
     port: u16,
     /// Round-robin counter that selects the pod for the next connection.
-    turn: Arc<AtomicUsize>,
+    next_pod: Arc<AtomicUsize>,
 }
 
 /// Starts a proxy on a loopback port that forwards to the ensemble's ready pods, and returns the arguments for `quorate
@@ -44,31 +44,31 @@ struct Way {
 /// # Errors
 /// Fails if the ensemble does not exist, no ready pod is reachable, the TLS options do not match the ensemble, or the
 /// shell arguments are invalid.
-pub async fn prepare(cluster: &Cluster, asked: &Zk) -> Result<Vec<String>, Failure> {
-    check_words(&asked.words)?;
-    let object = cluster.ensemble(&asked.name).await?;
-    let port = port(&object, asked.tls_ca.is_some())?;
-    let way = Way {
+pub async fn prepare(cluster: &Cluster, args: &Zk) -> Result<Vec<String>, Failure> {
+    check_cli_args(&args.words)?;
+    let object = cluster.ensemble(&args.name).await?;
+    let port = port(&object, args.tls_ca.is_some())?;
+    let proxy = LocalProxy {
         cluster: cluster.clone(),
-        ensemble: asked.name.clone(),
+        ensemble: args.name.clone(),
         port,
-        turn: Arc::default(),
+        next_pod: Arc::default(),
     };
     // Try one connection now, so that a missing permission fails immediately instead of leaving a shell that never
     // connects.
-    drop(way.connect().await?);
+    drop(proxy.connect().await?);
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
     let failed = |error| Failure::System("cannot listen on 127.0.0.1", error);
     let listener = listener.map_err(failed)?;
     let address = listener.local_addr().map_err(failed)?;
-    tokio::spawn(way.serve(listener));
-    Ok(words(address, port, asked))
+    tokio::spawn(proxy.serve(listener));
+    Ok(cli_args(address, port, args))
 }
 
-impl Way {
+impl LocalProxy {
     async fn serve(self, listener: TcpListener) {
-        let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        while let Ok(place) = Arc::clone(&places).acquire_owned().await {
+        let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
             let stream = match listener.accept().await {
                 Ok((stream, _)) => stream,
                 Err(error) => {
@@ -76,15 +76,15 @@ impl Way {
                     return;
                 }
             };
-            let way = self.clone();
+            let proxy = self.clone();
             tokio::spawn(async move {
-                way.carry(stream).await;
-                drop(place);
+                proxy.relay(stream).await;
+                drop(permit);
             });
         }
     }
 
-    async fn carry(&self, mut stream: TcpStream) {
+    async fn relay(&self, mut stream: TcpStream) {
         match self.connect().await {
             // Copy errors are ignored: the shell itself reports a broken connection and reconnects.
             Ok(mut forwarded) => {
@@ -96,7 +96,7 @@ impl Way {
     }
 
     /// Port-forwards to the next ready pod in round-robin order, trying the other ready pods on failure.
-    async fn connect(&self) -> Result<Forwarded, Failure> {
+    async fn connect(&self) -> Result<PortForward, Failure> {
         let namespace = &self.cluster.namespace;
         let pods = self.cluster.pods(namespace, &self.ensemble).await?;
         let ready: Vec<String> = pods
@@ -104,7 +104,7 @@ impl Way {
             .filter(|pod| pods::is_ready(pod))
             .map(kube::ResourceExt::name_any)
             .collect();
-        let from = self.turn.fetch_add(1, Ordering::Relaxed);
+        let from = self.next_pod.fetch_add(1, Ordering::Relaxed);
         let from = from.checked_rem(ready.len()).unwrap_or(0);
         let mut failure = Failure::NoPod {
             name: self.ensemble.clone(),
@@ -121,15 +121,17 @@ impl Way {
 }
 
 /// Rejects shell options that are unknown, or that the plugin sets itself (`-server` and the TLS files).
-fn check_words(words: &[String]) -> Result<(), Failure> {
+fn check_cli_args(words: &[String]) -> Result<(), Failure> {
     const UNSET: &str = "unset";
     let parsed = Arguments::parse(words.to_vec(), Some(UNSET.to_owned()));
-    let parsed = parsed.map_err(|error| Failure::Word(error.to_string()))?;
+    let parsed = parsed.map_err(|error| Failure::InvalidArgument(error.to_string()))?;
     if parsed.server != UNSET {
-        return Err(Failure::Taken("-server"));
+        return Err(Failure::ReservedOption("-server"));
     }
     if parsed.tls != TlsFiles::default() {
-        return Err(Failure::Taken("--tls-ca, --tls-cert or --tls-key after --"));
+        return Err(Failure::ReservedOption(
+            "--tls-ca, --tls-cert or --tls-key after --",
+        ));
     }
     Ok(())
 }
@@ -144,7 +146,7 @@ fn port(object: &ZkEnsemble, tls: bool) -> Result<u16, Failure> {
             "{name} does not use TLS with clients (spec.tls.client.mode): remove --tls-ca"
         ))),
         (ClientTlsMode::Require, false) => {
-            let secret = settings.map(|settings| settings.secret_of(&name));
+            let secret = settings.map(|settings| settings.certificate_secret_name(&name));
             let secret = secret.unwrap_or_default();
             let namespace = object.namespace().unwrap_or_default();
             Err(Failure::Tls(format!(
@@ -159,7 +161,7 @@ fn port(object: &ZkEnsemble, tls: bool) -> Result<u16, Failure> {
 }
 
 /// Builds the arguments for `quorate cli`: the proxy's address, the TLS files, then the user's own arguments.
-fn words(address: SocketAddr, port: u16, asked: &Zk) -> Vec<String> {
+fn cli_args(address: SocketAddr, port: u16, args: &Zk) -> Vec<String> {
     // With TLS, connect by the name `localhost`, which the servers' certificate includes.
     let server = if port == TLS_PORT {
         format!("localhost:{}", address.port())
@@ -172,10 +174,10 @@ fn words(address: SocketAddr, port: u16, asked: &Zk) -> Vec<String> {
             words.extend([option.to_owned(), path.to_string_lossy().into_owned()]);
         }
     };
-    file("--tls-ca", asked.tls_ca.as_deref());
-    file("--tls-cert", asked.tls_cert.as_deref());
-    file("--tls-key", asked.tls_key.as_deref());
-    words.extend(asked.words.iter().cloned());
+    file("--tls-ca", args.tls_ca.as_deref());
+    file("--tls-cert", args.tls_cert.as_deref());
+    file("--tls-key", args.tls_key.as_deref());
+    words.extend(args.words.iter().cloned());
     words
 }
 
@@ -234,7 +236,7 @@ mod tests {
         let at = SocketAddr::from((Ipv4Addr::LOCALHOST, 4000));
         let asked = zk(&["--json", "ls", "/"]);
         assert_eq!(
-            words(at, TLS_PORT, &asked),
+            cli_args(at, TLS_PORT, &asked),
             [
                 "-server",
                 "localhost:4000",
@@ -245,20 +247,23 @@ mod tests {
                 "/"
             ]
         );
-        let plain = words(at, PLAIN_PORT, &asked);
+        let plain = cli_args(at, PLAIN_PORT, &asked);
         assert_eq!(plain[1], "127.0.0.1:4000");
     }
 
     #[test]
     fn words_that_are_in_the_way_are_refused() {
         let check =
-            |line: &str| check_words(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
+            |line: &str| check_cli_args(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
         check("-timeout 5000 create /a -server").unwrap();
         assert!(matches!(
             check("-server a:1 ls /"),
-            Err(Failure::Taken("-server"))
+            Err(Failure::ReservedOption("-server"))
         ));
-        assert!(matches!(check("--tls-ca x ls /"), Err(Failure::Taken(_))));
-        assert!(matches!(check("-x ls /"), Err(Failure::Word(_))));
+        assert!(matches!(
+            check("--tls-ca x ls /"),
+            Err(Failure::ReservedOption(_))
+        ));
+        assert!(matches!(check("-x ls /"), Err(Failure::InvalidArgument(_))));
     }
 }

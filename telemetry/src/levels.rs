@@ -23,10 +23,10 @@ pub struct Levels(String);
 
 /// The reason why a log level string is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum BadLevels {
+pub enum ParseLevelsError {
     /// The string has too many bytes or too many directives.
     #[error("the value has more than {LEN_MAX} bytes or {DIRECTIVES_MAX} directives; shorten it")]
-    TooMuch,
+    TooLong,
     /// This directive is neither a level nor `MODULE=LEVEL`.
     #[error(
         "{0:?} is neither a log level nor MODULE=LEVEL; write for example info,quorate_server=debug. The \
@@ -35,7 +35,7 @@ pub enum BadLevels {
     Directive(String),
     /// The string has no default level for the modules that it does not name.
     #[error("the level for all other modules is missing; put one in front, for example info")]
-    NoneForTheRest,
+    MissingDefault,
 }
 
 impl Levels {
@@ -59,26 +59,26 @@ impl fmt::Display for Levels {
 }
 
 impl FromStr for Levels {
-    type Err = BadLevels;
+    type Err = ParseLevelsError;
 
-    fn from_str(text: &str) -> Result<Self, BadLevels> {
+    fn from_str(text: &str) -> Result<Self, ParseLevelsError> {
         if text.len() > LEN_MAX || text.split(',').count() > DIRECTIVES_MAX {
-            return Err(BadLevels::TooMuch);
+            return Err(ParseLevelsError::TooLong);
         }
         let directives: Vec<String> = text
             .split(',')
-            .map(directive)
-            .collect::<Result<_, BadLevels>>()?;
+            .map(parse_directive)
+            .collect::<Result<_, ParseLevelsError>>()?;
         if directives.iter().all(|directive| directive.contains('=')) {
-            return Err(BadLevels::NoneForTheRest);
+            return Err(ParseLevelsError::MissingDefault);
         }
         Ok(Self(directives.join(",")))
     }
 }
 
 /// Validates one directive and normalizes it: trims whitespace and lowercases the level.
-fn directive(text: &str) -> Result<String, BadLevels> {
-    let bad = || BadLevels::Directive(text.trim().to_owned());
+fn parse_directive(text: &str) -> Result<String, ParseLevelsError> {
+    let bad = || ParseLevelsError::Directive(text.trim().to_owned());
     let (module, level) = match text.split_once('=') {
         Some((module, level)) => (Some(module.trim()), level.trim()),
         None => (None, text.trim()),
@@ -101,7 +101,7 @@ fn directive(text: &str) -> Result<String, BadLevels> {
 mod tests {
     use super::*;
 
-    fn read(text: &str) -> Result<String, BadLevels> {
+    fn read(text: &str) -> Result<String, ParseLevelsError> {
         text.parse::<Levels>().map(|levels| levels.to_string())
     }
 
@@ -128,12 +128,12 @@ mod tests {
             assert!(why.contains(&format!("{bad:?}")), "{why}");
             assert!(why.contains("write for example"), "{why}");
         }
-        assert_eq!(read("zk_core=debug"), Err(BadLevels::NoneForTheRest));
+        assert_eq!(read("zk_core=debug"), Err(ParseLevelsError::MissingDefault));
     }
 
     #[test]
     fn the_text_is_bounded() {
-        assert_eq!(read(&"info,".repeat(33)), Err(BadLevels::TooMuch));
-        assert_eq!(read(&"x".repeat(1025)), Err(BadLevels::TooMuch));
+        assert_eq!(read(&"info,".repeat(33)), Err(ParseLevelsError::TooLong));
+        assert_eq!(read(&"x".repeat(1025)), Err(ParseLevelsError::TooLong));
     }
 }

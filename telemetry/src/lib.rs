@@ -7,6 +7,6 @@ mod moved;
 pub mod testing;
 pub mod traces;
 
-pub use levels::{BadLevels, Levels};
-pub use log::{InForce, Log, LogFormat, Source, Targets};
+pub use levels::{Levels, ParseLevelsError};
+pub use log::{ActiveLevels, LevelSource, Log, LogFormat, Targets};
 pub use moved::MovedModules;

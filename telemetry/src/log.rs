@@ -37,7 +37,7 @@ pub enum Targets {
 
 /// The source of the active log levels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Source {
+pub enum LevelSource {
     /// The levels at startup: `RUST_LOG` if it is set, or else the default.
     Start,
     /// The levels configured in the runtime settings.
@@ -46,7 +46,7 @@ pub enum Source {
     Request,
 }
 
-impl Source {
+impl LevelSource {
     /// Returns the lowercase name of this source, such as `settings`.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -60,13 +60,13 @@ impl Source {
 
 /// The active log levels, their source and their remaining lifetime.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InForce {
+pub struct ActiveLevels {
     /// The level directives, such as `info,zk_core=debug`.
     pub levels: String,
     /// The source that set these log levels.
-    pub source: Source,
+    pub source: LevelSource,
     /// The remaining time of a temporary override, or `None` if the levels do not expire.
-    pub left: Option<Duration>,
+    pub remaining: Option<Duration>,
 }
 
 /// Handle to the process-wide log. Clones refer to the same log.
@@ -80,21 +80,21 @@ struct Inner {
     start: String,
     moved: MovedModules,
     filter: reload::Handle<EnvFilter, Registry>,
-    wishes: Mutex<Wishes>,
+    overrides: Mutex<LevelOverrides>,
 }
 
 #[derive(Debug, Default)]
-struct Wishes {
+struct LevelOverrides {
     settings: Option<Levels>,
-    request: Option<Request>,
-    requests: u64,
+    temporary: Option<TemporaryOverride>,
+    last_id: u64,
 }
 
 #[derive(Debug)]
-struct Request {
-    number: u64,
+struct TemporaryOverride {
+    id: u64,
     levels: Levels,
-    ends: Instant,
+    expires: Instant,
 }
 
 impl Log {
@@ -137,21 +137,21 @@ impl Log {
         start: String,
         moved: MovedModules,
     ) -> (Self, reload::Layer<EnvFilter, Registry>) {
-        let (layer, filter) = reload::Layer::new(filter_of(&start, moved));
+        let (layer, filter) = reload::Layer::new(build_filter(&start, moved));
         let wishes = Mutex::default();
         let inner = Inner {
             format,
             start,
             moved,
             filter,
-            wishes,
+            overrides: wishes,
         };
         (Self(Arc::new(inner)), layer)
     }
 
     /// Creates a log handle without installing a subscriber, for tests that need a `Log`.
     #[must_use]
-    pub fn unread() -> Self {
+    pub fn detached() -> Self {
         let levels = Levels::info().to_string();
         Self::new(LogFormat::Text, levels, MovedModules::default()).0
     }
@@ -162,17 +162,20 @@ impl Log {
         self.0.format
     }
 
-    fn wishes(&self) -> MutexGuard<'_, Wishes> {
+    fn overrides(&self) -> MutexGuard<'_, LevelOverrides> {
         // Poisoning is safe to ignore: no code that holds this lock can panic in the middle of an update.
-        self.0.wishes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0
+            .overrides
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sets the log levels that come from the settings. `None` removes them.
-    pub fn set(&self, levels: Option<Levels>) {
-        let mut wishes = self.wishes();
+    pub fn set_configured(&self, levels: Option<Levels>) {
+        let mut wishes = self.overrides();
         if wishes.settings != levels {
             wishes.settings = levels;
-            self.take(&wishes);
+            self.apply(&wishes);
         }
     }
 
@@ -180,68 +183,69 @@ impl Log {
     ///
     /// The override does not expire by itself: the caller must pass the id to [`Log::end_override`] after `time`.
     #[must_use]
-    pub fn ask(&self, levels: Levels, time: Duration) -> u64 {
-        let mut wishes = self.wishes();
-        wishes.requests += 1;
-        let number = wishes.requests;
-        wishes.request = Some(Request {
-            number,
+    pub fn start_override(&self, levels: Levels, time: Duration) -> u64 {
+        let mut wishes = self.overrides();
+        wishes.last_id += 1;
+        let number = wishes.last_id;
+        wishes.temporary = Some(TemporaryOverride {
+            id: number,
             levels,
-            ends: Instant::now() + time,
+            expires: Instant::now() + time,
         });
-        self.take(&wishes);
+        self.apply(&wishes);
         number
     }
 
     /// Ends the temporary override with this id. Does nothing if a newer override has replaced it.
-    pub fn end(&self, number: u64) {
-        let mut wishes = self.wishes();
+    pub fn end_override(&self, number: u64) {
+        let mut wishes = self.overrides();
         if wishes
-            .request
-            .take_if(|asked| asked.number == number)
+            .temporary
+            .take_if(|asked| asked.id == number)
             .is_some()
         {
-            self.take(&wishes);
+            self.apply(&wishes);
         }
     }
 
     /// Ends the current temporary override of the log levels, if any.
-    pub fn end_all(&self) {
-        let mut wishes = self.wishes();
-        if wishes.request.take().is_some() {
-            self.take(&wishes);
+    pub fn clear_override(&self) {
+        let mut wishes = self.overrides();
+        if wishes.temporary.take().is_some() {
+            self.apply(&wishes);
         }
     }
 
     /// Returns the active log levels and their source.
     #[must_use]
-    pub fn in_force(&self) -> InForce {
-        self.of(&self.wishes())
+    pub fn active_levels(&self) -> ActiveLevels {
+        self.resolve(&self.overrides())
     }
 
-    fn of(&self, wishes: &Wishes) -> InForce {
+    fn resolve(&self, wishes: &LevelOverrides) -> ActiveLevels {
         let (levels, source) = match wishes {
-            Wishes {
-                request: Some(asked),
+            LevelOverrides {
+                temporary: Some(asked),
                 ..
-            } => (asked.levels.to_string(), Source::Request),
-            Wishes {
+            } => (asked.levels.to_string(), LevelSource::Request),
+            LevelOverrides {
                 settings: Some(levels),
                 ..
-            } => (levels.to_string(), Source::Settings),
-            _ => (self.0.start.clone(), Source::Start),
+            } => (levels.to_string(), LevelSource::Settings),
+            _ => (self.0.start.clone(), LevelSource::Start),
         };
-        let left = |asked: &Request| asked.ends.saturating_duration_since(Instant::now());
-        InForce {
+        let left =
+            |asked: &TemporaryOverride| asked.expires.saturating_duration_since(Instant::now());
+        ActiveLevels {
             levels,
             source,
-            left: wishes.request.as_ref().map(left),
+            remaining: wishes.temporary.as_ref().map(left),
         }
     }
 
-    fn take(&self, wishes: &Wishes) {
-        let InForce { levels, source, .. } = self.of(wishes);
-        let filter = filter_of(&levels, self.0.moved);
+    fn apply(&self, wishes: &LevelOverrides) {
+        let ActiveLevels { levels, source, .. } = self.resolve(wishes);
+        let filter = build_filter(&levels, self.0.moved);
         info!("log levels ({}): {levels}", source.name());
         if let Err(e) = self.0.filter.reload(filter) {
             warn!("cannot change the log levels: {e}");
@@ -250,7 +254,7 @@ impl Log {
 }
 
 /// Builds an `EnvFilter` from validated directives, translating the old paths of moved modules.
-fn filter_of(directives: &str, moved: MovedModules) -> EnvFilter {
+fn build_filter(directives: &str, moved: MovedModules) -> EnvFilter {
     EnvFilter::builder().parse_lossy(moved.translate(directives))
 }
 
@@ -302,11 +306,11 @@ mod tests {
         let lines = lines_of("error,old=warn", |log| {
             tracing::warn!(target: "current", "first");
             tracing::info!(target: "current", "second");
-            log.set(Some(levels("error,old=info")));
+            log.set_configured(Some(levels("error,old=info")));
             tracing::info!(target: "current", "third");
-            let number = log.ask(levels("error,old=debug"), Duration::from_mins(1));
+            let number = log.start_override(levels("error,old=debug"), Duration::from_mins(1));
             tracing::debug!(target: "current", "fourth");
-            log.end(number);
+            log.end_override(number);
         });
         let seen = ["first", "second", "third", "fourth"].map(|word| lines.has(word));
         assert_eq!(seen, [true, false, true, true]);
@@ -316,15 +320,15 @@ mod tests {
     fn levels_change_while_lines_are_written() {
         let lines = lines_of("info", |log| {
             tracing::debug!("first");
-            log.set(Some(levels("debug")));
+            log.set_configured(Some(levels("debug")));
             tracing::debug!("second");
-            let number = log.ask(levels("error"), Duration::from_mins(1));
+            let number = log.start_override(levels("error"), Duration::from_mins(1));
             tracing::warn!("third");
-            log.end(number + 1);
+            log.end_override(number + 1);
             tracing::warn!("fourth");
-            log.end(number);
+            log.end_override(number);
             tracing::debug!("fifth");
-            log.set(None);
+            log.set_configured(None);
             tracing::debug!("sixth");
         });
         let seen = ["first", "second", "third", "fourth", "fifth", "sixth"].map(|w| lines.has(w));
@@ -333,18 +337,18 @@ mod tests {
 
     #[test]
     fn who_asked_for_a_while_goes_first() {
-        let log = Log::unread();
-        let reported = |log: &Log| (log.in_force().levels, log.in_force().source);
-        assert_eq!(reported(&log), ("info".to_owned(), Source::Start));
-        log.set(Some(levels("warn")));
-        let first = log.ask(levels("debug"), Duration::from_mins(1));
-        let second = log.ask(levels("trace"), Duration::from_mins(2));
-        log.end(first);
-        assert_eq!(reported(&log), ("trace".to_owned(), Source::Request));
-        assert!(log.in_force().left > Some(Duration::from_mins(1)));
+        let log = Log::detached();
+        let reported = |log: &Log| (log.active_levels().levels, log.active_levels().source);
+        assert_eq!(reported(&log), ("info".to_owned(), LevelSource::Start));
+        log.set_configured(Some(levels("warn")));
+        let first = log.start_override(levels("debug"), Duration::from_mins(1));
+        let second = log.start_override(levels("trace"), Duration::from_mins(2));
+        log.end_override(first);
+        assert_eq!(reported(&log), ("trace".to_owned(), LevelSource::Request));
+        assert!(log.active_levels().remaining > Some(Duration::from_mins(1)));
         assert_ne!(first, second);
-        log.end_all();
-        assert_eq!(reported(&log), ("warn".to_owned(), Source::Settings));
-        assert_eq!(log.in_force().left, None);
+        log.clear_override();
+        assert_eq!(reported(&log), ("warn".to_owned(), LevelSource::Settings));
+        assert_eq!(log.active_levels().remaining, None);
     }
 }

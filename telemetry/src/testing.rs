@@ -49,15 +49,15 @@ pub struct Span {
 #[derive(Debug, Clone)]
 pub struct TestCollector {
     address: SocketAddr,
-    got: Arc<Got>,
+    state: Arc<CollectorState>,
 }
 
 #[derive(Debug, Default)]
-struct Got {
+struct CollectorState {
     spans: Mutex<Vec<Span>>,
     headers: Mutex<Vec<http::HeaderMap>>,
     refuses: Mutex<bool>,
-    more: Notify,
+    spans_added: Notify,
 }
 
 impl TestCollector {
@@ -101,9 +101,9 @@ impl TestCollector {
     {
         let collector = Self {
             address: listener.local_addr()?,
-            got: Arc::default(),
+            state: Arc::default(),
         };
-        let got = collector.got.clone();
+        let got = collector.state.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 // Drop a connection whose handshake fails. The test notices by timing out while it waits for spans.
@@ -111,7 +111,7 @@ impl TestCollector {
                     continue;
                 };
                 let got = got.clone();
-                let service = service_fn(move |request| take(got.clone(), request));
+                let service = service_fn(move |request| handle_export(got.clone(), request));
                 let connection =
                     http1::Builder::new().serve_connection(TokioIo::new(stream), service);
                 tokio::spawn(connection);
@@ -129,7 +129,7 @@ impl TestCollector {
     /// Sets whether the collector rejects all export requests with 403 Forbidden.
     pub fn refuse(&self, refuses: bool) {
         *self
-            .got
+            .state
             .refuses
             .lock()
             .unwrap_or_else(PoisonError::into_inner) = refuses;
@@ -138,14 +138,14 @@ impl TestCollector {
     /// Returns all spans received so far.
     #[must_use]
     pub fn spans(&self) -> Vec<Span> {
-        let spans = self.got.spans.lock();
+        let spans = self.state.spans.lock();
         spans.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns the HTTP headers of all export requests accepted so far.
     #[must_use]
     pub fn headers(&self) -> Vec<http::HeaderMap> {
-        let headers = self.got.headers.lock();
+        let headers = self.state.headers.lock();
         headers.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -153,14 +153,14 @@ impl TestCollector {
     ///
     /// # Errors
     /// Fails with the spans received so far if `time` elapses first.
-    pub async fn until(
+    pub async fn wait_until(
         &self,
         time: Duration,
         wanted: impl Fn(&[Span]) -> bool,
     ) -> Result<Vec<Span>, Vec<Span>> {
         let come = async {
             loop {
-                let more = self.got.more.notified();
+                let more = self.state.spans_added.notified();
                 let spans = self.spans();
                 if wanted(&spans) {
                     return spans;
@@ -173,8 +173,8 @@ impl TestCollector {
     }
 }
 
-async fn take(
-    got: Arc<Got>,
+async fn handle_export(
+    got: Arc<CollectorState>,
     request: Request<Incoming>,
 ) -> Result<Response<Full<Bytes>>, hyper::Error> {
     let answer = |status: StatusCode, body: Vec<u8>| {
@@ -201,7 +201,7 @@ async fn take(
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
         .extend(spans(reported));
-    got.more.notify_waiters();
+    got.spans_added.notify_waiters();
     let response = ExportTraceServiceResponse::default();
     Ok(answer(StatusCode::OK, response.encode_to_vec()))
 }
@@ -213,7 +213,7 @@ fn spans(reported: ExportTraceServiceRequest) -> Vec<Span> {
             .resource
             .map(|r| r.attributes)
             .unwrap_or_default();
-        let resource = table(resource);
+        let resource = attribute_map(resource);
         for span in of_program
             .scope_spans
             .into_iter()
@@ -230,7 +230,7 @@ fn spans(reported: ExportTraceServiceRequest) -> Vec<Span> {
                     Duration::from_nanos(span.start_time_unix_nano),
                     Duration::from_nanos(span.end_time_unix_nano),
                 ),
-                attributes: table(span.attributes),
+                attributes: attribute_map(span.attributes),
                 resource: resource.clone(),
             });
         }
@@ -238,7 +238,7 @@ fn spans(reported: ExportTraceServiceRequest) -> Vec<Span> {
     spans
 }
 
-fn table(attributes: Vec<KeyValue>) -> BTreeMap<String, String> {
+fn attribute_map(attributes: Vec<KeyValue>) -> BTreeMap<String, String> {
     let text = |attribute: KeyValue| {
         let value = match attribute.value.and_then(|value| value.value)? {
             Value::StringValue(text) => text,

@@ -22,16 +22,16 @@ use thiserror::Error;
 use tokio::runtime::Handle;
 use tracing::{info, warn};
 
-pub use self::endpoint::{BadCollector, BadEndpoint, Collector, Endpoint};
+pub use self::endpoint::{Collector, CollectorConfigError, Endpoint, ParseEndpointError};
 pub use self::http::ConnectorError;
 use self::http::Sender;
-pub use self::ratio::{BadRatio, Ratio, Sampler};
+pub use self::ratio::{ParseRatioError, Ratio, Sampler};
 
 /// The environment variable that overrides the service name in traces.
 const SERVICE_NAME: &str = "OTEL_SERVICE_NAME";
 
 /// Maximum time to wait at shutdown for the remaining spans to be exported.
-const LAST_WORDS: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The reason why the trace exporter could not be started.
 #[derive(Debug, Error)]
@@ -63,7 +63,7 @@ impl Traces {
         attributes: Vec<KeyValue>,
         runtime: Handle,
     ) -> Result<Self, TracesError> {
-        let authority = collector.authority().map(std::path::PathBuf::as_path);
+        let authority = collector.ca_file().map(std::path::PathBuf::as_path);
         let exporter = SpanExporter::builder()
             .with_http()
             .with_http_client(Sender::new(authority, runtime)?)
@@ -96,9 +96,10 @@ impl Traces {
     }
 
     /// Flushes the remaining spans and stops the exporter. Waits at most two seconds for the collector.
-    pub async fn end(self) {
-        let ended =
-            tokio::task::spawn_blocking(move || self.provider.shutdown_with_timeout(LAST_WORDS));
+    pub async fn shutdown(self) {
+        let ended = tokio::task::spawn_blocking(move || {
+            self.provider.shutdown_with_timeout(SHUTDOWN_TIMEOUT)
+        });
         match ended.await {
             Ok(Ok(())) => {}
             Ok(Err(e)) => warn!("the last traces were lost: {e}"),

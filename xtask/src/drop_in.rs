@@ -22,7 +22,7 @@ const PACKAGES: &str = "bash,coreutils,grep,hostname,mawk,netcat-openbsd,openssl
 
 /// mmdebstrap hook that records the packages for vulnerability scanners, creates command symlinks, and removes
 /// documentation and files copied from the build host.
-const FINISH: &str = r#"set -e; cd "$1"; mkdir -p var/lib/dpkg/status.d
+const EXTRACT_HOOK: &str = r#"set -e; cd "$1"; mkdir -p var/lib/dpkg/status.d
 for p in var/cache/apt/archives/*.deb; do dpkg-deb -f "$p" > "var/lib/dpkg/status.d/$(dpkg-deb -f "$p" Package)"; done
 ln -s bash bin/sh; ln -s nc.openbsd bin/nc; ln -s mawk usr/bin/awk
 rm -rf etc/hostname etc/resolv.conf usr/share/info usr/share/locale usr/share/man"#;
@@ -151,7 +151,7 @@ impl Base {
         command.arg(format!("--architectures={architecture}"));
         command.args([
             format!("--include={PACKAGES}"),
-            format!("--extract-hook={FINISH}"),
+            format!("--extract-hook={EXTRACT_HOOK}"),
         ]);
         shell::run(
             command

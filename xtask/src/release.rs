@@ -65,7 +65,7 @@ impl Release {
             .iter()
             .try_for_each(Architecture::check_tools)?;
         let out = &self.out;
-        empty(out)?;
+        prepare_output_directory(out)?;
 
         let built = ARCHITECTURES.iter().map(|target| target.compile(progress));
         let built = built.collect::<Result<Vec<Binaries>>>()?;
@@ -100,7 +100,7 @@ impl Release {
 }
 
 /// Creates `out`, or deletes a previous release from it, so that the checksums cover only the new release.
-fn empty(out: &Path) -> Result<()> {
+fn prepare_output_directory(out: &Path) -> Result<()> {
     fs::create_dir_all(out).with_context(|| format!("cannot create {}", out.display()))?;
     let marker = out.join(".release");
     ensure!(

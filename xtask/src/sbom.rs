@@ -36,7 +36,7 @@ const TARGET: &str = "x86_64-unknown-linux-gnu";
 pub fn write_all() -> Result<()> {
     for (package, binary) in RELEASED {
         let file = file(binary);
-        std::fs::write(&file, of_package(package)?)
+        std::fs::write(&file, generate(package)?)
             .with_context(|| format!("cannot write {}", file.display()))?;
     }
     Ok(())
@@ -51,18 +51,18 @@ struct Crate {
 
 /// The graph of linked crates, parsed from `cargo tree`.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Linked {
+struct DependencyGraph {
     /// The SPDX licence expression of each crate.
     licences: BTreeMap<Crate, String>,
     /// The direct dependencies of each crate.
-    uses: BTreeMap<Crate, BTreeSet<Crate>>,
+    dependencies: BTreeMap<Crate, BTreeSet<Crate>>,
 }
 
 /// Returns the SBOM of `package` as JSON. The output is deterministic for a given lock file.
 ///
 /// # Errors
 /// Fails if `cargo tree` fails or a crate declares no licence.
-pub fn of_package(package: &str) -> Result<String> {
+pub fn generate(package: &str) -> Result<String> {
     let mut cargo = Command::new("cargo");
     cargo.args(["tree", "--locked", "--offline", "--target", TARGET]);
     cargo.args([
@@ -76,8 +76,8 @@ pub fn of_package(package: &str) -> Result<String> {
     for (built, _) in RELEASED {
         cargo.args(["--package", built]);
     }
-    let linked = read(&shell::run(cargo.current_dir(root()))?)?;
-    let bom = linked.bill(package)?;
+    let linked = parse_tree(&shell::run(cargo.current_dir(root()))?)?;
+    let bom = linked.to_bom(package)?;
     let checked = bom.validate();
     ensure!(
         checked.passed(),
@@ -90,16 +90,16 @@ pub fn of_package(package: &str) -> Result<String> {
 }
 
 /// Parses the output of `cargo tree --prefix depth`.
-fn read(tree: &str) -> Result<Linked> {
-    let mut linked = Linked::default();
+fn parse_tree(tree: &str) -> Result<DependencyGraph> {
+    let mut linked = DependencyGraph::default();
     let mut above: Vec<Crate> = Vec::new();
     for line in tree.lines().filter(|line| !line.is_empty()) {
         let (depth, found, licence) =
-            entry(line).with_context(|| format!("cargo tree printed {line:?}"))?;
+            parse_line(line).with_context(|| format!("cargo tree printed {line:?}"))?;
         above.truncate(depth);
         if let Some(user) = above.last() {
             linked
-                .uses
+                .dependencies
                 .entry(user.clone())
                 .or_default()
                 .insert(found.clone());
@@ -112,7 +112,7 @@ fn read(tree: &str) -> Result<Linked> {
 }
 
 /// Parses one line of `cargo tree` output into depth, crate and licence.
-fn entry(line: &str) -> Option<(usize, Crate, &str)> {
+fn parse_line(line: &str) -> Option<(usize, Crate, &str)> {
     let (what, licence) = line.split_once('|')?;
     let digits = what.bytes().take_while(u8::is_ascii_digit).count();
     let (depth, what) = what.split_at_checked(digits)?;
@@ -126,15 +126,15 @@ fn entry(line: &str) -> Option<(usize, Crate, &str)> {
     Some((depth.parse().ok()?, found, licence.trim_end_matches(" (*)")))
 }
 
-impl Linked {
+impl DependencyGraph {
     /// Builds the SBOM of `package` and its transitive dependencies.
-    fn bill(&self, package: &str) -> Result<Bom> {
+    fn to_bom(&self, package: &str) -> Result<Bom> {
         let of_name = |found: &&Crate| found.name == package;
         let root = self.licences.keys().find(of_name);
         let root = root.with_context(|| format!("Cargo links no {package}"))?;
         let (mut reached, mut left) = (BTreeSet::from([root]), vec![root]);
         while let Some(next) = left.pop() {
-            for used in self.uses.get(next).into_iter().flatten() {
+            for used in self.dependencies.get(next).into_iter().flatten() {
                 if reached.insert(used) {
                     left.push(used);
                 }
@@ -146,7 +146,7 @@ impl Linked {
         let edges = reached.iter().map(|found| Dependency {
             dependency_ref: found.reference(),
             dependencies: self
-                .uses
+                .dependencies
                 .get(found)
                 .into_iter()
                 .flatten()
@@ -192,7 +192,7 @@ mod tests {
     fn bills_on_disk_are_current() {
         for (package, binary) in RELEASED {
             let found = std::fs::read_to_string(file(binary)).unwrap_or_default();
-            let wanted = of_package(package).unwrap();
+            let wanted = generate(package).unwrap();
             assert!(
                 found == wanted,
                 "{} is out of date: ./run sbom",
@@ -206,21 +206,21 @@ mod tests {
 
     #[test]
     fn bill_has_what_a_package_reaches() {
-        let linked = read(TREE).unwrap();
+        let linked = parse_tree(TREE).unwrap();
         let names = |package: &str| {
-            let components = linked.bill(package).unwrap().components.unwrap().0;
+            let components = linked.to_bom(package).unwrap().components.unwrap().0;
             let names = components.iter().map(|c| c.bom_ref.clone().unwrap());
             names.collect::<Vec<_>>()
         };
         assert_eq!(names("a"), ["b@2.0.0", "c@0.1.0+x", "d@1.0.0"]);
         assert_eq!(names("e"), ["b@2.0.0", "c@0.1.0+x"]);
-        assert!(linked.bill("f").is_err());
+        assert!(linked.to_bom("f").is_err());
     }
 
     #[test]
     fn what_cargo_does_not_print_is_refused() {
         for tree in ["0a|MIT\n", "a v1.0.0|MIT\n", "0a v1.0.0\n", "0a v1.0.0|\n"] {
-            assert!(read(tree).is_err(), "{tree}");
+            assert!(parse_tree(tree).is_err(), "{tree}");
         }
     }
 }

@@ -14,10 +14,10 @@ use quorate_e2e::peers::Kind;
 const SIZE: (u32, u32) = (1000, 420);
 
 /// Lowest value shown on a logarithmic axis.
-const LEAST: f64 = 0.01;
+const LOG_AXIS_MIN: f64 = 0.01;
 
 /// A data series with its server implementation and its opacity.
-type Drawn<'a> = (Kind, &'a Line, f64);
+type StyledLine<'a> = (Kind, &'a Line, f64);
 
 /// Draws each chart of a case to its own file, `SCENARIO-SERVERS-CASE-CHART.svg`.
 ///
@@ -29,7 +29,7 @@ pub fn draw(summary: &Summary<'_>, directory: &Path) -> Result<()> {
         rounds.map_or(&[], |rounds| &rounds.typical.outcome.charts)
     };
     for (number, chart) in charts(0).iter().enumerate() {
-        let mut lines: Vec<Drawn<'_>> = Vec::new();
+        let mut lines: Vec<StyledLine<'_>> = Vec::new();
         for (at, rounds) in summary.kinds.iter().enumerate() {
             let own = charts(at).get(number).map_or(&[][..], |chart| &chart.lines);
             // Opacity increases with each series, so that the last one stands out.
@@ -48,25 +48,31 @@ pub fn draw(summary: &Summary<'_>, directory: &Path) -> Result<()> {
             summary.case, chart.name
         );
         let root = SVGBackend::new(&path, SIZE).into_drawing_area();
-        picture(&root, &title, chart, &lines)
+        render_chart(&root, &title, chart, &lines)
             .map_err(|error| anyhow!("{error}"))
             .with_context(|| format!("cannot draw {}", path.display()))?;
     }
     Ok(())
 }
 
-fn picture(
+fn render_chart(
     root: &DrawingArea<SVGBackend<'_>, plotters::coord::Shift>,
     title: &str,
     chart: &Chart,
-    lines: &[Drawn<'_>],
+    lines: &[StyledLine<'_>],
 ) -> Result<(), Box<dyn std::error::Error>> {
     root.fill(&WHITE)?;
     let points = || lines.iter().flat_map(|(_, line, _)| &line.points);
     let right = points().map(|(x, _)| *x).fold(f64::MIN_POSITIVE, f64::max);
-    let top = points().map(|(_, y)| *y).fold(LEAST * 10.0, f64::max) * 1.1;
+    let top = points()
+        .map(|(_, y)| *y)
+        .fold(LOG_AXIS_MIN * 10.0, f64::max)
+        * 1.1;
     if chart.logarithmic {
-        let bottom = points().map(|(_, y)| *y).fold(top, f64::min).max(LEAST);
+        let bottom = points()
+            .map(|(_, y)| *y)
+            .fold(top, f64::min)
+            .max(LOG_AXIS_MIN);
         plot(root, title, chart, lines, right, (bottom..top).log_scale())
     } else {
         plot(root, title, chart, lines, right, 0.0..top)
@@ -79,9 +85,9 @@ fn plot<Y>(
     root: &DrawingArea<SVGBackend<'_>, plotters::coord::Shift>,
     title: &str,
     chart: &Chart,
-    lines: &[Drawn<'_>],
+    lines: &[StyledLine<'_>],
     right: f64,
-    upwards: Y,
+    y_range: Y,
 ) -> Result<(), Box<dyn std::error::Error>>
 where
     Y: AsRangedCoord<Value = f64>,
@@ -92,7 +98,7 @@ where
         .margin(12)
         .x_label_area_size(36)
         .y_label_area_size(64)
-        .build_cartesian_2d::<std::ops::Range<f64>, Y>(0.0..right, upwards)?;
+        .build_cartesian_2d::<std::ops::Range<f64>, Y>(0.0..right, y_range)?;
     context
         .configure_mesh()
         .max_light_lines(0)
@@ -141,7 +147,7 @@ mod tests {
     fn both_kinds_are_in_one_picture() {
         let runs = [run(Kind::Apache, 1, 100.0), run(Kind::Quorate, 1, 250.0)];
         let directory = tempfile::tempdir().unwrap();
-        for summary in summary::of(&runs) {
+        for summary in summary::summarize(&runs) {
             draw(&summary, directory.path()).unwrap();
         }
         let file = directory.path().join("set-3-10-x-1-latency.svg");

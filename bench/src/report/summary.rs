@@ -40,7 +40,7 @@ impl Rounds<'_> {
 
 /// Groups runs by scenario, ensemble size and case, keeping the order in which they were measured.
 #[must_use]
-pub fn of(runs: &[Run]) -> Vec<Summary<'_>> {
+pub fn summarize(runs: &[Run]) -> Vec<Summary<'_>> {
     let mut summaries: Vec<Summary<'_>> = Vec::new();
     for run in runs {
         let case = run.outcome.case.as_str();
@@ -61,8 +61,8 @@ pub fn of(runs: &[Run]) -> Vec<Summary<'_>> {
         };
         if summary.kinds.iter().all(|rounds| rounds.kind != run.kind) {
             let own = runs.iter().filter(|other| {
-                let place = (other.scenario, other.servers, other.kind);
-                place == (run.scenario, run.servers, run.kind) && other.outcome.case == case
+                let key = (other.scenario, other.servers, other.kind);
+                key == (run.scenario, run.servers, run.kind) && other.outcome.case == case
             });
             summary.kinds.push(rounds(run, &own.collect::<Vec<_>>()));
         }
@@ -134,7 +134,7 @@ pub(super) mod tests {
             run(Kind::Apache, 3, 110.0),
             run(Kind::Quorate, 3, 500.0),
         ];
-        let summaries = of(&runs);
+        let summaries = summarize(&runs);
         let [summary] = &summaries[..] else {
             panic!("{summaries:?}");
         };

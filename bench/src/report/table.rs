@@ -7,7 +7,7 @@ use crate::figure::{Figure, Outcome};
 use quorate_e2e::peers::{Kind, apache};
 
 /// Metrics omitted from the tables, because they describe the quality of the measurement and not the server.
-const NOT_SHOWN: [Figure; 2] = [Figure::Late, Figure::Others];
+const NOT_SHOWN: [Figure; 2] = [Figure::SendDelay, Figure::BackgroundCpu];
 
 /// Metrics included in a progress line.
 const BRIEF: [Figure; 8] = [
@@ -15,7 +15,7 @@ const BRIEF: [Figure; 8] = [
     Figure::Rate,
     Figure::P50,
     Figure::P99,
-    Figure::LastReported,
+    Figure::AllNotified,
     Figure::Memory,
     Figure::NodeMemory,
     Figure::SessionMemory,
@@ -40,7 +40,7 @@ pub fn markdown(summaries: &[Summary<'_>]) -> String {
         "Apache is {}. Medians of all rounds; servers and clients share one machine with {cores} \
          cores.{}\n",
         apache::VERSION,
-        others(summaries)
+        background_cpu_note(summaries)
     );
     let mut rest = summaries;
     while let Some(first) = rest.first() {
@@ -59,9 +59,9 @@ pub fn markdown(summaries: &[Summary<'_>]) -> String {
 }
 
 /// Formats a sentence on the highest CPU usage by unrelated processes. Empty if that was not measured.
-fn others(summaries: &[Summary<'_>]) -> String {
+fn background_cpu_note(summaries: &[Summary<'_>]) -> String {
     let rounds = summaries.iter().flat_map(|summary| &summary.kinds);
-    let shares = rounds.filter_map(|rounds| rounds.median(Figure::Others));
+    let shares = rounds.filter_map(|rounds| rounds.median(Figure::BackgroundCpu));
     shares.reduce(f64::max).map_or_else(String::new, |most| {
         format!(" Up to {most:.0} % of these were busy with something else.")
     })
@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn kinds_stand_below_each_other_with_their_ratio() {
         let runs = [run(Kind::Apache, 1, 100.0), run(Kind::Quorate, 1, 250.0)];
-        let text = markdown(&summary::of(&runs));
+        let text = markdown(&summary::summarize(&runs));
         let (_, table) = text.split_once("### set\n\n").unwrap();
         let expected = "\
             | servers | case   | kind             |   /s |\n\

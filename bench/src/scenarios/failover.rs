@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow};
 
 use crate::figure::{Figure, Outcome};
-use crate::fleet::{Fleet, Turn};
-use crate::generator::{Generator, Schedule, Until};
+use crate::fleet::{Fleet, ScenarioContext};
+use crate::generator::{Generator, RunLimits, Schedule};
 use crate::measure::{Meter, latency_chart, measure};
-use crate::record::Record;
-use crate::traffic::{Job, Traffic};
+use crate::record::LatencyRecorder;
+use crate::traffic::{Traffic, Workload};
 use crate::tree;
 use quorate_e2e::peers::{Client, wait_for};
 
@@ -24,13 +24,13 @@ const CLIENTS: usize = 10;
 const SLICE: Duration = Duration::from_millis(250);
 
 /// Timeout of a single write attempt while waiting for a server to serve.
-const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the failover scenario for each tree size.
 ///
 /// # Errors
 /// Fails if a server does not start or a request fails.
-pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
+pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let limit = Duration::from_secs(options.limit);
     let closed = Schedule::Closed(options.under_way.unwrap_or(1));
@@ -42,7 +42,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
         let leader = fleet.ensemble.leader()?;
         let at_leader = fleet.ensemble.server(leader)?.client_address();
         let mut generator = Generator::connect(&[at_leader], clients)?;
-        let mut traffic = Traffic::new(Job::Set, nodes, options.data);
+        let mut traffic = Traffic::new(Workload::Set, nodes, options.data);
         let time = options.time(SECONDS);
         let (figures, charts) = measure(&mut fleet, &mut generator, &mut traffic, schedule, time)?;
         outcomes.push(Outcome {
@@ -53,11 +53,11 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
 
         let follower = replace_a_follower(&mut fleet, leader, options.nice_follower)?;
         let meter = Meter::new(&mut fleet)?;
-        let mut record = Record::new(SLICE)?;
+        let mut record = LatencyRecorder::new(SLICE)?;
         // Not a scoped thread, so that a failed request returns at once instead of waiting for this thread's timeout.
         let joining = thread::spawn(move || first_write(follower, nodes, limit));
         while !joining.is_finished() {
-            generator.run(&mut traffic, schedule, Until::time(SLICE), &mut record)?;
+            generator.run(&mut traffic, schedule, RunLimits::time(SLICE), &mut record)?;
         }
         let took = joining.join().map_err(|_| anyhow!("a client panicked"))??;
         let mut figures = meter.figures(&mut fleet, &record)?;
@@ -102,7 +102,7 @@ fn first_write(address: SocketAddr, nodes: u64, limit: Duration) -> Result<Durat
     let began = Instant::now();
     let path = tree::last_path(nodes)?;
     wait_for(&format!("a write through {address}"), limit, || {
-        let mut client = Client::connect(address, ATTEMPT_LIMIT).map_err(|e| e.to_string())?;
+        let mut client = Client::connect(address, ATTEMPT_TIMEOUT).map_err(|e| e.to_string())?;
         client.set(&path, b"").map_err(|e| e.to_string())?;
         Ok(began.elapsed())
     })

@@ -5,31 +5,31 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 
 use crate::figure::{Chart, Figure, Line, Outcome};
-use crate::fleet::{Fleet, Turn, Usage};
-use crate::generator::{Generator, Schedule, Until};
+use crate::fleet::{Fleet, ScenarioContext, Usage};
+use crate::generator::{Generator, RunLimits, Schedule};
 use crate::measure::{Meter, latency_chart, mib};
-use crate::record::Record;
-use crate::traffic::{Job, Traffic};
+use crate::record::LatencyRecorder;
+use crate::traffic::{Traffic, Workload};
 
 /// Default load parameters of a growth scenario.
 #[derive(Debug)]
 pub struct Growth {
     clients: usize,
-    under_way: usize,
+    in_flight: usize,
     nodes: u64,
 }
 
 /// Maximum throughput: as many requests in flight as Apache accepts without throttling clients.
 pub const FLOOD: Growth = Growth {
     clients: 10,
-    under_way: 50,
+    in_flight: 50,
     nodes: 1_000_000,
 };
 
 /// One client that creates one node at a time.
 pub const TRICKLE: Growth = Growth {
     clients: 1,
-    under_way: 1,
+    in_flight: 1,
     nodes: 50_000,
 };
 
@@ -41,7 +41,7 @@ const SLICE: Duration = Duration::from_secs(1);
 
 /// Throughput and memory samples, each paired with the tree size at which it was taken.
 #[derive(Debug, Default)]
-struct Way {
+struct GrowthSamples {
     rate: Vec<(f64, f64)>,
     memory: Vec<(f64, f64)>,
 }
@@ -50,7 +50,7 @@ struct Way {
 ///
 /// # Errors
 /// Fails if a server does not start, a request fails or the tree does not reach its size within `--limit`.
-pub fn run(turn: &mut Turn<'_>, growth: &Growth) -> Result<Vec<Outcome>> {
+pub fn run(turn: &mut ScenarioContext<'_>, growth: &Growth) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let sizes = options.nodes(growth.nodes);
     let largest = sizes.last().copied().unwrap_or_default();
@@ -58,21 +58,21 @@ pub fn run(turn: &mut Turn<'_>, growth: &Growth) -> Result<Vec<Outcome>> {
     let clients = options.clients(&[growth.clients]);
     let clients = clients.first().copied().unwrap_or(growth.clients);
     let mut generator = Generator::connect(&fleet.addresses(), clients)?;
-    let mut traffic = Traffic::new(Job::Create, 0, options.data);
-    let schedule = Schedule::Closed(options.under_way.unwrap_or(growth.under_way));
+    let mut traffic = Traffic::new(Workload::Create, 0, options.data);
+    let schedule = Schedule::Closed(options.under_way.unwrap_or(growth.in_flight));
     let empty = fleet.usage()?;
     let end = Instant::now() + Duration::from_secs(options.limit);
-    let mut way = Way::default();
+    let mut samples = GrowthSamples::default();
     let mut outcomes = Vec::new();
     for &size in &sizes {
         let meter = Meter::new(&mut fleet)?;
-        let mut record = Record::new(SLICE)?;
-        let first = way.rate.len();
+        let mut record = LatencyRecorder::new(SLICE)?;
+        let first = samples.rate.len();
         while traffic.nodes < size {
             let requests = STEP.min(size.div_ceil(10)).min(size - traffic.nodes);
             let began = Instant::now();
             let time = end.saturating_duration_since(began);
-            let until = Until { time, requests };
+            let until = RunLimits { time, requests };
             generator.run(&mut traffic, schedule, until, &mut record)?;
             if Instant::now() >= end {
                 let (nodes, limit) = (traffic.nodes, options.limit);
@@ -80,13 +80,15 @@ pub fn run(turn: &mut Turn<'_>, growth: &Growth) -> Result<Vec<Outcome>> {
             }
             let nodes = traffic.nodes as f64;
             let rate = requests as f64 / began.elapsed().as_secs_f64();
-            way.rate.push((nodes, rate));
+            samples.rate.push((nodes, rate));
             let largest = fleet.usage()?.resident.into_iter().max();
-            way.memory.push((nodes, mib(largest.unwrap_or_default())));
+            samples
+                .memory
+                .push((nodes, mib(largest.unwrap_or_default())));
             fleet.snapshots()?;
         }
         let mut figures = meter.figures(&mut fleet, &record)?;
-        let rates = way.rate.iter().skip(first).map(|(_, rate)| *rate);
+        let rates = samples.rate.iter().skip(first).map(|(_, rate)| *rate);
         figures.push((Figure::SlowestRate, rates.fold(f64::INFINITY, f64::min)));
         figures.push((Figure::NodeMemory, per_node(&mut fleet, &empty, size)?));
         outcomes.push(Outcome {
@@ -96,17 +98,17 @@ pub fn run(turn: &mut Turn<'_>, growth: &Growth) -> Result<Vec<Outcome>> {
         });
     }
     if let Some(outcome) = outcomes.last_mut() {
-        outcome.charts.extend(way.charts());
+        outcome.charts.extend(samples.charts());
     }
     Ok(outcomes)
 }
 
 fn per_node(fleet: &mut Fleet, empty: &Usage, nodes: u64) -> Result<f64> {
     let servers = empty.resident.len().max(1) as f64;
-    Ok(fleet.usage()?.grown(empty) / servers / nodes.max(1) as f64)
+    Ok(fleet.usage()?.memory_growth(empty) / servers / nodes.max(1) as f64)
 }
 
-impl Way {
+impl GrowthSamples {
     fn charts(self) -> [Chart; 2] {
         let chart = |name, y, points| Chart {
             name,

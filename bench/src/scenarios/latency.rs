@@ -3,10 +3,10 @@
 use anyhow::{Context, Result};
 
 use crate::figure::Outcome;
-use crate::fleet::{Fleet, Turn};
+use crate::fleet::{Fleet, ScenarioContext};
 use crate::generator::{Generator, Schedule};
 use crate::measure::measure;
-use crate::traffic::{Job, Traffic};
+use crate::traffic::{Traffic, Workload};
 
 /// Default for `--nodes`.
 const NODES: u64 = 10_000;
@@ -15,7 +15,7 @@ const NODES: u64 = 10_000;
 ///
 /// # Errors
 /// Fails if a server does not start or a request fails.
-pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
+pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let nodes = options.nodes(NODES).first().copied().unwrap_or(NODES);
     let mut fleet = Fleet::start(turn, nodes, nodes, options.snap_line(None))?;
@@ -25,21 +25,21 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
         .addresses()
         .into_iter()
         .find(|address| *address != leader);
-    let places = match follower {
+    let targets = match follower {
         Some(follower) => vec![("at the leader", leader), ("through a follower", follower)],
         None => vec![("alone", leader)],
     };
     let mut outcomes = Vec::new();
-    for (job, name) in [(Job::Set, "setData"), (Job::Get, "getData")] {
-        for (place, address) in &places {
+    for (job, name) in [(Workload::Set, "setData"), (Workload::Get, "getData")] {
+        for (target, address) in &targets {
             let mut generator = Generator::connect(&[*address], 1)?;
             let mut traffic = Traffic::new(job, nodes, options.data);
             let (schedule, time) = (Schedule::Closed(1), options.time(5));
             let (figures, charts) =
                 measure(&mut fleet, &mut generator, &mut traffic, schedule, time)
-                    .with_context(|| format!("{name} {place}"))?;
+                    .with_context(|| format!("{name} {target}"))?;
             outcomes.push(Outcome {
-                case: format!("{name} {place}"),
+                case: format!("{name} {target}"),
                 figures,
                 charts,
             });

@@ -3,10 +3,10 @@
 use anyhow::Result;
 
 use crate::figure::Outcome;
-use crate::fleet::{Fleet, Turn};
+use crate::fleet::{Fleet, ScenarioContext};
 use crate::generator::{Generator, Schedule};
 use crate::measure::measure;
-use crate::traffic::{Job, Traffic};
+use crate::traffic::{Traffic, Workload};
 
 /// Default for `--nodes`.
 const NODES: u64 = 10_000;
@@ -15,17 +15,17 @@ const NODES: u64 = 10_000;
 ///
 /// # Errors
 /// Fails if a server does not start or a request fails.
-pub fn run(turn: &mut Turn<'_>, job: Job) -> Result<Vec<Outcome>> {
+pub fn run(turn: &mut ScenarioContext<'_>, job: Workload) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let mut outcomes = Vec::new();
     for nodes in options.nodes(NODES) {
         let mut fleet = Fleet::start(turn, nodes, nodes, options.snap_line(None))?;
         let mut traffic = Traffic::new(job, nodes, options.data);
         for clients in options.clients(&[1, 10, 100]) {
-            let under_way = options.under_way.unwrap_or(1);
+            let in_flight = options.under_way.unwrap_or(1);
             let schedule = options
                 .rate
-                .map_or(Schedule::Closed(under_way), Schedule::Open);
+                .map_or(Schedule::Closed(in_flight), Schedule::Open);
             let mut generator = Generator::connect(&fleet.addresses(), clients)?;
             let time = options.time(5);
             let (figures, charts) =
@@ -37,7 +37,7 @@ pub fn run(turn: &mut Turn<'_>, job: Job) -> Result<Vec<Outcome>> {
                 }
             };
             outcomes.push(Outcome {
-                case: of_nodes(case, options.nodes.len(), nodes),
+                case: label_with_tree_size(case, options.nodes.len(), nodes),
                 figures,
                 charts,
             });
@@ -47,7 +47,7 @@ pub fn run(turn: &mut Turn<'_>, job: Job) -> Result<Vec<Outcome>> {
 }
 
 /// Appends the tree size to a case label if several sizes are measured.
-fn of_nodes(case: String, sizes: usize, nodes: u64) -> String {
+fn label_with_tree_size(case: String, sizes: usize, nodes: u64) -> String {
     if sizes > 1 {
         format!("{case}, {nodes} nodes")
     } else {

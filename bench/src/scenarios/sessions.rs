@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 
 use crate::figure::{Figure, Outcome};
-use crate::fleet::{Fleet, Turn};
+use crate::fleet::{Fleet, ScenarioContext};
 use crate::generator::{Generator, nanos};
 use crate::measure::mib;
 use crate::request::Request;
@@ -15,32 +15,32 @@ const CLIENTS: usize = 5_000;
 
 /// The session count divided by this number is opened before the baseline memory sample, to exclude one-time
 /// allocations.
-const FIRST: usize = 10;
+const BASELINE_DIVISOR: usize = 10;
 
 /// Time that the servers get to settle before their memory is sampled.
-const REST: Duration = Duration::from_secs(2);
+const SETTLE_TIME: Duration = Duration::from_secs(2);
 
 /// Measures memory per session for each session count.
 ///
 /// # Errors
 /// Fails if a server does not start or refuses a session.
-pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
+pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let mut outcomes = Vec::new();
     for clients in options.clients(&[CLIENTS]) {
         let mut fleet = Fleet::start(turn, 0, 0, options.snap_line(None))?;
         let addresses = fleet.addresses();
-        let first = clients / FIRST;
+        let first = clients / BASELINE_DIVISOR;
         let mut generator = Generator::connect(&addresses, first)?;
-        rest(&mut generator)?;
+        settle(&mut generator)?;
         let before = fleet.usage()?;
-        let rested = clients - first;
+        let remaining = clients - first;
         generator
-            .add(&addresses, rested)
+            .add(&addresses, remaining)
             .with_context(|| format!("{clients} sessions; `ulimit -n` may be too low"))?;
-        rest(&mut generator)?;
+        settle(&mut generator)?;
         let after = fleet.usage()?;
-        let each = after.grown(&before) / rested.max(1) as f64 / 1024.0;
+        let each = after.memory_growth(&before) / remaining.max(1) as f64 / 1024.0;
         let largest = after.resident.iter().max().copied().unwrap_or_default();
         outcomes.push(Outcome {
             case: format!("{clients} sessions"),
@@ -55,14 +55,14 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
 }
 
 /// Pings every session once, as an idle client would, then waits for the servers to settle.
-fn rest(generator: &mut Generator) -> Result<()> {
+fn settle(generator: &mut Generator) -> Result<()> {
     let now = generator.now();
     for session in 0..generator.sessions() {
-        generator.put(session, &Request::Ping, now)?;
+        generator.enqueue(session, &Request::Ping, now)?;
     }
     generator.write_all()?;
-    let end = generator.now().saturating_add(nanos(REST));
+    let end = generator.now().saturating_add(nanos(SETTLE_TIME));
     let mut reported = Vec::new();
-    while generator.turn(end, &mut reported)? < end {}
+    while generator.poll(end, &mut reported)? < end {}
     Ok(())
 }

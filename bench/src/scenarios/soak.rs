@@ -8,17 +8,17 @@ use std::thread;
 use anyhow::{Context, Result, anyhow, ensure};
 
 use crate::figure::{Figure, Outcome};
-use crate::fleet::{Fleet, Turn};
-use crate::generator::{Generator, Schedule, Until};
+use crate::fleet::{Fleet, ScenarioContext};
+use crate::generator::{Generator, RunLimits, Schedule};
 use crate::measure::{Meter, latency_chart, measure};
-use crate::record::Record;
-use crate::traffic::{Job, Traffic};
+use crate::record::LatencyRecorder;
+use crate::traffic::{Traffic, Workload};
 use quorate_e2e::peers::{Kind, admin};
 
 /// Defaults for `--nodes`, `--clients`, `--under-way` and `--seconds`.
 const NODES: u64 = 10_000;
 const CLIENTS: usize = 30;
-const UNDER_WAY: usize = 8;
+const IN_FLIGHT: usize = 8;
 const PERIOD_SECONDS: u64 = 60;
 
 /// The sustained load, as a fraction of peak throughput.
@@ -34,7 +34,7 @@ const PERIODS: u32 = 10;
 ///
 /// # Errors
 /// Fails if a server does not start, a request fails or a leadership transfer takes longer than a period.
-pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
+pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     ensure!(
         turn.kind == Kind::Quorate && turn.servers > 1,
         "only an ensemble of Quorate transfers its leadership: use --kinds quorate --servers 3"
@@ -45,9 +45,9 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     let period = options.time(PERIOD_SECONDS);
     let mut fleet = Fleet::start(turn, nodes, nodes, options.snap_line(None))?;
     let mut generator = Generator::connect(&fleet.addresses(), clients)?;
-    let mut traffic = Traffic::new(Job::Set, nodes, options.data);
-    let under_way = options.under_way.unwrap_or(UNDER_WAY);
-    let closed = Schedule::Closed(under_way);
+    let mut traffic = Traffic::new(Workload::Set, nodes, options.data);
+    let in_flight = options.under_way.unwrap_or(IN_FLIGHT);
+    let closed = Schedule::Closed(in_flight);
     let (figures, charts) = measure(&mut fleet, &mut generator, &mut traffic, closed, period)?;
     let highest = figures.iter().find(|(figure, _)| *figure == Figure::Rate);
     let (_, highest) = highest.context("no rate was measured")?;
@@ -55,7 +55,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     let rate = options.rate.unwrap_or((highest * LOAD) as u64);
     // Peak throughput was measured with pipelining, so send bursts. Single requests cost more, and would overload the
     // servers at 70 % of that rate.
-    let size = NonZeroU64::new(u64::try_from(under_way)?).context("--under-way is 0")?;
+    let size = NonZeroU64::new(u64::try_from(in_flight)?).context("--under-way is 0")?;
     let bursts = Schedule::Bursts { rate, size };
     let case = "highest rate".to_owned();
     let mut outcomes = vec![Outcome {
@@ -65,12 +65,12 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
     }];
     for row in 0..ROWS {
         let meter = Meter::new(&mut fleet)?;
-        let mut record = Record::new(period / 20)?;
+        let mut record = LatencyRecorder::new(period / 20)?;
         for _ in 0..PERIODS {
             let (leader, id, successor) = next_transfer(&mut fleet)?;
             let transfer =
                 thread::spawn(move || admin::transfer_leadership(leader, id, successor, period));
-            generator.run(&mut traffic, bursts, Until::time(period), &mut record)?;
+            generator.run(&mut traffic, bursts, RunLimits::time(period), &mut record)?;
             transfer
                 .join()
                 .map_err(|_| anyhow!("the transfer panicked"))??;

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow};
 
 use crate::figure::{Figure, Outcome};
-use crate::fleet::{Fleet, Turn};
-use crate::generator::{Generator, Schedule, Until};
+use crate::fleet::{Fleet, ScenarioContext};
+use crate::generator::{Generator, RunLimits, Schedule};
 use crate::measure::mib;
-use crate::record::Record;
-use crate::traffic::{Job, Traffic};
+use crate::record::LatencyRecorder;
+use crate::traffic::{Traffic, Workload};
 use crate::tree;
 use quorate_e2e::peers::{Client, wait_for};
 
@@ -19,18 +19,18 @@ use quorate_e2e::peers::{Client, wait_for};
 const NODES: u64 = 1_000_000;
 
 /// Timeout of a single read attempt while waiting for a server to serve.
-const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Measures startup time for each tree size.
 ///
 /// # Errors
 /// Fails if a server does not start or a request fails.
-pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
+pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let mut outcomes = Vec::new();
     for nodes in options.nodes(NODES) {
         let mut fleet = Fleet::start(turn, nodes, nodes, options.snap_line(None))?;
-        log(&fleet, nodes, options.data, options.logged)?;
+        fill_log(&fleet, nodes, options.data, options.logged)?;
         for server in &mut fleet.ensemble.servers {
             server.kill()?;
         }
@@ -53,7 +53,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
             case: format!("{nodes} nodes, {} logged", options.logged),
             figures: vec![
                 (Figure::Started, time.as_secs_f64()),
-                (Figure::StartTime, usage.processor.as_secs_f64()),
+                (Figure::StartupCpu, usage.cpu_time.as_secs_f64()),
                 (Figure::Memory, mib(largest)),
                 (Figure::PeakMemory, mib(usage.peak)),
             ],
@@ -64,21 +64,21 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
 }
 
 /// Writes `transactions` transactions, so that the servers have a log to replay after their snapshot when they restart.
-fn log(fleet: &Fleet, nodes: u64, data_len: usize, transactions: u64) -> Result<()> {
+fn fill_log(fleet: &Fleet, nodes: u64, data_len: usize, transactions: u64) -> Result<()> {
     let mut generator = Generator::connect(&fleet.addresses(), 10)?;
-    let mut traffic = Traffic::new(Job::Set, nodes, data_len);
-    let until = Until {
+    let mut traffic = Traffic::new(Workload::Set, nodes, data_len);
+    let until = RunLimits {
         time: Duration::MAX,
         requests: transactions,
     };
-    let mut record = Record::new(Duration::from_secs(1))?;
+    let mut record = LatencyRecorder::new(Duration::from_secs(1))?;
     generator.run(&mut traffic, Schedule::Closed(50), until, &mut record)
 }
 
 /// Waits until the server at `address` answers a read of `path`.
 fn wait_node(address: SocketAddr, path: &str, limit: Duration) -> Result<()> {
     wait_for(&format!("{path} at {address}"), limit, || {
-        let mut client = Client::connect(address, ATTEMPT_LIMIT).map_err(|e| e.to_string())?;
+        let mut client = Client::connect(address, ATTEMPT_TIMEOUT).map_err(|e| e.to_string())?;
         client.get(path, false).map_err(|e| e.to_string())?;
         client.close().map_err(|e| e.to_string())
     })

@@ -3,10 +3,10 @@
 use anyhow::Result;
 
 use crate::figure::Outcome;
-use crate::fleet::{Fleet, Turn};
+use crate::fleet::{Fleet, ScenarioContext};
 use crate::generator::{Generator, Schedule};
 use crate::measure::measure;
-use crate::traffic::{Job, Traffic};
+use crate::traffic::{Traffic, Workload};
 
 /// Defaults for `--nodes`, `--rate`, `--snap-count`, `--seconds` and `--clients`.
 const NODES: u64 = 1_000_000;
@@ -19,7 +19,7 @@ const CLIENTS: usize = 10;
 ///
 /// # Errors
 /// Fails if a server does not start or a request fails.
-pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
+pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let rate = options.rate.unwrap_or(RATE);
     let mut outcomes = Vec::new();
@@ -28,7 +28,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
         let mut fleet = Fleet::start(turn, nodes, nodes, lines)?;
         for clients in options.clients(&[CLIENTS]) {
             let mut generator = Generator::connect(&fleet.addresses(), clients)?;
-            let mut traffic = Traffic::new(Job::Set, nodes, options.data);
+            let mut traffic = Traffic::new(Workload::Set, nodes, options.data);
             let (schedule, time) = (Schedule::Open(rate), options.time(SECONDS));
             let (figures, charts) =
                 measure(&mut fleet, &mut generator, &mut traffic, schedule, time)?;

@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-use crate::connection::Heard;
+use crate::connection::ServerMessage;
 use crate::figure::{Figure, Outcome, median};
-use crate::fleet::{Fleet, Turn};
+use crate::fleet::{Fleet, ScenarioContext};
 use crate::generator::{Generator, nanos};
 use crate::measure::{Meter, latency_chart};
-use crate::record::Record;
+use crate::record::LatencyRecorder;
 use crate::request::Request;
 
 /// Default for `--clients`: the number of watching clients.
@@ -19,21 +19,21 @@ const CLIENTS: usize = 1_000;
 const PATH: &[u8] = b"/bench/0";
 
 /// Timeout for all watchers to be notified.
-const LIMIT: Duration = Duration::from_secs(60);
+const NOTIFY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Measures notification latency for each client count.
 ///
 /// # Errors
 /// Fails if a server does not start or a client is not notified.
-pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
+pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let mut outcomes = Vec::new();
     for clients in options.clients(&[CLIENTS]) {
         let mut fleet = Fleet::start(turn, 0, 0, options.snap_line(None))?;
         // One extra session performs the writes.
         let mut generator = Generator::connect(&fleet.addresses(), clients + 1)?;
-        let mut record = Record::new(Duration::from_millis(100))?;
-        change(&mut generator, &mut Record::new(LIMIT)?)?;
+        let mut record = LatencyRecorder::new(Duration::from_millis(100))?;
+        change(&mut generator, &mut LatencyRecorder::new(NOTIFY_TIMEOUT)?)?;
         let meter = Meter::new(&mut fleet)?;
         let began = Instant::now();
         record.begin(generator.now());
@@ -42,7 +42,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
             last.push(change(&mut generator, &mut record)?);
         }
         let mut figures = meter.figures(&mut fleet, &record)?;
-        figures.push((Figure::LastReported, median(&last)));
+        figures.push((Figure::AllNotified, median(&last)));
         outcomes.push(Outcome {
             case: format!("{clients} watch"),
             figures,
@@ -53,7 +53,7 @@ pub fn run(turn: &mut Turn<'_>) -> Result<Vec<Outcome>> {
 }
 
 /// Sets a watch from all sessions but the last, which then writes the node. Returns the ms until the last notification.
-fn change(generator: &mut Generator, record: &mut Record) -> Result<f64> {
+fn change(generator: &mut Generator, record: &mut LatencyRecorder) -> Result<f64> {
     let watching = generator.sessions().saturating_sub(1);
     let now = generator.now();
     let watch = Request::Get {
@@ -61,25 +61,25 @@ fn change(generator: &mut Generator, record: &mut Record) -> Result<f64> {
         watch: true,
     };
     for session in 0..watching {
-        generator.put(session, &watch, now)?;
+        generator.enqueue(session, &watch, now)?;
     }
     generator.write_all()?;
-    generator.finish(&mut Record::new(LIMIT)?)?;
+    generator.finish(&mut LatencyRecorder::new(NOTIFY_TIMEOUT)?)?;
     let due = generator.now();
     let data = b"changed";
-    generator.put(watching, &Request::Set { path: PATH, data }, due)?;
+    generator.enqueue(watching, &Request::Set { path: PATH, data }, due)?;
     generator.write_all()?;
     let mut reported = Vec::new();
     let mut left = watching;
     let mut last = due;
-    let end = due.saturating_add(nanos(LIMIT));
-    while left > 0 || generator.under_way() > 0 {
-        if generator.turn(end, &mut reported)? >= end {
+    let end = due.saturating_add(nanos(NOTIFY_TIMEOUT));
+    while left > 0 || generator.in_flight() > 0 {
+        if generator.poll(end, &mut reported)? >= end {
             bail!("{left} of {watching} clients were not notified of a change");
         }
         for reported in reported
             .iter()
-            .filter(|reported| reported.heard == Heard::Event)
+            .filter(|reported| reported.message == ServerMessage::Event)
         {
             record.reply(due, reported.at)?;
             left -= 1;

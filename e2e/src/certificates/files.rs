@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 
 use super::cases::{Anchor, Case, HOST, Revocation, Store};
-use super::pki::{CA, Order, P256, Pki};
+use super::pki::{CA, CertificateSpec, P256, Pki};
 
 pub(super) const PASSWORD: &str = "changeit";
 
@@ -70,7 +70,7 @@ impl Files {
 
 /// Makes the certificates. Returns the files of the chain and of the trust store.
 fn certify(pki: &Pki, case: &Case) -> Result<(Vec<&'static str>, Vec<&'static str>)> {
-    let ca = Order {
+    let ca = CertificateSpec {
         common_name: "ca",
         key: case.ca_key,
         extensions: case.ca_extensions,
@@ -89,7 +89,7 @@ fn certify(pki: &Pki, case: &Case) -> Result<(Vec<&'static str>, Vec<&'static st
         Anchor::TwoRootsOfOneName => (Some("ca"), &["leaf.crt"], &["ca.crt", "namesake.crt"]),
         Anchor::Namesake => (Some("ca"), &["leaf.crt"], &["namesake.crt"]),
     };
-    pki.issue("namesake", Order { key: P256, ..ca })?;
+    pki.issue("namesake", CertificateSpec { key: P256, ..ca })?;
     let extensions = if case.anchor == Anchor::RootAboveLeaf {
         ""
     } else {
@@ -97,7 +97,7 @@ fn certify(pki: &Pki, case: &Case) -> Result<(Vec<&'static str>, Vec<&'static st
     };
     pki.issue(
         "middle",
-        Order {
+        CertificateSpec {
             common_name: "middle",
             key: P256,
             extensions,
@@ -117,7 +117,7 @@ fn certify(pki: &Pki, case: &Case) -> Result<(Vec<&'static str>, Vec<&'static st
     } = *case;
     pki.issue(
         "leaf",
-        Order {
+        CertificateSpec {
             common_name,
             key,
             extensions,

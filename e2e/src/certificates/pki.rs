@@ -21,7 +21,7 @@ pub(crate) struct Pki(PathBuf);
 
 /// Parameters of a certificate to issue.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Order<'a> {
+pub(super) struct CertificateSpec<'a> {
     pub(super) common_name: &'a str,
     /// Arguments of `openssl genpkey`.
     pub(super) key: &'a str,
@@ -54,8 +54,8 @@ impl Pki {
         .map(drop)
     }
 
-    pub(super) fn issue(&self, name: &str, order: Order<'_>) -> Result<()> {
-        let Order {
+    pub(super) fn issue(&self, name: &str, order: CertificateSpec<'_>) -> Result<()> {
+        let CertificateSpec {
             common_name,
             key,
             extensions,
@@ -102,7 +102,7 @@ impl Pki {
     pub(crate) fn usual_authority(&self) -> Result<PathBuf> {
         self.issue(
             "ca",
-            Order {
+            CertificateSpec {
                 common_name: "ca",
                 key: P256,
                 extensions: CA,
@@ -118,7 +118,7 @@ impl Pki {
         let extensions = &format!("subjectAltName=IP:{address}");
         self.issue(
             name,
-            Order {
+            CertificateSpec {
                 common_name: name,
                 key: P256,
                 extensions,

@@ -14,7 +14,7 @@ use crate::cluster::layout::{Layout, addresses};
 use crate::cluster::network;
 use crate::cluster::processes::{self, Daemon};
 use crate::cluster::state::State;
-use crate::progress::{Look, Progress};
+use crate::progress::{PollResult, Progress};
 use crate::shell;
 use crate::tools::Tools;
 
@@ -130,8 +130,8 @@ pub fn restart_api_server(progress: &Progress, layout: &Layout, pause: Duration)
     state.save(layout)?;
     progress.wait("the API server", RESTART_LIMIT, || {
         Ok(match is_ready(&tools.kubectl, &layout.kubeconfig()) {
-            Ok(()) => Look::Done(()),
-            Err(error) => Look::Waiting(error.to_string()),
+            Ok(()) => PollResult::Done(()),
+            Err(error) => PollResult::Waiting(error.to_string()),
         })
     })
 }

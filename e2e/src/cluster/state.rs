@@ -11,7 +11,7 @@ use crate::cluster::processes::Identity;
 
 /// A process that `up` started.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Started {
+pub struct StartedProcess {
     /// Name of the process and of its log file.
     pub name: String,
     /// Pid and start time of the process.
@@ -35,7 +35,7 @@ pub struct State {
     /// The cluster's Kubernetes version, or `None` for the default.
     pub kubernetes: Option<String>,
     /// All started processes, in start order.
-    pub processes: Vec<Started>,
+    pub processes: Vec<StartedProcess>,
     /// Kernel settings to restore at teardown.
     pub settings: Vec<Setting>,
     /// Hard-coded host directories that the Kubernetes components create and that did not exist before the cluster.

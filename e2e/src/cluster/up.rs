@@ -11,11 +11,11 @@ use serde_json::Value;
 use crate::cluster::credentials::Credentials;
 use crate::cluster::layout::Layout;
 use crate::cluster::processes::Daemon;
-use crate::cluster::state::{Started, State};
+use crate::cluster::state::{StartedProcess, State};
 use crate::cluster::{
     cgroups, containerd, control_plane, dns, down, kernel, kubelet, network, objects,
 };
-use crate::progress::{Look, Progress};
+use crate::progress::{PollResult, Progress};
 use crate::shell;
 use crate::tools::Tools;
 use crate::tools::kubernetes::Release;
@@ -31,7 +31,7 @@ pub(super) fn up(progress: &Progress, layout: &Layout, tools: &Tools) -> Result<
     fs::create_dir_all(layout.state().join("logs"))?;
     fs::create_dir_all(layout.volumes())?;
     fs::create_dir_all(layout.run())?;
-    let mut starting = Starting {
+    let mut starting = ClusterStartup {
         layout,
         progress,
         state: State::default(),
@@ -113,17 +113,17 @@ pub(super) fn is_healthy(layout: &Layout, tools: &Tools) -> bool {
 }
 
 /// State of a cluster startup in progress.
-struct Starting<'a> {
+struct ClusterStartup<'a> {
     layout: &'a Layout,
     progress: &'a Progress,
     state: State,
 }
 
-impl Starting<'_> {
+impl ClusterStartup<'_> {
     /// Starts a process and writes it down before anything else happens.
     fn start(&mut self, name: &str, daemon: Daemon) -> Result<()> {
         let identity = daemon.start()?;
-        self.state.processes.push(Started {
+        self.state.processes.push(StartedProcess {
             name: name.to_owned(),
             identity,
         });
@@ -138,8 +138,8 @@ impl Starting<'_> {
                 bail!("{} ended:\n{}", ended.name, shell::log_tail(&log));
             }
             Ok(match check(self.layout) {
-                Ok(()) => Look::Done(()),
-                Err(error) => Look::Waiting(last_line(&error.to_string())),
+                Ok(()) => PollResult::Done(()),
+                Err(error) => PollResult::Waiting(last_line(&error.to_string())),
             })
         })
     }

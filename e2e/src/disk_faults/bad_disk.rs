@@ -62,7 +62,7 @@ impl BadDisk {
     /// When that is not allowed, or the kernel has no FUSE.
     pub(crate) fn mounted_at(path: &Path) -> Result<Self> {
         let state = Arc::new(Mutex::new(State::new()));
-        let session = fuser::spawn_mount(Served(state.clone()), path, &Config::default())
+        let session = fuser::spawn_mount(FuseHandler(state.clone()), path, &Config::default())
             .context("cannot mount a file system in user space (only root can)")?;
         Ok(Self {
             state,
@@ -279,9 +279,9 @@ impl State {
 }
 
 /// The FUSE `Filesystem` implementation over the shared state.
-struct Served(Arc<Mutex<State>>);
+struct FuseHandler(Arc<Mutex<State>>);
 
-impl Filesystem for Served {
+impl Filesystem for FuseHandler {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         match lock(&self.0).find(parent, name) {
             Ok((number, node)) => reply.entry(&NO_TIME, &node.attributes(number), Generation(0)),

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 
 use super::damage::{Damage, Role, number_in_name};
-use super::place::VICTIM;
+use super::fixture::VICTIM;
 use crate::lab::check;
 use crate::lab::load::Load;
 use crate::peers::ensemble::START_LIMIT;

@@ -46,7 +46,7 @@ pub enum Treatment {
     /// The block is executed.
     Run {
         /// The environment in which the block runs.
-        place: Place,
+        place: RunEnvironment,
         /// The block is stopped once it prints this text.
         until: Option<String>,
     },
@@ -58,7 +58,7 @@ pub enum Treatment {
 
 /// The environment in which a command block runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum RunEnvironment {
     /// A checkout with no server or cluster running.
     Here,
     /// On a cluster with the ensemble `orders`.
@@ -203,9 +203,9 @@ fn treatment(words: &str) -> Result<Treatment> {
         None => (words, None),
     };
     let place = match place {
-        "here" => Place::Here,
-        "cluster" => Place::Cluster,
-        "cluster long" => Place::ClusterLong,
+        "here" => RunEnvironment::Here,
+        "cluster" => RunEnvironment::Cluster,
+        "cluster long" => RunEnvironment::ClusterLong,
         "parsed" if until.is_none() => return Ok(Treatment::Parsed),
         _ => bail!("{words:?}: use here, cluster, cluster long, parsed, or not run: WHY"),
     };
@@ -227,7 +227,7 @@ mod tests {
              <!-- commands: not run: it takes an hour -->\n```sh\nc\n```\n\n```yaml\nd: e\n```\n",
         );
         let run = Treatment::Run {
-            place: Place::ClusterLong,
+            place: RunEnvironment::ClusterLong,
             until: Some("it is".to_owned()),
         };
         let not = Treatment::NotRun("it takes an hour".to_owned());
@@ -247,7 +247,7 @@ mod tests {
         );
         let runbook = of_page(Path::new("docs/runbooks/A.md"), "# A\n\n```sh\na\n```\n").unwrap();
         let run = Treatment::Run {
-            place: Place::Cluster,
+            place: RunEnvironment::Cluster,
             until: None,
         };
         assert_eq!(runbook[0].treatment, run);

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
-use zk_wire::client::request::{CarriedWatches, CreateOp, CreateRequest, NO_TTL};
+use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL, SetWatchesRequest};
 use zk_wire::client::{ConnectRequest, Request};
 use zk_wire::election::{InitialMessage, Notification, ServerState, WireVote};
 use zk_wire::quorum::{ForwardedRequest, LearnerInfo, Packet};
@@ -282,11 +282,11 @@ fn client_frames() -> Vec<Vec<u8>> {
             path: path(),
             version: 7,
         }]),
-        Request::SetWatches(CarriedWatches {
+        Request::SetWatches(SetWatchesRequest {
             data: vec![path()],
             exist: vec![path()],
             child: vec![path()],
-            ..CarriedWatches::default()
+            ..SetWatchesRequest::default()
         }),
         Request::Sync { path: Some(path()) },
         Request::Ping,
@@ -308,7 +308,7 @@ fn quorum_packets() -> Vec<Packet> {
         config_version: 0,
         supports_transfer: false,
         instance: None,
-        heartbeats: false,
+        supports_heartbeats: false,
     };
     vec![
         Packet::FollowerInfo(learner.clone()),

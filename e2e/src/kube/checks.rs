@@ -4,18 +4,18 @@
 mod alerts;
 mod api_errors;
 mod backups;
-mod broken;
 mod broken_pods;
 mod catalog;
 mod chart;
-mod choice;
+mod chart_upgrades;
 mod clients;
 mod credentials;
+mod data_recovery;
 mod default_images;
 mod deletion;
-mod disasters;
-mod disks;
+mod disaster_recovery;
 mod docs;
+mod failed_rollouts;
 mod failpoints;
 mod faults;
 mod hardened;
@@ -23,9 +23,9 @@ mod idle;
 mod issuers;
 mod leaderless;
 mod listeners;
-mod losses;
 mod migration;
 mod network;
+mod node_loss;
 mod observers;
 mod operators;
 mod parallel;
@@ -33,23 +33,23 @@ mod pinned_clients;
 mod platforms;
 mod plugin;
 mod random_scaling;
-mod recovered;
-mod refusals;
 mod refused_objects;
-mod releases;
-mod replaced;
+mod repeated_restarts;
 mod report;
-mod rest;
 mod restarts;
-mod rolls;
 mod rule_costs;
 mod scaling;
+mod selection;
 mod settings;
+mod spec_changes;
+mod steady_state;
 mod subtree;
 mod tls;
 mod traces;
+mod validation;
+mod volume_loss;
 mod volumes;
-mod wishes;
+mod voter_replacement;
 
 use std::collections::VecDeque;
 use std::process::ExitCode;
@@ -61,10 +61,10 @@ use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 
 use self::catalog::{CHECKS, CLUSTER_CHECKS, Check, LONG_CHECKS};
-pub use self::choice::Choice;
-use self::parallel::Claims;
+use self::parallel::CheckQueue;
 pub use self::parallel::run_on_clusters;
 use self::report::Outcome;
+pub use self::selection::CheckSelection;
 use super::zke::Zke;
 use super::{CLIENT_PORT, Kubectl, connect, demo, prepare};
 use crate::cluster::{self, Layout};
@@ -77,7 +77,7 @@ const ADMIN_PORT: u16 = 8080;
 const READY_LIMIT: Duration = Duration::from_secs(180);
 
 /// The context of a check: the ensemble under test, the cluster layout and the progress reporter.
-struct Bench<'a> {
+struct CheckContext<'a> {
     progress: &'a Progress,
     layout: &'a Layout,
     zke: Zke<'a>,
@@ -90,7 +90,7 @@ const ENSEMBLES: usize = 3;
 ///
 /// # Errors
 /// When the cluster or the ensemble does not come up. A failing check is an exit code.
-pub fn run(progress: &Progress, layout: Layout, choice: &Choice) -> Result<ExitCode> {
+pub fn run(progress: &Progress, layout: Layout, choice: &CheckSelection) -> Result<ExitCode> {
     let ours = cluster::foreign_kubeconfig(&layout).is_none() && !layout.kubeconfig().exists();
     let outcome = prepare_and_run(progress, layout.clone(), choice);
     if ours {
@@ -100,7 +100,11 @@ pub fn run(progress: &Progress, layout: Layout, choice: &Choice) -> Result<ExitC
     outcome
 }
 
-fn prepare_and_run(progress: &Progress, layout: Layout, choice: &Choice) -> Result<ExitCode> {
+fn prepare_and_run(
+    progress: &Progress,
+    layout: Layout,
+    choice: &CheckSelection,
+) -> Result<ExitCode> {
     let installed = prepare(progress, layout)?;
     fetch_programs(progress, choice)?;
     let mut words = vec!["kube-test", "--checks-only"];
@@ -113,7 +117,7 @@ fn prepare_and_run(progress: &Progress, layout: Layout, choice: &Choice) -> Resu
 }
 
 /// Fetches what the checks need: nothing can be downloaded where they run.
-fn fetch_programs(progress: &Progress, choice: &Choice) -> Result<()> {
+fn fetch_programs(progress: &Progress, choice: &CheckSelection) -> Result<()> {
     if choice.long {
         debian::prometheus(progress)?;
         apache::old_jars()?;
@@ -128,7 +132,11 @@ fn fetch_programs(progress: &Progress, choice: &Choice) -> Result<()> {
 ///
 /// # Errors
 /// As [`run`].
-pub fn run_checks(progress: &Progress, layout: &Layout, choice: &Choice) -> Result<ExitCode> {
+pub fn run_checks(
+    progress: &Progress,
+    layout: &Layout,
+    choice: &CheckSelection,
+) -> Result<ExitCode> {
     let kubectl = Kubectl::new(demo::kubeconfig(layout))?;
     failpoints::end_no_more(&kubectl)?;
     let (side_by_side, one_at_a_time) = if choice.long {
@@ -138,7 +146,7 @@ pub fn run_checks(progress: &Progress, layout: &Layout, choice: &Choice) -> Resu
     };
     let tally = Mutex::new(Vec::new());
     let namespace = choice.namespace.as_str();
-    let bench_in = |namespace| Bench {
+    let bench_in = |namespace| CheckContext {
         progress,
         layout,
         zke: Zke {
@@ -166,7 +174,7 @@ pub fn run_checks(progress: &Progress, layout: &Layout, choice: &Choice) -> Resu
             Err(_) => bail!("the checks on a further ensemble panicked"),
         })
     })?;
-    let claims = choice.claims.as_deref().map(Claims);
+    let claims = choice.claims.as_deref().map(CheckQueue);
     work_off(first, &Mutex::new(one_at_a_time), claims.as_ref(), &tally)?;
     kubectl.run(&["delete", "namespace", namespace])?;
     let outcomes = tally.into_inner().unwrap_or_else(PoisonError::into_inner);
@@ -187,9 +195,9 @@ pub fn run_checks(progress: &Progress, layout: &Layout, choice: &Choice) -> Resu
 
 /// Makes the ensemble of `bench`, and runs checks from the queue on it until none is left.
 fn work_off(
-    bench: &Bench<'_>,
+    bench: &CheckContext<'_>,
     queue: &Mutex<VecDeque<Check>>,
-    claims: Option<&Claims<'_>>,
+    claims: Option<&CheckQueue<'_>>,
     tally: &Mutex<Vec<Outcome>>,
 ) -> Result<()> {
     let next = || {
@@ -239,7 +247,7 @@ fn work_off(
 }
 
 /// Goes back to the ensemble that checks expect.
-fn as_before(bench: &Bench<'_>) -> Result<()> {
+fn as_before(bench: &CheckContext<'_>) -> Result<()> {
     bench.zke.kubectl.apply(bench.zke.namespace, &manifest())?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)
 }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 
 use super::zke::Zke;
-use super::{Installed, Kubectl, OPERATOR_NAMESPACE, binary, install, prepare, repository_file};
+use super::{
+    Kubectl, OPERATOR_NAMESPACE, PreparedCluster, binary, install, prepare, repository_file,
+};
 use crate::cluster::{self, Layout, kind};
 use crate::progress::Progress;
 use crate::shell;
@@ -28,7 +30,7 @@ pub fn up(progress: &Progress, layout: Layout) -> Result<()> {
     {
         kind::create(progress, &layout)?;
     }
-    let Installed { kubectl, .. } = prepare(progress, layout)?;
+    let PreparedCluster { kubectl, .. } = prepare(progress, layout)?;
     kubectl.ensure_namespace(NAMESPACE)?;
     progress.say("applying examples/ensemble.yaml");
     let example = repository_file("examples/ensemble.yaml");

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::images::Images;
 use super::{Kubectl, OPERATOR_NAMESPACE, repository_file};
-use crate::progress::{Look, Progress};
+use crate::progress::{PollResult, Progress};
 use crate::shell;
 use crate::tools::clients;
 
@@ -52,9 +52,9 @@ pub(super) fn operator(progress: &Progress, kubectl: &Kubectl, images: &Images) 
                     .and_then(Value::as_u64)
                     .unwrap_or(0);
         Ok(if ready {
-            Look::Done(())
+            PollResult::Done(())
         } else {
-            Look::Waiting("not available yet".to_owned())
+            PollResult::Waiting("not available yet".to_owned())
         })
     })?;
     test(kubectl)

@@ -4,12 +4,12 @@
 //! files with the same meta labels, so the relabelling in `deploy/monitoring/prometheus.yaml` still produces the metric
 //! labels.
 
-mod answers;
 mod api;
 mod config;
+mod responses;
 mod targets;
 
-pub(super) use answers::{Alert, Sample};
+pub(super) use responses::{Alert, Sample};
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -87,7 +87,7 @@ impl Prometheus {
     /// When Prometheus does not answer, or refuses the expression.
     pub(super) fn query(&self, expression: &str) -> Result<Vec<Sample>> {
         let answer = api::query(self.address, expression)?;
-        answers::samples(&answer).with_context(|| expression.to_owned())
+        responses::samples(&answer).with_context(|| expression.to_owned())
     }
 
     /// The alerts that are pending or fire now.
@@ -95,7 +95,7 @@ impl Prometheus {
     /// # Errors
     /// When Prometheus does not answer.
     pub(super) fn alerts(&self) -> Result<Vec<Alert>> {
-        answers::alerts(&api::get(self.address, "/api/v1/alerts")?)
+        responses::alerts(&api::get(self.address, "/api/v1/alerts")?)
     }
 
     /// Names and severities of the alerts of these namespaces, a regular expression, that have fired within this

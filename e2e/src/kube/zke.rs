@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::{CLIENT_PORT, Kubectl, connect};
-use crate::progress::{Look, Progress};
+use crate::progress::{PollResult, Progress};
 
 /// A handle to a `ZkEnsemble` on a cluster.
 #[derive(Debug, Clone)]
@@ -32,10 +32,12 @@ impl Zke<'_> {
             let is_true = ready.and_then(|c| c.get("status")) == Some(&Value::from("True"));
             let is_current = ready.and_then(|c| c.get("observedGeneration")) == generation;
             if is_true && is_current {
-                return Ok(Look::Done(()));
+                return Ok(PollResult::Done(()));
             }
             let text = ready.and_then(|c| c.get("message")).and_then(Value::as_str);
-            Ok(Look::Waiting(text.unwrap_or("no status yet").to_owned()))
+            Ok(PollResult::Waiting(
+                text.unwrap_or("no status yet").to_owned(),
+            ))
         })
     }
 

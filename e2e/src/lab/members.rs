@@ -68,7 +68,7 @@ impl Config {
 
 /// The form of a `reconfig` request: incremental or non-incremental.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Way {
+pub(crate) enum ReconfigMode {
     /// Lists the servers that join, change or leave.
     Incremental,
     /// Lists the complete new membership.
@@ -79,11 +79,11 @@ pub(crate) enum Way {
 pub(crate) fn request(
     before: &Members,
     after: &Members,
-    way: Way,
+    way: ReconfigMode,
     from_config: i64,
 ) -> ReconfigRequest {
     let joined = |lines: Vec<&str>| (!lines.is_empty()).then(|| lines.join(","));
-    if way == Way::Whole {
+    if way == ReconfigMode::Whole {
         return ReconfigRequest {
             joining: None,
             leaving: None,
@@ -136,7 +136,12 @@ pub(crate) fn moving(before: &Members, after: &Members) -> Vec<u8> {
 ///
 /// # Errors
 /// When the change is refused for good, or they are neither those nor the old ones.
-pub(crate) fn bring(lab: &mut Lab, before: &Members, after: &Members, way: Way) -> Result<u32> {
+pub(crate) fn bring(
+    lab: &mut Lab,
+    before: &Members,
+    after: &Members,
+    way: ReconfigMode,
+) -> Result<u32> {
     let moving = moving(before, after);
     let stay = before.keys().copied().filter(|id| !moving.contains(id));
     let stay: Vec<u8> = stay.collect();

@@ -52,7 +52,7 @@ const PIPELINED: usize = 50;
 
 /// A kind of server resource to exhaust.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
-pub enum Part {
+pub enum PressureKind {
     /// Idle connections, on every port.
     Silent,
     /// Unread replies of clients that keep pinging.
@@ -69,7 +69,7 @@ pub enum Part {
     Held,
 }
 
-impl Part {
+impl PressureKind {
     /// All of them.
     pub(super) const ALL: [Self; 7] = [
         Self::Silent,
@@ -140,11 +140,11 @@ impl Target {
 #[derive(Debug)]
 pub(super) struct Pressure {
     stop: Arc<AtomicBool>,
-    threads: Vec<(Part, JoinHandle<u64>)>,
+    threads: Vec<(PressureKind, JoinHandle<u64>)>,
 }
 
 impl Pressure {
-    pub(super) fn start(targets: &[Target], parts: &[Part]) -> Result<Self> {
+    pub(super) fn start(targets: &[Target], parts: &[PressureKind]) -> Result<Self> {
         let stop = Arc::new(AtomicBool::new(false));
         let mut threads = Vec::new();
         for target in targets {

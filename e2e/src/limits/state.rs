@@ -9,7 +9,7 @@ use crate::peers::{Server, four_letter};
 
 /// A server's resource usage at one moment.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct State {
+pub(super) struct ResourceUsage {
     /// Resident memory in bytes.
     pub(super) resident: u64,
     /// Number of open file descriptors.
@@ -18,7 +18,7 @@ pub(super) struct State {
     pub(super) sessions: u64,
 }
 
-impl State {
+impl ResourceUsage {
     pub(super) fn of(server: &mut Server) -> Result<Self> {
         let address = server.client_address();
         let process = server.process()?;

@@ -5,7 +5,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, bail};
 
 use super::Migration;
-use super::losses::Turn;
+use super::disconnects::MigrationStep;
 use crate::peers::Kind;
 
 /// Exit code of a JVM that was stopped by SIGTERM.
@@ -16,7 +16,7 @@ impl Migration<'_> {
     pub(super) fn replace_in_place(&mut self, id: u8, kind: Kind) -> Result<()> {
         let ensemble = &mut self.lab.ensemble;
         let port = ensemble.server(id)?.ports.client;
-        let turn = Turn::begin(ensemble, Some(port));
+        let turn = MigrationStep::begin(ensemble, Some(port));
         let stopped = Instant::now();
         let was = ensemble.server(id)?.kind;
         let status = ensemble.server(id)?.terminate()?;

@@ -5,8 +5,8 @@ use std::time::Instant;
 use anyhow::{Context, Result};
 
 use super::Migration;
-use super::losses::Turn;
-use crate::lab::members::{Members, Way, bring, settled};
+use super::disconnects::MigrationStep;
+use crate::lab::members::{Members, ReconfigMode, bring, settled};
 use crate::peers::ensemble::START_LIMIT;
 use crate::peers::{Ensemble, Kind, Settings};
 
@@ -43,7 +43,7 @@ impl Migration<'_> {
         let observes = number.is_multiple_of(2);
         let began = Instant::now();
 
-        let mut turn = Turn::begin(&self.lab.ensemble, None);
+        let mut turn = MigrationStep::begin(&self.lab.ensemble, None);
         let mut lines: Vec<String> = before.values().cloned().collect();
         let settings = self.settings.clone();
         let server = self.lab.server(new)?;
@@ -65,7 +65,7 @@ impl Migration<'_> {
         let port = self.lab.server(old)?.ports.client;
         let leads = self.lab.ensemble.leader()? == old;
         let stops_first = leads && self.lab.server(old)?.kind == Kind::Apache;
-        turn = Turn::begin(&self.lab.ensemble, Some(port));
+        turn = MigrationStep::begin(&self.lab.ensemble, Some(port));
         if stops_first {
             self.lab.terminate(old)?;
             self.lab.ensemble.leader()?;
@@ -101,7 +101,7 @@ impl Migration<'_> {
 
     fn change(&mut self, before: &Members, after: &Members) -> Result<()> {
         let asked = Instant::now();
-        bring(self.lab, before, after, Way::Incremental)?;
+        bring(self.lab, before, after, ReconfigMode::Incremental)?;
         self.lab.wait_writes(1)?;
         self.longest = self.longest.max(asked.elapsed());
         settled(&mut self.lab.ensemble, after)?;

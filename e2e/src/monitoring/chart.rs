@@ -1,4 +1,5 @@
 //! Renders and lints the operator's chart with Helm, and generates the committed golden files.
+
 use std::path::Path;
 use std::process::Command;
 

@@ -1,4 +1,5 @@
 //! Reads the Grafana dashboards, and extracts their panels and queries.
+
 use anyhow::{Context, Result};
 use serde_json::Value;
 

@@ -1,4 +1,5 @@
 //! Extracts the metric names from a PromQL expression.
+
 use std::collections::BTreeSet;
 
 /// PromQL keywords, which must not be mistaken for metric names.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use zk_wire::client::request::{CreateOp, CreateRequest, PersistentWatches, ReconfigRequest};
-use zk_wire::client::{CarriedWatches, ErrorCode, MultiOp, MultiResult, ReadOp, Request};
+use zk_wire::client::{ErrorCode, MultiOp, MultiResult, ReadOp, Request, SetWatchesRequest};
 use zk_wire::{Acl, Id, Zxid};
 
 use super::requests::{LONGEST, ROOT, Run, all, connect, create_op, login, multis, node, refused};
@@ -331,28 +331,28 @@ fn multi_read(run: &mut Run) -> Result<()> {
 /// Both forms of setWatches, addWatch, checkWatches and removeWatches, and the close of a connection with many watches.
 fn watches(run: &mut Run) -> Result<()> {
     let paths = children(7_000 * run.scale);
-    let none = CarriedWatches {
+    let none = SetWatchesRequest {
         relative_zxid: Zxid::ZERO,
         data: Vec::new(),
         exist: Vec::new(),
         child: Vec::new(),
         persistent: None,
-        cut_short: false,
+        truncated_at_null: false,
     };
     let lasting = PersistentWatches {
         exact: paths.clone(),
         recursive: Vec::new(),
     };
     let carried = [
-        CarriedWatches {
+        SetWatchesRequest {
             data: paths.clone(),
             ..none.clone()
         },
-        CarriedWatches {
+        SetWatchesRequest {
             exist: paths.clone(),
             ..none.clone()
         },
-        CarriedWatches {
+        SetWatchesRequest {
             persistent: Some(lasting),
             ..none
         },

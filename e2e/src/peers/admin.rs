@@ -43,7 +43,7 @@ pub fn transfer_leadership(
     wait_for("the leadership transfer", limit, || {
         let answer = transfer(leader, Some(id)).map_err(|e| e.to_string())?;
         let status = status(successor).map_err(|e| e.to_string())?;
-        if status.leads() {
+        if status.is_serving_leader() {
             return Ok(());
         }
         Err(format!("server {id} is {}: {answer}", status.role))

@@ -68,14 +68,14 @@ impl Failure {
 }
 
 /// A plaintext or TLS stream.
-trait Wire: Read + Write + Send + Debug {}
+trait Transport: Read + Write + Send + Debug {}
 
-impl<T: Read + Write + Send + Debug> Wire for T {}
+impl<T: Read + Write + Send + Debug> Transport for T {}
 
 /// A session with one server.
 #[derive(Debug)]
 pub struct Client {
-    stream: Box<dyn Wire>,
+    stream: Box<dyn Transport>,
     unread: BytesMut,
     next_xid: i32,
     session: ConnectResponse,
@@ -144,7 +144,7 @@ impl Client {
     }
 
     fn connect_over(
-        mut stream: Box<dyn Wire>,
+        mut stream: Box<dyn Transport>,
         limit: Duration,
         old: Option<&ConnectResponse>,
         read_only: bool,
@@ -414,7 +414,7 @@ pub fn framed(content: &[u8]) -> Vec<u8> {
     raw
 }
 
-fn read_frame(stream: &mut dyn Wire, unread: &mut BytesMut) -> Result<Bytes, Failure> {
+fn read_frame(stream: &mut dyn Transport, unread: &mut BytesMut) -> Result<Bytes, Failure> {
     loop {
         if let Some(content) = frame::take_frame(unread, 0, FRAME_LEN_MAX)? {
             return Ok(content);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use tempfile::TempDir;
 
-use super::apache_ends::End;
+use super::apache_crashes::ApacheCrash;
 use super::{Kind, Server, four_letter, wait_for};
 
 /// Startup timeout, long enough for five Java servers to elect a leader on a machine that is busy compiling.
@@ -165,7 +165,7 @@ impl Ensemble {
             let Some(end) = server.ended_itself()? else {
                 continue;
             };
-            if let End::LoggedBeforeSnapshot(leader) = end {
+            if let ApacheCrash::LoggedBeforeSnapshot(leader) = end {
                 let mut all = self.servers.iter();
                 let sender = all.find(|server| server.quorum_address() == leader);
                 if sender.is_none_or(|sender| sender.kind != Kind::Apache) {

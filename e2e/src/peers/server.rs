@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 
 use super::ensemble::Settings;
-use super::{Process, apache, apache_ends, four_letter, ports, quorate, wait_for};
+use super::{Process, apache, apache_crashes, four_letter, ports, quorate, wait_for};
 
 /// A server implementation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
@@ -310,7 +310,7 @@ impl Server {
     ///
     /// # Errors
     /// As the system's.
-    pub fn ended_itself(&mut self) -> Result<Option<apache_ends::End>> {
+    pub fn ended_itself(&mut self) -> Result<Option<apache_crashes::ApacheCrash>> {
         let log = self.log_path();
         let Some(process) = self.process.as_mut() else {
             return Ok(None);
@@ -319,7 +319,7 @@ impl Server {
             return Ok(None);
         }
         let all = fs::read(log)?;
-        let end = apache_ends::why(&process.said()?, &String::from_utf8_lossy(&all));
+        let end = apache_crashes::why(&process.said()?, &String::from_utf8_lossy(&all));
         if end.is_some() {
             self.process = None;
         }

@@ -9,8 +9,8 @@ use zk_wire::client::request::ReconfigRequest;
 
 use super::Summary;
 use crate::lab::members::{
-    Config, LIMIT, Members, NO_QUORUM, SETTLE, Way, bring, code, moving, reconfigure, request,
-    settled,
+    Config, LIMIT, Members, NO_QUORUM, ReconfigMode, SETTLE, bring, code, moving, reconfigure,
+    request, settled,
 };
 use crate::lab::{Lab, Mix};
 use crate::peers::client::flags::PERSISTENT;
@@ -126,14 +126,14 @@ impl Matrix<'_> {
         for id in ids {
             after.insert(*id, self.server(*id)?.whole_line());
         }
-        self.change(what, after, Way::Incremental)
+        self.change(what, after, ReconfigMode::Incremental)
     }
 
     /// One that is not there cannot be half of a quorum.
     fn refuse_absent(&mut self) -> Result<()> {
         let mut after = self.members.clone();
         after.insert(2, self.server(2)?.whole_line());
-        let asked = request(&self.members, &after, Way::Incremental, -1);
+        let asked = request(&self.members, &after, ReconfigMode::Incremental, -1);
         let answer = self.ask(1, asked);
         let refused = answer.as_ref().err().and_then(code);
         ensure!(refused == Some(NO_QUORUM), "an absent member: {answer:?}");
@@ -145,7 +145,7 @@ impl Matrix<'_> {
         let mut after = self.members.clone();
         after.remove(&2);
         for version in [self.version + 1, self.version - 1, 0] {
-            let asked = request(&self.members, &after, Way::Incremental, version);
+            let asked = request(&self.members, &after, ReconfigMode::Incremental, version);
             let id = self.anyone(&[])?;
             let answer = self.ask(id, asked);
             let refused = answer.as_ref().err().and_then(code);
@@ -239,20 +239,20 @@ impl Matrix<'_> {
             server.move_to(Ipv4Addr::LOCALHOST);
             after.insert(id, server.whole_line());
         }
-        self.change_led("both move back", after, Way::Incremental, leads)
+        self.change_led("both move back", after, ReconfigMode::Incremental, leads)
     }
 
     fn move_one(&mut self, what: &str, id: u8, leader: u8) -> Result<()> {
         let mut after = self.members.clone();
         after.insert(id, self.server(id)?.whole_line());
-        self.change_led(what, after, Way::Incremental, leader)
+        self.change_led(what, after, ReconfigMode::Incremental, leader)
     }
 
     fn remove_leader(&mut self) -> Result<()> {
         let leader = self.lab.ensemble.leader()?;
         let mut after = self.members.clone();
         after.remove(&leader);
-        self.change("the leader is removed", after, Way::Incremental)?;
+        self.change("the leader is removed", after, ReconfigMode::Incremental)?;
         self.join("it joins again with an empty disk", &[leader])
     }
 
@@ -274,7 +274,7 @@ impl Matrix<'_> {
         let gone = followers.split_off(followers.len().saturating_sub(2));
         let mut after = self.members.clone();
         after.retain(|id, _| !gone.contains(id));
-        self.change("five become three", after, Way::Whole)?;
+        self.change("five become three", after, ReconfigMode::Whole)?;
 
         let acknowledged = self.lab.check().context("three members")?;
         self.summary.nodes = acknowledged.nodes();
@@ -283,18 +283,24 @@ impl Matrix<'_> {
         let last = followers.first().copied().unwrap_or(leader);
         let mut after = self.members.clone();
         after.retain(|id, _| *id == last);
-        self.change("three become one", after, Way::Incremental)?;
+        self.change("three become one", after, ReconfigMode::Incremental)?;
         self.restart()?;
         acknowledged.check(self.server(last)?.client_address())
     }
 
-    fn change(&mut self, what: &str, after: Members, way: Way) -> Result<()> {
+    fn change(&mut self, what: &str, after: Members, way: ReconfigMode) -> Result<()> {
         let leader = self.lab.ensemble.leader()?;
         self.change_led(what, after, way, leader)
     }
 
     /// Brings a change into force; `leader` leads now.
-    fn change_led(&mut self, what: &str, after: Members, way: Way, leader: u8) -> Result<()> {
+    fn change_led(
+        &mut self,
+        what: &str,
+        after: Members,
+        way: ReconfigMode,
+        leader: u8,
+    ) -> Result<()> {
         let began = Instant::now();
         let joiners: Vec<u8> = after
             .keys()
@@ -345,7 +351,7 @@ impl Matrix<'_> {
     }
 
     /// Asks until the members are those, and kills the leader meanwhile if that is due.
-    fn bring(&mut self, after: &Members, way: Way, leader: u8) -> Result<()> {
+    fn bring(&mut self, after: &Members, way: ReconfigMode, leader: u8) -> Result<()> {
         if self.loses {
             let asked = request(&self.members, after, way, -1);
             let address = {

@@ -14,8 +14,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 
 use super::junit;
-use super::place::{Place, jars, report, sources};
 use super::result::TestResults;
+use super::workspace::{SuiteWorkspace, jars, report, sources};
 use crate::peers::apache;
 use crate::progress::Progress;
 use crate::shell;
@@ -44,7 +44,7 @@ const AGENT: &str = "Premain-Class: Late\n";
 const AGENT_JAR: &str = "late.jar";
 
 /// The share of the tests that one JVM runs.
-struct Part {
+struct Shard {
     /// JUnit console launcher arguments that select the tests.
     selected: Vec<String>,
     /// The `Late.java` argument that lists the methods to delay. `None` injects no delay.
@@ -55,7 +55,11 @@ struct Part {
 ///
 /// # Errors
 /// When Java or the packages are not to be had, or the tests do not end.
-pub fn run(progress: &Progress, place: &Place, only: Option<&[String]>) -> Result<TestResults> {
+pub fn run(
+    progress: &Progress,
+    place: &SuiteWorkspace,
+    only: Option<&[String]>,
+) -> Result<TestResults> {
     let jars = jars(progress, "curator")?;
     let class_path = compile(&jars, place)?;
     let selected = match only {
@@ -68,7 +72,7 @@ pub fn run(progress: &Progress, place: &Place, only: Option<&[String]>) -> Resul
     };
     // Neighbours in the list are alike, and the caches' tests take longest: deal them out.
     let count = if only.is_some() { 1 } else { PARTS };
-    let dealt = (0..count).map(|n| Part {
+    let dealt = (0..count).map(|n| Shard {
         selected: selected
             .iter()
             .skip(n)
@@ -85,11 +89,15 @@ pub fn run(progress: &Progress, place: &Place, only: Option<&[String]>) -> Resul
 ///
 /// # Errors
 /// As [`run`].
-pub fn run_late(progress: &Progress, place: &Place, tests: &[(&str, &str)]) -> Result<TestResults> {
+pub fn run_late(
+    progress: &Progress,
+    place: &SuiteWorkspace,
+    tests: &[(&str, &str)],
+) -> Result<TestResults> {
     let class_path = compile(&jars(progress, "curator")?, place)?;
     let mut all = TestResults::new();
     for at_once in tests.chunks(PARTS) {
-        let parts = at_once.iter().map(|(test, late)| Part {
+        let parts = at_once.iter().map(|(test, late)| Shard {
             selected: method(test).into(),
             late: Some((*late).to_owned()),
         });
@@ -106,9 +114,9 @@ pub fn run_late(progress: &Progress, place: &Place, tests: &[(&str, &str)]) -> R
 /// Runs all parts at once.
 fn run_parts(
     progress: &Progress,
-    place: &Place,
+    place: &SuiteWorkspace,
     class_path: &OsStr,
-    parts: &[Part],
+    parts: &[Shard],
 ) -> Result<TestResults> {
     thread::scope(|scope| {
         let running: Vec<_> = parts
@@ -135,10 +143,10 @@ fn method(name: &str) -> [String; 2] {
 
 fn run_part(
     progress: &Progress,
-    place: &Place,
+    place: &SuiteWorkspace,
     class_path: &OsStr,
     number: usize,
-    part: &Part,
+    part: &Shard,
 ) -> Result<TestResults> {
     let home = place.path().join(format!("servers-{number}"));
     fs::create_dir_all(&home)?;
@@ -179,7 +187,7 @@ fn run_part(
 }
 
 /// Compiles what is ours, and returns the class path of all.
-fn compile(jars: &Path, place: &Place) -> Result<OsString> {
+fn compile(jars: &Path, place: &SuiteWorkspace) -> Result<OsString> {
     let classes = place.path().join("classes");
     fs::create_dir_all(&classes)?;
     let root = sources("curator").join("src");

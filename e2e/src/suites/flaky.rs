@@ -6,8 +6,8 @@
 
 use anyhow::Result;
 
-use super::place::Place;
 use super::result::{TestResult, TestResults};
+use super::workspace::SuiteWorkspace;
 use super::{Suite, curator};
 use crate::peers::Kind;
 use crate::progress::Progress;
@@ -121,7 +121,7 @@ pub fn unfounded(progress: &Progress, kind: Kind) -> Result<Vec<String>> {
         Suite::Curator.name(),
         kind.name()
     ));
-    let place = Place::new(kind)?;
+    let place = SuiteWorkspace::new(kind)?;
     let mut open: Vec<&Flaky> = FLAKY.iter().collect();
     let mut results = TestResults::new();
     for _ in 0..LATE_TRIES {
@@ -151,7 +151,7 @@ pub fn unfounded(progress: &Progress, kind: Kind) -> Result<Vec<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::suites::record;
+    use crate::suites::baseline;
 
     const COUNTS: &str =
         "org.apache.curator.framework.recipes.shared.TestSharedCount#testMultiClients()";
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn the_list_has_tests_that_pass_on_apaches_servers() {
-        let record = record::read(Suite::Curator.name()).unwrap();
+        let record = baseline::read(Suite::Curator.name()).unwrap();
         for flaky in &FLAKY {
             assert_eq!(
                 record.get(flaky.test),

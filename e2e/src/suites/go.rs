@@ -16,8 +16,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::place::{Place, sources};
 use super::result::{TestResult, TestResults};
+use super::workspace::{SuiteWorkspace, sources};
 use crate::peers::apache;
 use crate::progress::Progress;
 use crate::shell;
@@ -45,7 +45,11 @@ const DATES: [(&str, &str); 2] = [
 ///
 /// # Errors
 /// When there is no Go, the module is not to be had, or the tests do not end.
-pub fn run(progress: &Progress, place: &Place, only: Option<&[String]>) -> Result<TestResults> {
+pub fn run(
+    progress: &Progress,
+    place: &SuiteWorkspace,
+    only: Option<&[String]>,
+) -> Result<TestResults> {
     let go = go_compiler::ensure(progress)?;
     let copy = copy_of_module(&go, place.path())?;
     let mut command = Command::new(&go);

@@ -10,9 +10,9 @@ use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 
 use super::checks::{self, Check, Program};
-use super::place::{jars, sources};
 use super::result::TestResults;
 use super::servers::{Servers, ensure_complete, wait_ready};
+use super::workspace::{jars, sources};
 use crate::peers::{Kind, Process, ports};
 use crate::progress::Progress;
 use crate::{plain_http, shell};

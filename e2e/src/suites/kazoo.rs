@@ -17,8 +17,8 @@ use anyhow::{Context, Result, bail};
 
 use self::realm::Realm;
 use super::junit;
-use super::place::{Place, report, sources};
 use super::result::TestResults;
+use super::workspace::{SuiteWorkspace, report, sources};
 use crate::peers::{apache, ports};
 use crate::progress::Progress;
 use crate::{cache, shell};
@@ -35,7 +35,11 @@ const CLUSTER_PORTS: u16 = 30;
 ///
 /// # Errors
 /// When Python or the packages are not to be had, or the tests do not end.
-pub fn run(progress: &Progress, place: &Place, only: Option<&[String]>) -> Result<TestResults> {
+pub fn run(
+    progress: &Progress,
+    place: &SuiteWorkspace,
+    only: Option<&[String]>,
+) -> Result<TestResults> {
     let (python, sources_of_kazoo) = prepare(progress)?;
     let xml = place.path().join("kazoo.xml");
     let realm = Realm::start()?;

@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::checks::{self, Check, Program};
-use super::place::{jars, sources};
 use super::result::TestResults;
 use super::servers::{Servers, ensure_complete, wait_ready};
+use super::workspace::{jars, sources};
 use crate::peers::{Kind, Process, ports, wait_for};
 use crate::plain_http;
 use crate::progress::Progress;

@@ -47,7 +47,7 @@ const APT_LIMIT: Duration = Duration::from_secs(900);
 
 /// Paths of the programs from the unpacked Debian packages.
 #[derive(Debug, Clone)]
-pub struct Unpacked {
+pub struct UnpackedPrograms {
     /// The containerd daemon. Its shim is in the same directory.
     pub containerd: PathBuf,
     /// containerd's command-line client.
@@ -60,7 +60,7 @@ pub struct Unpacked {
     pub cni: PathBuf,
 }
 
-impl Unpacked {
+impl UnpackedPrograms {
     /// Finds the unpacked programs.
     ///
     /// # Errors
@@ -106,7 +106,7 @@ pub fn missing() -> Vec<&'static str> {
 /// # Errors
 /// When the machine has no apt, or apt fails.
 pub fn install(progress: &Progress) -> Result<()> {
-    let unpacked = Unpacked::locate().is_ok();
+    let unpacked = UnpackedPrograms::locate().is_ok();
     if missing().is_empty() && unpacked {
         return Ok(());
     }

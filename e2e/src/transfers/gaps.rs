@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::session::Ledger;
-use super::{Change, What};
+use super::{LeaderChange, LeaderChangeKind};
 use crate::progress::Progress;
 
 /// A write gap that began more than this long before a leader change is not attributed to that change.
@@ -11,8 +11,8 @@ const AFTER: Duration = Duration::from_secs(10);
 
 /// Prints, of each kind of change, the gaps of all writers: of each the longest around each change.
 /// The clients of a server that was stopped are left out.
-pub(crate) fn print(progress: &Progress, who: &str, ledgers: &[Ledger], changes: &[Change]) {
-    for what in What::ALL {
+pub(crate) fn print(progress: &Progress, who: &str, ledgers: &[Ledger], changes: &[LeaderChange]) {
+    for what in LeaderChangeKind::ALL {
         let mut gaps: Vec<f64> = changes
             .iter()
             .filter(|change| change.what == what)
@@ -32,7 +32,7 @@ pub(crate) fn print(progress: &Progress, who: &str, ledgers: &[Ledger], changes:
 }
 
 /// The gap in which the change lies; `None` for the clients of the server that went.
-fn gap(writes: &[(Instant, u8)], change: &Change) -> Option<f64> {
+fn gap(writes: &[(Instant, u8)], change: &LeaderChange) -> Option<f64> {
     let at = change.at;
     let next = writes.iter().position(|(when, _)| *when > at)?;
     // The write under way at that moment, and the one after it, may both be late.

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 
 use super::Shared;
-use super::away::Loss;
+use super::downtime::LostConnection;
 use crate::lab::programs::now_ms;
 use crate::peers::client::flags::PERSISTENT;
 use crate::peers::{Client, Failure};
@@ -28,7 +28,7 @@ pub(crate) struct Ledger {
     /// The time and server id of each successful write.
     pub(crate) writes: Vec<(Instant, u8)>,
     /// The session's lost connections.
-    pub(crate) losses: Vec<Loss>,
+    pub(crate) losses: Vec<LostConnection>,
     /// Descriptions of the violations that the session observed.
     pub(crate) problems: Vec<String>,
 }
@@ -149,7 +149,7 @@ impl Session {
 
     /// The connection is gone: expected only when its server was down.
     fn lost(&mut self, failure: &Failure) {
-        self.ledger.losses.push(Loss {
+        self.ledger.losses.push(LostConnection {
             at_ms: now_ms(),
             server: self.server_id(),
             what: format!("session {}: {failure}", self.index),

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use anyhow::{Result, bail, ensure};
 
 use super::pair::{Difference, Pair};
-use super::random::Maker;
+use super::random::ScriptGenerator;
 use super::scenarios::{self, Setup};
 use super::script::{Step, print};
-use super::shrink::{self, Found};
+use super::shrink::{self, ShrunkScript};
 use crate::lab::random::Random;
 use crate::peers::{Kind, Settings};
 use crate::progress::Progress;
@@ -132,7 +132,7 @@ fn random_on(progress: &Progress, plan: &Plan, servers: usize) -> Result<usize> 
     let (mut done, mut scripts, mut differences) = (0, 0, 0);
     while done < plan.requests && began.elapsed() < plan.limit {
         let seed = seeds.next_u64();
-        let steps = Maker::new(seed, servers > 1).script();
+        let steps = ScriptGenerator::new(seed, servers > 1).script();
         let found = shrink::run(&mut pair, &steps)?;
         done += steps.iter().map(requests).sum::<usize>();
         scripts += 1;
@@ -172,7 +172,7 @@ fn reported_rate(done: usize, scripts: usize, began: Instant) -> String {
 
 fn report(pair: &mut Pair, steps: Vec<Step>, first: Difference) {
     match shrink::shrink(pair, steps) {
-        Ok(Some(Found { steps, difference })) => {
+        Ok(Some(ShrunkScript { steps, difference })) => {
             eprintln!(
                 "difference in step {} of\n{}\n{}",
                 difference.at,

@@ -19,7 +19,7 @@ const CHUNK: usize = 64 << 10;
 
 /// The result of waiting for a frame.
 #[derive(Debug)]
-pub enum Heard {
+pub enum FrameReadResult {
     /// A whole frame.
     Frame(Vec<u8>),
     /// The server closed the connection, leaving these bytes of an incomplete frame.
@@ -116,25 +116,25 @@ impl Link {
     ///
     /// # Errors
     /// As the system's, resets excepted: they are ends.
-    pub fn hear(&mut self, limit: Duration) -> Result<Heard> {
+    pub fn hear(&mut self, limit: Duration) -> Result<FrameReadResult> {
         let until = Instant::now() + limit;
         loop {
             if let Some(frame) = self.take_frame() {
-                return Ok(Heard::Frame(frame));
+                return Ok(FrameReadResult::Frame(frame));
             }
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
-                return Ok(Heard::Silence);
+                return Ok(FrameReadResult::Silence);
             }
             match self.fill(left)? {
                 Some(0) => {
                     let rest = self.buffer.split_off(self.start);
                     self.buffer.clear();
                     self.start = 0;
-                    return Ok(Heard::Closed(rest));
+                    return Ok(FrameReadResult::Closed(rest));
                 }
                 Some(_) => {}
-                None => return Ok(Heard::Silence),
+                None => return Ok(FrameReadResult::Silence),
             }
         }
     }

@@ -10,7 +10,7 @@ const URI: &str = "zookeeper/zk-sasl-md5";
 
 /// The client's response to a DIGEST-MD5 challenge, and the reply expected from the server.
 #[derive(Debug)]
-pub struct Answer {
+pub struct DigestResponse {
     /// The digest response that the client sends.
     pub token: Vec<u8>,
     /// The `rspauth` token that the server must return.
@@ -19,7 +19,7 @@ pub struct Answer {
 
 /// Answers a challenge; nothing when there is no nonce in it.
 #[must_use]
-pub fn answer(login: &Login, challenge: &[u8]) -> Option<Answer> {
+pub fn answer(login: &Login, challenge: &[u8]) -> Option<DigestResponse> {
     let challenge = std::str::from_utf8(challenge).ok()?;
     let nonce = value(challenge, "nonce")?;
     let realm = login.realm.as_deref().unwrap_or("zk-sasl-md5");
@@ -40,7 +40,7 @@ pub fn answer(login: &Login, challenge: &[u8]) -> Option<Answer> {
         "charset=utf-8,username=\"{user}\",realm=\"{realm}\",nonce=\"{nonce}\",nc={COUNT},\
          cnonce=\"{CNONCE}\",digest-uri=\"{uri}\",maxbuf=65536,response={response},qop=auth"
     );
-    Some(Answer {
+    Some(DigestResponse {
         token: token.into_bytes(),
         proof: format!("rspauth={}", proof("")),
     })

@@ -8,10 +8,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
 
-use super::heard::{self, Heards};
-use super::reply::Known;
-use super::script::{Line, Place, Step};
+use super::reply::Normalizer;
+use super::script::{ConnectTarget, Line, Step};
 use super::side::Side;
+use super::transcript::{self, Transcript};
 use crate::peers::{Ensemble, Kind, Settings, four_letter, wait_for};
 
 /// Timeout for a server to detect that it has lost its quorum.
@@ -94,10 +94,10 @@ impl Pair {
         }
         let mut found = None;
         for (at, line) in lines.iter().enumerate() {
-            let heard = self
+            let received = self
                 .step(&line.step)
                 .with_context(|| format!("step {at}: {}", line.step))?;
-            if let Some(text) = self.judge(line, &heard) {
+            if let Some(text) = self.judge(line, &received) {
                 found = Some(Difference { at, text });
                 break;
             }
@@ -113,7 +113,7 @@ impl Pair {
         Ok(found)
     }
 
-    fn step(&mut self, step: &Step) -> Result<[Heards; 2]> {
+    fn step(&mut self, step: &Step) -> Result<[Transcript; 2]> {
         if *step == Step::LoseQuorum {
             for index in 0..2 {
                 self.cut(index)?;
@@ -122,18 +122,20 @@ impl Pair {
         let [left, right] = &mut self.sides;
         left.begin(step)?;
         right.begin(step)?;
-        let mut heard = [left.answer(step)?, right.answer(step)?];
-        let [left_heard, right_heard] = &mut heard;
-        left.finish(step, left_heard)?;
-        right.finish(step, right_heard)?;
-        Ok(heard)
+        let mut received = [left.answer(step)?, right.answer(step)?];
+        let [left_received, right_received] = &mut received;
+        left.finish(step, left_received)?;
+        right.finish(step, right_received)?;
+        Ok(received)
     }
 
     /// Ends all servers of one side but one, and waits until that one serves reads only.
     fn cut(&mut self, index: usize) -> Result<()> {
         let ensemble = self.ensembles.get_mut(index).context("two sides")?;
         let addresses = places(ensemble)?;
-        let kept = *addresses.get(&Place::Follower).context("no follower")?;
+        let kept = *addresses
+            .get(&ConnectTarget::Follower)
+            .context("no follower")?;
         for server in &mut ensemble.servers {
             if server.client_address() != kept {
                 server.kill()?;
@@ -150,15 +152,19 @@ impl Pair {
         )?;
         let side = self.sides.get_mut(index).context("two sides")?;
         side.relocate(
-            [Place::Leader, Place::Follower, Place::OtherFollower]
-                .map(|p| (p, kept))
-                .into(),
+            [
+                ConnectTarget::Leader,
+                ConnectTarget::Follower,
+                ConnectTarget::OtherFollower,
+            ]
+            .map(|p| (p, kept))
+            .into(),
         );
         Ok(())
     }
 
     /// What is wrong with the answers; nothing when all is as it should be.
-    fn judge(&self, line: &Line, [left, right]: &[Heards; 2]) -> Option<String> {
+    fn judge(&self, line: &Line, [left, right]: &[Transcript; 2]) -> Option<String> {
         let [left_kind, right_kind] = self.kinds;
         let Some(differs) = line.differs.as_ref().filter(|_| left_kind != right_kind) else {
             return (left != right).then(|| compared(self.kinds, left, right));
@@ -167,7 +173,7 @@ impl Pair {
             Kind::Apache => &differs.apache,
             Kind::Quorate => &differs.quorate,
         };
-        let has = |heard: &Heards, kind: Kind| print_all(heard).contains(wanted(kind));
+        let has = |received: &Transcript, kind: Kind| print_all(received).contains(wanted(kind));
         (!has(left, left_kind) || !has(right, right_kind)).then(|| {
             format!(
                 "wanted {differs:?}, got\n{}",
@@ -197,41 +203,43 @@ fn side_of(ensemble: &Ensemble, earliest: i64) -> Result<Side> {
     Ok(Side::new(
         places(ensemble)?,
         ensemble.servers.len() > 1,
-        Known::new(earliest, ports),
+        Normalizer::new(earliest, ports),
     ))
 }
 
-fn places(ensemble: &Ensemble) -> Result<BTreeMap<Place, SocketAddr>> {
+fn places(ensemble: &Ensemble) -> Result<BTreeMap<ConnectTarget, SocketAddr>> {
     let leader = ensemble.leader()?;
     let mut out = BTreeMap::new();
     for server in &ensemble.servers {
         let address = server.client_address();
         if ensemble.servers.len() == 1 {
-            out.insert(Place::Follower, address);
-            out.insert(Place::OtherFollower, address);
+            out.insert(ConnectTarget::Follower, address);
+            out.insert(ConnectTarget::OtherFollower, address);
         }
         if server.id == leader {
-            out.insert(Place::Leader, address);
+            out.insert(ConnectTarget::Leader, address);
         } else {
-            out.entry(Place::Follower).or_insert(address);
-            out.insert(Place::OtherFollower, address);
+            out.entry(ConnectTarget::Follower).or_insert(address);
+            out.insert(ConnectTarget::OtherFollower, address);
         }
     }
     Ok(out)
 }
 
-fn print_all(heard: &Heards) -> String {
-    let lines: Vec<String> = heard.iter().map(heard::print).collect();
+fn print_all(received: &Transcript) -> String {
+    let lines: Vec<String> = received.iter().map(transcript::print).collect();
     lines.join("\n")
 }
 
 /// Prints two lists side by side, line by line: equal lines once.
-fn compared(kinds: [Kind; 2], left: &Heards, right: &Heards) -> String {
+fn compared(kinds: [Kind; 2], left: &Transcript, right: &Transcript) -> String {
     let [left_name, right_name] = kinds.map(Kind::name);
     let mut out = String::new();
     for index in 0..left.len().max(right.len()) {
         let (a, b) = (left.get(index), right.get(index));
-        let print = |item: Option<&(u8, heard::Item)>| item.map_or("nothing".into(), heard::print);
+        let print = |item: Option<&(u8, transcript::TranscriptEntry)>| {
+            item.map_or("nothing".into(), transcript::print)
+        };
         let line = if a == b {
             format!("  {}\n", print(a))
         } else {

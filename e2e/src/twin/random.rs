@@ -7,7 +7,7 @@
 
 use super::ops;
 use super::request::{Field, Request, Text, op};
-use super::script::{Hello, Place, Session, Step};
+use super::script::{ConnectParams, ConnectTarget, Session, Step};
 use crate::lab::random::Random;
 
 /// Number of steps per script.
@@ -154,12 +154,12 @@ fn leaves_to_chance(request: &Request) -> bool {
 
 /// Generates random scripts.
 #[derive(Debug)]
-pub struct Maker {
+pub struct ScriptGenerator {
     random: Random,
     ensemble: bool,
 }
 
-impl Maker {
+impl ScriptGenerator {
     /// A maker of scripts for servers alone or for ensembles.
     #[must_use]
     pub fn new(seed: u64, ensemble: bool) -> Self {
@@ -173,7 +173,7 @@ impl Maker {
     pub fn script(&mut self) -> Vec<Step> {
         let mut steps = Vec::new();
         for conn in 0..CONNS {
-            steps.push(Step::Open(conn, self.place(), Hello::default()));
+            steps.push(Step::Open(conn, self.place(), ConnectParams::default()));
         }
         steps.push(Step::Send(0, vec![ops::make("@", b"", 0)]));
         if self.one_in(3) {
@@ -219,7 +219,7 @@ impl Maker {
                 let mut requests = self.burst(6);
                 requests.push(ops::close());
                 steps.push(Step::Send(conn, requests));
-                steps.push(Step::Open(conn, self.place(), Hello::default()));
+                steps.push(Step::Open(conn, self.place(), ConnectParams::default()));
             }
             5 => {
                 steps.push(Step::Send(conn, vec![self.closer()]));
@@ -239,9 +239,9 @@ impl Maker {
     }
 
     fn come_back(&mut self, conn: u8, steps: &mut Vec<Step>) {
-        let hello = Hello {
+        let hello = ConnectParams {
             session: Session::Of(conn),
-            ..Hello::default()
+            ..ConnectParams::default()
         };
         steps.push(Step::Open(conn, self.place(), hello));
         if self.one_in(2) {
@@ -260,33 +260,33 @@ impl Maker {
 
     /// A connection that is refused, or has an odd time-out.
     fn guest(&mut self, steps: &mut Vec<Step>) {
-        let plain = Hello::default();
+        let plain = ConnectParams::default();
         let hello = match self.random.below(6) {
-            0 => Hello {
+            0 => ConnectParams {
                 seen: Some(1 << 30),
                 ..plain
             },
-            1 => Hello {
+            1 => ConnectParams {
                 session: Session::Stranger(0x0123_4567_89ab_cdef),
                 ..plain
             },
-            2 => Hello {
+            2 => ConnectParams {
                 timeout: self.pick(&[-5, 0, 1, 30_000, i32::MAX]),
                 password: None,
                 ..plain
             },
-            3 => Hello {
+            3 => ConnectParams {
                 read_only: None,
                 version: 7,
                 seen: Some(0),
                 ..plain
             },
-            4 => Hello {
+            4 => ConnectParams {
                 read_only: Some(true),
                 password: Some(40),
                 ..plain
             },
-            _ => Hello {
+            _ => ConnectParams {
                 cut: Some(self.random.below(44)),
                 ..plain
             },
@@ -555,8 +555,12 @@ impl Maker {
         self.pick(&[-1, -1, -1, -1, 0, 0, 1, 2, 3, -2, i32::MAX])
     }
 
-    fn place(&mut self) -> Place {
-        self.pick(&[Place::Leader, Place::Follower, Place::OtherFollower])
+    fn place(&mut self) -> ConnectTarget {
+        self.pick(&[
+            ConnectTarget::Leader,
+            ConnectTarget::Follower,
+            ConnectTarget::OtherFollower,
+        ])
     }
 
     fn conn(&mut self) -> u8 {

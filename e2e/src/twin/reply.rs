@@ -30,7 +30,7 @@ pub type Field = (&'static str, Value);
 
 /// The state needed to normalize the responses of one set of servers, so that both sides can be compared.
 #[derive(Debug, Default)]
-pub struct Known {
+pub struct Normalizer {
     /// The zxid at the start of the script, to which all other zxids are relative.
     pub base: i64,
     /// The earliest valid timestamp, in milliseconds.
@@ -41,7 +41,7 @@ pub struct Known {
     ports: Vec<(String, String)>,
 }
 
-impl Known {
+impl Normalizer {
     /// Nothing but when the servers began, and what stands for their ports.
     #[must_use]
     pub fn new(earliest: i64, ports: Vec<(String, String)>) -> Self {
@@ -203,7 +203,7 @@ impl<'a> Cursor<'a> {
 }
 
 /// The body of the reply to an operation that went well.
-pub fn body(op: i32, cursor: &mut Cursor<'_>, known: &mut Known, out: &mut Vec<Field>) {
+pub fn body(op: i32, cursor: &mut Cursor<'_>, known: &mut Normalizer, out: &mut Vec<Field>) {
     // A body that ends early leaves fewer fields, and that shows.
     let _read_whole: Option<()> = read_body(op, cursor, known, out);
 }
@@ -211,7 +211,7 @@ pub fn body(op: i32, cursor: &mut Cursor<'_>, known: &mut Known, out: &mut Vec<F
 fn read_body(
     op: i32,
     cursor: &mut Cursor<'_>,
-    known: &mut Known,
+    known: &mut Normalizer,
     out: &mut Vec<Field>,
 ) -> Option<()> {
     match op {
@@ -252,7 +252,7 @@ fn sorted(cursor: &mut Cursor<'_>) -> Option<Value> {
     Some(Value::List(list))
 }
 
-fn stat(cursor: &mut Cursor<'_>, known: &mut Known, out: &mut Vec<Field>) -> Option<()> {
+fn stat(cursor: &mut Cursor<'_>, known: &mut Normalizer, out: &mut Vec<Field>) -> Option<()> {
     let (created, modified) = (cursor.long()?, cursor.long()?);
     let (ctime, mtime) = (cursor.long()?, cursor.long()?);
     out.push(("czxid", known.zxid(created)));
@@ -311,7 +311,7 @@ fn identities(cursor: &mut Cursor<'_>, out: &mut Vec<Field>) -> Option<()> {
     Some(())
 }
 
-fn entries(cursor: &mut Cursor<'_>, known: &mut Known, out: &mut Vec<Field>) -> Option<()> {
+fn entries(cursor: &mut Cursor<'_>, known: &mut Normalizer, out: &mut Vec<Field>) -> Option<()> {
     loop {
         let kind = cursor.int()?;
         let done = cursor.byte()?;
@@ -330,7 +330,7 @@ fn entries(cursor: &mut Cursor<'_>, known: &mut Known, out: &mut Vec<Field>) -> 
 }
 
 /// A reply: its header, its body, and what is behind.
-pub fn reply(op: i32, frame: &[u8], known: &mut Known) -> Vec<Field> {
+pub fn reply(op: i32, frame: &[u8], known: &mut Normalizer) -> Vec<Field> {
     let mut cursor = Cursor::new(frame);
     let mut out = Vec::with_capacity(16);
     if let (Some(xid), Some(zxid), Some(error)) = (cursor.int(), cursor.long(), cursor.int()) {
@@ -346,7 +346,7 @@ pub fn reply(op: i32, frame: &[u8], known: &mut Known) -> Vec<Field> {
 }
 
 /// A watch event.
-pub fn event(frame: &[u8], known: &Known) -> Vec<Field> {
+pub fn event(frame: &[u8], known: &Normalizer) -> Vec<Field> {
     let mut cursor = Cursor::new(frame);
     let mut out = Vec::with_capacity(6);
     let mut read = || -> Option<()> {

@@ -44,7 +44,7 @@ pub struct Scenario {
 
 /// The setups and scenarios parsed so far.
 #[derive(Debug, Default)]
-struct Found {
+struct ParsedFiles {
     setups: Vec<Setup>,
     /// Each scenario, with the names of the setups that it runs on.
     scenarios: Vec<(String, Scenario)>,
@@ -59,7 +59,7 @@ pub fn all() -> Result<Vec<Setup>> {
     let mut files = files.collect::<Result<Vec<PathBuf>>>()?;
     files.retain(|file| file.extension().is_some_and(|end| end == "txt"));
     files.sort();
-    let mut found = Found::default();
+    let mut found = ParsedFiles::default();
     for file in files {
         let read = fs::read_to_string(&file).map_err(Into::into);
         read.and_then(|source| found.add(&source))
@@ -77,7 +77,7 @@ fn expand(source: &str) -> Result<String> {
     Ok(jinja.render_str(source, context!(directory => directory))?)
 }
 
-impl Found {
+impl ParsedFiles {
     fn add(&mut self, source: &str) -> Result<()> {
         let text = expand(source.trim_start_matches('\u{feff}'))?;
         let is_content = |line: &&str| !line.is_empty() && !line.trim_start().starts_with('#');
@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     fn read(source: &str) -> Result<Vec<Setup>> {
-        let mut found = Found::default();
+        let mut found = ParsedFiles::default();
         found.add(source)?;
         found.finish()
     }

@@ -4,7 +4,7 @@ use super::request::Request;
 
 /// The server that a connection targets. All variants refer to the same server if it is standalone.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Place {
+pub enum ConnectTarget {
     /// The leader.
     #[default]
     Leader,
@@ -29,7 +29,7 @@ pub enum Session {
 
 /// The parameters of a connect request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Hello {
+pub struct ConnectParams {
     /// The protocol version.
     pub version: i32,
     /// The last zxid seen, relative to the start of the script. `None` sends 0.
@@ -48,7 +48,7 @@ pub struct Hello {
     pub tls: Option<String>,
 }
 
-impl Default for Hello {
+impl Default for ConnectParams {
     fn default() -> Self {
         Self {
             version: 0,
@@ -67,9 +67,9 @@ impl Default for Hello {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
     /// Connects and requests a session, which is stored under the connection's number.
-    Open(u8, Place, Hello),
+    Open(u8, ConnectTarget, ConnectParams),
     /// Opens a TCP connection without sending anything.
-    Tcp(u8, Place),
+    Tcp(u8, ConnectTarget),
     /// Sends requests in one burst, and waits for all replies.
     Send(u8, Vec<Request>),
     /// Sends raw bytes.
@@ -77,7 +77,7 @@ pub enum Step {
     /// Close the connection without closing the session.
     Drop(u8),
     /// Sends a four-letter word on a separate connection.
-    Word(Place, Vec<u8>),
+    Word(ConnectTarget, Vec<u8>),
     /// Repeats a request until it returns this error code. The individual replies are not compared.
     Until(u8, Request, i32),
     /// Authenticates with DIGEST-MD5.
@@ -126,12 +126,12 @@ pub struct Line {
     /// The step to execute.
     pub step: Step,
     /// The intentional difference between the two responses.
-    pub differs: Option<Differs>,
+    pub differs: Option<ExpectedDifference>,
 }
 
 /// An intentional difference from Apache; see `docs/differences.md`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Differs {
+pub struct ExpectedDifference {
     /// Text that Apache's formatted responses must contain.
     pub apache: String,
     /// Text that Quorate's formatted responses must contain.

@@ -12,7 +12,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 /// A minimized script and the difference that it shows.
 #[derive(Debug)]
-pub struct Found {
+pub struct ShrunkScript {
     /// The remaining steps.
     pub steps: Vec<Step>,
     /// The difference that the steps produce.
@@ -32,7 +32,7 @@ pub fn run(pair: &mut Pair, steps: &[Step]) -> Result<Option<Difference>> {
 ///
 /// # Errors
 /// When a server cannot be reached.
-pub fn shrink(pair: &mut Pair, mut steps: Vec<Step>) -> Result<Option<Found>> {
+pub fn shrink(pair: &mut Pair, mut steps: Vec<Step>) -> Result<Option<ShrunkScript>> {
     let until = Instant::now() + LIMIT;
     let Some(mut difference) = run(pair, &steps)? else {
         return Ok(None);
@@ -50,7 +50,7 @@ pub fn shrink(pair: &mut Pair, mut steps: Vec<Step>) -> Result<Option<Found>> {
             }
         }
         if steps == before || Instant::now() > until {
-            return Ok(Some(Found { steps, difference }));
+            return Ok(Some(ShrunkScript { steps, difference }));
         }
     }
 }

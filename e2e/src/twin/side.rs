@@ -5,7 +5,7 @@
 //! events. In an ensemble, a sync precedes that ping and is repeated until it reports the newest zxid that any server
 //! has reported. This is needed because another server may lag, and so may the leader, whose sync does not wait.
 
-mod greetings;
+mod handshake;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,13 +13,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-use super::heard::{Heards, Item, sort_closes};
-use super::link::{Heard, Link};
+use super::link::{FrameReadResult, Link};
 use super::login;
-use super::reply::{self, Cursor, Known, Value};
+use super::reply::{self, Cursor, Normalizer, Value};
 use super::request::{Frame, Request, op};
-use super::script::{Hello, Place, Session, Step};
+use super::script::{ConnectParams, ConnectTarget, Session, Step};
 use super::tls;
+use super::transcript::{Transcript, TranscriptEntry, sort_closes};
 use crate::peers::four_letter;
 
 /// Timeout for one response.
@@ -55,30 +55,34 @@ struct Conn {
 }
 
 #[derive(Debug)]
-struct Kept {
+struct SavedSession {
     id: i64,
     password: Vec<u8>,
-    place: Place,
+    place: ConnectTarget,
 }
 
 /// One of the two sets of servers in the twin test, with its connections and sessions.
 #[derive(Debug)]
 pub struct Side {
-    addresses: BTreeMap<Place, SocketAddr>,
+    addresses: BTreeMap<ConnectTarget, SocketAddr>,
     ensemble: bool,
     prefix: String,
     /// What its answers are put into words with.
-    pub known: Known,
+    pub known: Normalizer,
     /// The newest transaction that any server reported, counted from where the script began.
     newest: i64,
     conns: BTreeMap<u8, Conn>,
-    sessions: BTreeMap<u8, Kept>,
+    sessions: BTreeMap<u8, SavedSession>,
 }
 
 impl Side {
     /// Servers at these addresses.
     #[must_use]
-    pub fn new(addresses: BTreeMap<Place, SocketAddr>, ensemble: bool, known: Known) -> Self {
+    pub fn new(
+        addresses: BTreeMap<ConnectTarget, SocketAddr>,
+        ensemble: bool,
+        known: Normalizer,
+    ) -> Self {
         Self {
             addresses,
             ensemble,
@@ -96,7 +100,7 @@ impl Side {
     /// When the server does not tell its last transaction.
     pub fn start(&mut self, prefix: &str) -> Result<()> {
         prefix.clone_into(&mut self.prefix);
-        let address = self.address(Place::Leader)?;
+        let address = self.address(ConnectTarget::Leader)?;
         let base = match self.probe(address)? {
             Some(zxid) => zxid,
             None => stable_zxid(address)?,
@@ -110,7 +114,7 @@ impl Side {
     /// transactions, so that none can be under way behind them. `None` where not everybody is served.
     fn probe(&self, address: SocketAddr) -> Result<Option<i64>> {
         let mut link = Link::open(address)?;
-        link.send(&self.greeting(&Hello::default()));
+        link.send(&self.greeting(&ConnectParams::default()));
         let requests = [
             super::ops::auth("digest", b"probe:"),
             super::ops::delete("/nothing/here", -1).xid(1),
@@ -120,7 +124,7 @@ impl Side {
             link.send(&request.encode(request.xid.unwrap_or_default(), self.frame()));
         }
         let mut last = None;
-        while let Heard::Frame(frame) = link.hear(ANSWER_LIMIT)? {
+        while let FrameReadResult::Frame(frame) = link.hear(ANSWER_LIMIT)? {
             let mut cursor = Cursor::new(&frame);
             // The greeting, which begins with a version of 0, is none of them.
             if let (Some(1 | 2), Some(zxid)) = (cursor.int(), cursor.long()) {
@@ -137,26 +141,26 @@ impl Side {
     pub fn end(&mut self) -> Result<()> {
         self.conns.clear();
         for (slot, kept) in std::mem::take(&mut self.sessions) {
-            let hello = Hello {
+            let hello = ConnectParams {
                 session: Session::Stranger(kept.id),
-                ..Hello::default()
+                ..ConnectParams::default()
             };
             let bytes = self.greeting(&hello);
             let mut link = Link::open(self.address(kept.place)?)?;
             link.send(&bytes);
             link.send(&Request::new(op::CLOSE, Vec::new()).encode(1, self.frame()));
-            while let Heard::Frame(_) = link.hear(ANSWER_LIMIT)? {}
+            while let FrameReadResult::Frame(_) = link.hear(ANSWER_LIMIT)? {}
             drop((slot, kept));
         }
         Ok(())
     }
 
     /// Replaces the servers' addresses.
-    pub fn relocate(&mut self, addresses: BTreeMap<Place, SocketAddr>) {
+    pub fn relocate(&mut self, addresses: BTreeMap<ConnectTarget, SocketAddr>) {
         self.addresses = addresses;
     }
 
-    fn address(&self, place: Place) -> Result<SocketAddr> {
+    fn address(&self, place: ConnectTarget) -> Result<SocketAddr> {
         let address = self.addresses.get(&place).copied();
         address.with_context(|| format!("no server for {place:?}"))
     }
@@ -168,7 +172,7 @@ impl Side {
         }
     }
 
-    fn connect(&mut self, conn: u8, place: Place, tls: Option<&str>) -> Result<&mut Conn> {
+    fn connect(&mut self, conn: u8, place: ConnectTarget, tls: Option<&str>) -> Result<&mut Conn> {
         let address = self.address(place)?;
         let link = match tls {
             None => Link::open(address)?,
@@ -243,7 +247,7 @@ impl Side {
     ///
     /// # Errors
     /// When a server cannot be reached.
-    pub fn answer(&mut self, step: &Step) -> Result<Heards> {
+    pub fn answer(&mut self, step: &Step) -> Result<Transcript> {
         let mut out = Vec::new();
         match step {
             Step::Open(conn, place, _) => self.greeted(*conn, *place, &mut out)?,
@@ -265,7 +269,10 @@ impl Side {
                     self.send(*conn, &[super::ops::sasl(answer.token.clone())]);
                     let got = self.token(*conn, &mut out)?;
                     let right = got == answer.proof.as_bytes();
-                    out.push((*conn, Item::Text(format!("proof {right}").into_bytes())));
+                    out.push((
+                        *conn,
+                        TranscriptEntry::Text(format!("proof {right}").into_bytes()),
+                    ));
                 }
             }
             Step::Tcp(..) | Step::Drop(_) | Step::Pause(_) | Step::LoseQuorum => {}
@@ -286,7 +293,7 @@ impl Side {
     ///
     /// # Errors
     /// As the system's.
-    pub fn finish(&mut self, step: &Step, out: &mut Heards) -> Result<()> {
+    pub fn finish(&mut self, step: &Step, out: &mut Transcript) -> Result<()> {
         if step.disturbs() {
             let own = own(step);
             let others: Vec<u8> = self.conns.keys().copied().collect();
@@ -305,14 +312,15 @@ impl Side {
     }
 
     /// Asks the connections that reported an older transaction than others until they tell the newest.
-    fn catch_up(&mut self, out: &mut Heards) -> Result<()> {
+    fn catch_up(&mut self, out: &mut Transcript) -> Result<()> {
         let newest = out.iter().filter_map(|(_, item)| item.zxid()).max();
         self.newest = self.newest.max(newest.unwrap_or_default());
         let until = Instant::now() + ANSWER_LIMIT;
         let mut at = 0;
         while let Some((number, item)) = out.get(at) {
             let number = *number;
-            let behind = matches!(item, Item::Applied(_)) && item.zxid() < Some(self.newest);
+            let behind =
+                matches!(item, TranscriptEntry::Applied(_)) && item.zxid() < Some(self.newest);
             let Some(conn) = self.conns.get_mut(&number).filter(|_| behind) else {
                 at += 1;
                 continue;
@@ -333,40 +341,40 @@ impl Side {
     }
 
     /// Hears everything up to the fence, or the end.
-    fn hear(&mut self, number: u8, may_close: bool, out: &mut Heards) -> Result<()> {
+    fn hear(&mut self, number: u8, may_close: bool, out: &mut Transcript) -> Result<()> {
         let Some(conn) = self.conns.get_mut(&number) else {
-            out.push((number, Item::Closed(Vec::new())));
+            out.push((number, TranscriptEntry::Closed(Vec::new())));
             return Ok(());
         };
         let mut limit = if may_close { CLOSE_LIMIT } else { ANSWER_LIMIT };
         let mut fenced = !may_close;
         loop {
             match conn.link.hear(limit)? {
-                Heard::Frame(frame) => match conn.item(&frame, &mut self.known) {
-                    Some(Item::Applied(zxid)) => {
-                        out.push((number, Item::Applied(zxid)));
+                FrameReadResult::Frame(frame) => match conn.item(&frame, &mut self.known) {
+                    Some(TranscriptEntry::Applied(zxid)) => {
+                        out.push((number, TranscriptEntry::Applied(zxid)));
                         return Ok(());
                     }
                     Some(item) => out.push((number, item)),
                     None => {}
                 },
-                Heard::Closed(rest) => {
-                    out.push((number, Item::Closed(rest)));
+                FrameReadResult::Closed(rest) => {
+                    out.push((number, TranscriptEntry::Closed(rest)));
                     break;
                 }
-                Heard::Silence if fenced => {
-                    out.push((number, Item::Silence));
+                FrameReadResult::Silence if fenced => {
+                    out.push((number, TranscriptEntry::Silence));
                     break;
                 }
                 // It did not close; then it answers a ping.
-                Heard::Silence if conn.greeted => {
+                FrameReadResult::Silence if conn.greeted => {
                     let bytes = conn.fence(false);
                     conn.link.send(&bytes);
                     fenced = true;
                     limit = ANSWER_LIMIT;
                 }
-                Heard::Silence => {
-                    out.push((number, Item::Silence));
+                FrameReadResult::Silence => {
+                    out.push((number, TranscriptEntry::Silence));
                     return Ok(());
                 }
             }
@@ -375,7 +383,13 @@ impl Side {
         Ok(())
     }
 
-    fn until(&mut self, number: u8, request: &Request, error: i32, out: &mut Heards) -> Result<()> {
+    fn until(
+        &mut self,
+        number: u8,
+        request: &Request,
+        error: i32,
+        out: &mut Transcript,
+    ) -> Result<()> {
         let until = Instant::now() + UNTIL_LIMIT;
         loop {
             let mut heard = Vec::new();
@@ -385,18 +399,18 @@ impl Side {
             let wanted = Value::Number(error.into());
             let mut reached = false;
             for (number, item) in heard {
-                if let Item::Reply(_, fields) = &item {
+                if let TranscriptEntry::Reply(_, fields) = &item {
                     reached |= fields.contains(&("err", wanted.clone()));
-                } else if !matches!(item, Item::Applied(_)) {
+                } else if !matches!(item, TranscriptEntry::Applied(_)) {
                     out.push((number, item));
                 }
             }
             if reached {
-                out.push((number, Item::Reached));
+                out.push((number, TranscriptEntry::Reached));
                 return Ok(());
             }
             if Instant::now() > until || !self.conns.contains_key(&number) {
-                out.push((number, Item::Silence));
+                out.push((number, TranscriptEntry::Silence));
                 return Ok(());
             }
             std::thread::sleep(UNTIL_PAUSE);
@@ -404,12 +418,12 @@ impl Side {
     }
 
     /// Hears the reply to a sasl request; its token is given back, not compared.
-    fn token(&mut self, number: u8, out: &mut Heards) -> Result<Vec<u8>> {
+    fn token(&mut self, number: u8, out: &mut Transcript) -> Result<Vec<u8>> {
         let mut heard = Vec::new();
         self.hear(number, true, &mut heard)?;
         let mut token = Vec::new();
         for (number, mut item) in heard {
-            if let Item::Reply(op::SASL, fields) = &mut item
+            if let TranscriptEntry::Reply(op::SASL, fields) = &mut item
                 && let Some(("token", Value::Bytes(Some(bytes)))) = fields.last()
             {
                 token.clone_from(bytes);
@@ -440,10 +454,10 @@ impl Conn {
     }
 
     /// What a frame is; nothing for the answer to our own sync.
-    fn item(&mut self, frame: &[u8], known: &mut Known) -> Option<Item> {
+    fn item(&mut self, frame: &[u8], known: &mut Normalizer) -> Option<TranscriptEntry> {
         let mut cursor = Cursor::new(frame);
         let (Some(xid), Some(_zxid)) = (cursor.int(), cursor.long()) else {
-            return Some(Item::Stray(frame.to_vec()));
+            return Some(TranscriptEntry::Stray(frame.to_vec()));
         };
         let position = self
             .awaiting
@@ -451,8 +465,8 @@ impl Conn {
             .position(|(awaited, _)| *awaited == xid);
         let Some(position) = position else {
             return Some(match xid {
-                -1 => Item::Event(reply::event(frame, known)),
-                _ => Item::Stray(frame.to_vec()),
+                -1 => TranscriptEntry::Event(reply::event(frame, known)),
+                _ => TranscriptEntry::Stray(frame.to_vec()),
             });
         };
         let (_, op) = self.awaiting.remove(position);
@@ -461,9 +475,11 @@ impl Conn {
             FENCE => {
                 let fields = reply::reply(op::PING, frame, known);
                 let zxid = fields.into_iter().nth(1);
-                Some(Item::Applied(zxid.map_or(Value::Number(-1), |(_, v)| v)))
+                Some(TranscriptEntry::Applied(
+                    zxid.map_or(Value::Number(-1), |(_, v)| v),
+                ))
             }
-            op => Some(Item::Reply(op, reply::reply(op, frame, known))),
+            op => Some(TranscriptEntry::Reply(op, reply::reply(op, frame, known))),
         }
     }
 }
@@ -499,10 +515,10 @@ fn stable_zxid(address: SocketAddr) -> Result<i64> {
 }
 
 /// Hears plain text up to its end.
-fn text(link: &mut Link) -> Result<Item> {
+fn text(link: &mut Link) -> Result<TranscriptEntry> {
     Ok(match link.hear(ANSWER_LIMIT)? {
-        Heard::Closed(text) => Item::Text(text),
-        Heard::Frame(frame) => Item::Stray(frame),
-        Heard::Silence => Item::Silence,
+        FrameReadResult::Closed(text) => TranscriptEntry::Text(text),
+        FrameReadResult::Frame(frame) => TranscriptEntry::Stray(frame),
+        FrameReadResult::Silence => TranscriptEntry::Silence,
     })
 }

@@ -11,7 +11,7 @@ pub use steps::parse;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::twin::random::Maker;
+    use crate::twin::random::ScriptGenerator;
     use crate::twin::request::Frame;
     use crate::twin::script::{Line, Step, print};
 
@@ -22,7 +22,7 @@ mod tests {
     #[test]
     fn a_printed_script_is_read_as_it_was() {
         for seed in 0..100 {
-            let steps = Maker::new(seed, seed % 2 == 0).script();
+            let steps = ScriptGenerator::new(seed, seed % 2 == 0).script();
             let read = lines(&print(&steps)).unwrap();
             let read: Vec<Step> = read.into_iter().map(|line| line.step).collect();
             assert!(read == steps, "seed {seed}");

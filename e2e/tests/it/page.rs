@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quorate_e2e::browser::Browser;
 use quorate_e2e::peers::{Client, Ensemble, Kind, Settings};
-use quorate_e2e::pictures::SUPER_DIGEST;
+use quorate_e2e::screenshots::SUPER_DIGEST;
 
 const LIMIT: Duration = Duration::from_secs(20);
 

@@ -6,12 +6,12 @@ use quorate_e2e::peers::Kind;
 use quorate_e2e::progress::Progress;
 use quorate_e2e::suites::report::Comparison;
 use quorate_e2e::suites::result::TestResult;
-use quorate_e2e::suites::{Suite, record, run_one};
+use quorate_e2e::suites::{Suite, baseline, run_one};
 
 fn passes_what_apache_passes(suite: Suite) -> Result<()> {
     let comparison = Comparison {
         suite: suite.name(),
-        apache: record::read(suite.name())?,
+        apache: baseline::read(suite.name())?,
         quorate: run_one(&Progress::default(), suite, Kind::Quorate, None)?,
     };
     let worse = comparison.regressions();

@@ -5,8 +5,8 @@
 mod argocd;
 mod chart;
 mod dashboards;
-mod pages;
 mod rules;
+mod runbooks;
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -45,17 +45,17 @@ struct TestFile {
 #[derive(Deserialize)]
 struct RuleTest {
     #[serde(default)]
-    alert_rule_test: Vec<Look>,
+    alert_rule_test: Vec<AlertTestCase>,
 }
 
 #[derive(Deserialize)]
-struct Look {
+struct AlertTestCase {
     alertname: String,
-    exp_alerts: Vec<Expected>,
+    exp_alerts: Vec<ExpectedAlert>,
 }
 
 #[derive(Deserialize)]
-struct Expected {
+struct ExpectedAlert {
     exp_labels: std::collections::BTreeMap<String, String>,
 }
 

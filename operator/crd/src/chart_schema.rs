@@ -31,7 +31,7 @@ pub fn chart_schema() -> Result<String, serde_json::Error> {
             },
             "labels": texts,
             "annotations": texts,
-            "spec": draft_07(spec),
+            "spec": to_draft_07(spec),
             "test": {
                 "type": "object",
                 "additionalProperties": false,
@@ -47,14 +47,14 @@ pub fn chart_schema() -> Result<String, serde_json::Error> {
 
 /// Converts a Kubernetes structural schema to JSON Schema draft 7. The result rejects unknown fields, like strict field
 /// validation, and keeps the CEL rules that JSON Schema can express.
-fn draft_07(schema: Value) -> Value {
+fn to_draft_07(schema: Value) -> Value {
     let Value::Object(mut schema) = schema else {
         return schema;
     };
     let rules = schema.remove("x-kubernetes-validations");
     for rule in rules.iter().filter_map(Value::as_array).flatten() {
         let rule = rule.get("rule").and_then(Value::as_str);
-        schema.extend(rule.and_then(keyword));
+        schema.extend(rule.and_then(cel_to_keyword));
     }
     if schema.get("x-kubernetes-int-or-string") == Some(&Value::Bool(true)) {
         schema.insert("type".to_owned(), json!(["integer", "string"]));
@@ -72,30 +72,30 @@ fn draft_07(schema: Value) -> Value {
         *kind = Value::Array(kinds);
     }
     if let Some(properties) = schema.get_mut("properties") {
-        *properties = each(properties.take());
+        *properties = properties_to_draft_07(properties.take());
         schema.insert("additionalProperties".to_owned(), Value::Bool(false));
     }
     for key in ["items", "additionalProperties"] {
         if let Some(inner) = schema.get_mut(key) {
-            *inner = draft_07(inner.take());
+            *inner = to_draft_07(inner.take());
         }
     }
     Value::Object(schema)
 }
 
-fn each(properties: Value) -> Value {
+fn properties_to_draft_07(properties: Value) -> Value {
     let Value::Object(properties) = properties else {
         return properties;
     };
     let properties = properties.into_iter();
     let properties: Map<String, Value> = properties
-        .map(|(name, schema)| (name, draft_07(schema)))
+        .map(|(name, schema)| (name, to_draft_07(schema)))
         .collect();
     Value::Object(properties)
 }
 
 /// Translates a CEL rule to an equivalent JSON Schema `enum` or `pattern` keyword, if there is one.
-fn keyword(rule: &str) -> Option<(String, Value)> {
+fn cel_to_keyword(rule: &str) -> Option<(String, Value)> {
     if let Some(list) = rule.strip_prefix("self in ") {
         return Some(("enum".to_owned(), serde_json::from_str(list).ok()?));
     }
@@ -152,6 +152,6 @@ mod tests {
                 "disk": { "type": ["integer", "string", "null"] },
             },
         });
-        assert_eq!(draft_07(kubernetes), wanted);
+        assert_eq!(to_draft_07(kubernetes), wanted);
     }
 }

@@ -103,13 +103,15 @@ pub use observers::{
 };
 pub use recovery::Recovery;
 pub use reference::api_reference;
-pub use settings::{GIVEN_PREFIXES, OWNED_KEYS, OWNED_PREFIXES, bare, is_owned, setting};
+pub use settings::{
+    ALLOWED_PREFIXES, OWNED_KEYS, OWNED_PREFIXES, is_owned, normalize_key, setting,
+};
 pub use spec::{
     Resources, Retention, Spread, Storage, Volumes, Voters, ZkEnsemble, ZkEnsembleSpec,
 };
 pub use status::{
-    Endpoint, Formation, Leader, Member, MemberRole, MemberState, Membership, ObserverCounts,
-    ObserverZoneStatus, Operation, VoterCounts, WorkingOperator, ZkEnsembleStatus, condition_type,
+    Endpoint, Formation, Leader, ManagingOperator, Member, MemberRole, MemberState, Membership,
+    ObserverCounts, ObserverZoneStatus, Operation, VoterCounts, ZkEnsembleStatus, condition_type,
     operation_type,
 };
 pub use template::{PodIds, Template};

@@ -67,7 +67,7 @@ pub enum Risk {
 
 impl Risk {
     /// Returns the hint that explains to the user how to accept this risk.
-    pub fn acceptance(self) -> String {
+    pub fn acceptance_hint(self) -> String {
         format!("add {self:?} to spec.migration.acceptRisks")
     }
 }

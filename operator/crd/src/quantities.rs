@@ -10,28 +10,28 @@ use serde::{Deserialize, Deserializer};
 /// A quantity as written in a manifest: an integer or a string.
 #[derive(Deserialize)]
 #[serde(untagged)]
-enum Written {
+enum RawQuantity {
     Number(i64),
     Text(String),
 }
 
-impl From<Written> for String {
-    fn from(written: Written) -> Self {
+impl From<RawQuantity> for String {
+    fn from(written: RawQuantity) -> Self {
         match written {
-            Written::Number(number) => number.to_string(),
-            Written::Text(text) => text,
+            RawQuantity::Number(number) => number.to_string(),
+            RawQuantity::Text(text) => text,
         }
     }
 }
 
 /// Deserializes an integer or string quantity into a `String`.
 pub(super) fn text<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    Written::deserialize(from).map(String::from)
+    RawQuantity::deserialize(from).map(String::from)
 }
 
 /// Deserializes an optional integer or string quantity.
 pub(super) fn optional<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Quantity>, D::Error> {
-    let written = Option::<Written>::deserialize(from)?;
+    let written = Option::<RawQuantity>::deserialize(from)?;
     Ok(written.map(|written| Quantity(written.into())))
 }
 
@@ -39,7 +39,7 @@ pub(super) fn optional<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Quan
 pub(super) fn map<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<BTreeMap<String, Quantity>, D::Error> {
-    let written = BTreeMap::<String, Written>::deserialize(from)?;
+    let written = BTreeMap::<String, RawQuantity>::deserialize(from)?;
     let quantities = written.into_iter();
     Ok(quantities
         .map(|(name, written)| (name, Quantity(written.into())))

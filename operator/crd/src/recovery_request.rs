@@ -31,7 +31,7 @@ pub struct Request {
     "the annotation {RECOVER_ANNOTATION} is not a valid request ({0}); use kubectl quorate recover, or write for \
      example: from=demo-voter-0 zxid=0x500000012 at=1"
 )]
-pub struct NoRequest(&'static str);
+pub struct ParseRequestError(&'static str);
 
 impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -45,11 +45,11 @@ impl fmt::Display for Request {
 }
 
 impl FromStr for Request {
-    type Err = NoRequest;
+    type Err = ParseRequestError;
 
-    fn from_str(text: &str) -> Result<Self, NoRequest> {
+    fn from_str(text: &str) -> Result<Self, ParseRequestError> {
         if text.chars().count() >= REQUEST_LEN_MAX {
-            return Err(NoRequest("it is too long"));
+            return Err(ParseRequestError("it is too long"));
         }
         let (mut from, mut zxid, mut at) = (None, None, None);
         let mut abandoned = BTreeSet::new();
@@ -62,7 +62,7 @@ impl FromStr for Request {
                     abandoned.extend(pods.split(',').map(str::to_owned));
                 }
                 _ => {
-                    return Err(NoRequest(
+                    return Err(ParseRequestError(
                         "only from, zxid, abandon and at are known, each once",
                     ));
                 }
@@ -70,12 +70,12 @@ impl FromStr for Request {
         }
         let zxid = zxid.and_then(parse_zxid);
         Ok(Self {
-            from: from.ok_or(NoRequest("from is missing"))?,
-            zxid: zxid.ok_or(NoRequest(
+            from: from.ok_or(ParseRequestError("from is missing"))?,
+            zxid: zxid.ok_or(ParseRequestError(
                 "zxid must be a hexadecimal number such as 0x500000012",
             ))?,
             abandoned,
-            at: at.ok_or(NoRequest("at is missing"))?,
+            at: at.ok_or(ParseRequestError("at is missing"))?,
         })
     }
 }

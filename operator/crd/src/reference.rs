@@ -17,7 +17,7 @@ rule. The message says what to write.
 ";
 
 /// Fields with built-in Kubernetes types, and the names of those types. The reference does not expand them.
-const OF_KUBERNETES: [(&str, &str); 9] = [
+const KUBERNETES_TYPES: [(&str, &str); 9] = [
     ("affinity", "Affinity"),
     ("tolerations", "Toleration"),
     ("secret", "SecretVolumeSource"),
@@ -51,11 +51,11 @@ pub fn api_reference() -> Result<String, serde_json::Error> {
             continue;
         };
         page.push_str(&format!("\n## ZkEnsemble\n\nVersion `{name}`.\n"));
-        list(&mut page, &rules(schema));
+        write_rules(&mut page, &rules(schema));
         let properties = schema.get("properties").and_then(Value::as_object);
         let mut sections = Sections::default();
         for (field, schema) in properties.into_iter().flatten() {
-            sections.find(field, schema);
+            sections.register(field, schema);
         }
         for (field, schema) in properties.into_iter().flatten() {
             sections.write(&mut page, field, schema);
@@ -71,14 +71,14 @@ struct Sections(BTreeMap<String, String>);
 
 impl Sections {
     /// Registers the object at `path` and the objects nested in it, in page order.
-    fn find(&mut self, path: &str, schema: &Value) {
+    fn register(&mut self, path: &str, schema: &Value) {
         let first = self.0.entry(key(schema));
         if first.or_insert_with(|| path.to_owned()) != path {
             return;
         }
         for (name, field) in fields(schema) {
             if let Some((path, inner)) = sub_section(path, name, field) {
-                self.find(&path, inner);
+                self.register(&path, inner);
             }
         }
     }
@@ -112,7 +112,7 @@ impl Sections {
                 all.extend(rules(inner));
             }
         }
-        list(page, &all);
+        write_rules(page, &all);
         for (name, field) in fields(schema) {
             if let Some((path, inner)) = sub_section(path, name, field) {
                 self.write(page, &path, inner);
@@ -125,14 +125,14 @@ impl Sections {
         let required = required(schema);
         page.push_str("\n| field | type | default | limits | meaning |\n|---|---|---|---|---|\n");
         for (name, field) in fields(schema) {
-            let kind = match of_kubernetes(name) {
-                Some(kind) => format!("{}, as in a pod", wrapped(field, kind)),
+            let kind = match kubernetes_type(name) {
+                Some(kind) => format!("{}, as in a pod", type_label(field, kind)),
                 None => match sub_section(path, name, field) {
                     Some((path, inner)) => {
                         let anchor = anchor(self.path_of(&path, inner));
-                        wrapped(field, &format!("[object](#{anchor})"))
+                        type_label(field, &format!("[object](#{anchor})"))
                     }
-                    None => wrapped(field, type_of(element(field))),
+                    None => type_label(field, type_of(element(field))),
                 },
             };
             let default = match field.get("default") {
@@ -172,7 +172,7 @@ fn rules(schema: &Value) -> Vec<String> {
 }
 
 /// Writes rule messages as a bullet list, without duplicates.
-fn list(page: &mut String, rules: &[String]) {
+fn write_rules(page: &mut String, rules: &[String]) {
     let mut seen = BTreeSet::new();
     for rule in rules {
         if seen.is_empty() {
@@ -194,12 +194,12 @@ fn sub_section<'a>(path: &str, name: &str, field: &'a Value) -> Option<(String, 
     } else {
         ""
     };
-    let ours = of_kubernetes(name).is_none() && !fields.is_empty();
+    let ours = kubernetes_type(name).is_none() && !fields.is_empty();
     ours.then(|| (format!("{path}.{name}{list}"), inner))
 }
 
-fn of_kubernetes(name: &str) -> Option<&'static str> {
-    let found = OF_KUBERNETES.iter().find(|(field, _)| *field == name);
+fn kubernetes_type(name: &str) -> Option<&'static str> {
+    let found = KUBERNETES_TYPES.iter().find(|(field, _)| *field == name);
     found.map(|(_, kind)| *kind)
 }
 
@@ -216,7 +216,7 @@ fn element(schema: &Value) -> &Value {
 }
 
 /// Formats a field's type: `kind`, prefixed with "list of" or "map to" if the field is a collection.
-fn wrapped(field: &Value, kind: &str) -> String {
+fn type_label(field: &Value, kind: &str) -> String {
     if field.get("items").is_some() {
         format!("list of {kind}")
     } else if field.get("additionalProperties").is_some() {
@@ -238,7 +238,12 @@ fn limits(field: &Value) -> String {
 }
 
 fn own_limits(schema: &Value) -> Vec<String> {
-    let number = |key| schema.get(key).filter(|v| v.is_number()).map(whole);
+    let number = |key| {
+        schema
+            .get(key)
+            .filter(|v| v.is_number())
+            .map(format_integer)
+    };
     let mut limits: Vec<String> = BOUNDS
         .iter()
         .filter_map(|(low, high, unit)| match (number(*low), number(*high)) {
@@ -260,7 +265,7 @@ fn own_limits(schema: &Value) -> Vec<String> {
 }
 
 /// Formats a numeric limit as an integer, although the schema may store it as a float.
-fn whole(number: &Value) -> String {
+fn format_integer(number: &Value) -> String {
     let text = number.to_string();
     text.strip_suffix(".0").unwrap_or(&text).to_owned()
 }
@@ -341,7 +346,7 @@ mod tests {
             "x-kubernetes-validations": [{ "rule": "self.a <\n self.b", "message": "set <a>" }],
         });
         let (mut page, mut sections) = (String::new(), Sections::default());
-        sections.find("spec", &schema);
+        sections.register("spec", &schema);
         sections.write(&mut page, "spec", &schema);
         let wanted = "\n## spec\n\nWanted state.\n\n\
             | field | type | default | limits | meaning |\n|---|---|---|---|---|\n\

@@ -45,7 +45,7 @@ pub const OWNED_PREFIXES: [&str; 9] = [
 
 /// Exceptions to [`OWNED_PREFIXES`] that users may set: logging, auditing, tracing, admin port access and client
 /// resource limits.
-pub const GIVEN_PREFIXES: [&str; 8] = [
+pub const ALLOWED_PREFIXES: [&str; 8] = [
     "quorate.log.",
     "quorate.audit.",
     "quorate.traces.",
@@ -60,15 +60,15 @@ pub const GIVEN_PREFIXES: [&str; 8] = [
 const PROPERTY_PREFIX: &str = "zookeeper.";
 
 /// Strips the optional `zookeeper.` prefix from a key.
-pub fn bare(key: &str) -> &str {
+pub fn normalize_key(key: &str) -> &str {
     key.strip_prefix(PROPERTY_PREFIX).unwrap_or(key)
 }
 
 /// Whether a key, with or without the `zookeeper.` prefix, is reserved for the operator.
 pub fn is_owned(key: &str) -> bool {
-    let key = bare(key);
+    let key = normalize_key(key);
     let starts = |prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
-    (OWNED_KEYS.contains(&key) || starts(&OWNED_PREFIXES)) && !starts(&GIVEN_PREFIXES)
+    (OWNED_KEYS.contains(&key) || starts(&OWNED_PREFIXES)) && !starts(&ALLOWED_PREFIXES)
 }
 
 /// Looks up a setting in `spec.config`. As on the server, the plain key takes precedence over the one with the
@@ -97,7 +97,7 @@ pub(super) fn config_schema(_: &mut SchemaGenerator) -> Schema {
         )
     };
     let keys = words(&OWNED_KEYS, |key| format!("'{key}'"), ", ");
-    let (owned, given) = (starts(&OWNED_PREFIXES), starts(&GIVEN_PREFIXES));
+    let (owned, given) = (starts(&OWNED_PREFIXES), starts(&ALLOWED_PREFIXES));
     json_schema!({
         "type": "object",
         "maxProperties": 64,
@@ -118,7 +118,7 @@ pub(super) fn config_schema(_: &mut SchemaGenerator) -> Schema {
                      remove them; the operator sets the list of servers, the admin port, the server ids and \
                      the certificates. Keys that start with {} are allowed",
                     OWNED_PREFIXES.join(", "),
-                    GIVEN_PREFIXES.join(", ")
+                    ALLOWED_PREFIXES.join(", ")
                 ),
             },
             {

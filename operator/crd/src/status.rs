@@ -86,7 +86,7 @@ pub struct ZkEnsembleStatus {
     pub peer_tls: Option<PeerTlsPhase>,
     /// The operator that manages the ensemble.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub operator: Option<WorkingOperator>,
+    pub operator: Option<ManagingOperator>,
     /// Bootstrap state of the ensemble. Set before the operator creates any object for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub formation: Option<Formation>,
@@ -134,7 +134,7 @@ pub struct ZkEnsembleStatus {
 /// The operator that manages an ensemble. Other operators do not modify the ensemble.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct WorkingOperator {
+pub struct ManagingOperator {
     /// Leader election Lease that identifies the managing operator, as `NAMESPACE/NAME`.
     pub lease: String,
     /// Lease of another operator that has requested to manage the ensemble. That operator takes over unless the

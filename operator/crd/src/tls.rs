@@ -50,7 +50,7 @@ pub struct Tls {
 
 impl Tls {
     /// Returns the name of the Secret that holds the server certificate of the ensemble named `ensemble`.
-    pub fn secret_of(&self, ensemble: &str) -> String {
+    pub fn certificate_secret_name(&self, ensemble: &str) -> String {
         match (&self.secret_name, &self.issuer_ref) {
             (Some(name), _) => name.clone(),
             (None, Some(_)) => format!("{ensemble}-tls-issued"),

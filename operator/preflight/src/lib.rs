@@ -73,7 +73,7 @@ impl std::fmt::Display for Blocker {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.text)?;
         self.risk
-            .map_or(Ok(()), |risk| write!(f, ", or {}", risk.acceptance()))
+            .map_or(Ok(()), |risk| write!(f, ", or {}", risk.acceptance_hint()))
     }
 }
 

@@ -41,8 +41,8 @@ fn selects(selector: Option<&LabelSelector>, labels: &Labels) -> bool {
 }
 
 /// Whether any entry matches. As in a NetworkPolicy rule, a missing or empty list matches everything.
-fn any_or_empty<T>(list: Option<&Vec<T>>, holds: impl Fn(&T) -> bool) -> bool {
-    list.is_none_or(|list| list.is_empty() || list.iter().any(holds))
+fn any_or_empty<T>(list: Option<&Vec<T>>, predicate: impl Fn(&T) -> bool) -> bool {
+    list.is_none_or(|list| list.is_empty() || list.iter().any(predicate))
 }
 
 fn has_port(entry: &NetworkPolicyPort, port: i32) -> bool {
@@ -99,7 +99,7 @@ impl Installation {
 
     /// Returns a policy that isolates the old pods in `direction`, unless the policies allow the pods labelled `new` on
     /// both peer ports.
-    fn isolation(&self, direction: Direction, new: &Labels) -> Option<&NetworkPolicy> {
+    fn isolating_policy(&self, direction: Direction, new: &Labels) -> Option<&NetworkPolicy> {
         let old = self.pod_labels();
         let isolating = self.policies.iter().filter(|policy| {
             policy.spec.as_ref().is_some_and(|spec| {
@@ -121,8 +121,8 @@ impl Installation {
 
     /// Returns the name of a NetworkPolicy that blocks peer traffic between the old pods and pods labelled `new`.
     pub(crate) fn blocking_policy(&self, new: &Labels) -> Option<String> {
-        let ingress = self.isolation(Direction::Ingress, new);
-        let policy = ingress.or_else(|| self.isolation(Direction::Egress, new));
+        let ingress = self.isolating_policy(Direction::Ingress, new);
+        let policy = ingress.or_else(|| self.isolating_policy(Direction::Egress, new));
         policy.map(ResourceExt::name_any)
     }
 
@@ -137,7 +137,7 @@ impl Installation {
             (Direction::Ingress, "ingress", "from"),
             (Direction::Egress, "egress", "to"),
         ] {
-            if self.isolation(direction, new).is_some() {
+            if self.isolating_policy(direction, new).is_some() {
                 types.push(direction.as_str());
                 spec.insert(field.to_owned(), json!([{side: peers, "ports": ports}]));
             }

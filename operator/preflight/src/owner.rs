@@ -24,7 +24,7 @@ const PRAVEGA_KIND: &str = "zookeepercluster.zookeeper.pravega.io";
 const STACKABLE_KIND: &str = "zookeepercluster.zookeeper.stackable.tech";
 
 /// Returns `text` if it is a plain object name. Names end up in commands that users paste into a shell.
-fn name(text: &str) -> Option<String> {
+fn shell_safe_name(text: &str) -> Option<String> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     (text.starts_with(char::is_alphanumeric) && text.chars().all(is_plain)).then(|| text.to_owned())
 }
@@ -42,7 +42,7 @@ impl Owner {
     }
 
     /// Returns the instruction that stops this owner from changing the StatefulSet and Services during the switchover.
-    pub fn pause(&self, namespace: &str) -> String {
+    pub fn pause_instruction(&self, namespace: &str) -> String {
         match self {
             Self::Pravega(_) => "scale the Deployment of pravega's operator to 0".to_owned(),
             Self::Stackable(name) => format!(
@@ -56,7 +56,7 @@ impl Owner {
     }
 
     /// Returns the shell commands that detach this owner from the old servers without deleting their Services.
-    fn retire(&self, namespace: &str) -> Vec<String> {
+    fn decommission_commands(&self, namespace: &str) -> Vec<String> {
         let orphan = |kind: &str, name: &str| {
             format!("kubectl delete {kind} {name} -n {namespace} --cascade=orphan")
         };
@@ -105,15 +105,18 @@ impl Installation {
             ("Flux", label("kustomize.toolkit.fluxcd.io/name")),
         ];
         let gitops = gitops.into_iter();
-        let gitops = gitops.filter_map(|(tool, object)| Some(Owner::GitOps(tool, name(object?)?)));
+        let gitops = gitops
+            .filter_map(|(tool, object)| Some(Owner::GitOps(tool, shell_safe_name(object?)?)));
         let release = annotations.get("meta.helm.sh/release-name");
-        let release = release.and_then(|release| name(release)).map(Owner::Helm);
+        let release = release
+            .and_then(|release| shell_safe_name(release))
+            .map(Owner::Helm);
         let controllers = self.set.owner_references().iter().filter_map(|owner| {
-            let object = name(&owner.name)?;
+            let object = shell_safe_name(&owner.name)?;
             Some(match owner.api_version.split('/').next()? {
                 "zookeeper.pravega.io" => Owner::Pravega(object),
                 "zookeeper.stackable.tech" => Owner::Stackable(object),
-                _ => Owner::Controller(name(&owner.kind)?, object),
+                _ => Owner::Controller(shell_safe_name(&owner.kind)?, object),
             })
         });
         gitops.chain(release).chain(controllers).collect()
@@ -121,14 +124,14 @@ impl Installation {
 
     /// Returns the shell commands that decommission the old installation after the migration. Owners are removed first:
     /// an owner that outlived the volumes would recreate an empty ensemble under the old names.
-    pub fn retirement(&self, servers: usize, services: &[String]) -> Vec<String> {
+    pub fn decommission_script(&self, servers: usize, services: &[String]) -> Vec<String> {
         let (set, namespace) = (
             self.set.name_any(),
             self.set.namespace().unwrap_or_default(),
         );
         let services: Vec<String> = services
             .iter()
-            .filter_map(|service| name(service))
+            .filter_map(|service| shell_safe_name(service))
             .collect();
         let owners = self.owners();
         let mut lines = Vec::new();
@@ -143,14 +146,18 @@ impl Installation {
         if owners.is_empty() {
             lines.push("# Remove the StatefulSet from the manifests that you apply.".to_owned());
         }
-        lines.extend(owners.iter().flat_map(|owner| owner.retire(&namespace)));
+        lines.extend(
+            owners
+                .iter()
+                .flat_map(|owner| owner.decommission_commands(&namespace)),
+        );
         lines.push(format!(
             "kubectl delete statefulset {set} -n {namespace} --ignore-not-found"
         ));
         let templates = self
             .claim_templates()
             .iter()
-            .filter_map(|t| name(&t.name_any()));
+            .filter_map(|t| shell_safe_name(&t.name_any()));
         let claims = templates.flat_map(|template| {
             let set = &set;
             (0..servers).map(move |ordinal| format!("{template}-{set}-{ordinal}"))

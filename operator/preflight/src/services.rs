@@ -10,7 +10,7 @@ use quorate_crd::Risk;
 use crate::{Blocker, Installation, PEER_PORTS};
 
 /// Labels that the StatefulSet controller sets to a different value on each pod.
-const LABELS_OF_ONE_POD: [&str; 2] = [
+const PER_POD_LABELS: [&str; 2] = [
     "statefulset.kubernetes.io/pod-name",
     "apps.kubernetes.io/pod-index",
 ];
@@ -19,7 +19,7 @@ const LABELS_OF_ONE_POD: [&str; 2] = [
 /// such a label.
 pub fn with_labels_of(template: &PodTemplateSpec, pods: &[Pod]) -> PodTemplateSpec {
     let added = pods.iter().flat_map(|pod| pod.labels().clone());
-    let added = added.filter(|(key, _)| !LABELS_OF_ONE_POD.contains(&key.as_str()));
+    let added = added.filter(|(key, _)| !PER_POD_LABELS.contains(&key.as_str()));
     let mut template = template.clone();
     let metadata = template.metadata.get_or_insert_default();
     let mut labels: BTreeMap<String, String> = added.collect();

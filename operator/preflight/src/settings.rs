@@ -29,11 +29,11 @@ enum Rule {
     Switch,
     /// An authentication setting that must stay enabled. It is not copied: only the user can supply its files or
     /// secrets.
-    Login,
+    Auth,
     /// A tuning setting that is copied to the new ensemble but may be changed.
     Tuning,
     /// A setting that only describes the old installation, such as a port or directory, and is not copied.
-    Fact,
+    Informational,
 }
 
 const RULES: [(&str, Rule); 31] = [
@@ -50,9 +50,9 @@ const RULES: [(&str, Rule); 31] = [
     ("readonlymode.enabled", Rule::Switch),
     ("sessionRequireClientSASLAuth", Rule::Switch),
     ("skipACL", Rule::Switch),
-    (JAAS, Rule::Login),
-    ("DigestAuthenticationProvider.superDigest", Rule::Login),
-    ("quorum.auth.enableSasl", Rule::Login),
+    (JAAS, Rule::Auth),
+    ("DigestAuthenticationProvider.superDigest", Rule::Auth),
+    ("quorum.auth.enableSasl", Rule::Auth),
     ("4lw.commands.whitelist", Rule::Tuning),
     ("audit.enable", Rule::Tuning),
     ("autopurge.purgeInterval", Rule::Tuning),
@@ -63,11 +63,11 @@ const RULES: [(&str, Rule); 31] = [
     ("maxCnxns", Rule::Tuning),
     ("syncLimit", Rule::Tuning),
     ("znode.container.maxNeverUsedIntervalMs", Rule::Tuning),
-    ("clientPort", Rule::Fact),
-    ("dataDir", Rule::Fact),
-    ("dataLogDir", Rule::Fact),
-    ("secureClientPort", Rule::Fact),
-    ("sslQuorum", Rule::Fact),
+    ("clientPort", Rule::Informational),
+    ("dataDir", Rule::Informational),
+    ("dataLogDir", Rule::Informational),
+    ("secureClientPort", Rule::Informational),
+    ("sslQuorum", Rule::Informational),
 ];
 
 pub(crate) fn is_known(key: &str) -> bool {
@@ -132,11 +132,11 @@ impl Settings {
     }
 
     /// Returns the `spec.config` entries that preserve the behaviour of the old servers.
-    pub fn carried(&self) -> BTreeMap<String, String> {
+    pub fn carried_over(&self) -> BTreeMap<String, String> {
         let carried = self.with_rules().filter(|(key, rule, value)| {
             // An interval of 0 disables purging. Do not copy it, or the volume would fill up.
             let keeps_all_files = *key == "autopurge.purgeInterval" && *value == "0";
-            !matches!(rule, Rule::Login | Rule::Fact)
+            !matches!(rule, Rule::Auth | Rule::Informational)
                 && is_literal(value)
                 && !is_off(value)
                 && !keeps_all_files
@@ -157,8 +157,8 @@ impl Settings {
                 number(old).is_none_or(|old| holds(old, new))
             };
             let is_kept = match rule {
-                Rule::Tuning | Rule::Fact => true,
-                Rule::Login => is_off(old) || new.is_some(),
+                Rule::Tuning | Rule::Informational => true,
+                Rule::Auth => is_off(old) || new.is_some(),
                 _ if !is_literal(old) => new.is_some(),
                 Rule::Switch => is_off(old) || new.is_some_and(|new| !is_off(new)),
                 Rule::Equal(default) => compare(default, |old, new| new == old),
@@ -173,7 +173,7 @@ impl Settings {
                     compare(tick.saturating_mul(ticks), |old, new| new <= old)
                 }
             };
-            (!is_kept).then(|| match rule != Rule::Login && is_literal(old) {
+            (!is_kept).then(|| match rule != Rule::Auth && is_literal(old) {
                 true => {
                     format!("the old servers have {key}={old}; set {key}: \"{old}\" in spec.config")
                 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Container;
 use kube::ResourceExt;
-use quorate_crd::bare;
+use quorate_crd::normalize_key;
 
 use crate::settings::{JAAS, is_known};
 use crate::{Installation, pod_spec, server_container};
@@ -56,7 +56,7 @@ pub(crate) fn mounted(set: &StatefulSet) -> impl Iterator<Item = &str> {
 }
 
 fn insert(values: &mut Values, key: &str, value: &str) {
-    let (key, value) = (bare(key.trim()), value.trim());
+    let (key, value) = (normalize_key(key.trim()), value.trim());
     // Apache skips ACL checks only for `skipACL=yes`; any other value, even `true`, means no.
     let value = if key == "skipACL" && value != "yes" {
         "no"
@@ -93,7 +93,9 @@ fn scan(values: &mut Values, text: &str) {
         for part in line.split(['"', '\'', '\\']) {
             // A lone `key=value` may have spaces in its value, as in a list. Otherwise split on whitespace.
             match part.split_once('=') {
-                Some((key, value)) if is_known(bare(key.trim())) && !value.contains('=') => {
+                Some((key, value))
+                    if is_known(normalize_key(key.trim())) && !value.contains('=') =>
+                {
                     insert(values, key, value);
                 }
                 _ => {

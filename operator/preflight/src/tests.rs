@@ -86,7 +86,7 @@ fn variables_and_jvm_flags_are_carried_over() {
         ("tickTime", "3000"),
         ("znode.container.maxNeverUsedIntervalMs", "5"),
     ]);
-    assert_eq!(settings.carried(), expected);
+    assert_eq!(settings.carried_over(), expected);
     assert_eq!(
         (old.data(&settings), old.log(&settings)),
         (claim("data", "data"), None)
@@ -124,7 +124,7 @@ fn only_a_new_value_that_breaks_clients_blocks() {
 fn a_password_digest_is_required_and_never_shown() {
     let flag = "-Dzookeeper.DigestAuthenticationProvider.superDigest=super:c2VjcmV0";
     let old = with_variables(&[("JVMFLAGS", flag)]);
-    assert_eq!(old.settings().carried(), pairs(&[]));
+    assert_eq!(old.settings().carried_over(), pairs(&[]));
     let text = blockers(&old, &pairs(&[]))[0].to_string();
     assert!(
         text.contains("superDigest") && !text.contains("c2VjcmV0"),
@@ -155,7 +155,7 @@ fn a_mounted_file_is_read_and_an_empty_dir_is_recognized() {
         "maxSessionTimeout=40000\nsecureClientPort=-1\ndataLogDir=/data/version-2\n".to_owned(),
     );
     let settings = old.settings();
-    let config = settings.carried();
+    let config = settings.carried_over();
     assert_eq!(
         config,
         pairs(&[("maxSessionTimeout", "40000"), ("skipACL", "yes")])
@@ -175,10 +175,13 @@ fn a_script_that_writes_the_config_is_read() {
         json!({"name": "zookeeper", "command": ["bash", "-c", script], "volumeMounts": mounts});
     let old = installation(container, json!([]), &["store"]);
     let settings = old.settings();
-    assert_eq!(settings.carried(), pairs(&[("jute.maxbuffer", "8388608")]));
+    assert_eq!(
+        settings.carried_over(),
+        pairs(&[("jute.maxbuffer", "8388608")])
+    );
     assert_eq!(old.data(&settings), claim("store", "data"));
     assert_eq!(old.log(&settings), Some(claim("store", "log")));
-    let found = blockers(&old, &settings.carried());
+    let found = blockers(&old, &settings.carried_over());
     assert!(matches!(&found[..], [Blocker { text, risk: None }] if text.contains("weights")));
 }
 
@@ -196,7 +199,7 @@ fn pulsar_has_its_own_request_limit() {
         config_map(json!({"dataDir": "/pulsar/data/zookeeper", "PULSAR_PREFIX_tickTime": "1000"}));
     let settings = old.settings();
     assert_eq!(
-        settings.carried(),
+        settings.carried_over(),
         pairs(&[("jute.maxbuffer", "10485760"), ("tickTime", "1000")])
     );
     assert_eq!(old.data(&settings), claim("data", "zookeeper"));
@@ -246,7 +249,7 @@ fn owners_are_retired_before_the_volumes() {
             Owner::Pravega("zk".to_owned())
         ]
     );
-    let lines = old.retirement(2, &["zk-client".to_owned()]);
+    let lines = old.decommission_script(2, &["zk-client".to_owned()]);
     let commands: Vec<&String> = lines.iter().filter(|line| !line.starts_with('#')).collect();
     let beginnings = [
         "kubectl annotate service zk-client -n shop",
@@ -280,7 +283,7 @@ fn a_client_service_with_unready_pods_blocks_the_switch() {
         from_value(json!({"metadata": {"name": name}, "spec": spec})).unwrap()
     });
     old.services = services_of(&old.set, &[pod], &services);
-    let found = blockers(&old, &old.settings().carried());
+    let found = blockers(&old, &old.settings().carried_over());
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!(found[0].risk, Some(Risk::UnreadyEndpoints));
     assert!(found[0].text.contains("patch service clients -n shop"));

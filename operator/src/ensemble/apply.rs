@@ -20,26 +20,26 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::build::FIELD_MANAGER;
-use super::build::{Resources, fingerprint_of};
+use super::build::{DesiredObjects, fingerprint_of};
 use super::delete::{Deletion, delete};
-use super::error::{Called, ReconcileError};
+use super::error::{ApiResultExt, ReconcileError};
 use super::observe::{Observed, Prunable, PrunableKind};
 use super::refusals::Refusal;
-use super::undone::{Undone, contested, removed};
+use super::undone::{RevertedChange, conflicting_fields, removed_fields};
 
 /// In-memory state kept between reconciles, mainly the fingerprint and `resourceVersion` of each applied object, to
 /// skip redundant writes. After an operator restart every object is applied once more.
 #[derive(Debug, Default)]
-pub struct Ledger {
+pub struct ReconcileCache {
     entries: Mutex<BTreeMap<String, Entry>>,
     /// For each missing pod, the first and the latest time at which it was observed missing.
     missing: Mutex<BTreeMap<String, [Timestamp; 2]>>,
     /// For each StatefulSet, the latest revision whose pod passed a dry-run create.
-    tried: Mutex<BTreeMap<String, String>>,
+    dry_runs_passed: Mutex<BTreeMap<String, String>>,
 }
 
 /// Seconds after which a pod that was not observed missing again is assumed to exist, and its entry is dropped.
-const MISSED_S: i64 = 60;
+const MISSING_EXPIRY_S: i64 = 60;
 
 /// Record of the last successful apply of one object.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,21 +50,27 @@ struct Entry {
     resource_version: Option<String>,
 }
 
-impl Ledger {
+impl ReconcileCache {
     fn entries(&self) -> MutexGuard<'_, BTreeMap<String, Entry>> {
         // Ignore poisoning: a panic cannot leave the map inconsistent.
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether a pod of this StatefulSet revision has already passed a dry-run create.
-    pub(super) fn is_tried(&self, set: &str, revision: &str) -> bool {
-        let tried = self.tried.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(super) fn has_passed_dry_run(&self, set: &str, revision: &str) -> bool {
+        let tried = self
+            .dry_runs_passed
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         tried.get(set).is_some_and(|found| found == revision)
     }
 
     /// Records that a pod of this StatefulSet revision passed a dry-run create.
-    pub(super) fn tried(&self, set: String, revision: String) {
-        let mut tried = self.tried.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(super) fn record_dry_run(&self, set: String, revision: String) {
+        let mut tried = self
+            .dry_runs_passed
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         tried.insert(set, revision);
     }
 
@@ -72,21 +78,21 @@ impl Ledger {
     pub(super) fn missing_for(&self, pod: &str, now: Timestamp) -> i64 {
         let missing = self.missing.lock();
         let mut missing = missing.unwrap_or_else(PoisonError::into_inner);
-        missing.retain(|_, [_, seen]| now.as_second() - seen.as_second() < MISSED_S);
+        missing.retain(|_, [_, seen]| now.as_second() - seen.as_second() < MISSING_EXPIRY_S);
         let [since, seen] = missing.entry(pod.to_owned()).or_insert([now; 2]);
         *seen = now;
         now.as_second() - since.as_second()
     }
 
     /// Whether the last apply of the object had this fingerprint, even if the object was changed or deleted since.
-    fn wrote(&self, key: &str, fingerprint: &str) -> bool {
+    fn was_applied(&self, key: &str, fingerprint: &str) -> bool {
         let entries = self.entries();
         entries
             .get(key)
             .is_some_and(|entry| entry.fingerprint == fingerprint)
     }
 
-    fn has(&self, key: &str, fingerprint: &str, seen: Option<&String>) -> bool {
+    fn is_up_to_date(&self, key: &str, fingerprint: &str, seen: Option<&String>) -> bool {
         self.entries().get(key).is_some_and(|entry| {
             entry.fingerprint == fingerprint
                 && seen.is_some()
@@ -97,14 +103,14 @@ impl Ledger {
 
 /// Result of applying an ensemble's objects.
 #[derive(Debug, Default)]
-pub struct Applied {
+pub struct ApplyOutcome {
     /// Objects that the API server rejected.
     pub refusals: Vec<Refusal>,
     /// Changes by other writers that the apply reverted.
-    pub undone: Vec<Undone>,
+    pub reverted: Vec<RevertedChange>,
     /// Whether an object that servers need in order to start was rejected: the ConfigMap, the peer Service or the
     /// NetworkPolicy.
-    pub is_held: bool,
+    pub blocks_servers: bool,
 }
 
 /// Applies all objects that differ from the desired state, starting with those that pods depend on. A rejected object
@@ -120,12 +126,12 @@ pub struct Applied {
 pub async fn objects(
     client: &Client,
     namespace: &str,
-    ledger: &Ledger,
-    wanted: Resources,
+    cache: &ReconcileCache,
+    wanted: DesiredObjects,
     seen: &Observed,
-    applied: &mut Applied,
+    applied: &mut ApplyOutcome,
 ) -> Result<(), ReconcileError> {
-    let Resources {
+    let DesiredObjects {
         config,
         peers,
         client: clients,
@@ -139,10 +145,10 @@ pub async fn objects(
         backup,
         old_services,
     } = wanted;
-    let mut to = Target {
+    let mut to = Applier {
         client,
         namespace,
-        ledger,
+        cache,
         seen,
         applied,
     };
@@ -151,8 +157,8 @@ pub async fn objects(
     if let Some(policy) = network_policy {
         to.apply(policy, "apply the NetworkPolicy").await?;
     }
-    to.applied.is_held = !to.applied.refusals.is_empty();
-    let is_held = to.applied.is_held;
+    to.applied.blocks_servers = !to.applied.refusals.is_empty();
+    let blocks_servers = to.applied.blocks_servers;
     to.apply(clients, "apply the Service for clients").await?;
     for slice in old_services {
         to.apply(slice, "apply the EndpointSlice of an old Service")
@@ -162,7 +168,7 @@ pub async fn objects(
         to.apply(budget, "apply the PodDisruptionBudget").await?;
     }
     // A terminating StatefulSet is recreated only after its deletion has completed.
-    if !is_held && !seen.voter_set.as_ref().is_some_and(|set| set.terminating) {
+    if !blocks_servers && !seen.voter_set.as_ref().is_some_and(|set| set.terminating) {
         to.apply(voters, "apply the StatefulSet").await?;
     }
     if let Some(budget) = observer_budget {
@@ -176,14 +182,14 @@ pub async fn objects(
         to.apply(listener, "apply the Service of a listener")
             .await?;
     }
-    for set in observers.into_iter().filter(|_| !is_held) {
+    for set in observers.into_iter().filter(|_| !blocks_servers) {
         to.apply(set, "apply the StatefulSet of a zone").await?;
     }
     // A backup StatefulSet that is terminating or about to be pruned is recreated only after its deletion.
-    let goes = |name: &str| seen.to_prune.iter().any(|object| object.name == name);
-    let stays = |set: &StatefulSet| !goes(&set.name_any());
-    let ends = seen.backup.set.as_ref().is_some_and(|set| set.terminating);
-    if let Some(set) = backup.filter(|set| !is_held && !ends && stays(set)) {
+    let is_pruned = |name: &str| seen.to_prune.iter().any(|object| object.name == name);
+    let stays = |set: &StatefulSet| !is_pruned(&set.name_any());
+    let is_terminating = seen.backup.set.as_ref().is_some_and(|set| set.terminating);
+    if let Some(set) = backup.filter(|set| !blocks_servers && !is_terminating && stays(set)) {
         to.apply(set, "apply the StatefulSet of the backup").await?;
     }
     Ok(())
@@ -197,11 +203,11 @@ pub async fn objects(
 pub async fn remove(
     client: &Client,
     namespace: &str,
-    ledger: &Ledger,
+    cache: &ReconcileCache,
     object: &Prunable,
 ) -> Result<(), ReconcileError> {
     let key = format!("{:?} {namespace}/{}", object.kind, object.name);
-    ledger.entries().remove(&key);
+    cache.entries().remove(&key);
     let deletion = match object.kind {
         PrunableKind::StatefulSet => remove_one::<StatefulSet>(client, namespace, object).await?,
         PrunableKind::Service => remove_one::<Service>(client, namespace, object).await?,
@@ -223,9 +229,9 @@ pub async fn remove(
             name,
             "deleted, because the ensemble does not need it"
         ),
-        Deletion::Overtaken => tracing::info!(namespace, ?kind, name, "already deleted"),
+        Deletion::Stale => tracing::info!(namespace, ?kind, name, "already deleted"),
         // If the object still exists, the next reconcile retries the deletion.
-        Deletion::Late => tracing::warn!(namespace, ?kind, name, "not deleted in time"),
+        Deletion::TimedOut => tracing::warn!(namespace, ?kind, name, "not deleted in time"),
     }
     Ok(())
 }
@@ -242,19 +248,19 @@ where
     let api: Api<K> = Api::namespaced(client.clone(), namespace);
     delete(&api, &object.name, &object.uid, DeleteParams::background())
         .await
-        .called("delete an object that is not needed")
+        .api_context("delete an object that is not needed")
 }
 
 /// Applies objects in one namespace and collects the results.
-struct Target<'a> {
+struct Applier<'a> {
     client: &'a Client,
     namespace: &'a str,
-    ledger: &'a Ledger,
+    cache: &'a ReconcileCache,
     seen: &'a Observed,
-    applied: &'a mut Applied,
+    applied: &'a mut ApplyOutcome,
 }
 
-impl Target<'_> {
+impl Applier<'_> {
     async fn apply<K>(&mut self, mut object: K, call: &'static str) -> Result<(), ReconcileError>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
@@ -265,21 +271,21 @@ impl Target<'_> {
         let seen = self.seen.versions.get(&format!("{kind} {name}"));
         let fingerprint = fingerprint_of(&object);
         let key = format!("{kind} {}/{name}", self.namespace);
-        if self.ledger.has(&key, &fingerprint, seen) {
+        if self.cache.is_up_to_date(&key, &fingerprint, seen) {
             return Ok(());
         }
         object.meta_mut().resource_version = seen.cloned();
         let api: Api<K> = Api::namespaced(self.client.clone(), self.namespace);
         let before = match seen {
-            Some(_) if self.ledger.wrote(&key, &fingerprint) => {
-                api.get_opt(&name).await.called(call)?
+            Some(_) if self.cache.was_applied(&key, &fingerprint) => {
+                api.get_opt(&name).await.api_context(call)?
             }
             _ => None,
         };
         let (params, patch) = (PatchParams::apply(FIELD_MANAGER), Patch::Apply(&object));
         let mut written = api.patch(&name, &params, &patch).await;
         let mut fields = match &written {
-            Err(kube::Error::Api(status)) => contested(status),
+            Err(kube::Error::Api(status)) => conflicting_fields(status),
             _ => Vec::new(),
         };
         if !fields.is_empty() {
@@ -298,20 +304,26 @@ impl Target<'_> {
         };
         if let Some(before) = before {
             let value = |object: &K| serde_json::to_value(object).unwrap_or(Value::Null);
-            fields.extend(removed(&value(&object), &value(&before), &value(&written)));
+            fields.extend(removed_fields(
+                &value(&object),
+                &value(&before),
+                &value(&written),
+            ));
         }
-        if seen.is_none() && self.ledger.wrote(&key, &fingerprint) {
+        if seen.is_none() && self.cache.was_applied(&key, &fingerprint) {
             fields.push(("the whole object".to_owned(), "it was deleted".to_owned()));
         }
         if !fields.is_empty() {
             let (kind, name) = (kind.to_string(), name.clone());
-            self.applied.undone.push(Undone { kind, name, fields });
+            self.applied
+                .reverted
+                .push(RevertedChange { kind, name, fields });
         }
         let entry = Entry {
             fingerprint,
             resource_version: written.resource_version(),
         };
-        self.ledger.entries().insert(key, entry);
+        self.cache.entries().insert(key, entry);
         Ok(())
     }
 }
@@ -322,23 +334,23 @@ mod tests {
 
     #[test]
     fn only_what_was_written_last_counts_as_written() {
-        let ledger = Ledger::default();
+        let cache = ReconcileCache::default();
         let version = Some("7".to_owned());
-        assert!(!ledger.has("a", "x", version.as_ref()));
+        assert!(!cache.is_up_to_date("a", "x", version.as_ref()));
         let entry = Entry {
             fingerprint: "x".to_owned(),
             resource_version: version.clone(),
         };
-        ledger.entries().insert("a".to_owned(), entry);
-        assert!(ledger.has("a", "x", version.as_ref()));
+        cache.entries().insert("a".to_owned(), entry);
+        assert!(cache.is_up_to_date("a", "x", version.as_ref()));
         assert!(
-            !ledger.has("a", "y", version.as_ref()),
+            !cache.is_up_to_date("a", "y", version.as_ref()),
             "something else is wanted"
         );
         assert!(
-            !ledger.has("a", "x", Some(&"8".to_owned())),
+            !cache.is_up_to_date("a", "x", Some(&"8".to_owned())),
             "somebody changed it"
         );
-        assert!(!ledger.has("a", "x", None), "somebody deleted it");
+        assert!(!cache.is_up_to_date("a", "x", None), "somebody deleted it");
     }
 }

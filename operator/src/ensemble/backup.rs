@@ -26,8 +26,8 @@ pub fn condition(
     observed: &Observed,
     now: Timestamp,
 ) -> Option<Condition> {
-    let place = ensemble.backup.as_ref()?.store.place.text();
-    let (status, reason, message) = judge(ensemble, &observed.backup, &place, now);
+    let url = ensemble.backup.as_ref()?.store.location.text();
+    let (status, reason, message) = evaluate(ensemble, &observed.backup, &url, now);
     Some(Condition::new(
         condition_type::BACKUP_HEALTHY,
         status,
@@ -36,10 +36,10 @@ pub fn condition(
     ))
 }
 
-fn judge(
+fn evaluate(
     ensemble: &ValidatedEnsemble,
     backup: &BackupPod,
-    place: &str,
+    url: &str,
     now: Timestamp,
 ) -> (ConditionStatus, &'static str, String) {
     let (name, namespace) = (ensemble.backup_pod(), &ensemble.namespace);
@@ -51,16 +51,16 @@ fn judge(
     // Ignore errors during startup: the backup agent is up before the server that it queries.
     let error = error.filter(|_| !unready.is_some_and(is_young));
     if let Some(error) = error {
-        let message = format!("the backup to {place} fails: {error}");
+        let message = format!("the backup to {url} fails: {error}");
         return (ConditionStatus::False, "BackupFailed", message);
     }
     let Some(archived) = report.and_then(|report| report.archived_at) else {
-        if let Some(end) = &backup.end {
-            let message = format!("the backup to {place} fails: {end}");
+        if let Some(end) = &backup.agent_exit {
+            let message = format!("the backup to {url} fails: {end}");
             return (ConditionStatus::False, "BackupFailed", message);
         }
         if let Some(pod) = pod.filter(|pod| pod.fault.is_some()) {
-            let trouble = pod.trouble.as_deref().unwrap_or("it does not start");
+            let trouble = pod.problem.as_deref().unwrap_or("it does not start");
             let message = format!(
                 "{name} is not running ({trouble}); create the missing object, or correct spec.backup"
             );
@@ -69,7 +69,7 @@ fn judge(
         let since = pod.and_then(|pod| unready.or(pod.ready_since).or(pod.created));
         let since = since.or_else(|| backup.set.as_ref()?.created);
         if report.is_some() || since.is_none_or(is_young) {
-            let message = format!("waiting for {name} to upload the first snapshot to {place}");
+            let message = format!("waiting for {name} to upload the first snapshot to {url}");
             return (ConditionStatus::Unknown, "BackupStarting", message);
         }
         let message = format!(
@@ -79,7 +79,7 @@ fn judge(
     };
     if now.as_second() - archived.as_second() > LATE_S {
         let message = format!(
-            "{place} lacks writes that are older than {} min; see kubectl logs {name} -n {namespace} \
+            "{url} lacks writes that are older than {} min; see kubectl logs {name} -n {namespace} \
              --all-containers",
             LATE_S / 60
         );
@@ -88,18 +88,18 @@ fn judge(
     (
         ConditionStatus::True,
         "UpToDate",
-        format!("all writes are in {place}"),
+        format!("all writes are in {url}"),
     )
 }
 
 /// Computes `status.backup`; `None` if no backup is configured. Without a report from the agent, the previous values
 /// are kept.
-pub fn on_record(
+pub fn backup_status(
     before: Option<&BackupStatus>,
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
 ) -> Option<BackupStatus> {
-    let url = ensemble.backup.as_ref()?.store.place.text();
+    let url = ensemble.backup.as_ref()?.store.location.text();
     let before = before.filter(|before| before.url == url);
     let before = before.cloned().unwrap_or_else(|| BackupStatus {
         url,
@@ -110,21 +110,21 @@ pub fn on_record(
     };
     let fails = before.error.is_none() && report.error.is_some();
     let archived = report.archived_at.map(whole_seconds);
-    let goes_on = match (&before.archived_until, archived) {
+    let advances = match (&before.archived_until, archived) {
         (Some(Time(old)), Some(new)) => {
             fails || (new.as_second() - old.as_second()).abs() >= RECORD_STEP_S
         }
         _ => true,
     };
     Some(BackupStatus {
-        archived_until: match goes_on {
+        archived_until: match advances {
             true => archived.map(Time).or(before.archived_until),
             false => before.archived_until,
         },
         snapshot_at: report.snapshot_at.map(whole_seconds).map(Time),
         proven_at: report.proven_at.map(whole_seconds).map(Time),
         error: match (before.error, &report.error) {
-            (Some(old), Some(new)) if says_the_same(&old, new) => Some(old),
+            (Some(old), Some(new)) if is_same_error(&old, new) => Some(old),
             (_, new) => new.clone(),
         },
         url: before.url,
@@ -132,7 +132,7 @@ pub fn on_record(
 }
 
 /// Whether two error messages differ only in words that contain digits. Object stores put a request id in each error.
-pub fn says_the_same(old: &str, new: &str) -> bool {
+pub fn is_same_error(old: &str, new: &str) -> bool {
     fn plain(text: &str) -> impl Iterator<Item = &str> {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric());
         words.filter(|word| !word.bytes().any(|b| b.is_ascii_digit()))

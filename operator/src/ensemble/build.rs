@@ -37,7 +37,7 @@ pub use labels::{
     MANAGED_BY_SELECTOR, ensemble_selector, observer_selector, voter_labels, voter_pod_labels,
     voter_selector,
 };
-pub use servers::Servers;
+pub use servers::ServerGroup;
 pub(super) use statefulset::{CONFIG_ANNOTATION, SERVER_CONTAINER, SETTINGS_ANNOTATION};
 pub(super) use tls::{SECURE_CLIENT, client_ports};
 pub use zones::Zones;
@@ -55,7 +55,7 @@ pub(crate) const FIELD_MANAGER: &str = "quorate-operator";
 
 /// The desired Kubernetes objects of one ensemble.
 #[derive(Clone, Debug)]
-pub struct Resources {
+pub struct DesiredObjects {
     /// The ConfigMap that holds `zoo.cfg`.
     pub config: ConfigMap,
     /// The headless Service that gives each pod a DNS name, whether or not it is ready.
@@ -87,7 +87,7 @@ pub struct Resources {
 
 /// The volume sizes and retention policy that go into a StatefulSet.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Claims {
+pub struct ClaimSettings {
     /// Size in the claim template of the data volume. Immutable once the StatefulSet exists.
     pub size: Quantity,
     /// Size in the claim template of the separate transaction log volume, if there is one.
@@ -96,9 +96,9 @@ pub struct Claims {
     pub when_deleted: Retention,
 }
 
-impl Claims {
+impl ClaimSettings {
     /// Takes the volume sizes and the retention policy from the spec.
-    pub fn wanted(ensemble: &ValidatedEnsemble) -> Self {
+    pub fn from_spec(ensemble: &ValidatedEnsemble) -> Self {
         Self {
             size: ensemble.storage.size.quantity().clone(),
             log_size: (ensemble.log_storage.as_ref()).map(|log| log.size.quantity().clone()),
@@ -108,8 +108,8 @@ impl Claims {
 
     /// Takes the volume sizes from the existing StatefulSet, where they are immutable, and everything else from the
     /// spec.
-    pub fn of_set(ensemble: &ValidatedEnsemble, set: Option<&ServerSet>) -> Self {
-        let wanted = Self::wanted(ensemble);
+    pub fn from_existing(ensemble: &ValidatedEnsemble, set: Option<&ServerSet>) -> Self {
+        let wanted = Self::from_spec(ensemble);
         let quantity = |size: &Option<Size>| size.as_ref().map(|size| size.quantity().clone());
         Self {
             size: (set.and_then(|set| quantity(&set.claim_size))).unwrap_or(wanted.size),
@@ -140,7 +140,7 @@ impl From<BTreeMap<String, String>> for ConfigHashes {
 
 impl ConfigHashes {
     /// Returns the pinned config hash of this group's StatefulSet, or else the hash of the current settings.
-    fn of(&self, ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> String {
+    fn for_group(&self, ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> String {
         let known = self.config_hashes.get(&servers.set_name(ensemble));
         known
             .cloned()
@@ -154,31 +154,31 @@ pub fn build(
     ensemble: &ValidatedEnsemble,
     members: &Membership,
     voter_replicas: u8,
-    claims: &Claims,
+    claims: &ClaimSettings,
     config_hashes: &ConfigHashes,
     zones: &Zones,
-) -> Resources {
-    let known_of = |servers: Servers<'_>| {
+) -> DesiredObjects {
+    let known_of = |servers: ServerGroup<'_>| {
         let known = config_hashes.known.get(&servers.set_name(ensemble));
         let known = known.cloned().unwrap_or_default();
-        (config_hashes.of(ensemble, servers), known)
+        (config_hashes.for_group(ensemble, servers), known)
     };
-    let set = |servers: Servers<'_>, voter_replicas| {
+    let set = |servers: ServerGroup<'_>, voter_replicas| {
         let (config_hash, known) = known_of(servers);
-        statefulset::set(
+        statefulset::stateful_set(
             ensemble,
             servers,
             (voter_replicas, claims),
             (&config_hash, known),
         )
     };
-    Resources {
+    DesiredObjects {
         config: config_map::config_map(ensemble, members, zones),
         peers: services::peers(ensemble),
         client: services::client(ensemble),
         disruption_budget: pdb::voters(ensemble, members),
         network_policy: network_policy::network_policy(ensemble),
-        voters: set(Servers::Voters, voter_replicas),
+        voters: set(ServerGroup::Voters, voter_replicas),
         observer_budget: pdb::observers(ensemble),
         zones: ensemble
             .observers
@@ -195,19 +195,19 @@ pub fn build(
             .observers
             .groups
             .iter()
-            .map(|group| set(Servers::Observers(group), group.replicas))
+            .map(|group| set(ServerGroup::Observers(group), group.replicas))
             .collect(),
         old_services: Vec::new(),
         backup: ensemble.backup.as_ref().map(|_| {
-            let (config_hash, known) = known_of(Servers::Backup);
+            let (config_hash, known) = known_of(ServerGroup::Backup);
             // The backup observer holds only a copy of the data, so its volumes need not be retained.
-            let claims = Claims {
+            let claims = ClaimSettings {
                 when_deleted: Retention::Delete,
-                ..Claims::wanted(ensemble)
+                ..ClaimSettings::from_spec(ensemble)
             };
-            statefulset::set(
+            statefulset::stateful_set(
                 ensemble,
-                Servers::Backup,
+                ServerGroup::Backup,
                 (1, &claims),
                 (&config_hash, known),
             )
@@ -223,10 +223,10 @@ pub(super) fn fingerprint_of(object: &impl serde::Serialize) -> String {
 /// Returns the fingerprint of the desired pod template of a server group.
 pub fn template_fingerprint(
     ensemble: &ValidatedEnsemble,
-    servers: Servers<'_>,
+    servers: ServerGroup<'_>,
     config_hashes: &ConfigHashes,
 ) -> String {
-    let config_hash = config_hashes.of(ensemble, servers);
+    let config_hash = config_hashes.for_group(ensemble, servers);
     fingerprint::of_json(&statefulset::pod_template(ensemble, servers, &config_hash))
 }
 

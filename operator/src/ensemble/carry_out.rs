@@ -11,22 +11,24 @@ use tokio::time::timeout;
 
 use super::build::server_line;
 use super::context::Context;
-use super::delete::{DELETE_WITHIN, Deletion, delete};
-use super::error::{Called, ReconcileError};
-use super::plan::{Place, Step};
+use super::delete::{DELETE_TIMEOUT, Deletion, delete};
+use super::error::{ApiResultExt, ReconcileError};
+use super::plan::{Step, TargetServer};
 use super::validate::ValidatedEnsemble;
-use crate::members::{Beginning, Change, ConfigVersion, Credential, Members, VoteRequest};
+use crate::members::{
+    BootstrapRequest, ConfigVersion, Credential, Members, MembershipChange, VoteRequest,
+};
 use crate::quantity::Size;
 
 /// Result of executing a plan step.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum StepOutcome {
     /// The step succeeded.
     Done,
     /// The target object changed or disappeared after planning, so the step was skipped. The next reconcile replans.
-    Overtaken,
+    Stale,
     /// A server or the API server rejected the step or did not respond. Holds the error message.
-    Refused(String),
+    Failed(String),
 }
 
 /// Executes a step after confirming that this operator still holds the Lease.
@@ -35,16 +37,16 @@ pub(super) enum Outcome {
 ///
 /// Fails if the Lease is lost, or on an API server error that does not map to a `StepOutcome`.
 #[expect(clippy::too_many_lines, reason = "one arm per step")]
-pub(super) async fn carry_out<M: Members>(
+pub(super) async fn execute_step<M: Members>(
     context: &Context<M>,
     ensemble: &ValidatedEnsemble,
     step: &Step,
-) -> Result<Outcome, ReconcileError> {
+) -> Result<StepOutcome, ReconcileError> {
     context.leadership.confirm().await?;
     let credential = context.defaults.key.credential(&ensemble.owner.uid);
     let outcome = match step {
-        Step::Form { servers, restored } => {
-            form(context, ensemble, &credential, (servers, *restored)).await
+        Step::Bootstrap { servers, restored } => {
+            bootstrap(context, ensemble, &credential, (servers, *restored)).await
         }
         Step::Restart { pod, uid, .. } => {
             delete_pod(&context.client, &ensemble.namespace, pod, uid).await?
@@ -103,12 +105,12 @@ pub(super) async fn carry_out<M: Members>(
                 .move_vote(server.ip, &credential, request)
                 .await
             {
-                Ok(()) => Outcome::Done,
-                Err(undone) => Outcome::Refused(format!("{}: {undone}", server.pod)),
+                Ok(()) => StepOutcome::Done,
+                Err(undone) => StepOutcome::Failed(format!("{}: {undone}", server.pod)),
             }
         }
         Step::FinishMigration { via, from, leaving } => {
-            let ids = ensemble.founders().voters.into_iter();
+            let ids = ensemble.initial_membership().voters.into_iter();
             let joining = ids.map(|id| server_line(ensemble, id)).collect();
             reconfigure(context, &credential, via, *from, joining, leaving.clone()).await
         }
@@ -121,34 +123,34 @@ pub(super) async fn carry_out<M: Members>(
     Ok(outcome)
 }
 
-fn log(ensemble: &ValidatedEnsemble, step: &Step, outcome: &Outcome) {
+fn log(ensemble: &ValidatedEnsemble, step: &Step, outcome: &StepOutcome) {
     match outcome {
-        Outcome::Done => tracing::info!(ensemble = %ensemble.name,
+        StepOutcome::Done => tracing::info!(ensemble = %ensemble.name,
             namespace = %ensemble.namespace, reason = step.reason(), "{}", step.text()),
-        Outcome::Overtaken => tracing::info!(ensemble = %ensemble.name,
+        StepOutcome::Stale => tracing::info!(ensemble = %ensemble.name,
             namespace = %ensemble.namespace, reason = step.reason(), "skipped, because the object changed in the \
                                                                       meantime: {}", step.text()),
-        Outcome::Refused(why) => tracing::warn!(ensemble = %ensemble.name,
+        StepOutcome::Failed(why) => tracing::warn!(ensemble = %ensemble.name,
             namespace = %ensemble.namespace, reason = step.reason(), why, "failed: {}",
             step.text()),
     }
 }
 
 /// Sends the bootstrap request to all `servers` concurrently. A failure on one server does not roll back the others.
-async fn form<M: Members>(
+async fn bootstrap<M: Members>(
     context: &Context<M>,
     ensemble: &ValidatedEnsemble,
     credential: &Credential,
-    (servers, restored): (&[Place], bool),
-) -> Outcome {
+    (servers, restored): (&[TargetServer], bool),
+) -> StepOutcome {
     let reported = servers.iter().map(async |server| {
-        let beginning = Beginning {
+        let request = BootstrapRequest {
             ensemble_id: &ensemble.ensemble_id,
             instance_id: &server.instance_id,
             restored,
         };
         let members = &context.members;
-        let reported = members.form(server.ip, credential, beginning).await;
+        let reported = members.bootstrap(server.ip, credential, request).await;
         reported.map_err(|undone| format!("{}: {undone}", server.pod))
     });
     let refusals: Vec<String> = join_all(reported)
@@ -157,29 +159,29 @@ async fn form<M: Members>(
         .filter_map(Result::err)
         .collect();
     if refusals.is_empty() {
-        Outcome::Done
+        StepOutcome::Done
     } else {
-        Outcome::Refused(refusals.join("; "))
+        StepOutcome::Failed(refusals.join("; "))
     }
 }
 
 async fn reconfigure<M: Members>(
     context: &Context<M>,
     credential: &Credential,
-    via: &Place,
+    via: &TargetServer,
     from: ConfigVersion,
     joining: Vec<String>,
     leaving: Vec<u8>,
-) -> Outcome {
-    let change = Change {
+) -> StepOutcome {
+    let change = MembershipChange {
         from_version: from.to_string(),
         joining,
         leaving,
     };
     let members = &context.members;
     match members.reconfigure(via.ip, credential, &change).await {
-        Ok(()) => Outcome::Done,
-        Err(undone) => Outcome::Refused(format!("{}: {undone}", via.pod)),
+        Ok(()) => StepOutcome::Done,
+        Err(undone) => StepOutcome::Failed(format!("{}: {undone}", via.pod)),
     }
 }
 
@@ -189,7 +191,7 @@ async fn grow_volume(
     namespace: &str,
     (claim, version): (&str, &str),
     size: &Size,
-) -> Result<Outcome, ReconcileError> {
+) -> Result<StepOutcome, ReconcileError> {
     let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
     let patch = serde_json::json!({
         "metadata": {"resourceVersion": version},
@@ -198,7 +200,7 @@ async fn grow_volume(
     let patched = api
         .patch(claim, &PatchParams::default(), &Patch::Merge(patch))
         .await;
-    outcome_of(patched).called("patch the claim of a volume")
+    outcome_of(patched).api_context("patch the claim of a volume")
 }
 
 /// Scales the StatefulSet being migrated from so that it runs exactly the servers `ids`, if it still has the observed
@@ -211,7 +213,7 @@ async fn scale(
     namespace: &str,
     (name, version): (&str, &str),
     ids: &BTreeSet<u8>,
-) -> Result<Outcome, ReconcileError> {
+) -> Result<StepOutcome, ReconcileError> {
     let api: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
     let start = ids
         .first()
@@ -225,19 +227,19 @@ async fn scale(
         },
     }));
     let params = PatchParams::default();
-    match timeout(DELETE_WITHIN, api.patch(name, &params, &patch)).await {
-        Ok(patched) => outcome_of(patched).called("scale the old StatefulSet"),
-        Err(_) => Ok(Deletion::Late.into()),
+    match timeout(DELETE_TIMEOUT, api.patch(name, &params, &patch)).await {
+        Ok(patched) => outcome_of(patched).api_context("scale the old StatefulSet"),
+        Err(_) => Ok(Deletion::TimedOut.into()),
     }
 }
 
-fn outcome_of<K>(patched: Result<K, kube::Error>) -> Result<Outcome, kube::Error> {
+fn outcome_of<K>(patched: Result<K, kube::Error>) -> Result<StepOutcome, kube::Error> {
     match patched {
-        Ok(_) => Ok(Outcome::Done),
-        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(Outcome::Overtaken),
+        Ok(_) => Ok(StepOutcome::Done),
+        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(StepOutcome::Stale),
         // A quota or policy rejected the patch. Only this step fails; the reconcile continues.
         Err(kube::Error::Api(status)) if matches!(status.code, 403 | 422) => {
-            Ok(Outcome::Refused(status.message))
+            Ok(StepOutcome::Failed(status.message))
         }
         Err(error) => Err(error),
     }
@@ -248,10 +250,10 @@ async fn delete_pod(
     namespace: &str,
     pod: &str,
     uid: &str,
-) -> Result<Outcome, ReconcileError> {
+) -> Result<StepOutcome, ReconcileError> {
     let api: Api<Pod> = Api::namespaced(client.clone(), namespace);
     let deletion = delete(&api, pod, uid, DeleteParams::default()).await;
-    Ok(deletion.called("delete a pod")?.into())
+    Ok(deletion.api_context("delete a pod")?.into())
 }
 
 /// Deletes a StatefulSet but keeps its pods, if it still has the observed uid and `resourceVersion`.
@@ -260,24 +262,24 @@ async fn orphan_pods(
     namespace: &str,
     name: &str,
     (uid, version): (&str, &str),
-) -> Result<Outcome, ReconcileError> {
+) -> Result<StepOutcome, ReconcileError> {
     let api: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
     let params = DeleteParams::orphan().preconditions(Preconditions {
         uid: Some(uid.to_owned()),
         resource_version: Some(version.to_owned()),
     });
     let deletion = delete(&api, name, uid, params).await;
-    Ok(deletion.called("delete the StatefulSet")?.into())
+    Ok(deletion.api_context("delete the StatefulSet")?.into())
 }
 
-impl From<Deletion> for Outcome {
+impl From<Deletion> for StepOutcome {
     fn from(deletion: Deletion) -> Self {
         match deletion {
             Deletion::Done => Self::Done,
-            Deletion::Overtaken => Self::Overtaken,
-            Deletion::Late => {
-                let within = DELETE_WITHIN.as_secs();
-                Self::Refused(format!("the API server did not answer within {within} s"))
+            Deletion::Stale => Self::Stale,
+            Deletion::TimedOut => {
+                let within = DELETE_TIMEOUT.as_secs();
+                Self::Failed(format!("the API server did not answer within {within} s"))
             }
         }
     }

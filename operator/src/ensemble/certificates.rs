@@ -13,17 +13,17 @@ mod cert_manager;
 mod condition;
 mod decide;
 mod issue;
-mod keeper;
 mod names;
 mod read;
+mod secret_guard;
 mod secrets;
 
-pub use cert_manager::Requested;
+pub use cert_manager::CertManagerState;
 pub use condition::{condition, usable};
-pub use decide::{Cause, Due};
+pub use decide::{CertificateAction, IssueCause};
 pub(super) use names::covers;
-pub use read::{Authority, Certificate, Certificates, Leaf, Seen};
-pub(super) use secrets::{look, look_at_given, look_at_issued, write};
+pub use read::{Authority, CertificateInfo, Certificates, Leaf, SecretState};
+pub(super) use secrets::{fetch_issued, fetch_managed, fetch_provided, write};
 
 use k8s_openapi::jiff::Timestamp;
 
@@ -32,21 +32,21 @@ use super::validate::tls::CertificateSource;
 
 /// Returns the next certificate action that is due. `None` if everything is up to date, the user provides the
 /// certificate, or the ensemble is suspended.
-pub fn due(
+pub fn next_action(
     ensemble: &ValidatedEnsemble,
     seen: Option<&Certificates>,
     now: Timestamp,
-) -> Option<Due> {
+) -> Option<CertificateAction> {
     if ensemble.suspend {
         return None;
     }
     match &ensemble.tls.source {
-        CertificateSource::Own => decide::due(seen?, &names::wanted(ensemble), now),
+        CertificateSource::Operator => decide::next_action(seen?, &names::required(ensemble), now),
         CertificateSource::Secret(_) => None,
         // The issuer or a host name is forbidden. Leave any cert-manager `Certificate` from when it was allowed
         // unchanged.
-        CertificateSource::Issuer(_) if ensemble.forbidden.is_some() => None,
-        CertificateSource::Issuer(_) => decide::request_due(seen?),
+        CertificateSource::Issuer(_) if ensemble.issuing_violation.is_some() => None,
+        CertificateSource::Issuer(_) => decide::next_cert_manager_action(seen?),
     }
 }
 

@@ -7,12 +7,12 @@ use kube::Client;
 use kube::runtime::events::Recorder;
 use quorate_crd::{ZkEnsemble, ZkEnsembleStatus};
 
-use super::apply::Ledger;
+use super::apply::ReconcileCache;
 use super::error::ReconcileError;
-use super::neighbours::Neighbours;
+use super::neighbours::OwnershipTracker;
 use super::status;
-use super::turns::Turns;
-use super::validate::Defaults;
+use super::turns::RolloutGate;
+use super::validate::OperatorSettings;
 use crate::leadership::Leadership;
 use crate::members::Members;
 use crate::metrics::Metrics;
@@ -28,7 +28,7 @@ pub struct Context<M> {
     /// Leader election state; confirms that this operator holds the Lease.
     pub leadership: Arc<Leadership>,
     /// Operator-wide settings and the root key.
-    pub defaults: Defaults,
+    pub defaults: OperatorSettings,
     /// The operator's Prometheus metrics.
     pub metrics: Metrics,
     /// Returns the current time; replaced in tests.
@@ -36,11 +36,11 @@ pub struct Context<M> {
     /// Publishes Kubernetes Events.
     pub recorder: Recorder,
     /// Results of earlier applies and dry runs, used to avoid repeating them.
-    pub ledger: Arc<Ledger>,
+    pub cache: Arc<ReconcileCache>,
     /// Tracks which ensembles are claimed by another operator installation.
-    pub neighbours: Arc<Neighbours>,
+    pub ownership: Arc<OwnershipTracker>,
     /// Limits rollouts caused by an operator upgrade to one ensemble at a time.
-    pub turns: Arc<Turns>,
+    pub rollout_gate: Arc<RolloutGate>,
     /// Records trace spans for reconciles and their outgoing calls.
     pub traces: ReconcileTraces,
 }
@@ -57,7 +57,7 @@ pub(super) fn name_of(object: &ZkEnsemble) -> Result<(&str, &str), ReconcileErro
 }
 
 /// Writes the status if it changed, and returns the up-to-date `ZkEnsemble`.
-pub(super) async fn write<M: Members>(
+pub(super) async fn write_status<M: Members>(
     context: &Context<M>,
     object: ZkEnsemble,
     namespace: &str,

@@ -37,10 +37,10 @@ const CONCURRENCY: u16 = 8;
 
 /// Timeout of one reconcile; leaves room for a reconfiguration, which takes up to 35 s. On expiry the reconcile is
 /// cancelled, as if the operator had been killed, and retried.
-const RECONCILE_WITHIN: Duration = Duration::from_secs(60);
+const RECONCILE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The reconcile context plus each ensemble's count of consecutive failures.
-struct Loop<M> {
+struct ControllerState<M> {
     context: Arc<Context<M>>,
     failures: Mutex<HashMap<String, u32>>,
 }
@@ -51,46 +51,51 @@ pub async fn run<M: Members + Clone>(
     scope: &Scope,
     shutdown: impl Future<Output = ()> + Send + Sync + 'static,
 ) {
-    let state = Arc::new(Loop {
+    let state = Arc::new(ControllerState {
         context,
         failures: Mutex::new(HashMap::new()),
     });
     let shutdown = shutdown.shared();
-    let places = scope.places();
-    let share = CONCURRENCY / u16::try_from(places.len()).unwrap_or(u16::MAX);
-    let loops = places.into_iter().map(|place| {
+    let namespaces = scope.watch_targets();
+    let share = CONCURRENCY / u16::try_from(namespaces.len()).unwrap_or(u16::MAX);
+    let loops = namespaces.into_iter().map(|namespace| {
         let (state, shutdown) = (state.clone(), shutdown.clone());
-        run_in(place, state, share.max(1), shutdown)
+        run_in(namespace, state, share.max(1), shutdown)
     });
     futures::future::join_all(loops).await;
 }
 
 /// Runs the controller for one namespace, or for the whole cluster if `namespace` is `None`.
 async fn run_in<M: Members + Clone>(
-    place: Option<&str>,
-    state: Arc<Loop<M>>,
+    namespace: Option<&str>,
+    state: Arc<ControllerState<M>>,
     concurrency: u16,
     shutdown: impl Future<Output = ()> + Send + Sync + 'static,
 ) {
     let client = &state.context.client.clone();
-    let ours = watcher::Config::default().labels(MANAGED_BY_SELECTOR);
+    let managed = watcher::Config::default().labels(MANAGED_BY_SELECTOR);
     let config = Config::default()
         .debounce(DEBOUNCE)
         .concurrency(concurrency);
     let gone = state.clone();
-    let ensembles = api::<ZkEnsemble>(client, place);
+    let ensembles = api::<ZkEnsemble>(client, namespace);
     Controller::new(ensembles, watcher::Config::default())
         .with_config(config)
-        .owns(api::<StatefulSet>(client, place), ours.clone())
-        .owns(api::<Service>(client, place), ours.clone())
-        .owns(api::<ConfigMap>(client, place), ours.clone())
-        .owns(api::<PodDisruptionBudget>(client, place), ours.clone())
-        .owns(api::<NetworkPolicy>(client, place), ours.clone())
-        .watches(api::<Pod>(client, place), ours, |pod| ensemble_of(&pod))
+        .owns(api::<StatefulSet>(client, namespace), managed.clone())
+        .owns(api::<Service>(client, namespace), managed.clone())
+        .owns(api::<ConfigMap>(client, namespace), managed.clone())
+        .owns(
+            api::<PodDisruptionBudget>(client, namespace),
+            managed.clone(),
+        )
+        .owns(api::<NetworkPolicy>(client, namespace), managed.clone())
+        .watches(api::<Pod>(client, namespace), managed, |pod| {
+            ensemble_of(&pod)
+        })
         .graceful_shutdown_on(shutdown)
         .run(run_one, back_off, state)
         .for_each(|result| {
-            ended(&result, &gone.context.metrics, &gone.failures);
+            handle_result(&result, &gone.context.metrics, &gone.failures);
             std::future::ready(())
         })
         .await;
@@ -98,7 +103,7 @@ async fn run_in<M: Members + Clone>(
 
 /// Handles one result of the controller stream. Errors are logged at debug level only: `back_off` already logs failed
 /// reconciles.
-fn ended<T>(
+fn handle_result<T>(
     result: &Result<T, controller::Error<ReconcileError, watcher::Error>>,
     metrics: &Metrics,
     failures: &Mutex<HashMap<String, u32>>,
@@ -123,7 +128,7 @@ fn ensemble_of(pod: &Pod) -> Option<ObjectRef<ZkEnsemble>> {
 
 async fn run_one<M: Members + Clone>(
     object: Arc<ZkEnsemble>,
-    state: Arc<Loop<M>>,
+    state: Arc<ControllerState<M>>,
 ) -> Result<Action, ReconcileError> {
     let started = Instant::now();
     let namespace = object
@@ -143,13 +148,13 @@ async fn run_one<M: Members + Clone>(
             None => reconcile(context, &namespace, &name).await,
         }
     };
-    let reconcile = within(RECONCILE_WITHIN, reconcile);
+    let reconcile = with_timeout(RECONCILE_TIMEOUT, reconcile);
     let traces = &context.traces;
     let result = traces.reconcile(&namespace, &name, reconcile).await;
     state
         .context
         .metrics
-        .reconciled(started.elapsed(), result.as_ref().err());
+        .record_reconcile(started.elapsed(), result.as_ref().err());
     if result.is_ok() {
         lock(&state.failures).remove(&format!("{namespace}/{name}"));
     }
@@ -157,18 +162,18 @@ async fn run_one<M: Members + Clone>(
 }
 
 /// Cancels a reconcile after `limit`, so that a hung call cannot block the ensemble's later reconciles.
-async fn within<T>(
+async fn with_timeout<T>(
     limit: Duration,
     reconcile: impl Future<Output = Result<T, ReconcileError>>,
 ) -> Result<T, ReconcileError> {
     let ended = tokio::time::timeout(limit, reconcile).await;
-    ended.unwrap_or(Err(ReconcileError::TooLong { after: limit }))
+    ended.unwrap_or(Err(ReconcileError::TimedOut { after: limit }))
 }
 
 fn back_off<M: Members + Clone>(
     object: Arc<ZkEnsemble>,
     error: &ReconcileError,
-    state: Arc<Loop<M>>,
+    state: Arc<ControllerState<M>>,
 ) -> Action {
     let key = format!(
         "{}/{}",
@@ -178,7 +183,7 @@ fn back_off<M: Members + Clone>(
     let mut failures = lock(&state.failures);
     let count = failures.entry(key.clone()).or_insert(0);
     *count = count.saturating_add(1);
-    let wait = wait_after(*count, RandomState::new().hash_one(&key));
+    let wait = backoff_delay(*count, RandomState::new().hash_one(&key));
     tracing::warn!(ensemble = %key, failures = *count, wait_ms = wait.as_millis(), %error,
         "reconcile failed");
     Action::requeue(wait)
@@ -191,7 +196,7 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 
 /// Exponential backoff with jitter: between half and all of the nominal delay, so that ensembles that failed together
 /// do not retry together.
-fn wait_after(failures: u32, random: u64) -> Duration {
+fn backoff_delay(failures: u32, random: u64) -> Duration {
     let doublings = failures.saturating_sub(1).min(16);
     let step = BACKOFF_MIN.saturating_mul(1 << doublings).min(BACKOFF_MAX);
     let half = step / 2;
@@ -202,22 +207,22 @@ fn wait_after(failures: u32, random: u64) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ensemble::status::refusal;
+    use crate::ensemble::status::compose_blocked;
     use crate::fixtures::{ensemble, now};
-    use crate::metrics::View;
+    use crate::metrics::MetricInputs;
 
     #[test]
     fn nothing_is_remembered_of_an_ensemble_that_was_deleted() {
         let metrics = Metrics::new().unwrap();
         let object = ensemble(3);
-        let status = refusal(&object, "InvalidSpec", "for the test", now());
-        metrics.shows(&object, &status, &View::default(), now());
+        let status = compose_blocked(&object, "InvalidSpec", "for the test", now());
+        metrics.update_ensemble(&object, &status, &MetricInputs::default(), now());
         let failures = Mutex::new(HashMap::from([("default/demo".to_owned(), 3)]));
         let shown = || metrics.text().unwrap().contains("zke_");
         let deleted = |name: &str| {
             let object = ObjectRef::<ZkEnsemble>::new(name).within("default");
             let error = controller::Error::ObjectNotFound(Box::new(object.erase()));
-            ended::<()>(&Err(error), &metrics, &failures);
+            handle_result::<()>(&Err(error), &metrics, &failures);
         };
         deleted("other");
         assert!(shown() && !lock(&failures).is_empty());
@@ -229,9 +234,9 @@ mod tests {
     async fn a_reconcile_that_hangs_is_ended_and_tried_again() {
         let limit = Duration::from_millis(5);
         let hangs = std::future::pending::<Result<(), ReconcileError>>();
-        let ended = within(limit, hangs).await.unwrap_err();
+        let ended = with_timeout(limit, hangs).await.unwrap_err();
         assert_eq!(ended.kind(), "too_long");
-        assert!(within(limit, async { Ok(()) }).await.is_ok());
+        assert!(with_timeout(limit, async { Ok(()) }).await.is_ok());
     }
 
     #[test]
@@ -243,7 +248,7 @@ mod tests {
             (40, 10_000, 20_000),
         ] {
             for random in [0, 1, 12345, u64::MAX] {
-                let wait = wait_after(failures, random).as_millis();
+                let wait = backoff_delay(failures, random).as_millis();
                 assert!(
                     (low_ms..=high_ms).contains(&wait),
                     "{failures} failures: {wait} ms"

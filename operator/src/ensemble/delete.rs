@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 /// Timeout of a deletion. Shorter than the Lease duration, because a deletion that arrives late could add to a
 /// disruption started by the next operator.
-pub(super) const DELETE_WITHIN: Duration = Duration::from_secs(5);
+pub(super) const DELETE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Result of a delete request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,9 +18,9 @@ pub(super) enum Deletion {
     /// The API server accepted the deletion.
     Done,
     /// The object was already gone, or its uid or `resourceVersion` no longer matches.
-    Overtaken,
+    Stale,
     /// The API server did not respond in time; the object may or may not be deleted.
-    Late,
+    TimedOut,
 }
 
 /// Deletes the named object if it still has `uid` and, when `params` specifies one, that `resourceVersion`.
@@ -43,12 +43,12 @@ where
         preconditions: Some(preconditions),
         ..params
     };
-    match timeout(DELETE_WITHIN, api.delete(name, &params)).await {
+    match timeout(DELETE_TIMEOUT, api.delete(name, &params)).await {
         Ok(Ok(_)) => Ok(Deletion::Done),
         Ok(Err(kube::Error::Api(status))) if matches!(status.code, 404 | 409) => {
-            Ok(Deletion::Overtaken)
+            Ok(Deletion::Stale)
         }
         Ok(Err(error)) => Err(error),
-        Err(_) => Ok(Deletion::Late),
+        Err(_) => Ok(Deletion::TimedOut),
     }
 }

@@ -13,7 +13,7 @@ use super::validate::ValidatedEnsemble;
 pub struct Exposure {
     ports: Vec<ClientPort>,
     /// IP addresses and host names from the Service's load balancer status.
-    outside: Vec<String>,
+    external_hosts: Vec<String>,
 }
 
 /// One client port of a Service, plaintext or TLS.
@@ -22,18 +22,18 @@ struct ClientPort {
     tls: bool,
     number: i32,
     /// The `nodePort` that routes to this port, if one is allocated.
-    node: Option<i32>,
+    node_port: Option<i32>,
 }
 
 impl Exposure {
     /// Returns the name of a Service together with its ports and external addresses.
-    pub(super) fn of(service: &Service) -> Option<(String, Self)> {
+    pub(super) fn from_service(service: &Service) -> Option<(String, Self)> {
         let name = service.metadata.name.clone()?;
         let ports = service.spec.as_ref()?.ports.iter().flatten();
         let ports = ports.map(|port| ClientPort {
             tls: port.name.as_deref() == Some(SECURE_CLIENT),
             number: port.port,
-            node: port.node_port.filter(|number| *number > 0),
+            node_port: port.node_port.filter(|number| *number > 0),
         });
         let balancer = service
             .status
@@ -50,7 +50,13 @@ impl Exposure {
             outside.filter_map(|one| one.hostname.clone().or(one.ip.as_ref().map(bracketed)));
         let ports = ports.collect();
         let outside = outside.collect();
-        Some((name, Self { ports, outside }))
+        Some((
+            name,
+            Self {
+                ports,
+                external_hosts: outside,
+            },
+        ))
     }
 
     fn port(&self, tls: bool) -> Option<ClientPort> {
@@ -78,7 +84,7 @@ pub(super) fn endpoints(
             ListenerType::LoadBalancer => {
                 let given = services
                     .get(&service)
-                    .map(|exposure| exposure.outside.clone());
+                    .map(|exposure| exposure.external_hosts.clone());
                 (service, given.unwrap_or_default())
             }
         }
@@ -105,8 +111,8 @@ fn endpoint(service: String, hosts: &[String], exposure: &Exposure) -> Endpoint 
         service,
         plain: plain.and_then(connect),
         tls: tls.and_then(connect),
-        plain_node_port: plain.and_then(|port| port.node),
-        tls_node_port: tls.and_then(|port| port.node),
+        plain_node_port: plain.and_then(|port| port.node_port),
+        tls_node_port: tls.and_then(|port| port.node_port),
     }
 }
 
@@ -129,7 +135,7 @@ mod tests {
             "status": status,
         }))
         .unwrap();
-        Exposure::of(&service).unwrap()
+        Exposure::from_service(&service).unwrap()
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub enum ReconcileError {
     },
     /// The reconcile exceeded its timeout and was cancelled.
     #[error("not finished after {} s: the API server or the servers answer too slowly", after.as_secs())]
-    TooLong {
+    TimedOut {
         /// The timeout that expired.
         after: Duration,
     },
@@ -57,7 +57,7 @@ impl ReconcileError {
     }
 
     /// Whether the call failed because the namespace is being deleted and accepts no new objects.
-    pub fn is_of_terminating_namespace(&self) -> bool {
+    pub fn is_namespace_terminating(&self) -> bool {
         let Self::Api { source, .. } = self else {
             return false;
         };
@@ -68,7 +68,7 @@ impl ReconcileError {
     }
 
     /// Whether the write failed because the installed CRD is too old to declare one of the written fields.
-    pub fn is_of_older_crd(&self) -> bool {
+    pub fn is_crd_outdated(&self) -> bool {
         let Self::Api { source, .. } = self else {
             return false;
         };
@@ -80,11 +80,11 @@ impl ReconcileError {
 
     /// Whether the status may still be written after this error: there is no sign of a lost Lease, stale observations
     /// or a terminating namespace.
-    pub fn leaves_status(&self) -> bool {
+    pub fn allows_status_write(&self) -> bool {
         match self {
-            Self::Api { .. } => !self.is_conflict() && !self.is_of_terminating_namespace(),
+            Self::Api { .. } => !self.is_conflict() && !self.is_namespace_terminating(),
             Self::Certificate(_) => true,
-            Self::NotLeading { .. } | Self::TooLong { .. } | Self::Incomplete(_) => false,
+            Self::NotLeading { .. } | Self::TimedOut { .. } | Self::Incomplete(_) => false,
         }
     }
 
@@ -93,7 +93,7 @@ impl ReconcileError {
         let source = match self {
             Self::Api { source, .. } => source,
             Self::NotLeading { .. } => return "not_leading",
-            Self::TooLong { .. } => return "too_long",
+            Self::TimedOut { .. } => return "too_long",
             Self::Certificate(_) => return "certificate",
             Self::Incomplete(_) => return "incomplete",
         };
@@ -116,13 +116,13 @@ pub(super) fn is_terminating(status: &Status) -> bool {
 }
 
 /// Extension trait that converts a `kube::Error` into a `ReconcileError` naming the failed call.
-pub(crate) trait Called<T> {
+pub(crate) trait ApiResultExt<T> {
     /// Wraps an error in `ReconcileError::Api`, with `call` as the description of the request.
-    fn called(self, call: &'static str) -> Result<T, ReconcileError>;
+    fn api_context(self, call: &'static str) -> Result<T, ReconcileError>;
 }
 
-impl<T> Called<T> for Result<T, kube::Error> {
-    fn called(self, call: &'static str) -> Result<T, ReconcileError> {
+impl<T> ApiResultExt<T> for Result<T, kube::Error> {
+    fn api_context(self, call: &'static str) -> Result<T, ReconcileError> {
         self.map_err(|source| ReconcileError::Api {
             call,
             source: Box::new(source),
@@ -145,12 +145,12 @@ mod tests {
             });
             let status: kube::core::Status = serde_json::from_value(status).unwrap();
             Err::<(), _>(kube::Error::Api(Box::new(status)))
-                .called("apply")
+                .api_context("apply")
                 .unwrap_err()
         };
-        assert!(refused("NamespaceTerminating").is_of_terminating_namespace());
+        assert!(refused("NamespaceTerminating").is_namespace_terminating());
         let forbidden = refused("other");
-        assert!(!forbidden.is_of_terminating_namespace());
+        assert!(!forbidden.is_namespace_terminating());
         assert_eq!(forbidden.kind(), "forbidden");
     }
 }

@@ -6,12 +6,12 @@ use kube::runtime::events::{Event, EventType, Recorder};
 use kube::{Resource, ResourceExt};
 use quorate_crd::{Recovery, ZkEnsemble};
 
-use super::carry_out::Outcome;
-use super::certificates::Due;
+use super::carry_out::StepOutcome;
+use super::certificates::CertificateAction;
 use super::plan::Step;
 use super::refusals::Refusal;
-use super::status::News;
-use super::undone::Undone;
+use super::status::Incident;
+use super::undone::RevertedChange;
 
 /// Kind of the related object of most Events.
 const POD: &str = "Pod";
@@ -20,16 +20,16 @@ const POD: &str = "Pod";
 const NOTE_LEN_MAX: usize = 1024;
 
 /// Publishes an Event for a step that succeeded or failed; none for a step skipped as stale.
-pub(super) async fn stepped(
+pub(super) async fn publish_step(
     recorder: &Recorder,
     object: &ZkEnsemble,
     step: &Step,
-    outcome: &Outcome,
+    outcome: &StepOutcome,
 ) {
     let (type_, note) = match outcome {
-        Outcome::Done => (EventType::Normal, step.text()),
-        Outcome::Refused(why) => (EventType::Warning, format!("{}: {why}", step.text())),
-        Outcome::Overtaken => return,
+        StepOutcome::Done => (EventType::Normal, step.text()),
+        StepOutcome::Failed(why) => (EventType::Warning, format!("{}: {why}", step.text())),
+        StepOutcome::Stale => return,
     };
     let event = Event {
         type_,
@@ -37,27 +37,35 @@ pub(super) async fn stepped(
         note: Some(note),
         action: action(step),
         // A series of repeated Events keeps its first note. Naming the pod gives each pod its own series.
-        secondary: step.pod().map(|pod| reference(object, POD, pod)),
+        secondary: step.pod().map(|pod| related_object(object, POD, pod)),
     };
     publish(recorder, object, event).await;
 }
 
 /// Publishes a warning Event for each server incident, such as a crash or an eviction.
-pub(super) async fn happened(recorder: &Recorder, object: &ZkEnsemble, news: &[News]) {
-    for one in news {
+pub(super) async fn publish_incidents(
+    recorder: &Recorder,
+    object: &ZkEnsemble,
+    incidents: &[Incident],
+) {
+    for incident in incidents {
         let event = Event {
             type_: EventType::Warning,
-            reason: one.reason.to_owned(),
-            note: Some(one.text.clone()),
+            reason: incident.reason.to_owned(),
+            note: Some(incident.text.clone()),
             action: "Observe".to_owned(),
-            secondary: Some(reference(object, POD, &one.pod)),
+            secondary: Some(related_object(object, POD, &incident.pod)),
         };
         publish(recorder, object, event).await;
     }
 }
 
 /// Publishes an Event for a CA or certificate that was created, renewed or requested.
-pub(super) async fn issued(recorder: &Recorder, object: &ZkEnsemble, due: Due) {
+pub(super) async fn publish_certificate(
+    recorder: &Recorder,
+    object: &ZkEnsemble,
+    due: CertificateAction,
+) {
     let event = Event {
         type_: EventType::Normal,
         reason: due.reason().to_owned(),
@@ -69,7 +77,7 @@ pub(super) async fn issued(recorder: &Recorder, object: &ZkEnsemble, due: Due) {
 }
 
 /// Publishes a warning Event that explains why the operator leaves the ensemble unchanged.
-pub(super) async fn refused(
+pub(super) async fn publish_blocked(
     recorder: &Recorder,
     object: &ZkEnsemble,
     reason: &'static str,
@@ -86,7 +94,7 @@ pub(super) async fn refused(
 }
 
 /// Publishes a warning Event when a request to recover from quorum loss is accepted or refused.
-pub(super) async fn recovered(recorder: &Recorder, object: &ZkEnsemble, decided: &Recovery) {
+pub(super) async fn publish_recovery(recorder: &Recorder, object: &ZkEnsemble, decided: &Recovery) {
     let (reason, note) = match (&decided.refused, &decided.from, &decided.zxid) {
         (Some(why), ..) => ("RecoveryRefused", why.clone()),
         (None, Some(from), Some(zxid)) => {
@@ -108,7 +116,7 @@ pub(super) async fn recovered(recorder: &Recorder, object: &ZkEnsemble, decided:
 }
 
 /// Publishes a warning Event for an object that the API server rejected.
-pub(super) async fn not_taken(recorder: &Recorder, object: &ZkEnsemble, refusal: &Refusal) {
+pub(super) async fn publish_refusal(recorder: &Recorder, object: &ZkEnsemble, refusal: &Refusal) {
     let event = Event {
         type_: EventType::Warning,
         reason: refusal.reason.to_owned(),
@@ -118,14 +126,18 @@ pub(super) async fn not_taken(recorder: &Recorder, object: &ZkEnsemble, refusal:
             Some(field) => format!("Apply {field}"),
             None => "Apply".to_owned(),
         },
-        secondary: Some(reference(object, &refusal.kind, &refusal.name)),
+        secondary: Some(related_object(object, &refusal.kind, &refusal.name)),
     };
     publish(recorder, object, event).await;
 }
 
 /// Publishes a warning Event when the operator reverted another writer's change to an object.
-pub(super) async fn undone(recorder: &Recorder, object: &ZkEnsemble, undone: &Undone) {
-    let Undone { kind, name, fields } = undone;
+pub(super) async fn publish_revert(
+    recorder: &Recorder,
+    object: &ZkEnsemble,
+    undone: &RevertedChange,
+) {
+    let RevertedChange { kind, name, fields } = undone;
     let fields: Vec<String> = fields
         .iter()
         .map(|(field, who)| format!("{field} ({who})"))
@@ -138,13 +150,13 @@ pub(super) async fn undone(recorder: &Recorder, object: &ZkEnsemble, undone: &Un
             fields.join(", ")
         )),
         action: "Restore".to_owned(),
-        secondary: Some(reference(object, kind, name)),
+        secondary: Some(related_object(object, kind, name)),
     };
     publish(recorder, object, event).await;
 }
 
 /// Builds a reference to an object in the ensemble's namespace, for an Event's `related` field.
-fn reference(ensemble: &ZkEnsemble, kind: &str, name: &str) -> ObjectReference {
+fn related_object(ensemble: &ZkEnsemble, kind: &str, name: &str) -> ObjectReference {
     ObjectReference {
         api_version: (kind == POD).then(|| "v1".to_owned()),
         kind: Some(kind.to_owned()),
@@ -158,7 +170,7 @@ fn reference(ensemble: &ZkEnsemble, kind: &str, name: &str) -> ObjectReference {
 /// notes need different actions.
 fn action(step: &Step) -> String {
     let action = match step {
-        Step::Form { .. } => "Form",
+        Step::Bootstrap { .. } => "Form",
         Step::Restart { .. } => "Restart",
         Step::AddVoter { .. }
         | Step::ReplaceVoter { .. }

@@ -25,7 +25,7 @@ impl Membership {
     }
 
     /// Returns a copy with the given voters, the same version and no server lines.
-    pub fn with(&self, voters: BTreeSet<u8>) -> Self {
+    pub fn with_voters(&self, voters: BTreeSet<u8>) -> Self {
         Self {
             version: self.version,
             voters,

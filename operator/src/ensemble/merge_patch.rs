@@ -7,7 +7,7 @@ use kube::api::{Api, Patch, PatchParams};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::error::{Called, ReconcileError};
+use super::error::{ApiResultExt, ReconcileError};
 use super::refusals::Refusal;
 
 /// Sends a JSON merge patch, and returns the `Refusal` if the API server rejects it. A deleted object is ignored.
@@ -29,7 +29,7 @@ where
     if matches!(&patched, Err(kube::Error::Api(status)) if status.code == 404) {
         return Ok(None);
     }
-    match patched.called(call) {
+    match patched.api_context(call) {
         Ok(_) => Ok(None),
         Err(error) => Refusal::from_error(error, &K::kind(&()), name).map(Some),
     }

@@ -13,114 +13,124 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 use k8s_openapi::jiff::Timestamp;
-use quorate_crd::WorkingOperator;
+use quorate_crd::ManagingOperator;
 
 /// Seconds that an ensemble's owner has to respond to a challenge before another operator takes over. Longer than a
 /// reconcile, and than a Lease failover between the owner's replicas.
-pub(super) const ANSWER_WITHIN_S: i64 = 90;
+pub(super) const CHALLENGE_TIMEOUT_S: i64 = 90;
 
 /// Seconds to wait, after finding another operator active, before challenging it again.
-const ASK_AGAIN_S: i64 = 300;
+const CHALLENGE_INTERVAL_S: i64 = 300;
 
 /// This operator's ownership state for each ensemble, by uid. Held in memory only, so a pending challenge's timeout
 /// starts over after a restart.
 #[derive(Debug, Default)]
-pub struct Neighbours(Mutex<BTreeMap<String, Seen>>);
+pub struct OwnershipTracker(Mutex<BTreeMap<String, OwnershipState>>);
 
 /// This operator's latest knowledge of who manages one ensemble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Seen {
+pub(super) enum OwnershipState {
     /// `status.operator` names this operator.
-    Mine,
+    Owned,
     /// This operator's challenge to the owner has been pending since the given time.
-    Asked(Timestamp),
+    Challenging(Timestamp),
     /// Another operator was found to be active at the given time.
-    Works(Timestamp),
+    OtherActive(Timestamp),
     /// The installed CRD is too old to have `status.operator`.
-    NoMarks,
+    Unsupported,
 }
 
 /// The action to take after reading the claim in `status.operator`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Turn {
+pub(super) enum OwnershipAction {
     /// Reconcile the ensemble; no claim needs to be written.
-    Works,
+    Manage,
     /// Write this claim to `status.operator`, then reconcile the ensemble.
-    Marks(WorkingOperator),
+    Claim(ManagingOperator),
     /// Write this challenge to `status.operator`, and do not reconcile the ensemble.
-    Asks(WorkingOperator),
+    Challenge(ManagingOperator),
     /// Leave the ensemble alone for `seconds`. `is_new` is set if the other operator was only just found to be active.
-    KeepsAway { seconds: i64, news: bool },
+    Wait { seconds: i64, is_new: bool },
 }
 
 pub(super) fn decide(
     me: &str,
-    mark: Option<&WorkingOperator>,
-    seen: &mut Option<Seen>,
+    claim: Option<&ManagingOperator>,
+    seen: &mut Option<OwnershipState>,
     now: Timestamp,
-) -> Turn {
+) -> OwnershipAction {
     let passed = |since: Timestamp| now.as_second() - since.as_second();
-    let mine = || WorkingOperator {
+    let mine = || ManagingOperator {
         lease: me.to_owned(),
         asked_by: None,
     };
-    if let Some(mark) = mark.filter(|mark| mark.lease == me) {
-        *seen = Some(Seen::Mine);
-        return match mark.asked_by {
-            Some(_) => Turn::Marks(mine()),
-            None => Turn::Works,
+    if let Some(claim) = claim.filter(|mark| mark.lease == me) {
+        *seen = Some(OwnershipState::Owned);
+        return match claim.asked_by {
+            Some(_) => OwnershipAction::Claim(mine()),
+            None => OwnershipAction::Manage,
         };
     }
-    let asks = mark.and_then(|mark| mark.asked_by.as_deref()) == Some(me);
-    match (mark, *seen) {
-        (None, Some(Seen::NoMarks)) => Turn::Works,
-        (None, None | Some(Seen::Asked(_))) => Turn::Marks(mine()),
+    let is_challenging = claim.and_then(|mark| mark.asked_by.as_deref()) == Some(me);
+    match (claim, *seen) {
+        (None, Some(OwnershipState::Unsupported)) => OwnershipAction::Manage,
+        (None, None | Some(OwnershipState::Challenging(_))) => OwnershipAction::Claim(mine()),
         // Another operator was recently found active: neither claim nor challenge until the interval has passed.
-        (_, Some(Seen::Works(since))) if passed(since) < ASK_AGAIN_S => Turn::KeepsAway {
-            seconds: ASK_AGAIN_S - passed(since),
-            news: false,
-        },
-        (None, Some(Seen::Works(_))) => {
+        (_, Some(OwnershipState::OtherActive(since))) if passed(since) < CHALLENGE_INTERVAL_S => {
+            OwnershipAction::Wait {
+                seconds: CHALLENGE_INTERVAL_S - passed(since),
+                is_new: false,
+            }
+        }
+        (None, Some(OwnershipState::OtherActive(_))) => {
             *seen = None;
-            Turn::Marks(mine())
+            OwnershipAction::Claim(mine())
         }
-        (Some(_), Some(Seen::Asked(since))) if asks => {
-            let left = ANSWER_WITHIN_S - passed(since);
+        (Some(_), Some(OwnershipState::Challenging(since))) if is_challenging => {
+            let left = CHALLENGE_TIMEOUT_S - passed(since);
             if left <= 0 {
-                return Turn::Marks(mine());
+                return OwnershipAction::Claim(mine());
             }
-            Turn::KeepsAway {
+            OwnershipAction::Wait {
                 seconds: left,
-                news: false,
+                is_new: false,
             }
         }
-        (Some(_), _) if asks => {
-            *seen = Some(Seen::Asked(now));
-            Turn::KeepsAway {
-                seconds: ANSWER_WITHIN_S,
-                news: false,
+        (Some(_), _) if is_challenging => {
+            *seen = Some(OwnershipState::Challenging(now));
+            OwnershipAction::Wait {
+                seconds: CHALLENGE_TIMEOUT_S,
+                is_new: false,
             }
         }
         // Another operator is active: it removed this operator's claim or responded to its challenge.
-        (None, Some(Seen::Mine)) | (Some(_), Some(Seen::Asked(_))) => {
-            *seen = Some(Seen::Works(now));
-            Turn::KeepsAway {
-                seconds: ASK_AGAIN_S,
-                news: true,
+        (None, Some(OwnershipState::Owned)) | (Some(_), Some(OwnershipState::Challenging(_))) => {
+            *seen = Some(OwnershipState::OtherActive(now));
+            OwnershipAction::Wait {
+                seconds: CHALLENGE_INTERVAL_S,
+                is_new: true,
             }
         }
-        (Some(mark), None | Some(Seen::Mine | Seen::Works(_) | Seen::NoMarks)) => {
-            *seen = Some(Seen::Asked(now));
-            Turn::Asks(WorkingOperator {
-                lease: mark.lease.clone(),
+        (
+            Some(claim),
+            None
+            | Some(
+                OwnershipState::Owned
+                | OwnershipState::OtherActive(_)
+                | OwnershipState::Unsupported,
+            ),
+        ) => {
+            *seen = Some(OwnershipState::Challenging(now));
+            OwnershipAction::Challenge(ManagingOperator {
+                lease: claim.lease.clone(),
                 asked_by: Some(me.to_owned()),
             })
         }
     }
 }
 
-impl Neighbours {
-    pub(super) fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, Seen>> {
+impl OwnershipTracker {
+    pub(super) fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, OwnershipState>> {
         // Ignore poisoning: a panic cannot leave the map inconsistent.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -133,27 +143,27 @@ mod tests {
 
     /// Two simulated operators that share one ensemble's `status.operator`.
     struct Pair {
-        mark: Option<WorkingOperator>,
-        seen: [Option<Seen>; 2],
+        claim: Option<ManagingOperator>,
+        seen: [Option<OwnershipState>; 2],
     }
 
     impl Pair {
         /// Runs the ownership decision of operator `who` at second `at`. Returns whether it manages the ensemble.
-        fn looks(&mut self, who: usize, at: i64) -> bool {
+        fn reconcile(&mut self, who: usize, at: i64) -> bool {
             let me = ["a/x", "b/y"][who];
             let now = seconds_ago(10_000 - at);
-            match decide(me, self.mark.as_ref(), &mut self.seen[who], now) {
-                Turn::Works => true,
-                Turn::Marks(mark) => {
-                    self.mark = Some(mark);
-                    self.seen[who] = Some(Seen::Mine);
+            match decide(me, self.claim.as_ref(), &mut self.seen[who], now) {
+                OwnershipAction::Manage => true,
+                OwnershipAction::Claim(mark) => {
+                    self.claim = Some(mark);
+                    self.seen[who] = Some(OwnershipState::Owned);
                     true
                 }
-                Turn::Asks(mark) => {
-                    self.mark = Some(mark);
+                OwnershipAction::Challenge(mark) => {
+                    self.claim = Some(mark);
                     false
                 }
-                Turn::KeepsAway { .. } => false,
+                OwnershipAction::Wait { .. } => false,
             }
         }
     }
@@ -161,25 +171,28 @@ mod tests {
     #[test]
     fn one_works_and_the_other_takes_over_when_it_is_gone() {
         let (mark, seen) = (None, [None; 2]);
-        let mut pair = Pair { mark, seen };
+        let mut pair = Pair { claim: mark, seen };
         for at in (0..3000).step_by(10) {
-            assert!(pair.looks(0, at), "{at}");
-            assert!(!pair.looks(1, at), "{at}");
+            assert!(pair.reconcile(0, at), "{at}");
+            assert!(!pair.reconcile(1, at), "{at}");
         }
-        let taken = (3000..9000).step_by(10).find(|at| pair.looks(1, *at));
+        let taken = (3000..9000).step_by(10).find(|at| pair.reconcile(1, *at));
         let taken = taken.expect("it takes over") - 3000;
-        assert!((ANSWER_WITHIN_S..=ASK_AGAIN_S + ANSWER_WITHIN_S + 10).contains(&taken));
-        assert!(!pair.looks(0, 9000), "and keeps what it has");
+        assert!(
+            (CHALLENGE_TIMEOUT_S..=CHALLENGE_INTERVAL_S + CHALLENGE_TIMEOUT_S + 10)
+                .contains(&taken)
+        );
+        assert!(!pair.reconcile(0, 9000), "and keeps what it has");
     }
 
     #[test]
     fn one_keeps_away_from_another_that_knows_no_marks() {
         let (mark, seen) = (None, [None; 2]);
-        let mut pair = Pair { mark, seen };
+        let mut pair = Pair { claim: mark, seen };
         let mut worked = 0;
         for at in (0..3000).step_by(10) {
-            worked += u32::from(pair.looks(0, at));
-            pair.mark = None;
+            worked += u32::from(pair.reconcile(0, at));
+            pair.claim = None;
         }
         assert!((1..=20).contains(&worked), "{worked} of 300");
     }

@@ -6,10 +6,10 @@
 
 mod changes;
 mod containers;
-mod departures;
 mod fence;
 mod old;
 mod old_services;
+mod outages;
 mod pods;
 mod prune;
 mod sets;
@@ -31,24 +31,24 @@ use quorate_crd::ZkEnsemble;
 use serde::de::DeserializeOwned;
 
 pub use self::containers::Fault;
-pub use self::departures::Departure;
 #[cfg(test)]
 pub(super) use self::fence::REFUSAL as FENCE_REFUSAL;
 pub use self::old::{OldEnsemble, OldPod, OldSet};
 #[cfg(test)]
 pub(super) use self::old_services::old_services;
-pub use self::old_services::{OLD_SELECTOR_ANNOTATION, OldService, Selector};
+pub use self::old_services::{OLD_SELECTOR_ANNOTATION, OldService, ServiceSelector};
+pub use self::outages::OutageCause;
 pub use self::pods::ServerPod;
 use self::pods::pods_of;
 use self::prune::to_prune;
 pub use self::prune::{Prunable, PrunableKind};
 pub use self::sets::{ServerSet, SetIdentity};
-pub use self::volumes::{ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, Origin, ServerVolume};
+pub use self::volumes::{ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, ServerVolume, VolumeOrigin};
 use super::build::ensemble_selector;
 use super::certificates;
 use super::certificates::Certificates;
 use super::endpoints::Exposure;
-use super::error::{Called, ReconcileError};
+use super::error::{ApiResultExt, ReconcileError};
 use super::membership::VOTER_ID_MAX;
 use super::validate::ValidatedEnsemble;
 use super::validate::backup::BACKUP_ID;
@@ -72,7 +72,7 @@ pub struct Observed {
     /// Separate transaction log volumes of the voters, by server id.
     pub log_volumes: BTreeMap<u8, ServerVolume>,
     /// Names of the voters' PersistentVolumeClaims that are being deleted.
-    pub leaving_claims: Vec<String>,
+    pub terminating_claims: Vec<String>,
     /// Observers by zone, for the zones in the spec and the former zones that the status still lists.
     pub observers: BTreeMap<String, ObserverPods>,
     /// The backup server and its upload agent.
@@ -90,7 +90,7 @@ pub struct Observed {
     /// Objects that have a name the ensemble needs but are not owned by it, as "Kind name".
     pub foreign: Vec<String>,
     /// Objects of a deleted ensemble of the same name that await garbage collection, as "Kind name".
-    pub of_earlier: Vec<String>,
+    pub owned_by_predecessor: Vec<String>,
 }
 
 /// The StatefulSet and the pods of the observers in one zone.
@@ -110,7 +110,7 @@ pub struct BackupPod {
     /// The pod of the backup server, if it exists.
     pub pod: Option<ServerPod>,
     /// Exit code and termination message of the backup agent's last exit, if that exit was a failure.
-    pub end: Option<String>,
+    pub agent_exit: Option<String>,
     /// The backup agent's status report; `None` if the agent did not answer.
     pub report: Option<BackupPage>,
 }
@@ -126,7 +126,7 @@ pub async fn object(
     name: &str,
 ) -> Result<Option<ZkEnsemble>, ReconcileError> {
     let api: Api<ZkEnsemble> = Api::namespaced(client.clone(), namespace);
-    let object = api.get_opt(name).await.called("get the ZkEnsemble")?;
+    let object = api.get_opt(name).await.api_context("get the ZkEnsemble")?;
     Ok(object.filter(|object| object.metadata.deletion_timestamp.is_none()))
 }
 
@@ -150,16 +150,16 @@ pub async fn cluster<M: Members>(
         volumes::volumes(client, ensemble),
         certificates(client, ensemble),
     )?;
-    let mut found = Found::default();
+    let mut found = ObjectOwners::default();
     for (what, metadata) in others.into_iter().chain(of_tls) {
-        found.note(what, metadata, ensemble);
+        found.classify(what, metadata, ensemble);
     }
     let set_of = |name: &str| sets.iter().find(|set| set.name_any() == name);
-    let ours = |found: &mut Found, name: &str| {
+    let ours = |found: &mut ObjectOwners, name: &str| {
         let set = set_of(name);
         let what = format!("StatefulSet {name}");
         let metadata = set.map(|set| set.metadata.clone());
-        let ours = found.note(what, metadata, ensemble);
+        let ours = found.classify(what, metadata, ensemble);
         set.filter(|_| ours).cloned().map(ServerSet::from)
     };
     let name = ensemble.voter_set_name();
@@ -179,10 +179,7 @@ pub async fn cluster<M: Members>(
     let backup = BackupPod {
         set: ours(&mut found, &name),
         pod: pods_of(&pods, (&name, set_of(&name)), BACKUP_ID).remove(&BACKUP_ID),
-        end: pods
-            .iter()
-            .find(is_backup)
-            .and_then(containers::end_of_agent),
+        agent_exit: pods.iter().find(is_backup).and_then(containers::agent_exit),
         report: None,
     };
     let mut to_prune = to_prune(ensemble, &sets, &services, &budgets, &policies);
@@ -192,18 +189,18 @@ pub async fn cluster<M: Members>(
         voters,
         volumes: volumes.volumes,
         log_volumes: volumes.logs,
-        leaving_claims: volumes.leaving,
+        terminating_claims: volumes.terminating,
         observers,
         backup,
         old,
         certificates,
-        services: services.iter().filter_map(Exposure::of).collect(),
+        services: services.iter().filter_map(Exposure::from_service).collect(),
         to_prune,
         versions: found.versions,
         foreign: found.foreign,
-        of_earlier: found.of_earlier,
+        owned_by_predecessor: found.owned_by_predecessor,
     };
-    hear(client, members, &mut observed).await?;
+    add_zones_and_reports(client, members, &mut observed).await?;
     Ok(observed)
 }
 
@@ -213,7 +210,7 @@ async fn old_ensemble<M: Members>(
     client: &Client,
     members: &M,
     ensemble: &ValidatedEnsemble,
-    found: &mut Found,
+    found: &mut ObjectOwners,
     to_prune: &mut Vec<Prunable>,
 ) -> Result<OldEnsemble, ReconcileError> {
     let Some(spec) = &ensemble.migration else {
@@ -222,7 +219,7 @@ async fn old_ensemble<M: Members>(
     // The label selector also matches slices that Kubernetes manages, because they inherit the labels of the ensemble's
     // Services. Keep only the slices that the ensemble owns.
     let mut slices = list::<EndpointSlice>(client, ensemble, "list the EndpointSlices").await?;
-    slices.retain(|slice| is_ours(&slice.metadata, ensemble));
+    slices.retain(|slice| is_owned(&slice.metadata, ensemble));
     let old = Box::pin(old::observe(client, members, (ensemble, spec), &slices)).await?;
     let services = old.services.iter();
     let wanted = services.map(|service| ensemble.slice_name(&service.name));
@@ -237,25 +234,25 @@ async fn old_ensemble<M: Members>(
             &metadata,
             &wanted,
         ));
-        found.note(what, Some(metadata), ensemble);
+        found.classify(what, Some(metadata), ensemble);
     }
     Ok(old)
 }
 
 /// Adds the zones of the nodes and the status reports of the servers and the backup agent to `observed`.
-async fn hear<M: Members>(
+async fn add_zones_and_reports<M: Members>(
     client: &Client,
     members: &M,
     observed: &mut Observed,
 ) -> Result<(), ReconcileError> {
     let (zones, reports, backup) = futures::join!(
         zones_of_nodes(client, observed),
-        ask_all(members, observed),
-        ask_backup(members, observed)
+        fetch_reports(members, observed),
+        fetch_backup_report(members, observed)
     );
     let zones = zones?;
     observed.backup.report = backup;
-    for (id, server) in observed.all_mut() {
+    for (id, server) in observed.all_pods_mut() {
         if server.zone.is_none() {
             let node = server.node.as_ref();
             server.zone = node.and_then(|node| zones.get(node).cloned());
@@ -292,12 +289,12 @@ impl Observed {
     }
 
     /// Iterates over the voter, observer and backup pods.
-    pub fn all(&self) -> impl Iterator<Item = (u8, &ServerPod)> {
+    pub fn all_pods(&self) -> impl Iterator<Item = (u8, &ServerPod)> {
         let backup = self.backup.pod.iter().map(|pod| (BACKUP_ID, pod));
         self.servers().chain(backup)
     }
 
-    fn all_mut(&mut self) -> impl Iterator<Item = (u8, &mut ServerPod)> {
+    fn all_pods_mut(&mut self) -> impl Iterator<Item = (u8, &mut ServerPod)> {
         let backup = self.backup.pod.iter_mut().map(|pod| (BACKUP_ID, pod));
         let observers = self
             .observers
@@ -321,17 +318,17 @@ async fn certificates(
         return Ok((Vec::new(), None));
     }
     Ok(match &ensemble.tls.source {
-        CertificateSource::Own => {
-            let secrets = certificates::look(client, ensemble).await?;
+        CertificateSource::Operator => {
+            let secrets = certificates::fetch_managed(client, ensemble).await?;
             let metadata = secrets.metadata(ensemble).into();
             (metadata, Some(secrets.certificates()))
         }
         CertificateSource::Secret(_) => {
-            let given = certificates::look_at_given(client, ensemble).await?;
+            let given = certificates::fetch_provided(client, ensemble).await?;
             (Vec::new(), Some(given))
         }
         CertificateSource::Issuer(_) => {
-            let (request, issued) = certificates::look_at_issued(client, ensemble).await?;
+            let (request, issued) = certificates::fetch_issued(client, ensemble).await?;
             (vec![request], Some(issued))
         }
     })
@@ -364,7 +361,9 @@ async fn server_sets(
         })
         .collect();
     let missing = names.iter().map(|name| api.get_opt(name));
-    let others = try_join_all(missing).await.called("get a StatefulSet")?;
+    let others = try_join_all(missing)
+        .await
+        .api_context("get a StatefulSet")?;
     sets.extend(others.into_iter().flatten());
     Ok(sets)
 }
@@ -381,16 +380,16 @@ where
 {
     let api: Api<K> = Api::namespaced(client.clone(), &ensemble.namespace);
     let params = ListParams::default().labels(&ensemble_selector(ensemble));
-    Ok(api.list(&params).await.called(call)?.items)
+    Ok(api.list(&params).await.api_context(call)?.items)
 }
 
-fn is_ours(metadata: &ObjectMeta, ensemble: &ValidatedEnsemble) -> bool {
+fn is_owned(metadata: &ObjectMeta, ensemble: &ValidatedEnsemble) -> bool {
     let owners = metadata.owner_references.as_deref().unwrap_or_default();
     owners.iter().any(|owner| owner.uid == ensemble.owner.uid)
 }
 
 /// Whether an object belongs to an ensemble of the same name that was deleted.
-fn is_of_earlier(metadata: &ObjectMeta, ensemble: &ValidatedEnsemble) -> bool {
+fn is_owned_by_predecessor(metadata: &ObjectMeta, ensemble: &ValidatedEnsemble) -> bool {
     let owners = metadata.owner_references.as_deref().unwrap_or_default();
     let ours = &ensemble.owner;
     owners.iter().any(|owner| {
@@ -401,16 +400,16 @@ fn is_of_earlier(metadata: &ObjectMeta, ensemble: &ValidatedEnsemble) -> bool {
 /// Classifies the objects that have the ensemble's names by owner: this ensemble, a deleted predecessor, or someone
 /// else.
 #[derive(Default)]
-struct Found {
+struct ObjectOwners {
     versions: BTreeMap<String, String>,
     foreign: Vec<String>,
-    of_earlier: Vec<String>,
+    owned_by_predecessor: Vec<String>,
 }
 
-impl Found {
+impl ObjectOwners {
     /// Classifies an object by its owner, and returns true if it exists and the ensemble owns it. Any other owner
     /// blocks the reconcile, because server-side apply would take over the object.
-    fn note(
+    fn classify(
         &mut self,
         what: String,
         metadata: Option<ObjectMeta>,
@@ -419,11 +418,11 @@ impl Found {
         let Some(metadata) = metadata else {
             return false;
         };
-        if is_of_earlier(&metadata, ensemble) {
-            self.of_earlier.push(what);
+        if is_owned_by_predecessor(&metadata, ensemble) {
+            self.owned_by_predecessor.push(what);
             return false;
         }
-        if !is_ours(&metadata, ensemble) {
+        if !is_owned(&metadata, ensemble) {
             self.foreign.push(what);
             return false;
         }
@@ -444,16 +443,16 @@ async fn other_objects(
     let config = ensemble.config_name();
     let policy = ensemble.network_policy_name();
     let (services, budgets, config, policy) = futures::try_join!(
-        all::<Service>(client, ensemble, &services),
-        all::<PodDisruptionBudget>(client, ensemble, &budgets),
-        all::<ConfigMap>(client, ensemble, std::slice::from_ref(&config)),
-        all::<NetworkPolicy>(client, ensemble, std::slice::from_ref(&policy)),
+        metadata_by_name::<Service>(client, ensemble, &services),
+        metadata_by_name::<PodDisruptionBudget>(client, ensemble, &budgets),
+        metadata_by_name::<ConfigMap>(client, ensemble, std::slice::from_ref(&config)),
+        metadata_by_name::<NetworkPolicy>(client, ensemble, std::slice::from_ref(&policy)),
     )?;
     Ok([config, budgets, services, policy].concat())
 }
 
 /// Fetches the metadata of each named object, keyed by "Kind name". A missing object yields `None`.
-async fn all<K>(
+async fn metadata_by_name<K>(
     client: &Client,
     ensemble: &ValidatedEnsemble,
     names: &[String],
@@ -482,7 +481,7 @@ where
     let found = api
         .get_metadata_opt(name)
         .await
-        .called("look for an object of the ensemble")?;
+        .api_context("look for an object of the ensemble")?;
     Ok(found.map(|object| object.metadata))
 }
 
@@ -492,13 +491,13 @@ async fn zones_of_nodes(
     observed: &Observed,
 ) -> Result<BTreeMap<String, String>, ReconcileError> {
     let nodes: BTreeSet<&String> = observed
-        .all()
+        .all_pods()
         .filter(|(_, server)| server.zone.is_none())
         .filter_map(|(_, server)| server.node.as_ref())
         .collect();
     let api: Api<Node> = Api::all(client.clone());
     let zone_of = async |node: &String| -> Result<_, ReconcileError> {
-        let found = api.get_metadata_opt(node).await.called("get a node")?;
+        let found = api.get_metadata_opt(node).await.api_context("get a node")?;
         let labels = found.and_then(|node| node.metadata.labels);
         Ok(labels
             .and_then(|mut labels| labels.remove(ZONE_LABEL))
@@ -509,12 +508,14 @@ async fn zones_of_nodes(
 }
 
 /// Concurrently fetches the status report of every server whose pod has an IP address and is not terminating.
-async fn ask_all<M: Members>(members: &M, observed: &Observed) -> BTreeMap<u8, MemberReport> {
-    let asked = observed.all().filter(|(_, server)| !server.terminating);
+async fn fetch_reports<M: Members>(members: &M, observed: &Observed) -> BTreeMap<u8, MemberReport> {
+    let asked = observed
+        .all_pods()
+        .filter(|(_, server)| !server.terminating);
     let answers = join_all(asked.filter_map(|(id, server)| {
         let ip = server.ip?;
         Some(async move {
-            match members.ask(ip).await {
+            match members.fetch_status(ip).await {
                 Ok(report) if report.own_id() == id => Some((id, report)),
                 Ok(report) => {
                     tracing::warn!(pod = %server.pod, id = report.server_id, "the server has the id of another pod");
@@ -532,13 +533,13 @@ async fn ask_all<M: Members>(members: &M, observed: &Observed) -> BTreeMap<u8, M
 }
 
 /// Fetches the backup agent's status report; `None` if the agent is absent or unreachable.
-async fn ask_backup<M: Members>(members: &M, observed: &Observed) -> Option<BackupPage> {
+async fn fetch_backup_report<M: Members>(members: &M, observed: &Observed) -> Option<BackupPage> {
     let pod = observed
         .backup
         .pod
         .as_ref()
         .filter(|pod| !pod.terminating)?;
-    match members.ask_backup(pod.ip?).await {
+    match members.fetch_backup_status(pod.ip?).await {
         Ok(report) => Some(report),
         Err(silence) => {
             tracing::debug!(pod = %pod.pod, %silence, "the agent of the backup does not answer");

@@ -3,23 +3,23 @@
 
 use std::time::Duration;
 
-use quorate_crd::{WorkingOperator, ZkEnsemble};
+use quorate_crd::{ManagingOperator, ZkEnsemble};
 
-use super::context::{Context, name_of, write};
+use super::context::{Context, name_of, write_status};
 use super::error::ReconcileError;
 use super::events;
-use super::neighbours::{ANSWER_WITHIN_S, Seen, Turn, decide};
+use super::neighbours::{CHALLENGE_TIMEOUT_S, OwnershipAction, OwnershipState, decide};
 use crate::members::Members;
 
 /// Reason used in Events, logs and metrics when another operator manages the ensemble.
 const REASON: &str = "AnotherOperator";
 
 /// Whether this operator or another installation manages an ensemble.
-pub(super) enum Whose {
+pub(super) enum Ownership {
     /// This operator manages the ensemble. Holds the object as of the latest status write.
-    Mine(Box<ZkEnsemble>),
+    Owned(Box<ZkEnsemble>),
     /// Another operator manages the ensemble. Holds the delay until the next check.
-    Another(Duration),
+    Foreign(Duration),
 }
 
 /// Determines which operator manages the ensemble, writing a claim or a challenge to its status if needed.
@@ -27,53 +27,56 @@ pub(super) enum Whose {
 /// # Errors
 ///
 /// Fails if the status write fails, for example because another operator wrote first.
-pub(super) async fn whose<M: Members>(
+pub(super) async fn resolve<M: Members>(
     context: &Context<M>,
     object: ZkEnsemble,
-) -> Result<Whose, ReconcileError> {
+) -> Result<Ownership, ReconcileError> {
     let (namespace, name) = name_of(&object)?;
     let (namespace, name) = (namespace.to_owned(), name.to_owned());
     let uid = object.metadata.uid.clone().unwrap_or_default();
-    let me = context.leadership.lease();
+    let me = context.leadership.lease_name();
     let mark = object.status.as_ref().and_then(|s| s.operator.clone());
-    let turn = {
-        let mut known = context.neighbours.lock();
+    let action = {
+        let mut known = context.ownership.lock();
         let mut seen = known.get(&uid).copied();
-        let turn = decide(&me, mark.as_ref(), &mut seen, (context.clock)());
+        let action = decide(&me, mark.as_ref(), &mut seen, (context.clock)());
         if let Some(seen) = seen {
             known.insert(uid.clone(), seen);
         } else {
             known.remove(&uid);
         }
-        turn
+        action
     };
-    match turn {
-        Turn::Works => Ok(Whose::Mine(Box::new(object))),
-        Turn::Marks(mark) => {
+    match action {
+        OwnershipAction::Manage => Ok(Ownership::Owned(Box::new(object))),
+        OwnershipAction::Claim(mark) => {
             // An older CRD drops or rejects `status.operator`, which does not indicate another operator.
-            let object = match put(context, object.clone(), mark).await {
-                Err(error) if error.is_of_older_crd() => object,
+            let object = match write_claim(context, object.clone(), mark).await {
+                Err(error) if error.is_crd_outdated() => object,
                 written => written?,
             };
             let status = object.status.as_ref();
             let seen = match status.is_some_and(|status| status.operator.is_some()) {
-                true => Seen::Mine,
-                false => Seen::NoMarks,
+                true => OwnershipState::Owned,
+                false => OwnershipState::Unsupported,
             };
-            context.neighbours.lock().insert(uid, seen);
-            Ok(Whose::Mine(Box::new(object)))
+            context.ownership.lock().insert(uid, seen);
+            Ok(Ownership::Owned(Box::new(object)))
         }
-        Turn::Asks(mark) => {
+        OwnershipAction::Challenge(mark) => {
             tracing::info!(
                 ensemble = name,
                 namespace,
                 lease = mark.lease,
                 "asking whether the operators of another Lease manage this ensemble"
             );
-            put(context, object, mark).await?;
-            Ok(Whose::Another(seconds(ANSWER_WITHIN_S)))
+            write_claim(context, object, mark).await?;
+            Ok(Ownership::Foreign(seconds(CHALLENGE_TIMEOUT_S)))
         }
-        Turn::KeepsAway { seconds: s, news } => {
+        OwnershipAction::Wait {
+            seconds: s,
+            is_new: news,
+        } => {
             if news {
                 let other = mark.map_or_else(
                     || "an earlier version with another Lease".to_owned(),
@@ -90,25 +93,25 @@ pub(super) async fn whose<M: Members>(
                     message,
                     "not managing the ensemble"
                 );
-                context.metrics.refused(REASON);
-                events::refused(&context.recorder, &object, REASON, &message).await;
+                context.metrics.count_refusal(REASON);
+                events::publish_blocked(&context.recorder, &object, REASON, &message).await;
             }
-            Ok(Whose::Another(seconds(s)))
+            Ok(Ownership::Foreign(seconds(s)))
         }
     }
 }
 
 /// Writes `claim` to `status.operator` and returns the updated object.
-async fn put<M: Members>(
+async fn write_claim<M: Members>(
     context: &Context<M>,
     object: ZkEnsemble,
-    mark: WorkingOperator,
+    claim: ManagingOperator,
 ) -> Result<ZkEnsemble, ReconcileError> {
     let (namespace, name) = name_of(&object)?;
     let (namespace, name) = (namespace.to_owned(), name.to_owned());
     let mut status = object.status.clone().unwrap_or_default();
-    status.operator = Some(mark);
-    write(context, object, &namespace, &name, &status).await
+    status.operator = Some(claim);
+    write_status(context, object, &namespace, &name, &status).await
 }
 
 fn seconds(seconds: i64) -> Duration {

@@ -61,9 +61,10 @@
 //!   the quorum until one of the two is back.
 
 mod backup;
+mod bootstrap;
 mod conditions;
-mod data;
-mod formation;
+mod data_loss;
+mod fault_tolerance;
 mod migration;
 mod observers;
 mod peer_tls;
@@ -71,7 +72,6 @@ mod quorum;
 mod recovery;
 mod replace;
 mod rollout;
-mod safety;
 mod scale;
 mod settings;
 mod step;
@@ -82,16 +82,16 @@ use std::time::Duration;
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{Formation, MemberState, MigrationStatus, Operation, PeerTlsPhase, Recovery};
 
-pub(crate) use formation::Forming;
-pub(crate) use observers::Observers;
+pub(crate) use bootstrap::BootstrapState;
+pub(crate) use observers::ObserverRollout;
 pub use quorum::Quorum;
 pub(crate) use rollout::Rollout;
 pub(crate) use scale::Scaling;
-pub(crate) use settings::Settings;
-pub use step::{Place, RestartReason, Step};
-pub(crate) use volumes::Growth;
+pub(crate) use settings::SettingsState;
+pub use step::{RestartReason, Step, TargetServer};
+pub(crate) use volumes::VolumeExpansion;
 
-use super::build::{self, Claims, ConfigHashes, Servers};
+use super::build::{self, ClaimSettings, ConfigHashes, ServerGroup};
 use super::certificates;
 use super::condition::Condition;
 use super::membership::Membership;
@@ -138,7 +138,7 @@ pub struct Plan {
     /// The replica count for the voters' StatefulSet.
     pub voter_replicas: u8,
     /// The volume sizes and the retention policy for the voters' StatefulSet.
-    pub claims: Claims,
+    pub claims: ClaimSettings,
     /// The config hashes to put in the pod templates.
     pub config_hashes: ConfigHashes,
     /// The step to execute in this reconcile, if any.
@@ -146,21 +146,21 @@ pub struct Plan {
     /// The operation in progress, such as a rolling update; `None` if there is none.
     pub operation: Option<Operation>,
     /// Whether the ensemble has converged: there is no step to execute and the servers are healthy.
-    pub rests: bool,
+    pub is_converged: bool,
     /// Maximum delay until the next reconcile.
-    pub look_again: Duration,
+    pub requeue_after: Duration,
 }
 
 /// Computes the conditions and the next step from the spec and the observed state.
 pub fn plan(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestamp) -> Plan {
-    let ensemble = &formation::begun(ensemble, observed);
+    let ensemble = &bootstrap::with_observed_completion(ensemble, observed);
     if let Some(spec) = ensemble.migrating() {
         return migration::plan(ensemble, spec, observed, now);
     }
     let ensemble = &*peer_tls::advanced(ensemble, observed);
     let config_hashes = settings::config_hashes(ensemble, observed);
     let template =
-        |servers: Servers<'_>| build::template_fingerprint(ensemble, servers, &config_hashes);
+        |servers: ServerGroup<'_>| build::template_fingerprint(ensemble, servers, &config_hashes);
     let plan = plan_towards(ensemble, &template, observed, now);
     migration::keep_stopped(
         ensemble,
@@ -176,7 +176,7 @@ pub fn plan(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestamp) -
 /// of servers.
 fn plan_towards(
     ensemble: &ValidatedEnsemble,
-    template: &dyn Fn(Servers<'_>) -> String,
+    template: &dyn Fn(ServerGroup<'_>) -> String,
     observed: &Observed,
     now: Timestamp,
 ) -> Plan {
@@ -185,11 +185,11 @@ fn plan_towards(
     if let Some(forced) = recovery.forced {
         quorum.members = forced;
     }
-    let (forming, form) = formation::plan(ensemble, observed, &quorum);
+    let (forming, form) = bootstrap::plan(ensemble, observed, &quorum);
     let (observers, observer_restart) = observers::plan(ensemble, template, observed, &quorum, now);
     let (rollout, restart) = rollout::plan(
         ensemble,
-        &template(Servers::Voters),
+        &template(ServerGroup::Voters),
         observed,
         &quorum,
         &observers,
@@ -197,11 +197,11 @@ fn plan_towards(
     );
     // A voter restart takes precedence. For healthy voters, `rollout::plan` proposes none until the observers are
     // updated.
-    let restart = backup::release(restart, observed).or(observer_restart);
+    let restart = backup::mark_restart_after_restore(restart, observed).or(observer_restart);
     let restart = restart.or_else(|| backup::restart(ensemble, template, observed));
-    let lost = replace::lost(ensemble, observed, &quorum, now);
+    let lost = replace::unavailable_voters(ensemble, observed, &quorum, now);
     let scale = scale::plan(ensemble, observed, &quorum, &lost, now);
-    let others = volumes::Others {
+    let others = volumes::OtherOperations {
         quorum: &quorum,
         observers: &observers,
         rollout: &rollout,
@@ -209,7 +209,7 @@ fn plan_towards(
     };
     let volumes = volumes::plan(ensemble, observed, others, now);
     let settings = settings::plan(ensemble, observed, now);
-    let hold = hold(ensemble, &settings, now);
+    let hold = restart_hold(ensemble, &settings, now);
     let startable = certificates::usable(ensemble, observed.certificates.as_ref());
     let step = if ensemble.suspend || !startable {
         None
@@ -218,7 +218,7 @@ fn plan_towards(
         let step = choose_step(form, restart, &rollout, &scale).or(volumes.step);
         (recovery.step.or(step)).filter(|step| !is_held(step, &settings, hold.is_some()))
     };
-    let facts = conditions::Facts {
+    let facts = conditions::ConditionInputs {
         ensemble,
         observed,
         quorum: &quorum,
@@ -226,22 +226,22 @@ fn plan_towards(
         rollout: &rollout,
         observers: &observers,
         scaling: &scale.state,
-        lost: &lost,
+        unavailable: &lost,
         growth: &volumes.state,
         settings: &settings,
-        hold: hold.as_ref(),
+        restart_hold: hold.as_ref(),
         now,
     };
     let conditions = facts.conditions(step.as_ref());
-    let rests = conditions::at_rest(&conditions);
+    let rests = conditions::is_converged(&conditions);
     Plan {
-        look_again: requeue_after(step.as_ref(), rests && backup::is_well(&conditions)),
+        requeue_after: requeue_after(step.as_ref(), rests && backup::is_healthy(&conditions)),
         operation: facts.operation(step.as_ref()),
         conditions,
         leader: quorum.leader,
         formation: Formation {
             voters: ensemble.formation.voters,
-            complete: forming == Forming::Complete,
+            complete: forming == BootstrapState::Complete,
         },
         recovery: recovery.record,
         migration: None,
@@ -250,23 +250,23 @@ fn plan_towards(
         voter_replicas: scale.voter_replicas,
         claims: volumes.claims,
         config_hashes: ConfigHashes::default(),
-        rests: rests && step.is_none(),
+        is_converged: rests && step.is_none(),
         step,
     }
 }
 
 /// Returns the condition reason and message if restarts of healthy servers are on hold: because of rejected settings,
 /// paused updates or a closed update window.
-fn hold(
+fn restart_hold(
     ensemble: &ValidatedEnsemble,
-    settings: &Settings,
+    settings: &SettingsState,
     now: Timestamp,
 ) -> Option<(&'static str, String)> {
     if settings.are_refused() {
         let why = "waiting until no server refuses its settings";
         return Some(("SettingsRefused", why.to_owned()));
     }
-    ensemble.updates.hold(now)
+    ensemble.updates.restart_hold(now)
 }
 
 /// Whether `step` is a restart that must wait. `rollouts_held` is true while restarts of healthy servers are on hold.
@@ -274,8 +274,8 @@ fn hold(
 /// A server that is down can always be restarted. Restarts that are not routine updates (a pod that never becomes
 /// ready, a volume resize, a recovery, a restore) wait only while the settings are rejected, because the server would
 /// not start again.
-fn is_held(step: &Step, settings: &Settings, rollouts: bool) -> bool {
-    let Step::Restart { why, .. } = step else {
+fn is_held(step: &Step, settings: &SettingsState, rollouts_held: bool) -> bool {
+    let Step::Restart { reason: why, .. } = step else {
         return false;
     };
     match why {
@@ -289,7 +289,7 @@ fn is_held(step: &Step, settings: &Settings, rollouts: bool) -> bool {
         RestartReason::OutdatedWithoutVote
         | RestartReason::OutdatedObserver
         | RestartReason::OutdatedFollower
-        | RestartReason::OutdatedLeader => rollouts,
+        | RestartReason::OutdatedLeader => rollouts_held,
     }
 }
 
@@ -306,21 +306,21 @@ fn requeue_after(step: Option<&Step>, resting: bool) -> Duration {
 /// Picks one step by priority: bootstrap, removal or replacement of a voter, restart, addition of a voter. A leaving
 /// voter need not be restarted first, and an addition waits until the voters' rollout is done.
 fn choose_step(
-    form: Option<Step>,
+    bootstrap_step: Option<Step>,
     restart: Option<Step>,
     rollout: &Rollout,
-    scale: &scale::Scale,
+    scale: &scale::ScalePlan,
 ) -> Option<Step> {
     let change = scale.step.clone();
     let removal = change
         .clone()
         .filter(|step| !matches!(step, Step::AddVoter { .. }));
     let addition = change.filter(|_| *rollout == Rollout::Done);
-    form.or(removal).or(restart).or(addition)
+    bootstrap_step.or(removal).or(restart).or(addition)
 }
 
 /// Checks that `voter` serves clients and has been ready for `STABILIZATION_S`. The error describes what to wait for.
-fn wait_for_voter(voter: Option<&ServerPod>, pod: &str, now: Timestamp) -> Result<(), String> {
+fn check_voter_stable(voter: Option<&ServerPod>, pod: &str, now: Timestamp) -> Result<(), String> {
     let Some(voter) = voter else {
         return Err(format!("waiting for {pod} to be created"));
     };
@@ -364,8 +364,6 @@ pub fn member_state(voter: Option<&ServerPod>) -> MemberState {
 }
 
 #[cfg(test)]
-mod patience;
-#[cfg(test)]
 mod progress_tests;
 #[cfg(test)]
 pub(in crate::ensemble) mod random_tests;
@@ -373,3 +371,5 @@ pub(in crate::ensemble) mod random_tests;
 mod regressions;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod threshold_tests;

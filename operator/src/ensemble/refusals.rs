@@ -9,7 +9,7 @@ use super::condition::{Condition, ConditionStatus};
 use super::error::{ReconcileError, is_terminating};
 
 /// Maximum length of a quoted API server error, in bytes, chosen so that the message fits in an Event note.
-const WORDS_LEN_MAX: usize = 640;
+const API_MESSAGE_LEN_MAX: usize = 640;
 
 /// Maximum number of rejected objects listed in a condition message.
 const REPORTED_MAX: usize = 3;
@@ -45,14 +45,14 @@ pub struct Refusal {
 impl Refusal {
     /// Classifies an API server error for the given object. Returns `None` if it is transient or caused by a
     /// terminating namespace.
-    pub fn of(kind: &str, name: &str, status: &Status) -> Option<Self> {
+    pub fn from_status(kind: &str, name: &str, status: &Status) -> Option<Self> {
         let text = status.message.as_str();
-        let taken = match status.code {
+        let is_transient = match status.code {
             400 | 403 | 405 | 413 | 415 | 422 => is_terminating(status),
             500 => !text.contains("failed calling webhook"),
             _ => true,
         };
-        if taken {
+        if is_transient {
             return None;
         }
         let causes = status.details.iter().flat_map(|details| &details.causes);
@@ -60,8 +60,8 @@ impl Refusal {
         let field = fields
             .find_map(|said| field_of(kind, name, said))
             .or_else(|| field_of(kind, name, priority_class(text)?));
-        let (reason, remedy) = judge(status, field.as_deref());
-        let words = words(status);
+        let (reason, remedy) = classify(status, field.as_deref());
+        let words = api_message(status);
         Some(Self {
             kind: kind.to_owned(),
             name: name.to_owned(),
@@ -83,7 +83,7 @@ impl Refusal {
     ) -> Result<Self, ReconcileError> {
         if let ReconcileError::Api { source, .. } = &error
             && let kube::Error::Api(status) = source.as_ref()
-            && let Some(refusal) = Self::of(kind, name, status)
+            && let Some(refusal) = Self::from_status(kind, name, status)
         {
             return Ok(refusal);
         }
@@ -92,14 +92,14 @@ impl Refusal {
 
     /// Whether servers depend on the rejected object: everything except PodDisruptionBudgets and client-facing
     /// Services.
-    fn holds_servers(&self) -> bool {
+    fn blocks_servers(&self) -> bool {
         self.kind != "PodDisruptionBudget"
             && (self.kind != "Service" || self.name.ends_with("-peers"))
     }
 }
 
 /// Returns the machine-readable reason and the suggested remedy for a rejection.
-fn judge(status: &Status, field: Option<&str>) -> (&'static str, String) {
+fn classify(status: &Status, field: Option<&str>) -> (&'static str, String) {
     let text = status.message.as_str();
     let quota = |mark| Some(text.split_once(mark)?.1.split([',', ':']).next()?.trim());
     if text.contains("failed calling webhook") {
@@ -114,7 +114,7 @@ fn judge(status: &Status, field: Option<&str>) -> (&'static str, String) {
         let remedy = format!("set the resources that the ResourceQuota {name} requires");
         return ("QuotaExceeded", remedy);
     }
-    if lacks_right(status) {
+    if is_rbac_denial(status) {
         let remedy = "the operator lacks the permission; upgrade the operator's Helm chart, including its \
                       roles";
         return ("NotPermitted", remedy.to_owned());
@@ -135,15 +135,15 @@ fn judge(status: &Status, field: Option<&str>) -> (&'static str, String) {
 }
 
 /// Whether the API server denied the request because the operator lacks an RBAC permission.
-pub(super) fn lacks_right(status: &Status) -> bool {
+pub(super) fn is_rbac_denial(status: &Status) -> bool {
     status.code == 403 && status.message.contains("User \"") && status.message.contains(" cannot ")
 }
 
 /// Maps `path`, a field of a generated object, to the `ZkEnsemble` spec field that it derives from.
-fn field_of(kind: &str, name: &str, said: &str) -> Option<String> {
+fn field_of(kind: &str, name: &str, path: &str) -> Option<String> {
     match kind {
         "StatefulSet" | "Pod" => {
-            if said.ends_with(".image") {
+            if path.ends_with(".image") {
                 return Some("image".to_owned());
             }
             let set = name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '-');
@@ -154,7 +154,7 @@ fn field_of(kind: &str, name: &str, said: &str) -> Option<String> {
                 "voters"
             };
             let mut fields = FIELDS_OF_PODS.iter();
-            let (_, field) = fields.find(|(mark, _)| said.contains(mark))?;
+            let (_, field) = fields.find(|(mark, _)| path.contains(mark))?;
             Some(format!("{servers}.{field}"))
         }
         "Service" => name.contains("-listener-").then(|| "listeners".to_owned()),
@@ -170,7 +170,7 @@ fn priority_class(text: &str) -> Option<&str> {
 }
 
 /// Returns the API server's error text, truncated. Causes are sorted, because their order varies between responses.
-fn words(status: &Status) -> String {
+fn api_message(status: &Status) -> String {
     let causes = status.details.iter().flat_map(|details| &details.causes);
     let causes: BTreeSet<String> = causes
         .filter(|cause| !cause.field.is_empty())
@@ -180,8 +180,8 @@ fn words(status: &Status) -> String {
         true => status.message.clone(),
         false => causes.into_iter().collect::<Vec<_>>().join("; "),
     };
-    if words.len() > WORDS_LEN_MAX {
-        words.truncate(words.floor_char_boundary(WORDS_LEN_MAX));
+    if words.len() > API_MESSAGE_LEN_MAX {
+        words.truncate(words.floor_char_boundary(API_MESSAGE_LEN_MAX));
         words.push('…');
     }
     words
@@ -189,7 +189,7 @@ fn words(status: &Status) -> String {
 
 /// Reports rejected objects in the `Degraded`, `Ready` and `Progressing` conditions. An existing fault message is kept,
 /// after the rejections.
-pub(super) fn show(refusals: &[Refusal], conditions: &mut [Condition]) {
+pub(super) fn update_conditions(refusals: &[Refusal], conditions: &mut [Condition]) {
     let Some(first) = refusals.first() else {
         return;
     };
@@ -200,7 +200,7 @@ pub(super) fn show(refusals: &[Refusal], conditions: &mut [Condition]) {
     if more > 0 {
         message = format!("{message}; and {more} more");
     }
-    let held = refusals.iter().any(Refusal::holds_servers);
+    let blocked = refusals.iter().any(Refusal::blocks_servers);
     for condition in conditions {
         let waits = matches!(condition.reason, "Creating" | "UpdatingObjects");
         let (status, is_good) = match condition.kind {
@@ -208,14 +208,16 @@ pub(super) fn show(refusals: &[Refusal], conditions: &mut [Condition]) {
                 ConditionStatus::True,
                 condition.status == ConditionStatus::False,
             ),
-            condition_type::READY if held || waits || condition.status == ConditionStatus::True => {
+            condition_type::READY
+                if blocked || waits || condition.status == ConditionStatus::True =>
+            {
                 (
                     ConditionStatus::False,
                     waits || condition.status == ConditionStatus::True,
                 )
             }
             // A rejected object blocks all progress, whichever step was planned next.
-            condition_type::PROGRESSING if held || waits => (ConditionStatus::False, true),
+            condition_type::PROGRESSING if blocked || waits => (ConditionStatus::False, true),
             _ => continue,
         };
         let message = match is_good {
@@ -237,7 +239,7 @@ mod tests {
             "status": "Failure", "reason": "", "code": code, "message": message,
             "details": {"causes": [{"reason": "", "message": "wrong", "field": field}]},
         });
-        Refusal::of(kind, name, &serde_json::from_value(status).unwrap())
+        Refusal::from_status(kind, name, &serde_json::from_value(status).unwrap())
     }
 
     #[test]
@@ -293,9 +295,9 @@ mod tests {
             condition(condition_type::PROGRESSING, ConditionStatus::True, "waits"),
         ];
         let before = conditions.clone();
-        show(&[], &mut conditions);
+        update_conditions(&[], &mut conditions);
         assert_eq!(conditions, before);
-        show(&found, &mut conditions);
+        update_conditions(&found, &mut conditions);
         assert_eq!(conditions[0], before[0]);
         assert_eq!(conditions[1].reason, "ObjectInvalid");
         assert!(conditions[1].message.ends_with("; a-voter-1 crashes"));

@@ -17,18 +17,18 @@ use kube::api::{Api, ListParams, PostParams};
 use kube::core::Status;
 
 use super::build::FIELD_MANAGER;
-use super::error::{Called, ReconcileError};
+use super::error::{ApiResultExt, ReconcileError};
 use super::observe::{Observed, ServerSet};
-use super::refusals::{Refusal, lacks_right};
+use super::refusals::{Refusal, is_rbac_denial};
 use super::validate::ValidatedEnsemble;
 use crate::quantity::Size;
 
 /// Ensures that the warning about unavailable dry runs is logged only once.
-static UNTRIED: Once = Once::new();
+static DRY_RUN_WARNING: Once = Once::new();
 
 /// A pod to check with a dry run, and the StatefulSet that would create it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Wanted {
+pub(super) struct DryRunTarget {
     pub(super) set: String,
     pub(super) pod: String,
     /// Name of the pod's PersistentVolumeClaim, if the claim is missing too.
@@ -37,10 +37,10 @@ pub(super) struct Wanted {
 
 /// Returns the first missing pod of each StatefulSet. Skips StatefulSets that are terminating or that their controller
 /// has not yet processed.
-pub(super) fn missing(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec<Wanted> {
+pub(super) fn missing_pods(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec<DryRunTarget> {
     let knows = |set: &&ServerSet| !set.terminating && set.update_revision.is_some();
     let voters = observed.voter_set.as_ref().filter(knows).and_then(|set| {
-        let id = (1..=set.voter_replicas).find(|id| !observed.voters.contains_key(id))?;
+        let id = (1..=set.replicas).find(|id| !observed.voters.contains_key(id))?;
         let pod = ensemble.pod_of(id);
         let mut claims = ensemble.volume_specs().map(|spec| spec.claim_of(&pod));
         let claim = claims.find(|name| {
@@ -48,7 +48,7 @@ pub(super) fn missing(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec<
                 .all_volumes(ensemble)
                 .all(|(_, v, _)| v.claim != *name)
         });
-        Some(Wanted {
+        Some(DryRunTarget {
             set: ensemble.voter_set_name(),
             pod: pod.clone(),
             claim,
@@ -57,9 +57,9 @@ pub(super) fn missing(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec<
     let observers = ensemble.observers.groups.iter().filter_map(|group| {
         let found = observed.observers.get(&group.zone)?;
         let set = found.set.as_ref().filter(knows)?;
-        let mut ids = (0..set.voter_replicas).map(|ordinal| group.id_base.saturating_add(ordinal));
+        let mut ids = (0..set.replicas).map(|ordinal| group.id_base.saturating_add(ordinal));
         let id = ids.find(|id| !found.pods.contains_key(id))?;
-        Some(Wanted {
+        Some(DryRunTarget {
             set: ensemble.observer_set_name(&group.zone),
             pod: ensemble.observer_pod(group, id),
             claim: None,
@@ -67,7 +67,7 @@ pub(super) fn missing(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec<
     });
     let backup = ensemble.backup.as_ref().and_then(|_| {
         observed.backup.set.as_ref().filter(knows)?;
-        observed.backup.pod.is_none().then(|| Wanted {
+        observed.backup.pod.is_none().then(|| DryRunTarget {
             set: ensemble.backup_set_name(),
             pod: ensemble.backup_pod(),
             claim: None,
@@ -78,7 +78,10 @@ pub(super) fn missing(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec<
 }
 
 /// Returns one pod with an outdated revision from each StatefulSet, together with the revision that will replace it.
-pub(super) fn outdated(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec<(Wanted, String)> {
+pub(super) fn outdated_pods(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+) -> Vec<(DryRunTarget, String)> {
     let voters = observed.voter_set.as_ref();
     let voters = voters.map(|set| (ensemble.voter_set_name(), set, &observed.voters));
     let observers = observed.observers.iter().filter_map(|(zone, found)| {
@@ -92,7 +95,7 @@ pub(super) fn outdated(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec
             let revision = set.update_revision.as_ref().filter(|_| !set.terminating)?;
             let mut pods = pods.values().filter(|pod| !pod.terminating);
             let pod = pods.find(|pod| pod.revision.as_ref() != Some(revision))?;
-            let wanted = Wanted {
+            let wanted = DryRunTarget {
                 set: name,
                 pod: pod.pod.clone(),
                 claim: None,
@@ -104,7 +107,7 @@ pub(super) fn outdated(ensemble: &ValidatedEnsemble, observed: &Observed) -> Vec
 
 /// Reports a pod's missing PersistentVolumeClaim as a `Refusal`. If the pod passes a dry run, the StatefulSet
 /// controller must be failing to create the claim, which it does first.
-pub(super) fn unclaimed(wanted: &Wanted) -> Option<Refusal> {
+pub(super) fn missing_claim_refusal(wanted: &DryRunTarget) -> Option<Refusal> {
     let (name, set) = (wanted.claim.as_ref()?, &wanted.set);
     Some(Refusal {
         kind: "PersistentVolumeClaim".to_owned(),
@@ -124,15 +127,15 @@ pub(super) fn unclaimed(wanted: &Wanted) -> Option<Refusal> {
 /// # Errors
 ///
 /// Fails if the API server is unreachable or returns a transient error.
-pub(super) async fn rehearse(
+pub(super) async fn dry_run_pod(
     client: &Client,
     namespace: &str,
-    wanted: &Wanted,
-    goes: bool,
+    wanted: &DryRunTarget,
+    replaces_existing: bool,
 ) -> Result<Option<Refusal>, ReconcileError> {
     let sets: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
     let set = sets.get_opt(&wanted.set).await;
-    let set = set.called("get a StatefulSet")?;
+    let set = set.api_context("get a StatefulSet")?;
     let Some(pod) = set.and_then(|set| pod_of(&set, &wanted.pod)) else {
         return Ok(None);
     };
@@ -146,33 +149,33 @@ pub(super) async fn rehearse(
         Err(error) => error,
     };
     let kube::Error::Api(status) = &error else {
-        return Err(error).called("validate a pod by a dry run");
+        return Err(error).api_context("validate a pod by a dry run");
     };
-    if status.code == 409 || is_untold(status) {
+    if status.code == 409 || is_dry_run_unavailable(status) {
         return Ok(None);
     }
-    let Some(refusal) = Refusal::of("Pod", &wanted.pod, status) else {
-        return Err(error).called("validate a pod by a dry run");
+    let Some(refusal) = Refusal::from_status("Pod", &wanted.pod, status) else {
+        return Err(error).api_context("validate a pod by a dry run");
     };
     let named = ListParams::default().fields(&format!("metadata.name={}", wanted.pod));
-    let found = pods.list(&named).await.called("list the pods")?.items;
+    let found = pods.list(&named).await.api_context("list the pods")?.items;
     let mut found = found.into_iter();
     let there = found.find(|pod| pod.metadata.name.as_ref() == Some(&wanted.pod));
-    let taken = match there {
-        Some(there) if goes => has_room(&status.message, &there).unwrap_or(false),
+    let is_admissible = match there {
+        Some(there) if replaces_existing => has_room(&status.message, &there).unwrap_or(false),
         // The missing pod has been created in the meantime.
         Some(_) => true,
         None => false,
     };
-    Ok((!taken).then_some(refusal))
+    Ok((!is_admissible).then_some(refusal))
 }
 
 /// Whether the dry run itself is unavailable, because RBAC forbids it or a webhook does not support it. Warns once if
 /// so.
-fn is_untold(status: &Status) -> bool {
-    let untold = lacks_right(status) || status.message.contains("does not support dry run");
-    if untold {
-        UNTRIED.call_once(|| {
+fn is_dry_run_unavailable(status: &Status) -> bool {
+    let unavailable = is_rbac_denial(status) || status.message.contains("does not support dry run");
+    if unavailable {
+        DRY_RUN_WARNING.call_once(|| {
             tracing::warn!(
                 answer = status.message,
                 "cannot validate pods by a dry run before servers are restarted; an invalid template is only \
@@ -180,7 +183,7 @@ fn is_untold(status: &Status) -> bool {
             );
         });
     }
-    untold
+    unavailable
 }
 
 /// Builds the pod that the StatefulSet controller would create, named `{name}-try`. Returns `None` if the set lacks a
@@ -236,15 +239,15 @@ fn pod_of(set: &StatefulSet, name: &str) -> Option<Pod> {
 
 /// Whether the ResourceQuota exceeded in `message` has enough room once the pod `replaced` is deleted. Returns `None`
 /// if `message` is not a quota error.
-fn has_room(message: &str, goes: &Pod) -> Option<bool> {
+fn has_room(message: &str, replaced: &Pod) -> Option<bool> {
     let (_, amounts) = message.split_once("exceeded quota: ")?;
     let (_, amounts) = amounts.split_once(", requested: ")?;
     let (requested, amounts) = amounts.split_once(", used: ")?;
     let (used, limited) = amounts.split_once(", limited: ")?;
-    let [requested, used, limited] = [requested, used, limited].map(read);
+    let [requested, used, limited] = [requested, used, limited].map(parse_amounts);
     let fits = |(name, requested): (&&str, &u128)| {
         let (used, limited) = (used.get(name)?, limited.get(name)?);
-        let stays = used.saturating_sub(share_of(goes, name));
+        let stays = used.saturating_sub(quota_usage(replaced, name));
         Some(stays.saturating_add(*requested) <= *limited)
     };
     requested
@@ -254,7 +257,7 @@ fn has_room(message: &str, goes: &Pod) -> Option<bool> {
 }
 
 /// Parses the `name=quantity,...` list of a quota error into amounts in billionths of a unit.
-fn read(text: &str) -> BTreeMap<&str, u128> {
+fn parse_amounts(text: &str) -> BTreeMap<&str, u128> {
     let pairs = text
         .split(',')
         .filter_map(|pair| pair.trim().split_once('='));
@@ -265,9 +268,9 @@ fn read(text: &str) -> BTreeMap<&str, u128> {
 }
 
 /// Returns the pod's usage of the quota resource `name`, in billionths of a unit.
-fn share_of(pod: &Pod, name: &str) -> u128 {
+fn quota_usage(pod: &Pod, name: &str) -> u128 {
     if matches!(name, "pods" | "count/pods") {
-        return read("pods=1").into_values().sum();
+        return parse_amounts("pods=1").into_values().sum();
     }
     let (of_limits, name) = match name.split_once('.') {
         Some(("limits", name)) => (true, name),

@@ -14,7 +14,9 @@ use quorate_crd::Formation;
 use super::error::ReconcileError;
 use super::membership::Membership;
 use super::merge_patch::merge_patch;
-use super::observe::{ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, Observed, Origin, ServerVolume};
+use super::observe::{
+    ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, Observed, ServerVolume, VolumeOrigin,
+};
 use super::refusals::Refusal;
 use super::validate::ValidatedEnsemble;
 use super::validate::volumes::VolumeSpec;
@@ -24,37 +26,37 @@ const LINE_LEN_MAX: usize = 1024;
 
 /// The reason that a new ensemble cannot be created yet, with a message for the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Hindrance {
+pub(super) enum AdoptionBlocker {
     /// Pods or claims of an earlier ensemble of the same name are still being deleted.
-    Leaving(String),
+    Terminating(String),
     /// The retained volumes have conflicting, missing or invalid annotations, which a user must resolve.
-    Unclear(String),
+    AmbiguousVolumes(String),
 }
 
 /// Gives a new ensemble the id and membership recorded on retained volume claims, if any. Runs before any object is
 /// created.
-pub(super) fn take_over(
+pub(super) fn adopt(
     ensemble: ValidatedEnsemble,
     observed: &Observed,
-) -> Result<ValidatedEnsemble, Hindrance> {
+) -> Result<ValidatedEnsemble, AdoptionBlocker> {
     // Claims owned by a deleted StatefulSet are about to be garbage-collected, so treat them as terminating.
     let all = (observed.volumes.values()).chain(observed.log_volumes.values());
     let owned = all.filter(|volume| volume.owned);
     let owned = owned.filter(|_| observed.voter_set.is_none());
-    let leaving = observed.leaving_claims.iter();
+    let leaving = observed.terminating_claims.iter();
     let leaving: Vec<&str> = leaving
         .chain(owned.map(|volume| &volume.claim))
         .map(String::as_str)
         .collect();
     if !leaving.is_empty() {
-        return Err(Hindrance::Leaving(format!(
+        return Err(AdoptionBlocker::Terminating(format!(
             "waiting until {} is deleted, which an earlier ensemble of this name left",
             leaving.join(", ")
         )));
     }
     if observed.voter_set.is_none() && !observed.voters.is_empty() {
         let pods: Vec<&str> = observed.voters.values().map(|v| v.pod.as_str()).collect();
-        return Err(Hindrance::Leaving(format!(
+        return Err(AdoptionBlocker::Terminating(format!(
             "waiting until {} stops, which an earlier ensemble of this name left; delete the pod if it stays",
             pods.join(", ")
         )));
@@ -77,7 +79,9 @@ pub(super) fn take_over(
     };
     let unknown = volumes().any(|(id, volume)| volume.origin.ensemble_id.is_none() && votes(id));
     if ids.len() > 1 || unknown {
-        return Err(Hindrance::Unclear(disagreement(&ensemble, observed)));
+        return Err(AdoptionBlocker::AmbiguousVolumes(conflict_message(
+            &ensemble, observed,
+        )));
     }
     let formation = match &members {
         Some(_) => Formation {
@@ -89,7 +93,7 @@ pub(super) fn take_over(
     Ok(ValidatedEnsemble {
         ensemble_id: (*ensemble_id).clone(),
         formation,
-        recorded: members,
+        recorded_membership: members,
         ..ensemble
     })
 }
@@ -98,7 +102,7 @@ pub(super) fn take_over(
 fn newest_members(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
-) -> Result<Option<Membership>, Hindrance> {
+) -> Result<Option<Membership>, AdoptionBlocker> {
     let mut newest: Option<Membership> = None;
     for volume in observed.volumes.values() {
         let Some(text) = &volume.origin.members else {
@@ -106,7 +110,7 @@ fn newest_members(
         };
         let Some(members) = read_members(text) else {
             let (claim, namespace) = (&volume.claim, &ensemble.namespace);
-            return Err(Hindrance::Unclear(format!(
+            return Err(AdoptionBlocker::AmbiguousVolumes(format!(
                 "the annotation {MEMBERS_ANNOTATION} of {claim} is not valid; copy it from another volume of the \
                  ensemble, or remove it: kubectl annotate pvc {claim} -n {namespace} {MEMBERS_ANNOTATION}-"
             )));
@@ -134,12 +138,12 @@ fn read_members(text: &str) -> Option<Membership> {
 }
 
 /// Builds the message for volumes from different ensembles: each claim's origin, and how to resolve the conflict.
-fn disagreement(ensemble: &ValidatedEnsemble, observed: &Observed) -> String {
-    let said = |volume: &ServerVolume| match &volume.origin.ensemble_id {
+fn conflict_message(ensemble: &ValidatedEnsemble, observed: &Observed) -> String {
+    let describe = |volume: &ServerVolume| match &volume.origin.ensemble_id {
         Some(id) => format!("{} is from ensemble {id}", volume.claim),
         None => format!("{} does not say from which", volume.claim),
     };
-    let volumes: Vec<String> = observed.volumes.values().map(said).collect();
+    let volumes: Vec<String> = observed.volumes.values().map(describe).collect();
     format!(
         "the volumes that are there are not all from one ensemble: {}. Delete the claims whose data you do not need. \
          If a volume belongs to the others, say so: kubectl annotate pvc CLAIM -n {} --overwrite \
@@ -151,26 +155,26 @@ fn disagreement(ensemble: &ValidatedEnsemble, observed: &Observed) -> String {
 
 /// A volume claim whose ensemble id or membership annotation is missing or outdated, with the values to write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Due {
+pub(super) struct OriginUpdate {
     claim: String,
     version: String,
-    origin: Origin,
+    origin: VolumeOrigin,
 }
 
 /// Returns the volume claims whose origin annotations need updating.
 ///
 /// A claim qualifies if it already carries this ensemble's id, or if its server is a member or has responded: that
 /// server's disk holds either this id or nothing.
-pub(super) fn due(
+pub(super) fn pending_updates(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     members: &Membership,
     is_formed: bool,
-) -> Vec<Due> {
+) -> Vec<OriginUpdate> {
     let id = &ensemble.ensemble_id;
     let record = is_formed.then(|| members.to_record());
     let members_now = record.and_then(|record| serde_json::to_string(&record).ok());
-    let wanted = |volume: &ServerVolume| Origin {
+    let wanted = |volume: &ServerVolume| VolumeOrigin {
         ensemble_id: Some(id.clone()),
         members: members_now
             .clone()
@@ -187,7 +191,7 @@ pub(super) fn due(
     let volumes = observed.volumes.iter();
     volumes
         .filter(|(server, volume)| volume.origin != wanted(volume) && is_ours(server, volume))
-        .map(|(_, volume)| Due {
+        .map(|(_, volume)| OriginUpdate {
             claim: volume.claim.clone(),
             version: volume.version.clone(),
             origin: wanted(volume),
@@ -201,13 +205,13 @@ pub(super) fn due(
 /// # Errors
 ///
 /// Fails if the API server is unavailable or the claim has changed.
-pub(super) async fn note(
+pub(super) async fn annotate(
     client: &Client,
     namespace: &str,
-    due: &Due,
+    due: &OriginUpdate,
 ) -> Result<Option<Refusal>, ReconcileError> {
     let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
-    let Due {
+    let OriginUpdate {
         claim,
         version,
         origin,

@@ -1,6 +1,6 @@
 //! Builds the `ZkEnsemble` status from the plan and the observed state, and writes it only if it changed.
 
-mod news;
+mod incidents;
 
 use std::collections::BTreeSet;
 
@@ -13,10 +13,10 @@ use quorate_crd::{
     VoterCounts, ZkEnsemble, ZkEnsembleStatus, condition_type,
 };
 
-pub use self::news::{News, news};
+pub use self::incidents::{Incident, new_incidents};
 use super::build::{FIELD_MANAGER, observer_selector};
 use super::condition::{Condition, ConditionStatus};
-use super::error::{Called, ReconcileError};
+use super::error::{ApiResultExt, ReconcileError};
 use super::observe::Observed;
 use super::plan::{Plan, member_state};
 use super::validate::ValidatedEnsemble;
@@ -25,7 +25,7 @@ use super::{backup, endpoints};
 
 /// Returns the previous status updated with the decisions that must be persisted before the plan is executed: ids,
 /// bootstrap state, membership, peer TLS phase, recovery and migration.
-pub fn latch(
+pub fn with_decisions(
     previous: Option<&ZkEnsembleStatus>,
     ensemble: &ValidatedEnsemble,
     plan: &Plan,
@@ -38,13 +38,13 @@ pub fn latch(
         membership: plan.formation.complete.then(|| plan.members.to_record()),
         recovery: plan.recovery.clone(),
         migration: plan.migration.clone(),
-        observers: observers_on_record(previous, ensemble),
+        observers: record_observer_zones(previous, ensemble),
         ..previous.cloned().unwrap_or_default()
     }
 }
 
 /// Records each observer zone's block of server ids, before any pod uses them. The replica counts are left unchanged.
-fn observers_on_record(
+fn record_observer_zones(
     previous: Option<&ZkEnsembleStatus>,
     ensemble: &ValidatedEnsemble,
 ) -> Option<ObserverCounts> {
@@ -88,10 +88,10 @@ fn count_observers(
             .find(|g| g.zone == zone.name);
         zone.desired = group.map_or(0, |group| i32::from(group.replicas));
         let found = observed.observers.get(&zone.name);
-        zone.current = small(found.map_or(0, |found| found.pods.len()));
+        zone.current = count_to_i32(found.map_or(0, |found| found.pods.len()));
         let servers = found.iter().flat_map(|found| found.pods.values());
         let ready = servers.filter(|pod| member_state(Some(pod)) == MemberState::Serving);
-        zone.ready = small(ready.count());
+        zone.ready = count_to_i32(ready.count());
     }
     counts.replicas = counts.zones.iter().map(|zone| zone.current).sum();
     counts.ready_replicas = counts.zones.iter().map(|zone| zone.ready).sum();
@@ -102,19 +102,19 @@ fn count_observers(
 
 /// Builds the full status at the end of a reconcile. `step_failure` is the error of the plan's step, if any, and is
 /// appended to the `Progressing` message.
-pub fn report(
-    latched: Option<&ZkEnsembleStatus>,
+pub fn compose(
+    persisted: Option<&ZkEnsembleStatus>,
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     plan: &Plan,
-    failed: Option<String>,
+    step_failure: Option<String>,
     now: Timestamp,
 ) -> ZkEnsembleStatus {
     let mut ids = plan.members.voters.clone();
     ids.extend(observed.voters.keys());
     let members: Vec<Member> = ids
         .iter()
-        .map(|id| member(*id, ensemble.pod_of(*id), plan, observed, latched))
+        .map(|id| member(*id, ensemble.pod_of(*id), plan, observed, persisted))
         .collect();
     let serving = members
         .iter()
@@ -135,7 +135,7 @@ pub fn report(
         },
     });
     let mut planned = plan.conditions.clone();
-    if let Some(why) = failed {
+    if let Some(why) = step_failure {
         let progressing = planned
             .iter_mut()
             .find(|condition| condition.kind == condition_type::PROGRESSING);
@@ -145,10 +145,10 @@ pub fn report(
     }
     ZkEnsembleStatus {
         observed_generation: ensemble.generation,
-        conditions: conditions(latched, &planned, ensemble.generation, now),
-        operation: operation(latched, plan, now),
-        backup: backup::on_record(
-            latched.and_then(|status| status.backup.as_ref()),
+        conditions: conditions(persisted, &planned, ensemble.generation, now),
+        operation: operation(persisted, plan, now),
+        backup: backup::backup_status(
+            persisted.and_then(|status| status.backup.as_ref()),
             ensemble,
             observed,
         ),
@@ -156,24 +156,24 @@ pub fn report(
         leader,
         voters: Some(VoterCounts {
             desired,
-            current: small(observed.voters.len()),
-            ready: small(serving),
+            current: count_to_i32(observed.voters.len()),
+            ready: count_to_i32(serving),
             summary: format!("{serving}/{desired}"),
-            zones: (!zones.is_empty()).then(|| small(zones.len())),
+            zones: (!zones.is_empty()).then(|| count_to_i32(zones.len())),
         }),
         members,
         observers: count_observers(
-            latched.and_then(|status| status.observers.as_ref()),
+            persisted.and_then(|status| status.observers.as_ref()),
             ensemble,
             observed,
         ),
-        ..latched.cloned().unwrap_or_default()
+        ..persisted.cloned().unwrap_or_default()
     }
 }
 
 /// Builds the status of an ensemble that the operator cannot reconcile, e.g. because of an invalid spec. Only the
 /// conditions and `observedGeneration` change.
-pub fn refusal(
+pub fn compose_blocked(
     object: &ZkEnsemble,
     reason: &'static str,
     message: &str,
@@ -222,7 +222,7 @@ pub async fn write(
     match patch(client, object, namespace, name, status).await {
         // An older CRD lacks `status.peerTls`. Retry without the field: such a CRD allows no change of `tls.peer.mode`,
         // so it is not needed.
-        Err(error) if error.is_of_older_crd() && status.peer_tls.is_some() => {
+        Err(error) if error.is_crd_outdated() && status.peer_tls.is_some() => {
             let status = ZkEnsembleStatus {
                 peer_tls: None,
                 ..status.clone()
@@ -260,7 +260,7 @@ async fn patch(
     let written = api
         .patch_status(name, &params, &Patch::Apply(patch))
         .await
-        .called("write the status")?;
+        .api_context("write the status")?;
     Ok(Some(written))
 }
 
@@ -318,7 +318,7 @@ fn conditions(
         // Keep the old backup error message if only the object store's request id differs.
         let said = same.filter(|old| {
             condition.kind == condition_type::BACKUP_HEALTHY
-                && backup::says_the_same(&old.message, &condition.message)
+                && backup::is_same_error(&old.message, &condition.message)
         });
         meta::Condition {
             type_: condition.kind.to_owned(),
@@ -353,7 +353,7 @@ fn whole_seconds(now: Timestamp) -> Timestamp {
 }
 
 /// Converts a server count to `i32`. Real counts are far too small to saturate.
-fn small(count: usize) -> i32 {
+fn count_to_i32(count: usize) -> i32 {
     i32::try_from(count).unwrap_or(i32::MAX)
 }
 

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 /// Another writer's change to a managed object, which the operator reverted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Undone {
+pub struct RevertedChange {
     /// Kubernetes kind of the changed object.
     pub kind: String,
     /// Name of the changed object.
@@ -16,7 +16,7 @@ pub struct Undone {
 }
 
 /// Extracts the field manager conflicts from a server-side apply error, as pairs of field path and message.
-pub(super) fn contested(status: &Status) -> Vec<(String, String)> {
+pub(super) fn conflicting_fields(status: &Status) -> Vec<(String, String)> {
     let causes = status.details.iter().flat_map(|details| &details.causes);
     causes
         .filter(|cause| cause.reason == "FieldManagerConflict")
@@ -26,10 +26,14 @@ pub(super) fn contested(status: &Status) -> Vec<(String, String)> {
 
 /// Returns the desired fields that were missing before the apply (`found`) and present after it (`written`). A field
 /// that is still missing was dropped by the API server as unknown, not removed by another writer.
-pub(super) fn removed(wanted: &Value, found: &Value, written: &Value) -> Vec<(String, String)> {
+pub(super) fn removed_fields(
+    wanted: &Value,
+    found: &Value,
+    written: &Value,
+) -> Vec<(String, String)> {
     let lacks = |object: &Value| {
         let mut missing = Vec::new();
-        compare(wanted, object, "", &mut missing);
+        collect_missing(wanted, object, "", &mut missing);
         missing
     };
     let still = lacks(written);
@@ -40,13 +44,13 @@ pub(super) fn removed(wanted: &Value, found: &Value, written: &Value) -> Vec<(St
 }
 
 /// Collects the paths that exist in `wanted` but not in `found`. Differing values are ignored.
-fn compare(wanted: &Value, found: &Value, path: &str, missing: &mut Vec<String>) {
+fn collect_missing(wanted: &Value, found: &Value, path: &str, missing: &mut Vec<String>) {
     match (wanted, found) {
         (Value::Object(wanted), Value::Object(found)) => {
             for (key, value) in wanted.iter().filter(|(_, value)| !is_empty(value)) {
                 let path = format!("{path}.{key}");
                 match found.get(key) {
-                    Some(found) => compare(value, found, &path, missing),
+                    Some(found) => collect_missing(value, found, &path, missing),
                     None => missing.push(path),
                 }
             }
@@ -56,7 +60,7 @@ fn compare(wanted: &Value, found: &Value, path: &str, missing: &mut Vec<String>)
         }
         (Value::Array(wanted), Value::Array(found)) => {
             for (n, (wanted, found)) in wanted.iter().zip(found).enumerate() {
-                compare(wanted, found, &format!("{path}[{n}]"), missing);
+                collect_missing(wanted, found, &format!("{path}[{n}]"), missing);
             }
         }
         _ => {}
@@ -90,9 +94,9 @@ mod tests {
             "selector": {"app": "a", "role": "b"}, "ports": [{"port": 1}, {"port": 2}],
         }});
         let found = json!({"spec": {"selector": {"app": "other"}, "ports": [{"port": 1}]}});
-        let fields = removed(&wanted, &found, &written).into_iter();
+        let fields = removed_fields(&wanted, &found, &written).into_iter();
         let fields: Vec<String> = fields.map(|(field, _)| field).collect();
         assert_eq!(fields, [".spec.ports", ".spec.selector.role"]);
-        assert_eq!(removed(&wanted, &written, &written), []);
+        assert_eq!(removed_fields(&wanted, &written, &written), []);
     }
 }

@@ -30,16 +30,16 @@ use quorate_crd::{
     ZkEnsembleSpec, ZkEnsembleStatus, is_owned, setting,
 };
 
-use self::backup::{BackupSpec, Origin};
+use self::backup::{BackupSpec, RestoreSource};
 pub use self::invalid::InvalidSpec;
-use self::issuing::{Forbidden, IssuingRules};
+use self::issuing::{IssuingRules, IssuingViolation};
 use self::migration::MigrationSpec;
 use self::observers::ObserverSpec;
 use self::pods::PodRules;
 use self::tls::TlsSpec;
 use self::volumes::VolumeSpec;
 pub(super) use self::volumes::{DATA_VOLUME, LOG_VOLUME};
-use self::windows::UpdateTimes;
+use self::windows::UpdateSchedule;
 use super::error::ReconcileError;
 use super::membership::Membership;
 use crate::key::OperatorKey;
@@ -53,7 +53,7 @@ const KEY_LEN_MAX: usize = 128;
 
 /// Operator-wide settings that apply to every ensemble.
 #[derive(Clone, Debug)]
-pub struct Defaults {
+pub struct OperatorSettings {
     /// The root key from which the operator derives its credential for each ensemble.
     pub key: OperatorKey,
     /// Server image for ensembles that do not set `spec.image`.
@@ -100,7 +100,7 @@ pub struct ValidatedEnsemble {
     /// The operation in progress, as recorded in the status by an earlier reconcile.
     pub operation: Option<Operation>,
     /// The last observed membership, as recorded in the status by an earlier reconcile.
-    pub recorded: Option<Membership>,
+    pub recorded_membership: Option<Membership>,
     /// The recorded outcome of requests to recover from quorum loss.
     pub recovery: Option<Recovery>,
     /// The user's latest request to recover from quorum loss, from the recovery annotation.
@@ -124,19 +124,19 @@ pub struct ValidatedEnsemble {
     /// The backup configuration. `None` if backups are off or a migration is in progress.
     pub backup: Option<BackupSpec>,
     /// The backup from which the ensemble is or was bootstrapped.
-    pub origin: Option<Origin>,
+    pub restore_source: Option<RestoreSource>,
     /// The migration from an existing ZooKeeper ensemble, whether in progress or finished.
     pub migration: Option<MigrationSpec>,
     /// The TLS modes and the source of the certificate.
     pub tls: TlsSpec,
     /// Set if the spec uses an issuer or host name that the operator's issuing rules forbid.
-    pub forbidden: Option<Forbidden>,
+    pub issuing_violation: Option<IssuingViolation>,
     /// The user's labels, annotations and dual-stack option for the client Services.
     pub client_service: ClientService,
     /// Additional client Services from `spec.listeners`.
     pub listeners: Vec<Listener>,
     /// The maintenance windows and pause flag that limit restarts of healthy servers.
-    pub updates: UpdateTimes,
+    pub updates: UpdateSchedule,
     /// Retention policy for the voters' volumes after a scale-down or deletion.
     pub volumes: Volumes,
     /// The user's `zoo.cfg` settings from `spec.config`.
@@ -151,18 +151,18 @@ pub struct ValidatedEnsemble {
 
 impl ValidatedEnsemble {
     /// Returns the desired voter ids, 1 to `replicas`.
-    pub fn wanted(&self) -> BTreeSet<u8> {
+    pub fn desired_voter_ids(&self) -> BTreeSet<u8> {
         (1..=self.replicas).collect()
     }
 
     /// Returns the number of voters in the last recorded membership, or the initial number if none is recorded.
-    pub fn members(&self) -> usize {
-        let recorded = self.recorded.as_ref();
+    pub fn recorded_voter_count(&self) -> usize {
+        let recorded = self.recorded_membership.as_ref();
         recorded.map_or(usize::from(self.formation.voters), |m| m.voters.len())
     }
 
     /// Returns the membership that the ensemble is bootstrapped with, before any reconfiguration.
-    pub fn founders(&self) -> Membership {
+    pub fn initial_membership(&self) -> Membership {
         Membership {
             version: ConfigVersion::default(),
             voters: (1..=self.formation.voters).collect(),
@@ -172,15 +172,15 @@ impl ValidatedEnsemble {
 
     /// Whether servers request client certificates: client TLS is on, and `ssl.clientAuth` is set to something other
     /// than `none`.
-    pub fn asks_clients(&self) -> bool {
+    pub fn requests_client_certs(&self) -> bool {
         let asked = setting(&self.config, "ssl.clientAuth");
         self.tls.client != ClientTlsMode::Disabled
             && asked.is_some_and(|value| !value.trim().eq_ignore_ascii_case("none"))
     }
 
     /// Whether servers need a CA bundle to verify the certificates of peers or clients.
-    pub fn needs_authorities(&self) -> bool {
-        self.tls.peer != PeerTlsMode::Disabled || self.asks_clients()
+    pub fn needs_ca_bundle(&self) -> bool {
+        self.tls.peer != PeerTlsMode::Disabled || self.requests_client_certs()
     }
 }
 
@@ -191,7 +191,7 @@ impl ValidatedEnsemble {
 /// Fails with the outer error if the object lacks a name, namespace or UID, which the API server always sets.
 pub fn validate(
     object: &ZkEnsemble,
-    defaults: &Defaults,
+    defaults: &OperatorSettings,
 ) -> Result<Result<ValidatedEnsemble, InvalidSpec>, ReconcileError> {
     let metadata = &object.metadata;
     let required = |field: &Option<String>, name| {
@@ -231,7 +231,7 @@ pub fn validate(
         replace_after_s: checked.replace_after_s,
         formation: checked.formation,
         operation: status.and_then(|status| status.operation.clone()),
-        recorded: checked.recorded,
+        recorded_membership: checked.recorded,
         recovery: status.and_then(|status| status.recovery.clone()),
         recovery_request: object
             .annotations()
@@ -245,9 +245,9 @@ pub fn validate(
         template: spec.voters.template.clone().unwrap_or_default(),
         observers: checked.observers,
         backup: checked.backup,
-        origin: checked.origin,
+        restore_source: checked.origin,
         migration: checked.migration,
-        forbidden: defaults.issuing.check(&checked.tls, &checked.listeners),
+        issuing_violation: defaults.issuing.check(&checked.tls, &checked.listeners),
         tls: checked.tls,
         client_service: spec.client_service.clone().unwrap_or_default(),
         listeners: checked.listeners,
@@ -270,11 +270,11 @@ struct Checked {
     log_storage: Option<VolumeSpec>,
     observers: ObserverSpec,
     backup: Option<BackupSpec>,
-    origin: Option<Origin>,
+    origin: Option<RestoreSource>,
     migration: Option<MigrationSpec>,
     tls: TlsSpec,
     listeners: Vec<Listener>,
-    updates: UpdateTimes,
+    updates: UpdateSchedule,
     network: Option<NetworkAccess>,
 }
 
@@ -297,7 +297,7 @@ fn check(
     let origin = bootstrap
         .from_backup
         .as_ref()
-        .map(Origin::read)
+        .map(RestoreSource::read)
         .transpose()?;
     let wanted = spec.migration.clone().unwrap_or_default();
     let record = status.and_then(|status| status.migration.as_ref());
@@ -307,7 +307,7 @@ fn check(
         .transpose()?;
     // Bootstrap from a backup with a single voter, so that there is only one history; the others join later.
     let founders = if origin.is_some() { 1 } else { replicas };
-    let formation = read_formation(founders, status)?;
+    let formation = read_bootstrap_state(founders, status)?;
     // Defer observers and the backup observer until the migration ends, so the old ensemble sees few new servers.
     let is_own = migration.is_none() || formation.complete;
     let observers = spec.observers.as_ref().filter(|_| is_own);
@@ -326,7 +326,7 @@ fn check(
         migration,
         listeners: listeners::read(&spec.listeners, &tls)?,
         tls,
-        updates: UpdateTimes::read(spec.updates.as_ref())?,
+        updates: UpdateSchedule::read(spec.updates.as_ref())?,
         network: network::read(spec.network_policy.as_ref())?,
     })
 }
@@ -370,28 +370,29 @@ fn digest_algorithm(config: &BTreeMap<String, String>) -> Option<&str> {
 }
 
 /// Reads the bootstrap state from the status. If none is recorded yet, starts with `initial_voters` voters.
-fn read_formation(
-    founders: u8,
+fn read_bootstrap_state(
+    initial_voters: u8,
     status: Option<&ZkEnsembleStatus>,
 ) -> Result<Formation, InvalidSpec> {
     match status.and_then(|status| status.formation.clone()) {
         None => Ok(Formation {
-            voters: founders,
+            voters: initial_voters,
             complete: false,
         }),
         Some(formation) if matches!(formation.voters, 1 | 3 | 5 | 7) => Ok(formation),
-        Some(_) => Err(InvalidSpec::Record("formation")),
+        Some(_) => Err(InvalidSpec::CorruptStatus("formation")),
     }
 }
 
 fn read_membership(status: Option<&ZkEnsembleStatus>) -> Result<Option<Membership>, InvalidSpec> {
     let recorded = status.and_then(|status| status.membership.as_ref());
-    let read = |record| Membership::from_record(record).ok_or(InvalidSpec::Record("membership"));
+    let read =
+        |record| Membership::from_record(record).ok_or(InvalidSpec::CorruptStatus("membership"));
     recorded.map(read).transpose()
 }
 
 fn check_name(name: &str) -> Result<(), InvalidSpec> {
-    if is_label(name, NAME_LEN_MAX) {
+    if is_rfc1035_label(name, NAME_LEN_MAX) {
         Ok(())
     } else {
         Err(InvalidSpec::Name(name.to_owned()))
@@ -399,7 +400,7 @@ fn check_name(name: &str) -> Result<(), InvalidSpec> {
 }
 
 /// Whether `text` is an RFC 1035 label (it starts with a letter), as Service names require, of at most `len_max` bytes.
-pub(super) fn is_label(text: &str, len_max: usize) -> bool {
+pub(super) fn is_rfc1035_label(text: &str, len_max: usize) -> bool {
     text.starts_with(|c: char| c.is_ascii_lowercase()) && is_dns_label(text, len_max)
 }
 

@@ -19,7 +19,7 @@ pub fn zones_of(
     let recorded = recorded.filter_map(|member| Some((member.server_id, member.zone.clone()?)));
     let mut zones: BTreeMap<u8, String> = recorded.collect();
     for group in &ensemble.observers.groups {
-        zones.extend(group.wanted().map(|id| (id, group.zone.clone())));
+        zones.extend(group.desired_ids().map(|id| (id, group.zone.clone())));
     }
     for (zone, group) in &observed.observers {
         zones.extend(group.pods.keys().map(|id| (*id, zone.clone())));
@@ -33,7 +33,7 @@ pub fn zones_of(
 mod tests {
     use super::*;
     use crate::ensemble::plan::plan;
-    use crate::ensemble::status::report;
+    use crate::ensemble::status::compose;
     use crate::fixtures::{healthy, now, valid_with_observers};
 
     /// Simulates one reconcile. Returns the new status and the "id zone" pairs given to the servers.
@@ -46,7 +46,7 @@ mod tests {
         let words = zones.iter().map(|(id, zone)| format!("{id} {zone}"));
         let words = words.collect();
         let plan = plan(ensemble, observed, now());
-        let status = report(Some(status), ensemble, observed, &plan, None, now());
+        let status = compose(Some(status), ensemble, observed, &plan, None, now());
         (status, words)
     }
 

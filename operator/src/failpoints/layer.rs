@@ -8,7 +8,7 @@ use hyper::{Request, Response};
 use tower::{BoxError, Layer, Service};
 
 use super::{Failpoints, When};
-use crate::calls::Target;
+use crate::calls::ApiCall;
 
 /// Tower layer that adds failpoints to the Kubernetes client. It wraps the retry layers, so injected errors are not
 /// retried.
@@ -48,7 +48,7 @@ where
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
         let asked = format!("{} {}", request.method(), request.uri());
-        let call = Target::of(&request).map_or(asked, |target| target.call());
+        let call = ApiCall::from_request(&request).map_or(asked, |target| target.call_name());
         let failpoints = self.failpoints.clone();
         // The future is lazy: the request is not sent until after the `Before` failpoint.
         let answer = self.inner.call(request);

@@ -6,7 +6,8 @@ use quorate_admin::BackupPage;
 
 use super::{Failpoints, Fault, When};
 use crate::members::{
-    Beginning, Change, Credential, MemberReport, Members, OldReport, Silence, Undone, VoteRequest,
+    BootstrapRequest, Credential, MemberCallError, MemberCommandError, MemberReport, Members,
+    MembershipChange, OldReport, VoteRequest,
 };
 
 /// Wraps a `Members` client with a failpoint before and after each request.
@@ -23,48 +24,48 @@ impl<M> FailpointMembers<M> {
     }
 }
 
-impl From<Fault> for Silence {
+impl From<Fault> for MemberCallError {
     fn from(fault: Fault) -> Self {
-        Self::Unaskable(fault.to_string())
+        Self::InvalidRequest(fault.to_string())
     }
 }
 
-impl From<Fault> for Undone {
+impl From<Fault> for MemberCommandError {
     fn from(fault: Fault) -> Self {
-        Silence::from(fault).into()
+        MemberCallError::from(fault).into()
     }
 }
 
 impl<M: Members> Members for FailpointMembers<M> {
-    async fn ask(&self, ip: IpAddr) -> Result<MemberReport, Silence> {
+    async fn fetch_status(&self, ip: IpAddr) -> Result<MemberReport, MemberCallError> {
         self.failpoints.hit(When::Before, "ask-server").await?;
-        let report = self.inner.ask(ip).await?;
+        let report = self.inner.fetch_status(ip).await?;
         self.failpoints.hit(When::After, "ask-server").await?;
         Ok(report)
     }
 
-    async fn form(
+    async fn bootstrap(
         &self,
         ip: IpAddr,
         credential: &Credential,
-        beginning: Beginning<'_>,
-    ) -> Result<(), Undone> {
+        beginning: BootstrapRequest<'_>,
+    ) -> Result<(), MemberCommandError> {
         self.failpoints.hit(When::Before, "form-server").await?;
-        self.inner.form(ip, credential, beginning).await?;
+        self.inner.bootstrap(ip, credential, beginning).await?;
         self.failpoints.hit(When::After, "form-server").await?;
         Ok(())
     }
 
-    async fn ask_backup(&self, ip: IpAddr) -> Result<BackupPage, Silence> {
+    async fn fetch_backup_status(&self, ip: IpAddr) -> Result<BackupPage, MemberCallError> {
         self.failpoints.hit(When::Before, "ask-backup").await?;
-        let report = self.inner.ask_backup(ip).await?;
+        let report = self.inner.fetch_backup_status(ip).await?;
         self.failpoints.hit(When::After, "ask-backup").await?;
         Ok(report)
     }
 
-    async fn ask_old(&self, address: SocketAddr) -> Result<OldReport, Silence> {
+    async fn fetch_old_status(&self, address: SocketAddr) -> Result<OldReport, MemberCallError> {
         self.failpoints.hit(When::Before, "ask-old-server").await?;
-        let report = self.inner.ask_old(address).await?;
+        let report = self.inner.fetch_old_status(address).await?;
         self.failpoints.hit(When::After, "ask-old-server").await?;
         Ok(report)
     }
@@ -74,7 +75,7 @@ impl<M: Members> Members for FailpointMembers<M> {
         ip: IpAddr,
         credential: &Credential,
         request: VoteRequest<'_>,
-    ) -> Result<(), Undone> {
+    ) -> Result<(), MemberCommandError> {
         self.failpoints.hit(When::Before, "move-vote").await?;
         self.inner.move_vote(ip, credential, request).await?;
         self.failpoints.hit(When::After, "move-vote").await?;
@@ -85,8 +86,8 @@ impl<M: Members> Members for FailpointMembers<M> {
         &self,
         ip: IpAddr,
         credential: &Credential,
-        change: &Change,
-    ) -> Result<(), Undone> {
+        change: &MembershipChange,
+    ) -> Result<(), MemberCommandError> {
         let call = "reconfigure-server";
         self.failpoints.hit(When::Before, call).await?;
         self.inner.reconfigure(ip, credential, change).await?;

@@ -7,17 +7,17 @@
 use std::time::Duration;
 
 /// Time without a renewal after which another candidate may take over the Lease.
-pub(super) const LASTS: Duration = Duration::from_secs(15);
+pub(super) const LEASE_DURATION: Duration = Duration::from_secs(15);
 
 /// Time for which the Lease holder stays active after sending its last successful renewal.
-pub(super) const WORKS_FOR: Duration = Duration::from_secs(10);
+pub(super) const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 
 /// Interval between Lease renewals, and between polls of a Lease held by another operator.
 pub(super) const RENEW_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The fields of a Lease that leader election uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
+pub struct ElectionRecord {
     /// Identity of the Lease holder; `None` if the Lease was released.
     pub holder: Option<String>,
     /// The Lease's `renewTime`. Only compared for equality, never against a local clock.
@@ -25,14 +25,14 @@ pub struct Record {
     /// Number of times that the Lease has changed holders.
     pub transitions: i32,
     /// The lease duration declared by the holder.
-    pub lasts: Option<Duration>,
+    pub duration: Option<Duration>,
 }
 
 /// The action that a candidate takes after reading the Lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Turn {
+pub enum LeaseAction {
     /// Acquire the Lease, which is absent, released or expired.
-    Take {
+    Acquire {
         /// The value to write to `leaseTransitions`.
         transitions: i32,
     },
@@ -50,7 +50,7 @@ pub enum Turn {
 pub struct Candidate {
     me: String,
     /// Another holder's Lease record, and when this candidate first saw that exact record.
-    seen: Option<(Record, Duration)>,
+    seen: Option<(ElectionRecord, Duration)>,
     /// Send time of the last successful Lease acquisition or renewal.
     renewed: Option<Duration>,
 }
@@ -71,45 +71,48 @@ impl Candidate {
     }
 
     /// Decides what to do given the Lease record just read, which is `None` if the Lease does not exist.
-    pub fn sees(&mut self, record: Option<Record>, now: Duration) -> Turn {
+    pub fn decide(&mut self, record: Option<ElectionRecord>, now: Duration) -> LeaseAction {
         let Some(record) = record else {
             self.seen = None;
-            return Turn::Take { transitions: 0 };
+            return LeaseAction::Acquire { transitions: 0 };
         };
         let next = record.transitions.saturating_add(1);
         match &record.holder {
             Some(holder) if *holder == self.me => {
                 self.seen = None;
-                Turn::Renew {
+                LeaseAction::Renew {
                     transitions: record.transitions,
                 }
             }
             Some(_) => {
                 self.renewed = None;
-                let lasts = record.lasts.unwrap_or(LASTS).max(LASTS);
+                let duration = record
+                    .duration
+                    .unwrap_or(LEASE_DURATION)
+                    .max(LEASE_DURATION);
                 match &self.seen {
                     Some((seen, since)) if *seen == record => {
-                        if now.saturating_sub(*since) >= lasts {
-                            Turn::Take { transitions: next }
+                        if now.saturating_sub(*since) >= duration {
+                            LeaseAction::Acquire { transitions: next }
                         } else {
-                            Turn::Wait
+                            LeaseAction::Wait
                         }
                     }
                     Some(_) | None => {
                         self.seen = Some((record, now));
-                        Turn::Wait
+                        LeaseAction::Wait
                     }
                 }
             }
             None => {
                 self.seen = None;
-                Turn::Take { transitions: next }
+                LeaseAction::Acquire { transitions: next }
             }
         }
     }
 
     /// Records that the Lease acquisition or renewal sent at `sent` succeeded.
-    pub fn wrote(&mut self, sent: Duration) {
+    pub fn record_renewal(&mut self, sent: Duration) {
         self.renewed = Some(sent);
         self.seen = None;
     }
@@ -117,7 +120,7 @@ impl Candidate {
     /// Whether this candidate renewed the Lease recently enough that no other candidate can hold it at `now`.
     pub fn holds(&self, now: Duration) -> bool {
         self.renewed
-            .is_some_and(|sent| now.saturating_sub(sent) < WORKS_FOR)
+            .is_some_and(|sent| now.saturating_sub(sent) < RENEW_DEADLINE)
     }
 }
 
@@ -129,52 +132,55 @@ mod tests {
         Duration::from_secs(seconds)
     }
 
-    fn record(holder: &str, renewed: u64, transitions: i32) -> Record {
-        Record {
+    fn record(holder: &str, renewed: u64, transitions: i32) -> ElectionRecord {
+        ElectionRecord {
             holder: (!holder.is_empty()).then(|| holder.to_owned()),
             renewed: Some(renewed.to_string()),
             transitions,
-            lasts: Some(LASTS),
+            duration: Some(LEASE_DURATION),
         }
     }
 
     #[test]
     fn a_free_lease_is_taken_and_a_foreign_one_only_when_it_stood_still() {
         let mut a = Candidate::new("a".into());
-        assert_eq!(a.sees(None, s(0)), Turn::Take { transitions: 0 });
         assert_eq!(
-            a.sees(Some(record("", 1, 4)), s(0)),
-            Turn::Take { transitions: 5 }
+            a.decide(None, s(0)),
+            LeaseAction::Acquire { transitions: 0 }
         );
-        assert_eq!(a.sees(Some(record("b", 1, 4)), s(0)), Turn::Wait);
-        assert_eq!(a.sees(Some(record("b", 1, 4)), s(14)), Turn::Wait);
-        // The holder renewed the Lease, so the expiry timer restarts.
-        assert_eq!(a.sees(Some(record("b", 2, 4)), s(15)), Turn::Wait);
-        assert_eq!(a.sees(Some(record("b", 2, 4)), s(29)), Turn::Wait);
         assert_eq!(
-            a.sees(Some(record("b", 2, 4)), s(30)),
-            Turn::Take { transitions: 5 }
+            a.decide(Some(record("", 1, 4)), s(0)),
+            LeaseAction::Acquire { transitions: 5 }
+        );
+        assert_eq!(a.decide(Some(record("b", 1, 4)), s(0)), LeaseAction::Wait);
+        assert_eq!(a.decide(Some(record("b", 1, 4)), s(14)), LeaseAction::Wait);
+        // The holder renewed the Lease, so the expiry timer restarts.
+        assert_eq!(a.decide(Some(record("b", 2, 4)), s(15)), LeaseAction::Wait);
+        assert_eq!(a.decide(Some(record("b", 2, 4)), s(29)), LeaseAction::Wait);
+        assert_eq!(
+            a.decide(Some(record("b", 2, 4)), s(30)),
+            LeaseAction::Acquire { transitions: 5 }
         );
     }
 
     #[test]
     fn a_holder_counts_from_before_its_renewal_was_sent_and_gives_up_at_once_for_another() {
         let mut a = Candidate::new("a".into());
-        a.wrote(s(100));
+        a.record_renewal(s(100));
         assert!(a.holds(s(109)) && !a.holds(s(110)));
         assert_eq!(
-            a.sees(Some(record("a", 1, 0)), s(109)),
-            Turn::Renew { transitions: 0 }
+            a.decide(Some(record("a", 1, 0)), s(109)),
+            LeaseAction::Renew { transitions: 0 }
         );
         assert!(a.holds(s(109)));
-        a.sees(Some(record("b", 1, 1)), s(109));
+        a.decide(Some(record("b", 1, 1)), s(109));
         assert!(!a.holds(s(109)));
     }
 
     /// A simulated API server that stores one Lease with optimistic concurrency control.
     #[derive(Default)]
     struct Server {
-        record: Option<Record>,
+        record: Option<ElectionRecord>,
         version: u64,
     }
 
@@ -195,7 +201,7 @@ mod tests {
             // Per candidate: the time of its next poll, and its write in flight as (arrival time, send time, version
             // read, record).
             let mut due = [0_u64; 3];
-            let mut sent: [Option<(u64, u64, u64, Record)>; 3] = [None, None, None];
+            let mut sent: [Option<(u64, u64, u64, ElectionRecord)>; 3] = [None, None, None];
             let mut changes = 0;
             for ms in (0..400_000_u64).step_by(50) {
                 let calm = ms > 300_000;
@@ -211,7 +217,7 @@ mod tests {
                             server.record = Some(record);
                             // Drop one in ten responses while faults are active.
                             if calm || draw(10) > 0 {
-                                all[n].wrote(Duration::from_millis(sending));
+                                all[n].record_renewal(Duration::from_millis(sending));
                             }
                         }
                         due[n] = ms + 2_000;
@@ -225,14 +231,14 @@ mod tests {
                         due[n] = ms + draw(40_000);
                         continue;
                     }
-                    let turn = all[n].sees(server.record.clone(), now);
-                    let transitions = match turn {
-                        Turn::Take { transitions } => {
+                    let action = all[n].decide(server.record.clone(), now);
+                    let transitions = match action {
+                        LeaseAction::Acquire { transitions } => {
                             changes += 1;
                             transitions
                         }
-                        Turn::Renew { transitions } => transitions,
-                        Turn::Wait => continue,
+                        LeaseAction::Renew { transitions } => transitions,
+                        LeaseAction::Wait => continue,
                     };
                     let mut next = record(&n.to_string(), ms, transitions);
                     next.renewed = Some(ms.to_string());

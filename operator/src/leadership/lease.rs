@@ -10,11 +10,13 @@ use kube::Client;
 use kube::api::{Api, PostParams};
 use tokio::time::{sleep, timeout};
 
-use super::candidate::{Candidate, LASTS, RENEW_INTERVAL, Record, Turn, WORKS_FOR};
-use crate::ensemble::error::{Called, ReconcileError};
+use super::candidate::{
+    Candidate, ElectionRecord, LEASE_DURATION, LeaseAction, RENEW_DEADLINE, RENEW_INTERVAL,
+};
+use crate::ensemble::error::{ApiResultExt, ReconcileError};
 
 /// Timeout of one attempt to acquire or renew the Lease, short enough for a retry within `RENEW_DEADLINE`.
-const CALL_MAX: Duration = Duration::from_secs(3);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// This process's handle on the operators' leader election.
 pub struct Leadership {
@@ -51,7 +53,7 @@ impl Leadership {
     }
 
     /// Returns the Lease's `namespace/name`, which identifies this operator installation in the cluster.
-    pub fn lease(&self) -> String {
+    pub fn lease_name(&self) -> String {
         format!("{}/{}", self.namespace, self.name)
     }
 
@@ -72,7 +74,7 @@ impl Leadership {
     }
 
     /// Waits until this process holds the Lease.
-    pub async fn acquired(&self) {
+    pub async fn acquire(&self) {
         let mut reported = false;
         loop {
             self.try_once().await;
@@ -89,7 +91,7 @@ impl Leadership {
     }
 
     /// Keeps renewing the Lease, and returns only when it is lost.
-    pub async fn lost(&self) {
+    pub async fn renew_until_lost(&self) {
         while self.holds() {
             sleep(RENEW_INTERVAL).await;
             self.try_once().await;
@@ -99,7 +101,7 @@ impl Leadership {
 
     /// Makes one attempt to acquire or renew the Lease, with a timeout. Failures are only logged.
     async fn try_once(&self) {
-        match timeout(CALL_MAX, self.turn()).await {
+        match timeout(ATTEMPT_TIMEOUT, self.acquire_or_renew()).await {
             Ok(Ok(())) => {}
             Ok(Err(kube::Error::Api(status))) if status.code == 409 => {
                 tracing::debug!(lease = %self.name, "another operator took the Lease first");
@@ -111,29 +113,29 @@ impl Leadership {
         }
     }
 
-    async fn turn(&self) -> Result<(), kube::Error> {
+    async fn acquire_or_renew(&self) -> Result<(), kube::Error> {
         let found = self.api.get_opt(&self.name).await?;
-        let record = found.as_ref().map(read);
-        let turn = self.candidate().sees(record, self.now());
-        let (transitions, takes) = match turn {
-            Turn::Take { transitions } => (transitions, true),
-            Turn::Renew { transitions } => (transitions, false),
-            Turn::Wait => return Ok(()),
+        let record = found.as_ref().map(record_of);
+        let action = self.candidate().decide(record, self.now());
+        let (transitions, takes) = match action {
+            LeaseAction::Acquire { transitions } => (transitions, true),
+            LeaseAction::Renew { transitions } => (transitions, false),
+            LeaseAction::Wait => return Ok(()),
         };
         let sent = self.now();
         let acquired = found
             .as_ref()
             .and_then(|lease| lease.spec.as_ref()?.acquire_time.clone())
             .filter(|_| !takes);
-        let lease = self.record(found, Some(self.candidate().name()), transitions, acquired);
+        let lease = self.build_lease(found, Some(self.candidate().name()), transitions, acquired);
         self.write(&lease).await?;
-        self.candidate().wrote(sent);
+        self.candidate().record_renewal(sent);
         Ok(())
     }
 
     /// Builds the Lease object to write. It keeps the `resourceVersion` of `found`, so the write fails after a
     /// concurrent update.
-    fn record(
+    fn build_lease(
         &self,
         found: Option<Lease>,
         holder: Option<&str>,
@@ -148,7 +150,7 @@ impl Leadership {
             },
             |lease| lease.metadata,
         );
-        let lasts = i32::try_from(LASTS.as_secs()).ok();
+        let lasts = i32::try_from(LEASE_DURATION.as_secs()).ok();
         Lease {
             metadata,
             spec: Some(LeaseSpec {
@@ -182,8 +184,8 @@ impl Leadership {
             .api
             .get_opt(&self.name)
             .await
-            .called("read the Lease of the operators")?;
-        let holder = found.as_ref().and_then(|lease| read(lease).holder);
+            .api_context("read the Lease of the operators")?;
+        let holder = found.as_ref().and_then(|lease| record_of(lease).holder);
         let candidate = self.candidate();
         if holder.as_deref() == Some(candidate.name()) && candidate.holds(self.now()) {
             Ok(())
@@ -193,19 +195,19 @@ impl Leadership {
     }
 
     /// Releases the Lease, so that the next operator need not wait for it to expire.
-    pub async fn give_back(&self) {
+    pub async fn release(&self) {
         if !self.holds() {
             return;
         }
-        let given = timeout(WORKS_FOR, async {
+        let given = timeout(RENEW_DEADLINE, async {
             let found = self.api.get_opt(&self.name).await?;
-            let Some(record) = found.as_ref().map(read) else {
+            let Some(record) = found.as_ref().map(record_of) else {
                 return Ok(());
             };
             if record.holder.as_deref() != Some(self.candidate().name()) {
                 return Ok(());
             }
-            let lease = self.record(found, None, record.transitions, None);
+            let lease = self.build_lease(found, None, record.transitions, None);
             self.write(&lease).await
         });
         match given.await {
@@ -219,17 +221,17 @@ impl Leadership {
 }
 
 /// Extracts the leader election fields from a Lease object.
-pub(super) fn read(lease: &Lease) -> Record {
+pub(super) fn record_of(lease: &Lease) -> ElectionRecord {
     let spec = lease.spec.as_ref();
     let holder = spec.and_then(|s| s.holder_identity.clone());
     let lasts = spec.and_then(|s| s.lease_duration_seconds);
-    Record {
+    ElectionRecord {
         holder: holder.filter(|holder| !holder.is_empty()),
         renewed: spec
             .and_then(|s| s.renew_time.as_ref())
             .map(|time| time.0.to_string()),
         transitions: spec.and_then(|s| s.lease_transitions).unwrap_or(0),
-        lasts: lasts
+        duration: lasts
             .and_then(|s| u64::try_from(s).ok())
             .map(Duration::from_secs),
     }

@@ -44,7 +44,7 @@ impl RootKey {
     }
 
     /// Returns this key with `previous` kept as the fallback during a rotation.
-    pub fn after(self, previous: &Self) -> Self {
+    pub fn with_previous(self, previous: &Self) -> Self {
         Self {
             previous: Some(previous.key),
             ..self
@@ -109,13 +109,13 @@ impl Credential {
 }
 
 fn digest(password: &str, algorithm: Option<&str>) -> String {
-    let shown = format!("{USER}:{password}");
+    let login = format!("{USER}:{password}");
     let hash = match algorithm {
-        Some("SHA256" | "SHA-256") => Sha256::digest(shown).to_vec(),
-        Some("SHA384" | "SHA-384") => Sha384::digest(shown).to_vec(),
-        Some("SHA512" | "SHA-512") => Sha512::digest(shown).to_vec(),
+        Some("SHA256" | "SHA-256") => Sha256::digest(login).to_vec(),
+        Some("SHA384" | "SHA-384") => Sha384::digest(login).to_vec(),
+        Some("SHA512" | "SHA-512") => Sha512::digest(login).to_vec(),
         // SHA-1 is the default. An unknown algorithm needs no error here: the server refuses to start and names it.
-        Some(_) | None => Sha1::digest(shown).to_vec(),
+        Some(_) | None => Sha1::digest(login).to_vec(),
     };
     format!("{USER}:{}", STANDARD.encode(hash))
 }
@@ -130,7 +130,7 @@ fn header(password: &String) -> HeaderValue {
 #[cfg(test)]
 impl Credential {
     /// Returns each password with its digest, newest first.
-    pub(crate) fn known(&self) -> Vec<[String; 2]> {
+    pub(crate) fn passwords_and_digests(&self) -> Vec<[String; 2]> {
         let passwords = std::iter::once(&self.password).chain(&self.previous);
         let known = passwords.map(|password| [password.clone(), digest(password, None)]);
         known.collect()
@@ -172,7 +172,7 @@ mod tests {
     #[test]
     fn the_password_before_is_tried_when_the_new_one_is_refused() {
         let [old, new] = [1, 2].map(|n| RootKey::from_bytes(&[n; KEY_LEN]).unwrap());
-        let credential = new.clone().after(&old).credential("a");
+        let credential = new.clone().with_previous(&old).credential("a");
         assert_eq!(credential.digest(None), new.credential("a").digest(None));
         let [old, new] = [old, new].map(|key| key.credential("a").headers());
         assert_eq!(credential.headers(), [&*new, &*old, &*new].concat());

@@ -7,10 +7,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::{STATUS_WITHIN, Silence};
+use super::{MemberCallError, STATUS_TIMEOUT};
 
 /// Maximum number of bytes read from a four-letter word response.
-const ANSWER_LEN_MAX: u64 = 4096;
+const RESPONSE_LEN_MAX: u64 = 4096;
 
 /// Maximum number of characters kept of the version or mode in a `srvr` response.
 const WORD_LEN_MAX: usize = 32;
@@ -52,7 +52,7 @@ impl OldReport {
     }
 }
 
-pub(super) async fn ask(address: SocketAddr) -> Result<OldReport, Silence> {
+pub(super) async fn fetch_report(address: SocketAddr) -> Result<OldReport, MemberCallError> {
     let mut report = OldReport::parse(&command(address, b"srvr\n").await?);
     if report.leads() {
         match command(address, b"conf\n").await {
@@ -65,24 +65,24 @@ pub(super) async fn ask(address: SocketAddr) -> Result<OldReport, Silence> {
     Ok(report)
 }
 
-async fn command(address: SocketAddr, line: &[u8]) -> Result<String, Silence> {
+async fn command(address: SocketAddr, line: &[u8]) -> Result<String, MemberCallError> {
     let exchange = async {
         let mut stream = TcpStream::connect(address).await?;
         // Send the trailing newline too: a port that accepts both TLS and plaintext reads five bytes to tell them
         // apart.
         stream.write_all(line).await?;
         let mut answer = Vec::new();
-        match stream.take(ANSWER_LEN_MAX).read_to_end(&mut answer).await {
+        match stream.take(RESPONSE_LEN_MAX).read_to_end(&mut answer).await {
             // A server that leaves the fifth byte unread resets the connection after responding, so fail only if
             // nothing was received.
             Err(error) if answer.is_empty() => Err(error),
             _ => Ok(String::from_utf8_lossy(&answer).into_owned()),
         }
     };
-    let answer = timeout(STATUS_WITHIN, exchange).await;
+    let answer = timeout(STATUS_TIMEOUT, exchange).await;
     answer
-        .map_err(|_| Silence::Timeout(STATUS_WITHIN))?
-        .map_err(Silence::Connect)
+        .map_err(|_| MemberCallError::Timeout(STATUS_TIMEOUT))?
+        .map_err(MemberCallError::Connect)
 }
 
 #[cfg(test)]
@@ -100,7 +100,7 @@ mod tests {
                     stream.write_all(answer.as_bytes()).await.unwrap();
                 }
             };
-            let (report, ()) = tokio::join!(ask(listener.local_addr().unwrap()), serve);
+            let (report, ()) = tokio::join!(fetch_report(listener.local_addr().unwrap()), serve);
             let report = report.unwrap();
             assert!(report.leads(), "after {len} bytes");
             assert_eq!(report.conf.as_deref(), Some("tickTime=3000\n"));

@@ -43,7 +43,7 @@ pub struct MemberReport {
     /// The server's current epoch; 0 before the first election.
     pub epoch: u32,
     /// Whether the server still has every transaction that it acknowledged.
-    pub history: History,
+    pub history: ReportedHistory,
     /// Zxid of the last logged transaction, in hexadecimal with a `0x` prefix.
     pub zxid_logged: String,
     /// Last zxid of a restored backup that the server has not adopted as its data yet.
@@ -76,7 +76,7 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
             serving: page.serving,
             leader: page.leader,
             epoch: page.epoch,
-            history: History::deserialize(StrDeserializer::<Error>::new(&page.history))?,
+            history: ReportedHistory::deserialize(StrDeserializer::<Error>::new(&page.history))?,
             zxid_logged: page.zxid_logged,
             restored: page.restored,
             peer_failure: page.peer_failures.into_iter().flatten().next(),
@@ -130,7 +130,7 @@ pub struct ReportedConfig {
 /// A server's history state: whether it still has every transaction that it acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum History {
+pub enum ReportedHistory {
     /// The server has every transaction that it acknowledged.
     #[default]
     Whole,
@@ -211,7 +211,7 @@ pub(super) mod tests {
         assert_eq!(report.config.proposed_voters, BTreeSet::from([1, 2]));
         assert!(report.config.proposed && !report.is_blank());
         let lost = read(|page| page.history = "lost".into()).unwrap();
-        assert_eq!(lost.history, History::Lost);
+        assert_eq!(lost.history, ReportedHistory::Lost);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use prometheus::proto::MetricFamily;
 use prometheus::{GaugeVec, HistogramOpts, HistogramVec, Opts};
 use quorate_crd::{ZkEnsembleStatus, condition_type, operation_type};
 
-use crate::ensemble::certificates::{Certificate, Seen};
+use crate::ensemble::certificates::{CertificateInfo, SecretState};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 
@@ -21,7 +21,7 @@ const OPERATION_BUCKETS_S: [f64; 12] = [
 ];
 
 /// The leading labels of every per-ensemble series.
-const WHOSE: [&str; 2] = ["namespace", "ensemble"];
+const ENSEMBLE_LABELS: [&str; 2] = ["namespace", "ensemble"];
 
 /// The per-ensemble gauge families, one for each `zke_*` metric name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,7 +37,7 @@ enum Family {
     CertificateNotAfter,
     BackupArchived,
     BackupProven,
-    Looked,
+    LastReconcile,
 }
 
 impl Family {
@@ -53,7 +53,7 @@ impl Family {
         Self::CertificateNotAfter,
         Self::BackupArchived,
         Self::BackupProven,
-        Self::Looked,
+        Self::LastReconcile,
     ];
 
     fn name(self) -> &'static str {
@@ -69,7 +69,7 @@ impl Family {
             Self::CertificateNotAfter => "zke_certificate_not_after_seconds",
             Self::BackupArchived => "zke_backup_archived_at_seconds",
             Self::BackupProven => "zke_backup_proven_at_seconds",
-            Self::Looked => "zke_looked_at_seconds",
+            Self::LastReconcile => "zke_looked_at_seconds",
         }
     }
 
@@ -92,7 +92,9 @@ impl Family {
             Self::BackupProven => {
                 "When the backup was last read back and replayed without a difference, unix time"
             }
-            Self::Looked => "Time of the last successful reconcile of the ensemble, unix time",
+            Self::LastReconcile => {
+                "Time of the last successful reconcile of the ensemble, unix time"
+            }
         }
     }
 
@@ -109,33 +111,33 @@ impl Family {
             | Self::CertificateNotAfter
             | Self::BackupArchived
             | Self::BackupProven
-            | Self::Looked => &[],
+            | Self::LastReconcile => &[],
         }
     }
 }
 
 /// Inputs to an ensemble's metrics that are not part of its status.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct View<'a> {
+pub(crate) struct MetricInputs<'a> {
     /// Whether this reconcile attempted a step, in which case `zke_waiting` is not exported.
-    pub(crate) steps: bool,
+    pub(crate) step_attempted: bool,
     /// The validated spec and observed state; `None` if the reconcile was blocked, e.g. by an invalid spec.
     pub(crate) found: Option<(&'a ValidatedEnsemble, &'a Observed)>,
 }
 
 /// The gauge samples of one ensemble, as (family, label values, value).
-type Picture = Vec<(Family, Vec<String>, f64)>;
+type GaugeSamples = Vec<(Family, Vec<String>, f64)>;
 
 /// Collects the metrics of all ensembles, keyed by namespace and name.
 #[derive(Clone, Debug)]
-pub(super) struct Ensembles {
-    pictures: Arc<Mutex<BTreeMap<[String; 2], Picture>>>,
-    looks: Arc<Mutex<BTreeMap<[String; 2], Timestamp>>>,
+pub(super) struct EnsembleCollector {
+    samples: Arc<Mutex<BTreeMap<[String; 2], GaugeSamples>>>,
+    last_reconciles: Arc<Mutex<BTreeMap<[String; 2], Timestamp>>>,
     gauges: BTreeMap<Family, GaugeVec>,
     durations: HistogramVec,
 }
 
-impl Ensembles {
+impl EnsembleCollector {
     /// Creates a collector with no ensembles.
     ///
     /// # Errors
@@ -143,7 +145,7 @@ impl Ensembles {
     /// Fails if a metric name or label is invalid, which would be a bug in this file.
     pub(super) fn new() -> Result<Self, prometheus::Error> {
         let gauge = |family: Family| {
-            let labels = [&WHOSE[..], family.labels()].concat();
+            let labels = [&ENSEMBLE_LABELS[..], family.labels()].concat();
             let gauge = GaugeVec::new(Opts::new(family.name(), family.help()), &labels)?;
             Ok((family, gauge))
         };
@@ -152,61 +154,69 @@ impl Ensembles {
             "Duration of operations that ended",
         );
         Ok(Self {
-            pictures: Arc::default(),
-            looks: Arc::default(),
+            samples: Arc::default(),
+            last_reconciles: Arc::default(),
             gauges: Family::ALL
                 .into_iter()
                 .map(gauge)
                 .collect::<Result<_, prometheus::Error>>()?,
             durations: HistogramVec::new(
                 durations.buckets(OPERATION_BUCKETS_S.into()),
-                &[&WHOSE[..], &["operation"]].concat(),
+                &[&ENSEMBLE_LABELS[..], &["operation"]].concat(),
             )?,
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<[String; 2], Picture>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<[String; 2], GaugeSamples>> {
         // Ignore poisoning: a panic cannot leave the map of samples inconsistent.
-        self.pictures.lock().unwrap_or_else(PoisonError::into_inner)
+        self.samples.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn looks_at(&self) -> MutexGuard<'_, BTreeMap<[String; 2], Timestamp>> {
+    fn last_reconciles(&self) -> MutexGuard<'_, BTreeMap<[String; 2], Timestamp>> {
         // Ignore poisoning: a panic cannot leave the map of timestamps inconsistent.
-        self.looks.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last_reconciles
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Initializes the ensemble's last-reconcile time when its first reconcile starts, so that the metric ages even if
     /// no reconcile ever succeeds.
-    pub(super) fn looks(&self, namespace: &str, name: &str, now: Timestamp) {
+    pub(super) fn reconcile_started(&self, namespace: &str, name: &str, now: Timestamp) {
         let key = [namespace.to_owned(), name.to_owned()];
-        self.looks_at().entry(key).or_insert(now);
+        self.last_reconciles().entry(key).or_insert(now);
     }
 
     /// Updates the ensemble's last-reconcile time, unless its metrics were removed in the meantime.
-    pub(super) fn looked(&self, namespace: &str, name: &str, now: Timestamp) {
+    pub(super) fn reconcile_succeeded(&self, namespace: &str, name: &str, now: Timestamp) {
         let key = [namespace.to_owned(), name.to_owned()];
-        if let Some(last) = self.looks_at().get_mut(&key) {
+        if let Some(last) = self.last_reconciles().get_mut(&key) {
             *last = now;
         }
     }
 
     /// Replaces the ensemble's gauge samples with those derived from `status` and `view`.
-    pub(super) fn show(
+    pub(super) fn update(
         &self,
         namespace: &str,
         name: &str,
         suspended: bool,
         status: &ZkEnsembleStatus,
-        view: &View<'_>,
+        view: &MetricInputs<'_>,
     ) {
-        let mut picture = picture(suspended, status, view);
-        picture.extend(backup(status, view));
+        let mut samples = status_samples(suspended, status, view);
+        samples.extend(backup_samples(status, view));
         self.lock()
-            .insert([namespace.to_owned(), name.to_owned()], picture);
+            .insert([namespace.to_owned(), name.to_owned()], samples);
     }
 
     /// Records the duration of a finished operation.
-    pub(super) fn ended(&self, namespace: &str, name: &str, operation: &'static str, seconds: f64) {
+    pub(super) fn record_operation(
+        &self,
+        namespace: &str,
+        name: &str,
+        operation: &'static str,
+        seconds: f64,
+    ) {
         self.durations
             .with_label_values(&[namespace, name, operation])
             .observe(seconds);
@@ -216,7 +226,7 @@ impl Ensembles {
     pub(super) fn forget(&self, namespace: &str, name: &str) {
         let key = [namespace.to_owned(), name.to_owned()];
         self.lock().remove(&key);
-        self.looks_at().remove(&key);
+        self.last_reconciles().remove(&key);
         for operation in operation_type::ALL {
             // Removal fails for operation kinds that the ensemble never ran; ignore that error.
             drop(
@@ -229,12 +239,12 @@ impl Ensembles {
     /// Removes the series of all ensembles.
     pub(super) fn forget_all(&self) {
         self.lock().clear();
-        self.looks_at().clear();
+        self.last_reconciles().clear();
         self.durations.reset();
     }
 }
 
-impl Collector for Ensembles {
+impl Collector for EnsembleCollector {
     fn desc(&self) -> Vec<&Desc> {
         let gauges = self.gauges.values().flat_map(Collector::desc);
         gauges.chain(self.durations.desc()).collect()
@@ -242,14 +252,14 @@ impl Collector for Ensembles {
 
     fn collect(&self) -> Vec<MetricFamily> {
         // Hold the lock until the end: concurrent scrapes reset and fill the same gauges.
-        let pictures = self.lock();
+        let all_samples = self.lock();
         for gauge in self.gauges.values() {
             gauge.reset();
         }
-        for ([namespace, name], picture) in pictures.iter() {
-            for (family, labels, value) in picture {
-                let whose = [namespace.as_str(), name.as_str()];
-                let labels: Vec<&str> = whose
+        for ([namespace, name], samples) in all_samples.iter() {
+            for (family, labels, value) in samples {
+                let ensemble_labels = [namespace.as_str(), name.as_str()];
+                let labels: Vec<&str> = ensemble_labels
                     .into_iter()
                     .chain(labels.iter().map(String::as_str))
                     .collect();
@@ -258,10 +268,10 @@ impl Collector for Ensembles {
                 }
             }
         }
-        if let Some(gauge) = self.gauges.get(&Family::Looked) {
-            for ([namespace, name], last) in self.looks_at().iter() {
-                let whose = [namespace.as_str(), name.as_str()];
-                gauge.with_label_values(&whose).set(unix_s(*last));
+        if let Some(gauge) = self.gauges.get(&Family::LastReconcile) {
+            for ([namespace, name], last) in self.last_reconciles().iter() {
+                let ensemble_labels = [namespace.as_str(), name.as_str()];
+                gauge.with_label_values(&ensemble_labels).set(unix_s(*last));
             }
         }
         let gauges = self.gauges.values().flat_map(Collector::collect);
@@ -274,16 +284,20 @@ impl Collector for Ensembles {
 }
 
 /// Converts an ensemble's status and observed state into gauge samples.
-fn picture(suspended: bool, status: &ZkEnsembleStatus, view: &View<'_>) -> Picture {
-    let mut picture: Picture = Vec::new();
+fn status_samples(
+    suspended: bool,
+    status: &ZkEnsembleStatus,
+    view: &MetricInputs<'_>,
+) -> GaugeSamples {
+    let mut samples: GaugeSamples = Vec::new();
     let mut add = |family, labels: &[&str], value: f64| {
         let labels = labels.iter().map(|&label| label.to_owned()).collect();
-        picture.push((family, labels, value));
+        samples.push((family, labels, value));
     };
     for c in &status.conditions {
         add(Family::Condition, &[&c.type_, &c.status, &c.reason], 1.0);
     }
-    if let Some(reason) = awaited(status).filter(|_| !view.steps) {
+    if let Some(reason) = waiting_reason(status).filter(|_| !view.step_attempted) {
         add(Family::Waiting, &[reason], 1.0);
     }
     add(Family::Suspended, &[], f64::from(u8::from(suspended)));
@@ -324,12 +338,12 @@ fn picture(suspended: bool, status: &ZkEnsembleStatus, view: &View<'_>) -> Pictu
             add(Family::CertificateNotAfter, &[], unix_s(until));
         }
     }
-    picture
+    samples
 }
 
 /// Builds the backup gauge samples. Before the first snapshot, the archive time is the backup StatefulSet's creation
 /// time, so that a backup that never works also shows as late.
-fn backup(status: &ZkEnsembleStatus, view: &View<'_>) -> Picture {
+fn backup_samples(status: &ZkEnsembleStatus, view: &MetricInputs<'_>) -> GaugeSamples {
     let Some(on_record) = &status.backup else {
         return Vec::new();
     };
@@ -348,7 +362,7 @@ fn backup(status: &ZkEnsembleStatus, view: &View<'_>) -> Picture {
 }
 
 /// Returns the reason of the `Progressing` condition if work is pending or has exceeded its deadline.
-fn awaited(status: &ZkEnsembleStatus) -> Option<&str> {
+fn waiting_reason(status: &ZkEnsembleStatus) -> Option<&str> {
     let mut conditions = status.conditions.iter();
     let progressing = conditions.find(|c| c.type_ == condition_type::PROGRESSING)?;
     let too_long = ["DeadlineExceeded", "SettingsNotTaken"];
@@ -357,10 +371,10 @@ fn awaited(status: &ZkEnsembleStatus) -> Option<&str> {
 }
 
 /// Returns the servers' TLS certificate, if there is a usable one.
-fn certificate(observed: &Observed) -> Option<&Certificate> {
+fn certificate(observed: &Observed) -> Option<&CertificateInfo> {
     match &observed.certificates.as_ref()?.leaf {
-        Seen::Usable(leaf) => Some(&leaf.certificate),
-        Seen::Absent | Seen::Unusable(_) => None,
+        SecretState::Usable(leaf) => Some(&leaf.certificate),
+        SecretState::Absent | SecretState::Unusable(_) => None,
     }
 }
 

@@ -3,7 +3,7 @@
 use super::*;
 use crate::ensemble::observe::Observed;
 use crate::ensemble::plan::{Plan, plan};
-use crate::ensemble::status::{latch, refusal, report};
+use crate::ensemble::status::{compose, compose_blocked, with_decisions};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::fixtures::{ensemble, healthy, now, seconds_ago, valid, valid_with_observers};
 
@@ -23,13 +23,13 @@ fn shown(
     when: Timestamp,
 ) -> (ZkEnsemble, Plan) {
     let plan = plan(ensemble, observed, when);
-    let latched = latch(object.status.as_ref(), ensemble, &plan);
-    let status = report(Some(&latched), ensemble, observed, &plan, None, when);
-    let view = View {
-        steps: plan.step.is_some(),
+    let latched = with_decisions(object.status.as_ref(), ensemble, &plan);
+    let status = compose(Some(&latched), ensemble, observed, &plan, None, when);
+    let view = MetricInputs {
+        step_attempted: plan.step.is_some(),
         found: Some((ensemble, observed)),
     };
-    metrics.shows(&object, &status, &view, when);
+    metrics.update_ensemble(&object, &status, &view, when);
     object.status = Some(status);
     (object, plan)
 }
@@ -114,7 +114,7 @@ fn nothing_is_left_of_an_ensemble_that_is_gone_or_that_another_operator_has() {
     metrics.forget("default", "demo");
     assert_eq!(scraped(&metrics), Vec::<String>::new());
     show();
-    metrics.leads(false);
+    metrics.set_leading(false);
     assert_eq!(scraped(&metrics), Vec::<String>::new());
 }
 
@@ -123,9 +123,9 @@ fn a_spec_that_is_refused_is_shown_as_such() {
     let metrics = Metrics::new().unwrap();
     let mut object = ensemble(3);
     object.spec.suspend = true;
-    let status = refusal(&object, "InvalidSpec", "voters.replicas is 2", now());
-    metrics.shows(&object, &status, &View::default(), now());
-    metrics.refused("InvalidSpec");
+    let status = compose_blocked(&object, "InvalidSpec", "voters.replicas is 2", now());
+    metrics.update_ensemble(&object, &status, &MetricInputs::default(), now());
+    metrics.count_refusal("InvalidSpec");
     let text = metrics.text().unwrap();
     for expected in [
         r#"zke_condition{ensemble="demo",namespace="default",reason="InvalidSpec",status="True",type="Degraded"} 1"#,
@@ -138,23 +138,23 @@ fn a_spec_that_is_refused_is_shown_as_such() {
 
 #[test]
 fn a_certificate_is_shown_with_its_times() {
-    use crate::ensemble::certificates::{Certificate, Certificates, Leaf, Seen};
+    use crate::ensemble::certificates::{CertificateInfo, Certificates, Leaf, SecretState};
     let metrics = Metrics::new().unwrap();
     let with_tls = crate::fixtures::valid_with_tls(None);
     let mut observed = healthy(&with_tls, 2);
-    let certificate = Certificate {
+    let certificate = CertificateInfo {
         not_before: seconds_ago(100),
         not_after: seconds_ago(-100),
         names: std::collections::BTreeSet::new(),
     };
     observed.certificates = Some(Certificates {
-        authority: Seen::Absent,
-        leaf: Seen::Usable(Leaf {
+        authority: SecretState::Absent,
+        leaf: SecretState::Usable(Leaf {
             certificate,
-            authorities: 1,
-            trusted: true,
+            ca_count: 1,
+            trusts_current_ca: true,
             trusted_since: None,
-            signed: true,
+            signed_by_current_ca: true,
         }),
         request: None,
         refused: None,

@@ -11,8 +11,8 @@ use opentelemetry::trace::TraceContextExt as _;
 use opentelemetry::{Context, KeyValue};
 use tower::{BoxError, Service};
 
-use super::{ReconcileTraces, end};
-use crate::calls::Target;
+use super::{ReconcileTraces, end_span};
+use crate::calls::ApiCall;
 
 /// Wraps the shared Kubernetes client for one reconcile, adding a span around each request.
 ///
@@ -36,9 +36,10 @@ impl Service<Request<Body>> for TracedClient {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let span = Target::of(&request).and_then(|target| {
-            let about = about(&target);
-            self.traces.call(&self.reconcile, target.call(), about)
+        let span = ApiCall::from_request(&request).and_then(|target| {
+            let attributes = span_attributes(&target);
+            self.traces
+                .start_call_span(&self.reconcile, target.call_name(), attributes)
         });
         let client = self.inner.clone();
         Box::pin(async move {
@@ -51,16 +52,16 @@ impl Service<Request<Body>> for TracedClient {
                     let code = KeyValue::new("http.response.status_code", code);
                     span.span().set_attribute(code);
                     // Only 5xx marks the span as failed: the caller may well expect a 404 or 409.
-                    end(&span, status.is_server_error().then_some(status.as_str()));
+                    end_span(&span, status.is_server_error().then_some(status.as_str()));
                 }
-                Err(error) => end(&span, Some(error.as_ref())),
+                Err(error) => end_span(&span, Some(error.as_ref())),
             }
             answer
         })
     }
 }
 
-fn about(target: &Target) -> Vec<KeyValue> {
+fn span_attributes(target: &ApiCall) -> Vec<KeyValue> {
     let name = target.name.clone();
     name.map(|name| KeyValue::new("k8s.object.name", name))
         .into_iter()

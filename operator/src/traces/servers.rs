@@ -6,9 +6,10 @@ use std::net::{IpAddr, SocketAddr};
 use opentelemetry::KeyValue;
 use quorate_admin::BackupPage;
 
-use super::{ReconcileTraces, end};
+use super::{ReconcileTraces, end_span};
 use crate::members::{
-    Beginning, Change, Credential, MemberReport, Members, OldReport, Silence, Undone, VoteRequest,
+    BootstrapRequest, Credential, MemberCallError, MemberCommandError, MemberReport, Members,
+    MembershipChange, OldReport, VoteRequest,
 };
 
 /// Wraps a `Members` client with a trace span around each request.
@@ -30,39 +31,43 @@ impl<M> TracedMembers<M> {
         ip: IpAddr,
         answer: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
-        let about = vec![KeyValue::new("server.address", ip.to_string())];
-        let reconcile = self.traces.under_way();
-        let span = reconcile.and_then(|of| self.traces.call(&of, call.to_owned(), about));
+        let attributes = vec![KeyValue::new("server.address", ip.to_string())];
+        let reconcile = self.traces.current_reconcile();
+        let span = reconcile.and_then(|of| {
+            self.traces
+                .start_call_span(&of, call.to_owned(), attributes)
+        });
         let answer = answer.await;
         if let Some(span) = span {
-            end(&span, answer.as_ref().err());
+            end_span(&span, answer.as_ref().err());
         }
         answer
     }
 }
 
 impl<M: Members> Members for TracedMembers<M> {
-    async fn ask(&self, ip: IpAddr) -> Result<MemberReport, Silence> {
-        self.traced("ask-server", ip, self.inner.ask(ip)).await
-    }
-
-    async fn form(
-        &self,
-        ip: IpAddr,
-        credential: &Credential,
-        beginning: Beginning<'_>,
-    ) -> Result<(), Undone> {
-        let form = self.inner.form(ip, credential, beginning);
-        self.traced("form-server", ip, form).await
-    }
-
-    async fn ask_backup(&self, ip: IpAddr) -> Result<BackupPage, Silence> {
-        self.traced("ask-backup", ip, self.inner.ask_backup(ip))
+    async fn fetch_status(&self, ip: IpAddr) -> Result<MemberReport, MemberCallError> {
+        self.traced("ask-server", ip, self.inner.fetch_status(ip))
             .await
     }
 
-    async fn ask_old(&self, address: SocketAddr) -> Result<OldReport, Silence> {
-        let report = self.inner.ask_old(address);
+    async fn bootstrap(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        beginning: BootstrapRequest<'_>,
+    ) -> Result<(), MemberCommandError> {
+        let form = self.inner.bootstrap(ip, credential, beginning);
+        self.traced("form-server", ip, form).await
+    }
+
+    async fn fetch_backup_status(&self, ip: IpAddr) -> Result<BackupPage, MemberCallError> {
+        self.traced("ask-backup", ip, self.inner.fetch_backup_status(ip))
+            .await
+    }
+
+    async fn fetch_old_status(&self, address: SocketAddr) -> Result<OldReport, MemberCallError> {
+        let report = self.inner.fetch_old_status(address);
         self.traced("ask-old-server", address.ip(), report).await
     }
 
@@ -71,7 +76,7 @@ impl<M: Members> Members for TracedMembers<M> {
         ip: IpAddr,
         credential: &Credential,
         request: VoteRequest<'_>,
-    ) -> Result<(), Undone> {
+    ) -> Result<(), MemberCommandError> {
         let moved = self.inner.move_vote(ip, credential, request);
         self.traced("move-vote", ip, moved).await
     }
@@ -80,8 +85,8 @@ impl<M: Members> Members for TracedMembers<M> {
         &self,
         ip: IpAddr,
         credential: &Credential,
-        change: &Change,
-    ) -> Result<(), Undone> {
+        change: &MembershipChange,
+    ) -> Result<(), MemberCommandError> {
         let reconfigure = self.inner.reconfigure(ip, credential, change);
         self.traced("reconfigure-server", ip, reconfigure).await
     }

@@ -42,14 +42,14 @@ async fn reported(fails: bool) -> Vec<Span> {
         let pod = pods.get(if fails { "gone" } else { "here" }).await;
         // Nobody listens there.
         let silent: IpAddr = "127.0.0.255".parse().unwrap();
-        assert!(members.ask(silent).await.is_err());
+        assert!(members.fetch_status(silent).await.is_err());
         pod.map(drop)
     };
     let outcome = traces.reconcile("shop", "orders", reconcile).await;
     assert_eq!(outcome.is_err(), fails);
-    traces.end().await;
+    traces.shutdown().await;
     taker
-        .until(Duration::from_secs(10), |spans| spans.len() >= 3)
+        .wait_until(Duration::from_secs(10), |spans| spans.len() >= 3)
         .await
         .unwrap()
 }

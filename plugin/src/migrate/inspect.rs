@@ -15,12 +15,12 @@ use serde::de::DeserializeOwned;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 
-use super::SETS;
+use super::STATEFUL_SETS;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::forward;
 
-const CONF_WITHIN: Duration = Duration::from_secs(10);
+const CONF_TIMEOUT: Duration = Duration::from_secs(10);
 const CONF_LEN_MAX: u64 = 16 << 10;
 const CLIENT_PORT: u16 = 2181;
 
@@ -53,7 +53,7 @@ where
 {
     let api: Api<K> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     let found = api.get_opt(name).await;
-    found.map_err(|error| cluster.asked("get", resource).failed(&error))
+    found.map_err(|error| cluster.api_request("get", resource).failed(&error))
 }
 
 async fn list<K>(cluster: &Cluster, resource: &'static str) -> Result<Vec<K>, Failure>
@@ -66,7 +66,7 @@ where
     let api: Api<K> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     let found = api.list(&ListParams::default()).await;
     Ok(found
-        .map_err(|error| cluster.asked("list", resource).failed(&error))?
+        .map_err(|error| cluster.api_request("list", resource).failed(&error))?
         .items)
 }
 
@@ -90,13 +90,13 @@ async fn conf(cluster: &Cluster, pod: &str, port: u16) -> Result<String, String>
             false => Err(format!("{pod} does not allow it, or is not serving")),
         }
     };
-    timeout(CONF_WITHIN, exchange)
+    timeout(CONF_TIMEOUT, exchange)
         .await
         .unwrap_or_else(|_| Err(format!("{pod} did not answer in time")))
 }
 
 pub(super) async fn inspect(cluster: &Cluster, name: &str) -> Result<Inspection, Failure> {
-    let set: StatefulSet = get(cluster, SETS, name).await?.ok_or_else(|| {
+    let set: StatefulSet = get(cluster, STATEFUL_SETS, name).await?.ok_or_else(|| {
         let namespace = &cluster.namespace;
         Failure::Migration(format!(
             "there is no StatefulSet {name:?} in namespace {namespace:?}; see kubectl get statefulsets -n {namespace}"

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::inspect::{Inspection, client_port, inspect};
 use crate::cluster::Cluster;
 use crate::failure::Failure;
-use crate::text::clean;
+use crate::text::sanitize;
 
 /// Maximum length of an ensemble name.
 const NAME_LEN_MAX: usize = 30;
@@ -50,13 +50,13 @@ pub(super) async fn run(cluster: &Cluster, set: &str, name: Option<&str>) -> Res
         anstream::print!("---\n{text}");
     }
     for line in &plan.report {
-        anstream::eprintln!("{}", clean(line));
+        anstream::eprintln!("{}", sanitize(line));
     }
     Ok(0)
 }
 
 /// Returns instructions for pausing each owner of the old StatefulSet, such as a Helm release, before the switch.
-pub(super) fn pauses(old: &Installation) -> Vec<String> {
+pub(super) fn pause_instructions(old: &Installation) -> Vec<String> {
     let namespace = old.set.namespace().unwrap_or_default();
     let owners = old.owners().into_iter();
     owners
@@ -64,23 +64,27 @@ pub(super) fn pauses(old: &Installation) -> Vec<String> {
             format!(
                 "Before the switch, pause {}: {}",
                 owner.title(),
-                owner.pause(&namespace)
+                owner.pause_instruction(&namespace)
             )
         })
         .collect()
 }
 
 /// Returns the shell commands that remove the old servers after the migration, preceded by a comment line.
-pub(super) fn retirement(old: &Installation, servers: usize, services: &[String]) -> Vec<String> {
+pub(super) fn retirement_steps(
+    old: &Installation,
+    servers: usize,
+    services: &[String],
+) -> Vec<String> {
     let heading =
         "# After the migration has finished, retire the old servers, in this order:".to_owned();
     [heading]
         .into_iter()
-        .chain(old.retirement(servers, services))
+        .chain(old.decommission_script(servers, services))
         .collect()
 }
 
-fn voters(inspection: &Inspection, settings: &Settings, replicas: usize) -> Value {
+fn voters_spec(inspection: &Inspection, settings: &Settings, replicas: usize) -> Value {
     let old = &inspection.installation;
     let template = match old.data(settings) {
         Location::Claim { template, .. } => old
@@ -113,7 +117,7 @@ fn voters(inspection: &Inspection, settings: &Settings, replicas: usize) -> Valu
 }
 
 /// Builds `spec.bootstrap` for an offline migration from the old pod's volumes, or explains why that is impossible.
-fn from_volume(old: &Installation, settings: &Settings) -> Result<Value, &'static str> {
+fn bootstrap_from_volume(old: &Installation, settings: &Settings) -> Result<Value, &'static str> {
     let volume = |location: Location| match location {
         Location::Claim { template, path } => {
             Ok(json!({"claimName": format!("{template}-{}-0", old.set.name_any()), "path": path}))
@@ -147,7 +151,7 @@ fn caveats(inspection: &Inspection, settings: &Settings, is_live: bool) -> Vec<S
         policies: Vec::new(),
         ..inspection.installation.clone()
     };
-    let (labels, config) = (&BTreeMap::new(), &settings.carried());
+    let (labels, config) = (&BTreeMap::new(), &settings.carried_over());
     let blockers = old.blockers(Target { labels, config }).into_iter();
     lines.extend(
         blockers.filter_map(|blocker| match (is_live, blocker.risk) {
@@ -172,17 +176,17 @@ fn plan(inspection: &Inspection, name: &str) -> Plan {
     );
     let mut manifests = Vec::new();
     if replicas == 0 {
-        report.extend(retirement(old, VOTERS_MAX, &inspection.services));
+        report.extend(retirement_steps(old, VOTERS_MAX, &inspection.services));
         return Plan { manifests, report };
     }
     let is_live = LIVE_SIZES.contains(&replicas) && !settings.has_groups();
     let bootstrap = if is_live {
         report.push(format!("They can migrate while they run. Apply the manifests, then run kubectl quorate migrate {name}."));
-        report.extend(pauses(old));
+        report.extend(pause_instructions(old));
         Ok(json!({"fromEnsemble": {"statefulSet": set, "clientPort": client_port(old)}}))
     } else {
         report.push(NOT_LIVE.to_owned());
-        from_volume(old, &settings).inspect(|_| report.push(WITH_PAUSE.to_owned()))
+        bootstrap_from_volume(old, &settings).inspect(|_| report.push(WITH_PAUSE.to_owned()))
     };
     match bootstrap {
         Ok(bootstrap) => {
@@ -195,7 +199,7 @@ fn plan(inspection: &Inspection, name: &str) -> Plan {
                 "apiVersion": "quorate.dev/v1alpha1",
                 "kind": "ZkEnsemble",
                 "metadata": {"name": name, "namespace": old.set.metadata.namespace},
-                "spec": {"voters": voters(inspection, &settings, count), "config": settings.carried(), "bootstrap": bootstrap},
+                "spec": {"voters": voters_spec(inspection, &settings, count), "config": settings.carried_over(), "bootstrap": bootstrap},
             }));
             let labels = BTreeMap::from([(ENSEMBLE_LABEL.to_owned(), name.to_owned())]);
             manifests.extend(old.missing_policy(name, &labels).filter(|_| is_live));
@@ -206,7 +210,7 @@ fn plan(inspection: &Inspection, name: &str) -> Plan {
     }
     report.extend(caveats(inspection, &settings, is_live));
     report.push(String::new());
-    report.extend(retirement(old, replicas, &inspection.services));
+    report.extend(retirement_steps(old, replicas, &inspection.services));
     Plan { manifests, report }
 }
 

@@ -1,24 +1,25 @@
 //! Tests `kubectl quorate recover`: the table of surviving data, the choice of the source voter, and progress tracking.
+
 use serde_json::json;
 
 use super::*;
-use crate::view::made_up::{MadeUp, healthy};
+use crate::view::fixtures::{EnsembleFixture, healthy};
 
 /// The first has lost its volume, the others have data, the last of them more than it has applied.
-fn lost() -> MadeUp {
+fn lost() -> EnsembleFixture {
     healthy()
         .looking(&[1, 2, 3])
-        .says(1, |said| {
+        .with_report(1, |said| {
             said.role = "looking".into();
             said.serving = false;
             said.history = "lost".into();
         })
-        .says(2, |said| {
+        .with_report(2, |said| {
             said.role = "looking".into();
             said.serving = false;
             said.zxid_logged = "0x500000012".into();
         })
-        .says(3, |said| {
+        .with_report(3, |said| {
             said.role = "looking".into();
             said.serving = false;
             said.zxid_logged = "0x500000014".into();
@@ -27,7 +28,7 @@ fn lost() -> MadeUp {
 
 #[test]
 fn what_is_left_is_shown_with_whoever_has_most() {
-    let left = survey(&lost().silent(&[2]).looked());
+    let left = survey(&lost().unresponsive(&[2]).observed());
     assert_eq!(
         left.table(),
         "VOTER           DATA       EPOCH  LAST ZXID\n\
@@ -47,23 +48,23 @@ fn what_is_left_is_shown_with_whoever_has_most() {
 
 #[test]
 fn only_a_voter_with_data_can_be_chosen() {
-    let left = survey(&lost().looked());
+    let left = survey(&lost().observed());
     assert_eq!(
         left.choose(Some("orders-voter-1")).unwrap().zxid,
         0x5_0000_0012
     );
     let text = left.choose(Some("orders-voter-0")).unwrap_err().to_string();
     assert!(text.contains("orders-voter-2 has most"), "{text}");
-    let nobody = survey(&healthy().silent(&[1, 2, 3]).looked());
+    let nobody = survey(&healthy().unresponsive(&[1, 2, 3]).observed());
     let text = nobody.choose(None).unwrap_err().to_string();
     assert!(text.contains("restore a backup"), "{text}");
 }
 
 #[test]
 fn it_is_done_when_there_is_a_leader_and_the_request_was_decided() {
-    let mut object = lost().looked().object;
+    let mut object = lost().observed().object;
     let of = |object: &ZkEnsemble| progress(object, "mine");
-    let goes = |object: &ZkEnsemble| matches!(of(object), Progress::Goes(_));
+    let goes = |object: &ZkEnsemble| matches!(of(object), Progress::Pending(_));
     assert!(goes(&object));
     let mut decided = |recovery: serde_json::Value| {
         let status = object.status.as_mut().unwrap();
@@ -71,7 +72,7 @@ fn it_is_done_when_there_is_a_leader_and_the_request_was_decided() {
         of(&object)
     };
     let other = decided(json!({ "request": "another", "refused": "no" }));
-    assert!(matches!(other, Progress::Goes(_)));
+    assert!(matches!(other, Progress::Pending(_)));
     let refused = decided(json!({ "request": "mine", "refused": "there is a leader" }));
     assert_eq!(refused, Progress::Refused("there is a leader".to_owned()));
     let accepted = json!({ "request": "mine", "from": "orders-voter-2" });

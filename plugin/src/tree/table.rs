@@ -2,8 +2,8 @@
 
 use anstyle::Style;
 
-use super::{BAD, GOOD, Lines, QUIET, STRONG, UNSURE, paint};
-use crate::text::{cut, len, pad, wrap};
+use super::{BAD, DIMMED, GOOD, Lines, STRONG, WARNING, paint};
+use crate::text::{display_width, pad, truncate, wrap};
 use crate::view::{Lag, Member, Role};
 
 /// Column headers of the member table. On a narrow terminal, columns are dropped from the right.
@@ -30,7 +30,7 @@ struct Layout {
 /// Renders the header row, then each zone followed by its members.
 pub(super) fn draw(out: &mut Lines, zones: &[(String, Vec<&Member>)], width: usize) {
     if zones.is_empty() {
-        out.line(paint(UNSURE, "no pods yet"));
+        out.line(paint(WARNING, "no pods yet"));
         return;
     }
     let members: Vec<&Member> = zones
@@ -41,7 +41,7 @@ pub(super) fn draw(out: &mut Lines, zones: &[(String, Vec<&Member>)], width: usi
     let titles = TITLES.iter().zip(&layout.columns);
     let titles = titles.map(|(title, width)| format!("{GAP}{}", pad(title, *width)));
     let head = format!("{}{}", " ".repeat(layout.tree), titles.collect::<String>());
-    out.line(paint(QUIET, head.trim_end()));
+    out.line(paint(DIMMED, head.trim_end()));
     for (at, (title, members)) in zones.iter().enumerate() {
         let last_zone = at + 1 == zones.len();
         let (branch, below) = if last_zone {
@@ -68,19 +68,19 @@ pub(super) fn draw(out: &mut Lines, zones: &[(String, Vec<&Member>)], width: usi
             };
             draw_member(out, member, &format!("{below}{branch}"), &layout);
             let under = format!("{below}{under}  ");
-            let room = layout.width.saturating_sub(len(&under));
+            let room = layout.width.saturating_sub(display_width(&under));
             for line in member.trouble.iter().flat_map(|text| wrap(text, room)) {
-                out.line(format!("{under}{}", paint(UNSURE, line)));
+                out.line(format!("{under}{}", paint(WARNING, line)));
             }
         }
     }
 }
 
 fn lay_out(members: &[&Member], width: usize) -> Layout {
-    let branch = len("├─ ├─ ");
+    let branch = display_width("├─ ├─ ");
     let tree = members
         .iter()
-        .map(|member| len(&member.pod))
+        .map(|member| display_width(&member.pod))
         .max()
         .unwrap_or(0)
         + branch;
@@ -88,10 +88,10 @@ fn lay_out(members: &[&Member], width: usize) -> Layout {
     let widest = |at: usize, title: &&str| {
         let cells = cells.iter().filter_map(|cells| cells.get(at));
         cells
-            .map(|cell| len(cell))
+            .map(|cell| display_width(cell))
             .max()
             .unwrap_or(0)
-            .max(len(title))
+            .max(display_width(title))
     };
     let mut columns: Vec<usize> = TITLES
         .iter()
@@ -110,7 +110,7 @@ fn lay_out(members: &[&Member], width: usize) -> Layout {
 }
 
 fn draw_member(out: &mut Lines, member: &Member, branch: &str, layout: &Layout) {
-    let name = cut(&format!("{branch}{}", member.pod), layout.tree);
+    let name = truncate(&format!("{branch}{}", member.pod), layout.tree);
     let mut line = pad(&name, layout.tree);
     for ((at, cell), width) in cells(member).iter().enumerate().zip(&layout.columns) {
         line.push_str(GAP);
@@ -126,7 +126,7 @@ fn cells(member: &Member) -> [String; 8] {
         member
             .id
             .map_or_else(|| "-".to_owned(), |id| id.to_string()),
-        member.role.word().to_owned(),
+        member.role.as_str().to_owned(),
         member.lag.map_or_else(|| "-".to_owned(), lag),
         if member.ready { "yes" } else { "no" }.to_owned(),
         or_dash(member.zxid.as_ref()),
@@ -150,7 +150,7 @@ fn style(column: usize, member: &Member) -> Style {
     match (TITLES.get(column).copied(), member.role) {
         (Some("ROLE"), Role::Leader) => GOOD.bold(),
         (Some("ROLE"), Role::Follower | Role::Observer) => GOOD,
-        (Some("ROLE"), Role::Joining | Role::Looking) => UNSURE,
+        (Some("ROLE"), Role::Joining | Role::Looking) => WARNING,
         (Some("ROLE"), Role::Away) => BAD,
         (Some("READY"), _) if !member.ready => BAD,
         (Some("RESTARTS"), _) if member.restarts > 0 => STRONG,

@@ -2,9 +2,9 @@
 //! `QUORATE_BLESS=1` regenerates the files; review them before committing.
 
 use super::draw;
-use crate::view::made_up::{MadeUp, healthy};
+use crate::view::fixtures::{EnsembleFixture, healthy};
 
-fn check(name: &str, made: &MadeUp, width: Option<usize>) {
+fn check(name: &str, made: &EnsembleFixture, width: Option<usize>) {
     let styled = draw(&made.view(), width);
     let drawn = anstream::adapter::strip_str(&styled).to_string();
     if let Some(width) = width {
@@ -46,8 +46,8 @@ fn a_backup_has_a_line() {
 fn observers_follow_and_lag() {
     let made = healthy()
         .observers()
-        .says(1, |said| said.zxid_applied = "0x500000010".into());
-    let made = made.says(2, |said| {
+        .with_report(1, |said| said.zxid_applied = "0x500000010".into());
+    let made = made.with_report(2, |said| {
         said.learners[0].lag_txns = 2;
         said.learners[1].lag_txns = 3;
         said.learners[1].lag_ms = 40;
@@ -76,7 +76,7 @@ fn no_operator_works() {
 
 #[test]
 fn the_leader_is_lost() {
-    let made = healthy().looking(&[1, 3]).silent(&[2]).condition(
+    let made = healthy().looking(&[1, 3]).unresponsive(&[2]).condition(
         "QuorumAvailable",
         "False",
         "NoLeader",
@@ -88,7 +88,7 @@ fn the_leader_is_lost() {
 #[test]
 fn a_zone_is_lost() {
     let made = healthy()
-        .silent(&[3])
+        .unresponsive(&[3])
         .condition(
             "Ready",
             "False",
@@ -128,8 +128,8 @@ fn a_quorum_is_lost() {
 #[test]
 fn a_server_joins() {
     let made = healthy()
-        .says(2, |said| said.learners.retain(|l| l.server_id != 3))
-        .says(3, |said| {
+        .with_report(2, |said| said.learners.retain(|l| l.server_id != 3))
+        .with_report(3, |said| {
             said.joining = true;
             said.role = "observer".into();
             said.zxid_applied = "0x0".into();
@@ -155,12 +155,12 @@ fn the_operator_is_suspended() {
 
 #[test]
 fn nobody_has_looked_at_it() {
-    check("unseen", &healthy().unseen(), Some(100));
+    check("unseen", &healthy().unreconciled(), Some(100));
 }
 
 #[test]
 fn who_may_not_ask_the_servers_sees_what_the_operator_noted() {
-    let made = healthy().not_asked().remark(
+    let made = healthy().forbidden().remark(
         "the roles are taken from the status of the ensemble: permission denied: you need the verb create on \
          pods/portforward in namespace \"shop\"",
     );
@@ -169,7 +169,7 @@ fn who_may_not_ask_the_servers_sees_what_the_operator_noted() {
 
 #[test]
 fn one_that_was_cut_off_does_not_lead() {
-    let cut_off = healthy().says(1, |said| {
+    let cut_off = healthy().with_report(1, |said| {
         said.role = "leader".into();
         said.epoch = 4;
     });

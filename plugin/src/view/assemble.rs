@@ -7,26 +7,26 @@ use kube::ResourceExt as _;
 use quorate_crd::recovery_request::parse_zxid;
 use quorate_crd::{Member as OnRecord, MemberRole, MemberState, ZkEnsemble};
 
-use super::{Backup, Condition, Counts, Doing, Lag, Member, Role, View};
-use crate::names::{Named, Names};
+use super::{Backup, Condition, Counts, Lag, Member, OperationSummary, Role, View};
+use crate::names::{ParsedPodName, PodNameParser};
 use crate::pods;
 use crate::report::Report;
-use crate::text::clean;
+use crate::text::sanitize;
 
 /// The result of requesting one server's status.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum StatusResponse {
     /// The server responded with this status.
-    Summary(Box<Report>),
+    Received(Box<Report>),
     /// The request failed or timed out, with this error message.
-    Silent(String),
+    Failed(String),
     /// The user may not port-forward to the server, so the ensemble's recorded status is used instead.
-    NotAsked,
+    Forbidden,
 }
 
 /// The raw data collected about one ensemble, from which a [`View`] is built.
 #[derive(Clone, Debug)]
-pub struct Looked {
+pub struct ObservedEnsemble {
     /// The `ZkEnsemble` resource.
     pub object: ZkEnsemble,
     /// The pods that carry the ensemble's label.
@@ -34,7 +34,7 @@ pub struct Looked {
     /// Zone of each Kubernetes node, keyed by node name.
     pub zones: BTreeMap<String, String>,
     /// Result of the status request to each running server, keyed by pod name.
-    pub answers: BTreeMap<String, Answer>,
+    pub responses: BTreeMap<String, StatusResponse>,
     /// The reason why no operator is active, if known.
     pub no_operator: Option<String>,
     /// Warnings about information that could not be fetched.
@@ -43,10 +43,10 @@ pub struct Looked {
 
 /// Builds the [`View`] of an ensemble from the collected data.
 #[must_use]
-pub fn assemble(looked: &Looked) -> View {
-    let object = &looked.object;
+pub fn assemble(observed: &ObservedEnsemble) -> View {
+    let object = &observed.object;
     let status = object.status.clone().unwrap_or_default();
-    let leader = leader(looked);
+    let leader = leader(observed);
     let old_servers = status.migration.iter().flat_map(|m| &m.old_servers);
     let mut old_servers = old_servers.filter(|_| leader.is_none());
     let old_leader = old_servers.find(|old| old.mode.as_deref() == Some("leader"));
@@ -56,9 +56,9 @@ pub fn assemble(looked: &Looked) -> View {
         .map(|config| config.voters.clone())
         .or_else(|| Some(on_record?.voters.clone()))
         .unwrap_or_default();
-    let members = members(looked, &votes, leader);
+    let members = members(observed, &votes, leader);
     let serving = |observer: bool| {
-        let serves = |m: &&Member| m.observer == observer && m.role.takes_part();
+        let serves = |m: &&Member| m.observer == observer && m.role.is_serving();
         members.iter().filter(serves).count()
     };
     let wanted = object.spec.observers.as_ref().map(|o| o.replicas);
@@ -74,28 +74,28 @@ pub fn assemble(looked: &Looked) -> View {
         observers,
         leader: leader
             .map(|leader| leader.server_id)
-            .or_else(|| noted_leader(looked))
+            .or_else(|| recorded_leader(observed))
             .or(old_leader.map(|old| old.server_id)),
-        old_leader: old_leader.map(|old| clean(&old.pod)),
+        old_leader: old_leader.map(|old| sanitize(&old.pod)),
         epoch: leader.map(|leader| leader.epoch),
         config_version: config
-            .map(|config| clean(&config.version))
+            .map(|config| sanitize(&config.version))
             .or_else(|| Some(on_record?.version.clone())),
         config_proposed: config.is_some_and(|config| config.proposed),
         config_voters: votes,
         backup: status.backup.map(|backup| Backup {
-            url: clean(&backup.url),
+            url: sanitize(&backup.url),
             archived_until: backup.archived_until.map(|time| time.0.to_string()),
             proven_at: backup.proven_at.map(|time| time.0.to_string()),
         }),
-        operation: status.operation.map(|operation| Doing {
-            kind: clean(&operation.kind),
-            step: clean(&operation.step),
+        operation: status.operation.map(|operation| OperationSummary {
+            kind: sanitize(&operation.kind),
+            step: sanitize(&operation.step),
         }),
-        no_operator: looked.no_operator.as_deref().map(clean),
+        no_operator: observed.no_operator.as_deref().map(sanitize),
         conditions: status.conditions.iter().map(condition).collect(),
         members,
-        remarks: looked.remarks.iter().map(|text| clean(text)).collect(),
+        remarks: observed.remarks.iter().map(|text| sanitize(text)).collect(),
     }
 }
 
@@ -108,48 +108,51 @@ fn counts(serving: usize, wanted: i32) -> Counts {
 
 fn condition(condition: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition) -> Condition {
     Condition {
-        kind: clean(&condition.type_),
-        status: clean(&condition.status),
-        reason: clean(&condition.reason),
-        message: clean(&condition.message),
+        kind: sanitize(&condition.type_),
+        status: sanitize(&condition.status),
+        reason: sanitize(&condition.reason),
+        message: sanitize(&condition.message),
     }
 }
 
 /// Returns the leader's report. If two servers claim to lead, the one with the older epoch is a partitioned former
 /// leader and is ignored.
-fn leader(looked: &Looked) -> Option<&Report> {
-    let reported = looked.answers.values().filter_map(|answer| match answer {
-        Answer::Summary(report) => Some(report.as_ref()),
-        Answer::Silent(_) | Answer::NotAsked => None,
-    });
+fn leader(observed: &ObservedEnsemble) -> Option<&Report> {
+    let reported = observed
+        .responses
+        .values()
+        .filter_map(|answer| match answer {
+            StatusResponse::Received(report) => Some(report.as_ref()),
+            StatusResponse::Failed(_) | StatusResponse::Forbidden => None,
+        });
     reported
-        .filter(|report| report.leads())
+        .filter(|report| report.is_serving_leader())
         .max_by_key(|report| report.epoch)
 }
 
 /// Returns the leader from the ensemble's status, but only if the user may not query any of the servers.
-fn noted_leader(looked: &Looked) -> Option<u8> {
-    let answers = &looked.answers;
-    let unasked = !answers.is_empty() && answers.values().all(|a| *a == Answer::NotAsked);
-    let status = looked.object.status.as_ref().filter(|_| unasked)?;
+fn recorded_leader(observed: &ObservedEnsemble) -> Option<u8> {
+    let answers = &observed.responses;
+    let unasked = !answers.is_empty() && answers.values().all(|a| *a == StatusResponse::Forbidden);
+    let status = observed.object.status.as_ref().filter(|_| unasked)?;
     Some(status.leader.as_ref()?.server_id)
 }
 
-fn members(looked: &Looked, votes: &[u8], leader: Option<&Report>) -> Vec<Member> {
-    let names = Names::of(&looked.object);
-    let on_record = looked.object.status.as_ref();
+fn members(observed: &ObservedEnsemble, votes: &[u8], leader: Option<&Report>) -> Vec<Member> {
+    let names = PodNameParser::for_ensemble(&observed.object);
+    let on_record = observed.object.status.as_ref();
     let on_record = on_record.map_or(&[][..], |status| &status.members);
     let mut members: Vec<Member> = Vec::new();
-    for pod in &looked.pods {
+    for pod in &observed.pods {
         let name = pod.name_any();
-        if let Some(named) = names.read(&name) {
+        if let Some(named) = names.parse(&name) {
             let noted = on_record.iter().find(|member| member.pod == name);
-            members.push(member(looked, pod, named, noted, votes, leader));
+            members.push(member(observed, pod, named, noted, votes, leader));
         }
     }
     for noted in on_record {
-        if looked.pods.iter().all(|pod| pod.name_any() != noted.pod) {
-            members.push(missing(noted, votes));
+        if observed.pods.iter().all(|pod| pod.name_any() != noted.pod) {
+            members.push(member_without_pod(noted, votes));
         }
     }
     members.sort_by_key(|member| (member.observer, member.id, member.pod.clone()));
@@ -157,7 +160,7 @@ fn members(looked: &Looked, votes: &[u8], leader: Option<&Report>) -> Vec<Member
 }
 
 /// Builds the entry for a member that is in the ensemble's status but has no pod.
-fn missing(noted: &OnRecord, votes: &[u8]) -> Member {
+fn member_without_pod(noted: &OnRecord, votes: &[u8]) -> Member {
     Member {
         pod: noted.pod.clone(),
         has_pod: false,
@@ -177,9 +180,9 @@ fn missing(noted: &OnRecord, votes: &[u8]) -> Member {
 }
 
 fn member(
-    looked: &Looked,
+    observed: &ObservedEnsemble,
     pod: &Pod,
-    named: Named,
+    named: ParsedPodName,
     noted: Option<&OnRecord>,
     votes: &[u8],
     leader: Option<&Report>,
@@ -188,22 +191,24 @@ fn member(
     let node = pod.spec.as_ref().and_then(|spec| spec.node_name.clone());
     let zone = node
         .as_ref()
-        .and_then(|node| looked.zones.get(node))
+        .and_then(|node| observed.zones.get(node))
         .cloned();
     let noted_zone = noted.and_then(|noted| noted.zone.clone());
     let observer = named.zone.is_some();
-    let answer = looked.answers.get(&name);
+    let answer = observed.responses.get(&name);
     let reported = match answer {
-        Some(Answer::Summary(report)) => Some(report.as_ref()),
+        Some(StatusResponse::Received(report)) => Some(report.as_ref()),
         _ => None,
     };
     let silence = match answer {
-        Some(Answer::Silent(why)) => Some(clean(why)),
+        Some(StatusResponse::Failed(why)) => Some(sanitize(why)),
         _ => None,
     };
     let role = match (reported, answer) {
         (Some(report), _) => role(report, observer, leader),
-        (None, Some(Answer::NotAsked)) => noted_role(noted, observer && pods::is_ready(pod)),
+        (None, Some(StatusResponse::Forbidden)) => {
+            recorded_role(noted, observer && pods::is_ready(pod))
+        }
         (None, _) => Role::Away,
     };
     Member {
@@ -214,13 +219,13 @@ fn member(
         zone: zone.or(named.zone).or(noted_zone),
         node,
         role,
-        zxid: reported.map(|report| clean(&report.zxid_applied)),
+        zxid: reported.map(|report| sanitize(&report.zxid_applied)),
         lag: reported.and_then(|report| lag(report, leader?)),
         ready: pods::is_ready(pod),
         restarts: pods::restarts(pod),
-        version: reported.map(|report| clean(&report.version)),
-        trouble: pods::trouble(pod)
-            .or_else(|| reported.and_then(history))
+        version: reported.map(|report| sanitize(&report.version)),
+        trouble: pods::problem(pod)
+            .or_else(|| reported.and_then(data_problem))
             .or(silence),
         pod: name,
     }
@@ -228,14 +233,16 @@ fn member(
 
 /// Derives a server's role from its report. `is_observer` marks an observer pod, which always reports `joining` because
 /// the configuration lists only voters.
-fn role(report: &Report, observes: bool, leader: Option<&Report>) -> Role {
+fn role(report: &Report, is_observer: bool, leader: Option<&Report>) -> Role {
     match report.role.as_str() {
         "looking" => Role::Looking,
         // A partitioned former leader keeps claiming to lead for a while. Show it as looking.
-        _ if report.leads() && leader.is_some_and(|l| l.server_id != report.server_id) => {
+        _ if report.is_serving_leader()
+            && leader.is_some_and(|l| l.server_id != report.server_id) =>
+        {
             Role::Looking
         }
-        _ if !report.serving || (report.joining && !observes) => Role::Joining,
+        _ if !report.serving || (report.joining && !is_observer) => Role::Joining,
         "leader" | "standalone" => Role::Leader,
         "observer" => Role::Observer,
         _ => Role::Follower,
@@ -244,9 +251,13 @@ fn role(report: &Report, observes: bool, leader: Option<&Report>) -> Role {
 
 /// Derives a role from the ensemble's status, for a server that cannot be queried. The status lists only voters
 /// individually, so an observer's role follows from its pod's readiness.
-fn noted_role(noted: Option<&OnRecord>, observes: bool) -> Role {
+fn recorded_role(noted: Option<&OnRecord>, is_ready_observer: bool) -> Role {
     let Some(noted) = noted else {
-        return if observes { Role::Observer } else { Role::Away };
+        return if is_ready_observer {
+            Role::Observer
+        } else {
+            Role::Away
+        };
     };
     match (noted.state, noted.role) {
         (MemberState::Joining, MemberRole::Looking) => Role::Looking,
@@ -259,7 +270,7 @@ fn noted_role(noted: Option<&OnRecord>, observes: bool) -> Role {
 }
 
 /// Describes the problem if the server reports that its data is lost or damaged.
-fn history(report: &Report) -> Option<String> {
+fn data_problem(report: &Report) -> Option<String> {
     match report.history.as_str() {
         "lost" => {
             Some("its volume is empty; it does not vote until it is in sync with a leader".into())

@@ -23,7 +23,7 @@ pub enum ExchangeError {
 /// # Errors
 ///
 /// Fails if the connection ends before the response is complete, or if the body exceeds `len_max` bytes.
-pub async fn over<S>(
+pub async fn send_request<S>(
     stream: S,
     request: Request<Full<Bytes>>,
     len_max: usize,

@@ -77,7 +77,7 @@ pub struct StatusPage<Id = i64> {
 impl<Id> StatusPage<Id> {
     /// Whether the server is serving clients as the leader or as a standalone server.
     #[must_use]
-    pub fn leads(&self) -> bool {
+    pub fn is_serving_leader(&self) -> bool {
         self.serving && matches!(self.role.as_str(), "leader" | "standalone")
     }
 }
@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn the_status_of_a_released_server_is_read() {
         let page: StatusPage<u8> = serde_json::from_str(RELEASED).unwrap();
-        assert!(page.leads());
+        assert!(page.is_serving_leader());
         assert_eq!((page.server_id, page.instance_id.as_str()), (2, "x"));
         assert_eq!((page.restored, page.migration), (None, None));
         assert_eq!(page.learners.first().map(|l| l.lag_txns), Some(7));

@@ -13,19 +13,19 @@ use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 use zk_wire::Zxid;
 
-use crate::catalog::{Catalog, End};
+use crate::catalog::{BackupEnd, Catalog};
+use crate::continuation::{ContinuationRefusal, NodeSample};
 use crate::error::BackupError;
-use crate::format::{Checkpoint, Entry, History, Place, Snapshot, Start, Writer};
+use crate::format::{AgentLocation, Checkpoint, Continuity, Entry, History, Snapshot, Writer};
 use crate::journal::Journal;
 use crate::keys::Keys;
-use crate::server_dir::{Batch, ServerDir, State, Tail};
+use crate::server_dir::{Batch, LogTail, ReplayedState, ServerDir};
 use crate::store::Store;
-use crate::succession::{Refusal, Sample};
 use crate::upload::{Placement, Uploader};
 
 /// Identifies the server whose files are backed up, and the agent process that reads them.
 #[derive(Debug, Clone)]
-pub struct Server {
+pub struct BackupSource {
     /// The server's `dataDir`.
     pub data_dir: PathBuf,
     /// The server's `dataLogDir`, if one was given.
@@ -38,7 +38,7 @@ pub struct Server {
 
 /// The schedule, retention period and takeover setting of a backup agent.
 #[derive(Debug, Clone, Copy)]
-pub struct Options {
+pub struct BackupOptions {
     /// The interval between two passes, each of which uploads the newly committed transactions.
     pub log_every: Duration,
     /// The interval between two snapshots. No snapshot is taken if there were no writes.
@@ -71,7 +71,7 @@ pub struct Archive {
     uploader: Uploader,
     dir: ServerDir,
     data_dir: PathBuf,
-    options: Options,
+    options: BackupOptions,
     writer: Writer,
     /// The time at which the server was queried for the latest pass.
     now: Timestamp,
@@ -79,7 +79,7 @@ pub struct Archive {
     is_owner: bool,
     /// False after a failed or cancelled pass or append, which may have left a record in the store that `journal`
     /// lacks.
-    is_settled: bool,
+    is_journal_current: bool,
     audited_at: Option<Timestamp>,
     /// The paths of objects that are missing or damaged and have not been replaced yet.
     lost: BTreeSet<String>,
@@ -105,8 +105,8 @@ impl Archive {
     pub async fn open(
         store: Store,
         keys: Option<Arc<Keys>>,
-        server: Server,
-        options: Options,
+        server: BackupSource,
+        options: BackupOptions,
     ) -> Result<Self, BackupError> {
         Ok(Self {
             journal: Journal::load(&store).await?,
@@ -114,7 +114,7 @@ impl Archive {
             dir: ServerDir::new(&server.data_dir, server.log_dir.as_deref()),
             options,
             writer: Writer {
-                place: Place {
+                place: AgentLocation {
                     host: server.host,
                     directory: server.data_dir.display().to_string(),
                     ensemble: None,
@@ -126,7 +126,7 @@ impl Archive {
             data_dir: server.data_dir,
             now: Timestamp::UNIX_EPOCH,
             is_owner: false,
-            is_settled: false,
+            is_journal_current: false,
             audited_at: None,
             lost: BTreeSet::new(),
             damaged: BTreeSet::new(),
@@ -152,7 +152,7 @@ impl Archive {
     /// Fails if the backup cannot be brought up to date, or if the maintenance fails. The next pass continues the work.
     pub async fn pass(&mut self, seen: &Observation) -> Result<(), BackupError> {
         self.store().abort_uploads().await;
-        self.admit(seen).await?;
+        self.prepare_pass(seen).await?;
         let stored = self.audit().await?;
         let is_checkpointed = self.upload_logs(seen).await?;
         self.repair().await?;
@@ -174,7 +174,7 @@ impl Archive {
         if let Some(stored) = stored {
             self.expire(&stored).await?;
         }
-        self.is_settled = true;
+        self.is_journal_current = true;
         Ok(())
     }
 
@@ -190,7 +190,7 @@ impl Archive {
         }
         let mut uploaded = Ok(());
         if let Some(seen) = seen {
-            uploaded = self.upload_rest(seen).await;
+            uploaded = self.upload_remaining_logs(seen).await;
         }
         if self.is_owner {
             self.writer.ended = true;
@@ -201,10 +201,10 @@ impl Archive {
 
     /// Uploads the remaining committed transactions at shutdown. Stops at a gap, which only a new snapshot could
     /// bridge.
-    async fn upload_rest(&mut self, seen: &Observation) -> Result<(), BackupError> {
-        self.admit(seen).await?;
+    async fn upload_remaining_logs(&mut self, seen: &Observation) -> Result<(), BackupError> {
+        self.prepare_pass(seen).await?;
         while let Some(end) = self.catalog().end().filter(|_| self.is_owner)
-            && let Tail::Batch(batch) = self.read_after(end, seen).await?
+            && let LogTail::Batch(batch) = self.read_after(end, seen).await?
         {
             self.upload_batch(*batch, end.zxid, seen).await?;
         }
@@ -216,14 +216,18 @@ impl Archive {
     async fn upload_logs(&mut self, seen: &Observation) -> Result<bool, BackupError> {
         loop {
             let Some(end) = self.catalog().end() else {
-                self.begin(seen, false).await?;
+                self.upload_base_snapshot(seen, false).await?;
                 continue;
             };
             match self.read_after(end, seen).await? {
-                Tail::Diverged => return Err(self.refused(Refusal::Diverged(end.zxid))),
-                Tail::Gap { is_anchored } => self.begin(seen, is_anchored).await?,
-                Tail::UpToDate => return self.acquire(false).await.map(|()| false),
-                Tail::Batch(batch) => {
+                LogTail::Diverged => {
+                    return Err(self.refusal_error(ContinuationRefusal::Diverged(end.zxid)));
+                }
+                LogTail::Gap { is_anchored } => {
+                    self.upload_base_snapshot(seen, is_anchored).await?
+                }
+                LogTail::UpToDate => return self.acquire(false).await.map(|()| false),
+                LogTail::Batch(batch) => {
                     self.acquire(false).await?;
                     if self.upload_batch(*batch, end.zxid, seen).await? {
                         return Ok(true);
@@ -233,7 +237,11 @@ impl Archive {
         }
     }
 
-    async fn read_after(&mut self, end: End, seen: &Observation) -> Result<Tail, BackupError> {
+    async fn read_after(
+        &mut self,
+        end: BackupEnd,
+        seen: &Observation,
+    ) -> Result<LogTail, BackupError> {
         let (mut dir, seen) = (self.dir.clone(), seen.clone());
         let (tail, dir) = spawn_blocking(move || (dir.read_after(end, &seen), dir)).await?;
         self.dir = dir;
@@ -249,11 +257,12 @@ impl Archive {
         seen: &Observation,
     ) -> Result<bool, BackupError> {
         let placement = match self.has_displaced_logs() {
-            true => Placement::Aside,
+            true => Placement::Extra,
             false => Placement::Append,
         };
         let (piece, batch) = self.uploader.log(batch, placement).await?;
-        let is_sound = !self.needs_snapshot() && !piece.is_displaced() && !self.has_repairs();
+        let is_sound =
+            !self.needs_snapshot() && !piece.is_in_extra() && !self.has_pending_repairs();
         let is_complete = is_sound && batch.last == seen.committed;
         self.append(Entry {
             log: Some(batch.describe(piece, after, self.now)),
@@ -266,18 +275,23 @@ impl Archive {
 
     /// Uploads a base snapshot, to start the backup or to continue it after a gap or a restore. `is_anchored` is true
     /// if the server has the backup's last state.
-    async fn begin(&mut self, seen: &Observation, is_anchored: bool) -> Result<(), BackupError> {
+    async fn upload_base_snapshot(
+        &mut self,
+        seen: &Observation,
+        is_anchored: bool,
+    ) -> Result<(), BackupError> {
         let end = self.catalog().end();
-        let sample = Sample::looking_for(self.catalog().marks());
+        let sample = NodeSample::looking_for(self.catalog().fingerprints());
         let (dir, observed) = (self.dir.clone(), seen.clone());
         let state =
-            spawn_blocking(move || oldest_state_after(&dir, end, &observed, sample)).await??;
+            spawn_blocking(move || base_snapshot_state(&dir, end, &observed, sample)).await??;
         let zxid = state.database.last_applied();
-        let judged = (self.candidate(seen)).judge(self.catalog(), is_anchored, &state.sample);
-        let start = judged.map_err(|refusal| self.refused(refusal))?;
-        self.acquire(start == Start::Fork).await?;
+        let judged =
+            (self.candidate(seen)).decide_continuity(self.catalog(), is_anchored, &state.sample);
+        let start = judged.map_err(|refusal| self.refusal_error(refusal))?;
+        self.acquire(start == Continuity::Fork).await?;
         let mut history = self.history();
-        if start == Start::Fork {
+        if start == Continuity::Fork {
             history = History {
                 id: self.new_history_id(),
                 parent: Some(history.id),
@@ -304,18 +318,18 @@ impl Archive {
             return Ok(false);
         };
         let same = (self.catalog().newest_snapshot()).filter(|s| s.piece.first_zxid == end.zxid);
-        let start = same.map_or(Start::Continued, |snapshot| snapshot.start);
+        let start = same.map_or(Continuity::Continued, |snapshot| snapshot.start);
         self.upload_snapshot(state, start, self.history()).await?;
         Ok(true)
     }
 
     async fn upload_snapshot(
         &mut self,
-        state: State,
-        start: Start,
+        state: ReplayedState,
+        start: Continuity,
         history: History,
     ) -> Result<(), BackupError> {
-        let (digest, marks) = (Some(state.database.digest()), state.sample.marks());
+        let (digest, marks) = (Some(state.database.digest()), state.sample.fingerprints());
         let piece = self.uploader.snapshot(state.database).await?;
         let name = piece.name().to_owned();
         self.record_snapshot(Snapshot {
@@ -370,7 +384,7 @@ impl Archive {
         let catalog = self.catalog();
         let newest = catalog.newest_snapshot().map(|s| s.piece.first_zxid);
         (catalog.logs.last())
-            .is_some_and(|log| log.piece.is_displaced() && Some(log.piece.last_zxid) > newest)
+            .is_some_and(|log| log.piece.is_in_extra() && Some(log.piece.last_zxid) > newest)
     }
 
     /// Whether a snapshot must be uploaded before the next checkpoint. That is the case if:
@@ -407,12 +421,12 @@ impl Archive {
 
 /// Replays the server's files up to the committed zxid, and picks the state for a new base snapshot: the first
 /// non-fuzzy state of the replay if it is after the backup's end, otherwise the last state. Blocks.
-fn oldest_state_after(
+fn base_snapshot_state(
     dir: &ServerDir,
-    end: Option<End>,
+    end: Option<BackupEnd>,
     seen: &Observation,
-    sample: Sample,
-) -> Result<State, BackupError> {
+    sample: NodeSample,
+) -> Result<ReplayedState, BackupError> {
     let newest = dir.state_until(seen.committed, sample)?;
     let (first, last) = (newest.first_exact, newest.database.last_applied());
     dir.check_end(last, Some(newest.database.digest()), seen)?;
@@ -426,7 +440,7 @@ fn oldest_state_after(
     let sample = newest.into_sample();
     let mut state = match dir.exact_state(first)? {
         Some(oldest) => oldest,
-        None => dir.state_until(seen.committed, Sample::default())?,
+        None => dir.state_until(seen.committed, NodeSample::default())?,
     };
     state.sample = sample;
     Ok(state)

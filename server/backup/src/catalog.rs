@@ -9,10 +9,10 @@ use zk_wire::Zxid;
 
 use crate::error::BackupError;
 use crate::format::{
-    Checkpoint, FILES, Log, Mark, Piece, Proof, Record, Retained, Snapshot, Start, Writer,
-    file_name, zxid_of,
+    Checkpoint, Continuity, DATA_FOLDER, DataObject, Log, NodeFingerprint, ReadBack, Record,
+    RetentionHorizon, Snapshot, Writer, file_name, zxid_of,
 };
-use crate::legacy::Converted;
+use crate::legacy::ConvertedManifest;
 
 /// A listing of the store: the size in bytes of each object, by path.
 pub(crate) type Inventory = BTreeMap<String, u64>;
@@ -29,13 +29,13 @@ pub struct Catalog {
     /// Data objects that no journal record describes, sorted by zxid. Either the agent was killed before it wrote the
     /// record, or the record is lost. Their transactions are committed, but their last zxid is unknown until they are
     /// replayed.
-    pub(crate) unrecorded: Vec<Piece>,
+    pub(crate) unrecorded: Vec<DataObject>,
     /// The paths of journal records and manifests that are missing or damaged.
     pub(crate) damaged: Vec<String>,
-    pub(crate) retained: Retained,
+    pub(crate) retained: RetentionHorizon,
     pub(crate) writer: Option<Writer>,
     pub(crate) ensemble_id: Option<String>,
-    pub(crate) proof: Option<Proof>,
+    pub(crate) last_read_back: Option<ReadBack>,
 }
 
 /// A snapshot and the logs that follow it, up to the next snapshot.
@@ -58,7 +58,7 @@ impl Chain<'_> {
 
 /// The last state of a backup, with the timestamp and digest by which it can be recognized in a server's files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct End {
+pub(crate) struct BackupEnd {
     pub(crate) zxid: Zxid,
     /// The timestamp of the backup's last transaction; `None` if the backup ends with a snapshot that no log reaches.
     pub(crate) time: Option<Timestamp>,
@@ -67,18 +67,18 @@ pub(crate) struct End {
 
 /// The snapshot and logs to replay in order to reach a target state.
 #[derive(Debug, Clone)]
-pub(crate) struct Route {
+pub(crate) struct ReplayPlan {
     pub(crate) snapshot: Snapshot,
     /// The logs in replay order, each with the zxid that precedes it; `None` for a log without a journal record.
-    pub(crate) logs: Vec<(Piece, Option<Zxid>)>,
+    pub(crate) logs: Vec<(DataObject, Option<Zxid>)>,
     /// The zxid that the replay must reach.
     pub(crate) target: Zxid,
     /// Whether the replay continues past `target` to the end of the last log.
     pub(crate) is_open_ended: bool,
 }
 
-impl Route {
-    pub(crate) fn pieces(&self) -> impl Iterator<Item = &Piece> {
+impl ReplayPlan {
+    pub(crate) fn objects(&self) -> impl Iterator<Item = &DataObject> {
         let logs = self.logs.iter().map(|(piece, _)| piece);
         std::iter::once(&self.snapshot.piece).chain(logs)
     }
@@ -88,7 +88,7 @@ impl Catalog {
     pub(crate) fn apply(&mut self, record: Record) {
         let (number, entry) = (record.number, record.entry);
         let ensemble = &record.writer.place.ensemble;
-        let is_fork = |s: &Snapshot| s.start == Start::Fork;
+        let is_fork = |s: &Snapshot| s.start == Continuity::Fork;
         if ensemble.is_some() || entry.snapshot.as_ref().is_some_and(is_fork) {
             self.ensemble_id.clone_from(ensemble);
         }
@@ -105,7 +105,7 @@ impl Catalog {
             self.checkpoints.push(checkpoint);
         }
         if let Some(proof) = entry.proof {
-            self.add_proof(proof);
+            self.add_read_back(proof);
         }
         if record.retained != self.retained {
             self.retained = record.retained;
@@ -114,7 +114,7 @@ impl Catalog {
     }
 
     /// Adds a format 1 manifest. Call this in snapshot order, and before applying any journal record.
-    pub(crate) fn apply_legacy(&mut self, manifest: Converted) {
+    pub(crate) fn apply_legacy(&mut self, manifest: ConvertedManifest) {
         self.ensemble_id = manifest.ensemble_id;
         self.add_snapshot(manifest.snapshot, None);
         for log in manifest.logs {
@@ -125,7 +125,7 @@ impl Catalog {
         }
         self.checkpoints.push(manifest.checkpoint);
         if let Some(proof) = manifest.proof {
-            self.add_proof(proof);
+            self.add_read_back(proof);
         }
     }
 
@@ -153,16 +153,16 @@ impl Catalog {
         }
     }
 
-    fn add_proof(&mut self, proof: Proof) {
+    fn add_read_back(&mut self, proof: ReadBack) {
         let mut snapshots = self.snapshots.iter_mut();
         if let Some(snapshot) = snapshots.rfind(|s| s.piece.first_zxid == proof.snapshot) {
             snapshot.proven = Some(proof.at);
         }
-        self.proof = Some(proof);
+        self.last_read_back = Some(proof);
     }
 
     pub(crate) fn drop_expired(&mut self) {
-        let Retained { zxid, record } = self.retained;
+        let RetentionHorizon { zxid, record } = self.retained;
         self.snapshots.retain(|s| s.piece.first_zxid >= zxid);
         self.logs.retain(|log| log.piece.last_zxid > zxid);
         self.checkpoints
@@ -170,24 +170,26 @@ impl Catalog {
     }
 
     pub(crate) fn find_unrecorded(&mut self, inventory: &Inventory) {
-        let recorded: HashSet<&str> = self.pieces().map(|piece| piece.path.as_str()).collect();
+        let recorded: HashSet<&str> = self.objects().map(|piece| piece.path.as_str()).collect();
         let unrecorded = inventory.iter().filter_map(|(path, size)| {
             let zxid = zxid_of(path).filter(|zxid| *zxid > self.retained.zxid)?;
-            (path.starts_with(FILES) && !recorded.contains(path.as_str())).then(|| Piece {
-                path: path.clone(),
-                size: *size,
-                plain_size: *size,
-                sha256: None,
-                first_zxid: zxid,
-                last_zxid: zxid,
+            (path.starts_with(DATA_FOLDER) && !recorded.contains(path.as_str())).then(|| {
+                DataObject {
+                    path: path.clone(),
+                    size: *size,
+                    plain_size: *size,
+                    sha256: None,
+                    first_zxid: zxid,
+                    last_zxid: zxid,
+                }
             })
         });
-        let mut unrecorded: Vec<Piece> = unrecorded.collect();
+        let mut unrecorded: Vec<DataObject> = unrecorded.collect();
         unrecorded.sort_by_key(|piece| piece.first_zxid);
         self.unrecorded = unrecorded;
     }
 
-    pub(crate) fn pieces(&self) -> impl DoubleEndedIterator<Item = &Piece> {
+    pub(crate) fn objects(&self) -> impl DoubleEndedIterator<Item = &DataObject> {
         let logs = self.logs.iter().map(|log| &log.piece);
         logs.chain(self.snapshots.iter().map(|snapshot| &snapshot.piece))
     }
@@ -221,13 +223,13 @@ impl Catalog {
 
     /// Returns the latest successful read-back (verification by download and replay).
     #[must_use]
-    pub fn proof(&self) -> Option<Proof> {
-        self.proof
+    pub fn last_read_back(&self) -> Option<ReadBack> {
+        self.last_read_back
     }
 
     /// Returns the last state that a recorded snapshot or log reaches, or `None` if the backup is empty.
-    pub(crate) fn end(&self) -> Option<End> {
-        let of_snapshot = self.snapshots.last().map(|snapshot| End {
+    pub(crate) fn end(&self) -> Option<BackupEnd> {
+        let of_snapshot = self.snapshots.last().map(|snapshot| BackupEnd {
             zxid: snapshot.piece.first_zxid,
             time: None,
             digest: snapshot.digest,
@@ -237,23 +239,27 @@ impl Catalog {
         };
         let zxid = log.piece.last_zxid;
         let same = of_snapshot.filter(|end| end.zxid == zxid);
-        Some(of_snapshot.filter(|end| end.zxid > zxid).unwrap_or(End {
-            zxid,
-            time: Some(log.time),
-            digest: log.digest.or(same.and_then(|end| end.digest)),
-        }))
+        Some(
+            of_snapshot
+                .filter(|end| end.zxid > zxid)
+                .unwrap_or(BackupEnd {
+                    zxid,
+                    time: Some(log.time),
+                    digest: log.digest.or(same.and_then(|end| end.digest)),
+                }),
+        )
     }
 
     /// Returns the highest zxid in the metadata, whether of a snapshot, a log or the last checkpoint.
-    pub(crate) fn last_known(&self) -> Option<Zxid> {
+    pub(crate) fn last_recorded_zxid(&self) -> Option<Zxid> {
         let reported = self.checkpoints.last().map(|last| last.zxid);
         self.end().map(|end| end.zxid).max(reported)
     }
 
     /// Returns the highest zxid that the backup is known to contain, including objects without a journal record.
-    pub(crate) fn highest(&self) -> Option<Zxid> {
+    pub(crate) fn highest_zxid(&self) -> Option<Zxid> {
         let unrecorded = self.unrecorded.last().map(|piece| piece.first_zxid);
-        self.last_known().max(unrecorded)
+        self.last_recorded_zxid().max(unrecorded)
     }
 
     /// Returns the time of the last logged transaction or of the last snapshot upload, whichever is later.
@@ -264,7 +270,7 @@ impl Catalog {
 
     /// Returns the known znode fingerprints of the newest history. Znodes created before the last fork are left out,
     /// because every restored copy has them too.
-    pub(crate) fn marks(&self) -> HashSet<Mark> {
+    pub(crate) fn fingerprints(&self) -> HashSet<NodeFingerprint> {
         let history = self.snapshots.last().map(|snapshot| &snapshot.history);
         let forked_at = history.map_or(0, |history| history.forked_at.to_wire());
         let sampled = self.snapshots.iter().flat_map(|s| s.marks.iter().copied());
@@ -278,32 +284,32 @@ impl Catalog {
     ///
     /// # Errors
     /// Fails if the backup is empty, or if the target is outside the backup or in a gap.
-    pub(crate) fn routes(
+    pub(crate) fn replay_plans(
         &self,
         url: &str,
         target: Option<Zxid>,
-    ) -> Result<impl Iterator<Item = Route>, BackupError> {
+    ) -> Result<impl Iterator<Item = ReplayPlan>, BackupError> {
         let empty = || BackupError::Empty(url.to_owned());
         let oldest = self.snapshots.first().ok_or_else(empty)?;
         let is_open_ended = target.is_none();
-        let target = target.or(self.highest()).ok_or_else(empty)?;
+        let target = target.or(self.highest_zxid()).ok_or_else(empty)?;
         let usable = self.snapshots.iter().rev();
         let mut usable = usable.filter(move |s| s.piece.last_zxid <= target);
         let newest = usable.next().ok_or(BackupError::TooEarly {
             first: oldest.piece.last_zxid,
         })?;
-        let first = self.route(newest, target, is_open_ended)?;
-        let older = usable.map_while(move |s| self.route(s, target, is_open_ended).ok());
+        let first = self.replay_plan(newest, target, is_open_ended)?;
+        let older = usable.map_while(move |s| self.replay_plan(s, target, is_open_ended).ok());
         Ok(std::iter::once(first).chain(older))
     }
 
     /// Plans a replay from a snapshot to a target zxid by following each log's link to its predecessor.
-    pub(crate) fn route(
+    pub(crate) fn replay_plan(
         &self,
         snapshot: &Snapshot,
         target: Zxid,
         is_open_ended: bool,
-    ) -> Result<Route, BackupError> {
+    ) -> Result<ReplayPlan, BackupError> {
         let mut position = snapshot.piece.first_zxid;
         // After a log without a journal record, `position` is only a lower bound, because the log's last zxid is
         // unknown.
@@ -331,7 +337,7 @@ impl Catalog {
                 break;
             }
         }
-        Ok(Route {
+        Ok(ReplayPlan {
             snapshot: snapshot.clone(),
             logs,
             target,
@@ -347,7 +353,7 @@ impl Catalog {
         last.epoch() != next.epoch() && starts.any(|zxid| last < zxid && zxid < next)
     }
 
-    fn unrecorded_log_after(&self, zxid: Zxid) -> Option<&Piece> {
+    fn unrecorded_log_after(&self, zxid: Zxid) -> Option<&DataObject> {
         let at = self.unrecorded.partition_point(|p| p.first_zxid <= zxid);
         let mut later = self.unrecorded.iter().skip(at);
         later.find(|piece| file_name(&piece.path).starts_with("log."))
@@ -356,8 +362,10 @@ impl Catalog {
     /// Builds the error for a target after `last` when no log continues from `last`: `Gap` if there is later data,
     /// otherwise `TooLate`.
     pub(crate) fn missing_after(&self, last: Zxid) -> BackupError {
-        let starts = self.pieces().chain(&self.unrecorded).map(|p| p.first_zxid);
-        let later = starts.chain(self.last_known()).filter(|zxid| *zxid > last);
+        let starts = self.objects().chain(&self.unrecorded).map(|p| p.first_zxid);
+        let later = starts
+            .chain(self.last_recorded_zxid())
+            .filter(|zxid| *zxid > last);
         match later.min() {
             Some(until) => BackupError::Gap { after: last, until },
             None => BackupError::TooLate {

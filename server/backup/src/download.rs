@@ -14,15 +14,15 @@ use zk_storage::inspect::{self, follows};
 use zk_wire::Zxid;
 use zk_wire::txn::Txn;
 
-use crate::catalog::Route;
+use crate::catalog::ReplayPlan;
 use crate::error::BackupError;
-use crate::format::{Piece, sha256, to_hex};
+use crate::format::{DataObject, sha256, to_hex};
 use crate::keys::{Keys, SUFFIX};
 use crate::replay::Replay;
 use crate::store::{Download, LOG_LEN_MAX, Store};
 
 /// The maximum number of log objects that are downloaded concurrently.
-const FETCHES: usize = 8;
+const CONCURRENT_FETCHES: usize = 8;
 
 /// The number of bytes to download to be sure of having the whole age header of an encrypted object.
 const HEADER_LEN_MAX: usize = 64 << 10;
@@ -30,7 +30,7 @@ const HEADER_LEN_MAX: usize = 64 << 10;
 /// Receives progress reports while a backup is read.
 pub trait Progress: Send + Sync + std::fmt::Debug {
     /// Reports that the restore target was resolved to `zxid`. `reason` explains a choice that is not obvious.
-    fn chosen(&self, _zxid: Zxid, _reason: Option<&str>) {}
+    fn target_resolved(&self, _zxid: Zxid, _reason: Option<&str>) {}
     /// Reports the start of a download, and its total size in bytes.
     fn start(&self, _bytes: u64) {}
     /// Reports that this many more bytes were downloaded.
@@ -65,7 +65,7 @@ impl Reader {
     }
 
     /// Downloads a log object and verifies its size and checksum. Does not decrypt it.
-    pub(crate) async fn fetch(&self, piece: &Piece) -> Result<Bytes, BackupError> {
+    pub(crate) async fn fetch(&self, piece: &DataObject) -> Result<Bytes, BackupError> {
         let found = self.store.read(&piece.path, LOG_LEN_MAX).await?;
         let stored = found.ok_or_else(|| missing(piece))?;
         check_size(piece, stored.len() as u64)?;
@@ -74,12 +74,12 @@ impl Reader {
         Ok(stored)
     }
 
-    pub(crate) fn decode(&self, piece: &Piece, stored: Bytes) -> Result<Records, BackupError> {
+    pub(crate) fn decode(&self, piece: &DataObject, stored: Bytes) -> Result<Records, BackupError> {
         decode_log(self.keys.as_deref(), &piece.path, stored)
     }
 
     /// Returns false only if the object's age header shows that none of the reader's keys can decrypt it.
-    pub(crate) async fn has_key_for(&self, piece: &Piece) -> Result<bool, BackupError> {
+    pub(crate) async fn has_key_for(&self, piece: &DataObject) -> Result<bool, BackupError> {
         let Some(mut download) = self.store.download(&piece.path).await? else {
             return Ok(true);
         };
@@ -90,21 +90,24 @@ impl Reader {
             head.extend_from_slice(&chunk);
         }
         let opened = decrypted(self.keys.as_deref(), &piece.path, Cursor::new(head));
-        let error = opened.err().map(|e| BackupError::of_io(&piece.path, e));
+        let error = opened.err().map(|e| BackupError::from_io(&piece.path, e));
         Ok(!matches!(error, Some(BackupError::Encrypted { .. })))
     }
 
     /// Downloads logs concurrently and yields them in the given order. They are not decoded yet, to save memory.
-    pub(crate) fn logs(
+    pub(crate) fn fetch_logs(
         &self,
-        pieces: Vec<Piece>,
+        pieces: Vec<DataObject>,
     ) -> impl Stream<Item = Result<Bytes, BackupError>> + Send + Unpin + use<> {
         let reader = self.clone();
-        let fetch = move |piece: Piece| {
+        let fetch = move |piece: DataObject| {
             let reader = reader.clone();
             async move { reader.fetch(&piece).await }
         };
-        stream::iter(pieces).map(fetch).buffered(FETCHES).boxed()
+        stream::iter(pieces)
+            .map(fetch)
+            .buffered(CONCURRENT_FETCHES)
+            .boxed()
     }
 
     /// Downloads and replays the snapshot and logs of a plan. Blocks, so call it from a blocking thread of a Tokio
@@ -113,21 +116,21 @@ impl Reader {
     /// # Errors
     /// Fails with [`BackupError::LogUnreadable`] if a log is missing or damaged. Also fails if the snapshot is
     /// unreadable, a request to the store fails, or the replay does not reach the target with the right digest.
-    pub(crate) fn replay(&self, route: &Route) -> Result<Replay, BackupError> {
+    pub(crate) fn replay(&self, plan: &ReplayPlan) -> Result<Replay, BackupError> {
         let runtime = Handle::current();
-        self.progress.start(route.pieces().map(|p| p.size).sum());
+        self.progress.start(plan.objects().map(|p| p.size).sum());
         let mut replay = Replay::default();
-        self.load(&runtime, &route.snapshot.piece, &mut replay)?;
+        self.load_snapshot(&runtime, &plan.snapshot.piece, &mut replay)?;
         let (sender, mut fetched) = mpsc::channel(1);
-        let mut logs = self.logs(route.logs.iter().map(|(p, _)| p.clone()).collect());
+        let mut logs = self.fetch_logs(plan.logs.iter().map(|(p, _)| p.clone()).collect());
         runtime.spawn(async move {
             while let Some(log) = logs.next().await
                 && sender.send(log).await.is_ok()
             {}
         });
-        let limit = (!route.is_open_ended).then_some(route.target);
+        let limit = (!plan.is_open_ended).then_some(plan.target);
         let mut has_passed = false;
-        for (piece, after) in &route.logs {
+        for (piece, after) in &plan.logs {
             if has_passed || limit.is_some_and(|limit| replay.last() >= limit) {
                 break;
             }
@@ -136,13 +139,13 @@ impl Reader {
                 .blocking_recv()
                 .unwrap_or_else(|| Err(missing(piece)));
             let records = stored.and_then(|stored| self.decode(piece, stored));
-            let applied = records.and_then(|r| apply(&mut replay, piece, *after, r, limit));
-            has_passed = applied.map_err(|error| error.after(reached))?;
+            let applied = records.and_then(|r| apply_log(&mut replay, piece, *after, r, limit));
+            has_passed = applied.map_err(|error| error.with_last_restorable(reached))?;
         }
         // A target with counter 0 is the start of an epoch and has no transaction, so it is enough to have passed it.
-        if replay.last() < route.target && !(has_passed && route.target.counter() == 0) {
+        if replay.last() < plan.target && !(has_passed && plan.target.counter() == 0) {
             return Err(BackupError::NoSuchZxid {
-                zxid: route.target,
+                zxid: plan.target,
                 before: replay.last(),
             });
         }
@@ -150,13 +153,18 @@ impl Reader {
         Ok(replay)
     }
 
-    fn load(&self, runtime: &Handle, piece: &Piece, into: &mut Replay) -> Result<(), BackupError> {
+    fn load_snapshot(
+        &self,
+        runtime: &Handle,
+        piece: &DataObject,
+        into: &mut Replay,
+    ) -> Result<(), BackupError> {
         let open = || {
             let found = runtime.block_on(self.store.download(&piece.path));
             let download = found.and_then(|found| found.ok_or_else(|| missing(piece)));
             let download = download.map_err(BackupError::into_io)?;
             check_size(piece, download.size).map_err(BackupError::into_io)?;
-            let checked = Checked {
+            let checked = ChecksumReader {
                 runtime: runtime.clone(),
                 download,
                 chunk: Bytes::new(),
@@ -171,16 +179,16 @@ impl Reader {
         into.begin(piece.first_zxid);
         let end =
             inspect::read_snapshot_stream(name, piece.plain_size, open, &mut |i| into.item(i));
-        let end = end.map_err(|error| BackupError::of_storage(&piece.path, error))?;
+        let end = end.map_err(|error| BackupError::from_storage(&piece.path, error))?;
         (into.end_snapshot(end.digest)).map_err(|why| BackupError::damaged(&piece.path, why))
     }
 }
 
 /// Applies a log's transactions up to the zxid `limit`. Returns true if the log has a journal record and continues past
 /// `limit`, which proves that no transaction up to `limit` is missing.
-fn apply(
+fn apply_log(
     replay: &mut Replay,
-    piece: &Piece,
+    piece: &DataObject,
     after: Option<Zxid>,
     records: Records,
     limit: Option<Zxid>,
@@ -220,8 +228,9 @@ pub(crate) fn decode_log(
     let mut plain = Vec::new();
     let read =
         decrypted(keys, path, Cursor::new(stored)).and_then(|mut r| r.read_to_end(&mut plain));
-    read.map_err(|error| BackupError::of_io(path, error))?;
-    inspect::decode_log(Path::new(path), plain.into()).map_err(|e| BackupError::of_storage(path, e))
+    read.map_err(|error| BackupError::from_io(path, error))?;
+    inspect::decode_log(Path::new(path), plain.into())
+        .map_err(|e| BackupError::from_storage(path, e))
 }
 
 fn decrypted<R: Read + 'static>(
@@ -234,17 +243,17 @@ fn decrypted<R: Read + 'static>(
     }
     let Some(keys) = keys else {
         let (name, why) = (path.to_owned(), "there is no key".to_owned());
-        return Err(BackupError::Encrypted { name, why }.into_io());
+        return Err(BackupError::Encrypted { name, reason: why }.into_io());
     };
     Ok(Box::new(keys.decrypt(path, raw)?))
 }
 
-fn missing(piece: &Piece) -> BackupError {
+fn missing(piece: &DataObject) -> BackupError {
     let name = piece.path.clone();
     BackupError::Missing { name }
 }
 
-fn check_size(piece: &Piece, found: u64) -> Result<(), BackupError> {
+fn check_size(piece: &DataObject, found: u64) -> Result<(), BackupError> {
     if found == piece.size {
         return Ok(());
     }
@@ -252,7 +261,7 @@ fn check_size(piece: &Piece, found: u64) -> Result<(), BackupError> {
     Err(BackupError::damaged(&piece.path, why))
 }
 
-fn check_sum(piece: &Piece, found: &str) -> Result<(), BackupError> {
+fn check_sum(piece: &DataObject, found: &str) -> Result<(), BackupError> {
     match piece.sha256.as_ref().is_none_or(|known| known == found) {
         true => Ok(()),
         false => Err(BackupError::damaged(&piece.path, "its checksum is wrong")),
@@ -260,16 +269,16 @@ fn check_sum(piece: &Piece, found: &str) -> Result<(), BackupError> {
 }
 
 /// Adapts an async download to a blocking `Read`, and verifies the SHA-256 checksum at the end of the stream.
-struct Checked {
+struct ChecksumReader {
     runtime: Handle,
     download: Download,
     chunk: Bytes,
     sum: Sha256,
-    piece: Piece,
+    piece: DataObject,
     progress: Arc<dyn Progress>,
 }
 
-impl Read for Checked {
+impl Read for ChecksumReader {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while self.chunk.is_empty() {
             let next = self.runtime.block_on(self.download.next());

@@ -7,20 +7,20 @@ use jiff::Timestamp;
 use zk_storage::StorageError;
 use zk_wire::Zxid;
 
-use crate::succession::Refusal;
+use crate::continuation::ContinuationRefusal;
 
 /// An error while writing, verifying or restoring a backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The backup URL is malformed or has an unsupported scheme.
     #[error(
-        "{url:?} is no address of a backup: {why}; write for example s3://BUCKET/FOLDER or file:///FOLDER"
+        "{url:?} is no address of a backup: {reason}; write for example s3://BUCKET/FOLDER or file:///FOLDER"
     )]
-    Address {
+    InvalidUrl {
         /// The URL as the user gave it.
         url: String,
         /// The reason why the URL is invalid.
-        why: String,
+        reason: String,
     },
     /// A request to the object store failed or timed out.
     #[error("{url}: {}{}", without_xml(&source.to_string()), remedy(source))]
@@ -31,12 +31,12 @@ pub enum BackupError {
         source: object_store::Error,
     },
     /// An object in the backup is corrupt.
-    #[error("{name} in the backup is damaged: {why}")]
+    #[error("{name} in the backup is damaged: {reason}")]
     Damaged {
         /// The path of the damaged object.
         name: String,
         /// A description of the damage.
-        why: String,
+        reason: String,
     },
     /// An object that the backup needs is missing from the store.
     #[error("{name} is missing in the backup")]
@@ -51,7 +51,7 @@ pub enum BackupError {
     #[error(
         "{name} has the backup format {format}, which is too new for this version of quorate; use a later one"
     )]
-    LaterFormat {
+    NewerFormat {
         /// The path of the object that has the newer format.
         name: String,
         /// The format version found in the object.
@@ -119,7 +119,7 @@ pub enum BackupError {
     },
     /// A log object that the restore needs is missing or damaged.
     #[error("{source}; the last state before it is {reached}, which you can give as --zxid")]
-    Unreachable {
+    LogUnreadable {
         /// The error from reading the log object.
         source: Box<Self>,
         /// The zxid of the last restorable state before the unreadable log.
@@ -152,7 +152,7 @@ pub enum BackupError {
         "the deletion of {path:?} may have begun where the backup has no log; the oldest known state with it is \
          {before}, which you can give as --zxid"
     )]
-    SweepInGap {
+    DeleteStartInGap {
         /// The root of the deleted subtree.
         path: String,
         /// The zxid just before the earliest deletion that was found.
@@ -163,7 +163,7 @@ pub enum BackupError {
         "{} is no backup; find the deletion with quorate inspect log, and give the transaction before it as --zxid",
         .0.display()
     )]
-    NoHistory(PathBuf),
+    NotABackup(PathBuf),
     /// Another live agent is writing to the backup folder.
     #[error(
         "{url} is in use by another agent, {other}; only one may write to a folder: stop that one, or use another folder"
@@ -175,19 +175,19 @@ pub enum BackupError {
         other: String,
     },
     /// The backup belongs to a different ensemble than the server does.
-    #[error("{url} has the backup of another ensemble ({why}); use another folder")]
+    #[error("{url} has the backup of another ensemble ({reason}); use another folder")]
     OtherEnsemble {
         /// The URL of the backup.
         url: String,
         /// The evidence that the ensembles differ.
-        why: Refusal,
+        reason: ContinuationRefusal,
     },
     /// The backup has later transactions than the server has committed.
     #[error(
         "the backup has transactions up to {archived}, and the server only up to {committed}: either the server is \
          behind and catches up, or {url} has the backup of another ensemble, such as a restored one; then use another folder"
     )]
-    Behind {
+    ServerBehind {
         /// The URL of the backup.
         url: String,
         /// The last zxid in the backup.
@@ -229,24 +229,24 @@ pub enum BackupError {
         recipients: Vec<String>,
     },
     /// A key file or CA bundle is unreadable or invalid.
-    #[error("{}: {why}", file.display())]
+    #[error("{}: {reason}", file.display())]
     Key {
         /// The path of the key file or CA bundle.
         file: PathBuf,
         /// The reason why the file cannot be used.
-        why: String,
+        reason: String,
     },
     /// An object is encrypted, and no matching secret key was given.
-    #[error("{name} cannot be decrypted: {why}; give a file with its key as --key-file")]
+    #[error("{name} cannot be decrypted: {reason}; give a file with its key as --key-file")]
     Encrypted {
         /// The path of the encrypted object.
         name: String,
         /// The reason why decryption failed.
-        why: String,
+        reason: String,
     },
     /// A restore target was given for a single snapshot file, which holds only one state.
     #[error("{} is a single snapshot, which has one state only; leave out --at, --zxid and --before-delete", .0.display())]
-    OneState(PathBuf),
+    SingleSnapshot(PathBuf),
     /// The server's data directory has no transaction log, and no `dataLogDir` was given.
     #[error(
         "{} has no log, so that newer transactions would be missing; name the directory that has it as --data-log-dir, \
@@ -256,7 +256,7 @@ pub enum BackupError {
     NoLog(PathBuf),
     /// The destination directory of a restore already has data.
     #[error("{} has data already; restore into an empty directory", .0.display())]
-    Occupied(PathBuf),
+    DestinationHasData(PathBuf),
     /// The destination of a restore is a `version-2` directory instead of its parent, the `dataDir`.
     #[error(
         "{} is the directory in which a server has its files, and a server would not find a state below it; give its \
@@ -266,13 +266,13 @@ pub enum BackupError {
     VersionDir(PathBuf),
     /// The source's epoch is too high for the epoch increase that a restore requires.
     #[error("the epoch {0} is too high to be raised for a restored state")]
-    Epochs(u32),
+    EpochOverflow(u32),
     /// The digest of the replayed tree differs from the recorded digest.
     #[error(
         "the state at {zxid} has the digest {found:#x}, and the log says {expected:#x}: this data differs from the leader's; \
          use the data of another server, or an earlier point"
     )]
-    Digest {
+    DigestMismatch {
         /// The zxid at which the digests differ.
         zxid: Zxid,
         /// The digest recorded in the log or for the next snapshot.
@@ -302,11 +302,11 @@ impl BackupError {
     pub fn is_fatal(&self) -> bool {
         matches!(
             self,
-            Self::Address { .. }
+            Self::InvalidUrl { .. }
                 | Self::OtherAgent { .. }
                 | Self::OtherEnsemble { .. }
                 | Self::OtherKey { .. }
-                | Self::LaterFormat { .. }
+                | Self::NewerFormat { .. }
                 | Self::Key { .. }
         )
     }
@@ -324,22 +324,22 @@ impl BackupError {
         )
     }
 
-    pub(crate) fn is_of_store(&self) -> bool {
+    pub(crate) fn is_store_error(&self) -> bool {
         matches!(self, Self::Store { .. })
     }
 
     /// Returns the path of the damaged or missing object that caused this error, if any.
     #[must_use]
     pub fn lost_object(&self) -> Option<&str> {
-        if let Self::Unreachable { source, .. } = self {
+        if let Self::LogUnreadable { source, .. } = self {
             return source.lost_object();
         }
-        self.object()
+        self.unreadable_object()
             .filter(|_| !matches!(self, Self::Encrypted { .. }))
     }
 
     /// Returns the object's path if this error says that an object is damaged, missing or cannot be decrypted.
-    pub(crate) fn object(&self) -> Option<&str> {
+    pub(crate) fn unreadable_object(&self) -> Option<&str> {
         let (Self::Damaged { name, .. } | Self::Missing { name } | Self::Encrypted { name, .. }) =
             self
         else {
@@ -349,9 +349,9 @@ impl BackupError {
     }
 
     /// Wraps the error of a missing or damaged log with the last restorable zxid. Other errors are returned unchanged.
-    pub(crate) fn after(self, reached: Zxid) -> Self {
+    pub(crate) fn with_last_restorable(self, reached: Zxid) -> Self {
         match self.lost_object() {
-            Some(_) => Self::Unreachable {
+            Some(_) => Self::LogUnreadable {
                 source: Box::new(self),
                 reached,
             },
@@ -362,7 +362,7 @@ impl BackupError {
     pub(crate) fn damaged(name: &str, why: impl ToString) -> Self {
         Self::Damaged {
             name: name.to_owned(),
-            why: why.to_string(),
+            reason: why.to_string(),
         }
     }
 
@@ -373,7 +373,7 @@ impl BackupError {
 
     /// Unwraps a `BackupError` that passed through a `Read` implementation. Any other I/O error is reported as damage
     /// to the object `name`.
-    pub(crate) fn of_io(name: &str, error: io::Error) -> Self {
+    pub(crate) fn from_io(name: &str, error: io::Error) -> Self {
         let is_own = error.get_ref().is_some_and(|inner| inner.is::<Self>());
         let why = error.to_string();
         let inner = error.into_inner().filter(|_| is_own);
@@ -384,10 +384,15 @@ impl BackupError {
     }
 
     /// Converts an error from parsing the object `name` as a snapshot or log.
-    pub(crate) fn of_storage(name: &str, error: StorageError) -> Self {
+    pub(crate) fn from_storage(name: &str, error: StorageError) -> Self {
         if let StorageError::Io { source, .. } = error {
-            Self::of_io(name, source)
-        } else if let StorageError::Corrupt { offset, why, .. } = error {
+            Self::from_io(name, source)
+        } else if let StorageError::Corrupt {
+            offset,
+            reason: why,
+            ..
+        } = error
+        {
             Self::damaged(name, format!("{why}, at offset {offset}"))
         } else {
             Self::Storage(error)

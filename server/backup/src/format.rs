@@ -11,7 +11,7 @@ use crate::error::BackupError;
 use crate::keys::SUFFIX;
 
 /// The folder for snapshots and logs. It has Apache's layout, so a server can start from a copy of it.
-pub(crate) const FILES: &str = "version-2";
+pub(crate) const DATA_FOLDER: &str = "version-2";
 /// The folder for snapshots and logs that cannot go into [`DATA_FOLDER`], usually because an unusable object has their
 /// name.
 pub(crate) const EXTRA: &str = "extra";
@@ -22,7 +22,7 @@ pub(crate) const JOURNAL: &str = "journal";
 pub(crate) const FORMAT: u32 = 2;
 
 /// The number of journal records in one index object. The journal also expires in blocks of this size.
-pub(crate) const BLOCK: u64 = 256;
+pub(crate) const BLOCK_LEN: u64 = 256;
 
 /// Serializes a zxid as a hexadecimal string.
 pub(crate) mod hex {
@@ -44,7 +44,7 @@ pub(crate) mod hex {
 /// The path, size, checksum and zxid range of a stored snapshot or log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Piece {
+pub struct DataObject {
     /// The object's path, relative to the backup folder.
     pub path: String,
     /// The size of the stored object in bytes.
@@ -62,7 +62,7 @@ pub struct Piece {
     pub last_zxid: Zxid,
 }
 
-impl Piece {
+impl DataObject {
     /// Returns the file name that the object would have in a server's directory, plus `.age` if it is encrypted.
     #[must_use]
     pub fn name(&self) -> &str {
@@ -73,7 +73,7 @@ impl Piece {
         self.path.ends_with(SUFFIX)
     }
 
-    pub(crate) fn is_displaced(&self) -> bool {
+    pub(crate) fn is_in_extra(&self) -> bool {
         self.path.starts_with(EXTRA)
     }
 
@@ -95,7 +95,7 @@ pub(crate) fn zxid_of(path: &str) -> Option<Zxid> {
 /// The relation of a snapshot to the backup's earlier data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Start {
+pub enum Continuity {
     /// The earlier logs reach this snapshot without a gap.
     Continued,
     /// The snapshot is the first in the backup, or some transactions before it are missing.
@@ -120,7 +120,7 @@ pub struct History {
 
 /// The `czxid` and `ctime` of a znode. Two servers have the same pair only if they share a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub(crate) struct Mark {
+pub(crate) struct NodeFingerprint {
     pub(crate) czxid: i64,
     /// The znode's creation time in milliseconds since the Unix epoch.
     pub(crate) ctime: i64,
@@ -131,11 +131,11 @@ pub(crate) struct Mark {
 #[serde(rename_all = "camelCase")]
 pub struct Snapshot {
     /// The stored object that holds the snapshot.
-    pub piece: Piece,
+    pub piece: DataObject,
     /// The time of the pass that uploaded the snapshot, by the agent's clock.
     pub uploaded: Timestamp,
     /// Whether the snapshot continues the earlier logs, follows a gap, or starts a fork.
-    pub start: Start,
+    pub start: Continuity,
     /// The history (line of transactions between restores) that the snapshot belongs to.
     pub history: History,
     /// The age public keys for which the snapshot and the logs after it are encrypted. Empty without encryption, and in
@@ -144,7 +144,7 @@ pub struct Snapshot {
     /// The digest of the snapshot's tree; `None` in format 1.
     pub(crate) digest: Option<u64>,
     /// A sample of znode fingerprints, used to recognize the same ensemble after a gap.
-    pub(crate) marks: Vec<Mark>,
+    pub(crate) marks: Vec<NodeFingerprint>,
     /// The number of the journal record that describes the snapshot; `None` in format 1.
     #[serde(skip)]
     pub(crate) record: Option<u64>,
@@ -158,7 +158,7 @@ pub struct Snapshot {
 #[serde(rename_all = "camelCase")]
 pub struct Log {
     /// The stored object that holds the transactions.
-    pub piece: Piece,
+    pub piece: DataObject,
     /// The zxid that directly precedes the log's first transaction. This links the log to the previous log or snapshot.
     #[serde(with = "hex")]
     pub(crate) after: Zxid,
@@ -174,7 +174,7 @@ pub struct Log {
     pub(crate) digest: Option<u64>,
     /// The fingerprint of the first persistent znode that the log creates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) mark: Option<Mark>,
+    pub(crate) mark: Option<NodeFingerprint>,
     /// The number of the journal record that describes the log; 0 in format 1.
     #[serde(skip)]
     pub(crate) record: u64,
@@ -183,7 +183,7 @@ pub struct Log {
 /// A successful verification in which a snapshot and its logs were downloaded and replayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Proof {
+pub struct ReadBack {
     /// The zxid of the snapshot that the replay started from.
     #[serde(with = "hex")]
     pub(crate) snapshot: Zxid,
@@ -197,7 +197,7 @@ pub struct Proof {
 /// The host and data directory of an agent. An agent that restarts at the same location need not wait for its
 /// predecessor to time out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
+pub struct AgentLocation {
     /// The host name of the machine or pod.
     pub host: String,
     /// The server's data directory.
@@ -207,7 +207,7 @@ pub struct Place {
     pub ensemble: Option<String>,
 }
 
-impl Place {
+impl AgentLocation {
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let ensembles = self.ensemble.as_ref().zip(other.ensemble.as_ref());
         (&self.host, &self.directory) == (&other.host, &other.directory)
@@ -215,7 +215,7 @@ impl Place {
     }
 }
 
-impl std::fmt::Display for Place {
+impl std::fmt::Display for AgentLocation {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} on {}", self.directory, self.host)
     }
@@ -225,7 +225,7 @@ impl std::fmt::Display for Place {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Writer {
-    pub(crate) place: Place,
+    pub(crate) place: AgentLocation,
     /// A random id that is unique to one run of the agent.
     pub(crate) process: String,
     /// The agent's pass interval in milliseconds, from which other agents derive their takeover timeout.
@@ -237,7 +237,7 @@ pub(crate) struct Writer {
 
 /// The oldest snapshot and record that the backup retains. Anything older has expired, even if it could not be deleted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Retained {
+pub(crate) struct RetentionHorizon {
     /// The zxid of the oldest retained snapshot.
     #[serde(with = "hex")]
     pub(crate) zxid: Zxid,
@@ -256,7 +256,7 @@ pub(crate) struct Entry {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) checkpoint: Option<Checkpoint>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) proof: Option<Proof>,
+    pub(crate) proof: Option<ReadBack>,
 }
 
 /// States that at `time`, by the agent's clock, the server had committed nothing after `zxid`.
@@ -276,7 +276,7 @@ pub(crate) struct Record {
     pub(crate) format: u32,
     pub(crate) number: u64,
     pub(crate) writer: Writer,
-    pub(crate) retained: Retained,
+    pub(crate) retained: RetentionHorizon,
     pub(crate) entry: Entry,
 }
 
@@ -310,7 +310,7 @@ impl Record {
                 && format > FORMAT
             {
                 let name = path.to_owned();
-                return Err(BackupError::LaterFormat { name, format });
+                return Err(BackupError::NewerFormat { name, format });
             }
         }
         Ok(records)
@@ -318,7 +318,7 @@ impl Record {
 
     fn is_well_formed(&self) -> bool {
         let Entry { snapshot, log, .. } = &self.entry;
-        self.number < u64::MAX - BLOCK
+        self.number < u64::MAX - BLOCK_LEN
             && snapshot.as_ref().is_none_or(|s| s.piece.is_well_formed())
             && log.as_ref().is_none_or(|log| log.piece.is_well_formed())
     }

@@ -11,7 +11,7 @@ use crate::error::BackupError;
 use crate::format::{Log, timestamp};
 
 /// The maximum time between two deletions that still count as part of the same recursive delete.
-const SWEEP_PAUSE_MAX: SignedDuration = SignedDuration::from_secs(60);
+const DELETE_PAUSE_MAX: SignedDuration = SignedDuration::from_secs(60);
 
 /// The kind of change that a transaction made to a znode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,7 +98,7 @@ async fn search(
 ) -> Result<(), BackupError> {
     let newest_first = || logs.iter().rev();
     (reader.progress).start(logs.iter().map(|log| log.piece.size).sum());
-    let mut fetched = reader.logs(newest_first().map(|log| log.piece.clone()).collect());
+    let mut fetched = reader.fetch_logs(newest_first().map(|log| log.piece.clone()).collect());
     for log in newest_first() {
         let stored = fetched.next().await.transpose()?.unwrap_or_default();
         let records = reader.decode(&log.piece, stored)?;
@@ -141,44 +141,44 @@ pub async fn changes(
 /// A run of deletions that ends with the root of a subtree. Clients delete a subtree in many transactions, leaves
 /// first.
 #[derive(Debug)]
-pub(crate) struct Sweep {
+pub(crate) struct RecursiveDelete {
     pub(crate) first: Change,
     pub(crate) nodes: u64,
     /// Whether the backward search has found the start of the recursive delete.
-    is_closed: bool,
+    is_start_found: bool,
 }
 
-impl Sweep {
+impl RecursiveDelete {
     /// Extends the recursive delete backwards with the next older change, or marks its start as found. The run consists
     /// of one session's deletions. It stops at a long pause, at another change by that session, or at the creation of
     /// the root.
     fn extend(&mut self, change: Change, root: &str) {
-        self.close_before(change.time);
+        self.stop_at_pause(change.time);
         let creates_root = change.operation == Operation::Create && change.path == root;
-        self.is_closed |= creates_root && change.zxid != self.first.zxid;
-        if self.is_closed || change.session != self.first.session {
+        self.is_start_found |= creates_root && change.zxid != self.first.zxid;
+        if self.is_start_found || change.session != self.first.session {
             return;
         }
         if change.operation == Operation::Delete {
             (self.first, self.nodes) = (change, self.nodes + 1);
         } else if change.zxid != self.first.zxid {
-            self.is_closed = true;
+            self.is_start_found = true;
         }
     }
 
-    fn close_before(&mut self, time: Timestamp) {
-        self.is_closed |= self.first.time.duration_since(time) > SWEEP_PAUSE_MAX;
+    fn stop_at_pause(&mut self, time: Timestamp) {
+        self.is_start_found |= self.first.time.duration_since(time) > DELETE_PAUSE_MAX;
     }
 }
 
 /// Finds the most recent deletion of a subtree's root, and traces the recursive delete back to its first transaction.
-pub(crate) async fn last_sweep(
+pub(crate) async fn last_recursive_delete(
     reader: &Reader,
     catalog: &Catalog,
     root: &str,
-) -> Result<Sweep, BackupError> {
+) -> Result<RecursiveDelete, BackupError> {
     let root = root.trim_end_matches('/');
-    let (mut sweep, mut reached) = (None::<Sweep>, None);
+    let (mut sweep, mut reached) = (None::<RecursiveDelete>, None);
     let logs: Vec<&Log> = catalog.logs.iter().collect();
     search(reader, &logs, root, |log, changes| {
         if sweep.is_some() && reached != Some(log.piece.last_zxid) {
@@ -188,10 +188,10 @@ pub(crate) async fn last_sweep(
             match &mut sweep {
                 Some(sweep) => sweep.extend(change, root),
                 None if change.operation == Operation::Delete && change.path == root => {
-                    sweep = Some(Sweep {
+                    sweep = Some(RecursiveDelete {
                         first: change,
                         nodes: 1,
-                        is_closed: false,
+                        is_start_found: false,
                     });
                 }
                 None => {}
@@ -199,8 +199,8 @@ pub(crate) async fn last_sweep(
         }
         reached = Some(log.after);
         sweep.as_mut().is_none_or(|sweep| {
-            sweep.close_before(log.earliest);
-            !sweep.is_closed
+            sweep.stop_at_pause(log.earliest);
+            !sweep.is_start_found
         })
     })
     .await?;
@@ -210,14 +210,14 @@ pub(crate) async fn last_sweep(
     };
     // If the search ran out of logs, the delete may have started earlier. A checkpoint at that zxid, long enough before
     // the first deletion, rules this out.
-    let is_quiet = |time| sweep.first.time.duration_since(time) > SWEEP_PAUSE_MAX;
+    let is_quiet = |time| sweep.first.time.duration_since(time) > DELETE_PAUSE_MAX;
     let mut at_start = catalog
         .checkpoints
         .iter()
         .filter(|c| Some(c.zxid) == reached);
-    if sweep.is_closed || reached == Some(Zxid::ZERO) || at_start.any(|c| is_quiet(c.time)) {
+    if sweep.is_start_found || reached == Some(Zxid::ZERO) || at_start.any(|c| is_quiet(c.time)) {
         return Ok(sweep);
     }
     let before = sweep.first.before;
-    Err(BackupError::SweepInGap { path, before })
+    Err(BackupError::DeleteStartInGap { path, before })
 }

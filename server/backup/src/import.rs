@@ -12,14 +12,17 @@ use zk_wire::snapshot::SnapshotItem;
 use crate::error::BackupError;
 use crate::format::timestamp;
 use crate::replay::Replay;
-use crate::restore::{Loaded, Target};
-use crate::server_dir::{Boundary, ServerDir, successor};
-use crate::timeline::Cut;
+use crate::restore::{LoadedState, RestoreTarget};
+use crate::server_dir::{EpochBoundary, ServerDir, successor};
+use crate::timeline::TimeSplit;
 
 /// Loads the target state from a server's directories. The state that the server would start with is always accepted.
 /// An earlier state must be proven committed, because an Apache server can keep proposals in its log that were never
 /// committed.
-pub(crate) fn from_server(mut dir: ServerDir, target: &Target) -> Result<Loaded, BackupError> {
+pub(crate) fn from_server(
+    mut dir: ServerDir,
+    target: &RestoreTarget,
+) -> Result<LoadedState, BackupError> {
     if !dir.has_log()? {
         return Err(BackupError::NoLog(dir.snapshot_dir()?));
     }
@@ -28,11 +31,13 @@ pub(crate) fn from_server(mut dir: ServerDir, target: &Target) -> Result<Loaded,
     let highest = snapshots(&dir.snapshot_dir()?)?.first().map(|s| s.zxid);
     let highest = highest.unwrap_or_default().max(last);
     let zxid = match target {
-        Target::Newest => last,
-        Target::Zxid(zxid) if *zxid > last => return Err(BackupError::TooLate { last, at: None }),
-        Target::Zxid(zxid) => *zxid,
-        Target::Time(at) => find_time(&dir, *at, last)?,
-        Target::BeforeDelete(_) => return Err(BackupError::NoHistory(dir.snapshot_dir()?)),
+        RestoreTarget::Newest => last,
+        RestoreTarget::Zxid(zxid) if *zxid > last => {
+            return Err(BackupError::TooLate { last, at: None });
+        }
+        RestoreTarget::Zxid(zxid) => *zxid,
+        RestoreTarget::Time(at) => find_time(&dir, *at, last)?,
+        RestoreTarget::BeforeDelete(_) => return Err(BackupError::NotABackup(dir.snapshot_dir()?)),
     };
     if let Err(error) = newest.check() {
         warn!("{error}; the server would start with this state nevertheless");
@@ -42,7 +47,7 @@ pub(crate) fn from_server(mut dir: ServerDir, target: &Target) -> Result<Loaded,
     if zxid < last {
         drop(database);
         let is_snapshot = (snapshots(&dir.snapshot_dir()?)?.iter()).any(|s| s.zxid == zxid);
-        if zxid < base && !is_snapshot && dir.is_committed(zxid, last)? != Boundary::Proven {
+        if zxid < base && !is_snapshot && dir.is_committed(zxid, last)? != EpochBoundary::Proven {
             return Err(BackupError::Uncommitted(zxid));
         }
         let (earlier, _) = load(&dir, Some(zxid))?;
@@ -53,7 +58,7 @@ pub(crate) fn from_server(mut dir: ServerDir, target: &Target) -> Result<Loaded,
         earlier.check()?;
         (database, time_ms) = earlier.finish();
     }
-    Ok(Loaded {
+    Ok(LoadedState {
         database,
         time_ms,
         highest,
@@ -77,7 +82,7 @@ fn load(dir: &ServerDir, limit: Option<Zxid>) -> Result<(Replay, Zxid), BackupEr
 /// Finds the last transaction at or before `at`, in a log that may have gaps. `last` is the server's newest zxid.
 fn find_time(dir: &ServerDir, at: Timestamp, last: Zxid) -> Result<Zxid, BackupError> {
     let all = snapshots(&dir.snapshot_dir()?)?;
-    let (mut cut, mut reached) = (Cut::default(), Zxid::ZERO);
+    let (mut cut, mut reached) = (TimeSplit::default(), Zxid::ZERO);
     'holes: loop {
         for record in dir.records(successor(reached), last)? {
             match record {
@@ -99,7 +104,7 @@ fn find_time(dir: &ServerDir, at: Timestamp, last: Zxid) -> Result<Zxid, BackupE
     let before = cut.before.ok_or(BackupError::TooEarly { first: until })?;
     let has_lasted = before == last
         || cut.after.is_some_and(|after| before.next() == Some(after))
-        || dir.boundary(before, cut.after, last)? == Boundary::Proven;
+        || dir.boundary(before, cut.after, last)? == EpochBoundary::Proven;
     match has_lasted {
         true => Ok(before),
         false => Err(BackupError::Gap {
@@ -110,9 +115,9 @@ fn find_time(dir: &ServerDir, at: Timestamp, last: Zxid) -> Result<Zxid, BackupE
 }
 
 /// Loads the state in a single snapshot file.
-pub(crate) fn from_file(file: &Path, target: &Target) -> Result<Loaded, BackupError> {
-    if *target != Target::Newest {
-        return Err(BackupError::OneState(file.to_owned()));
+pub(crate) fn from_file(file: &Path, target: &RestoreTarget) -> Result<LoadedState, BackupError> {
+    if *target != RestoreTarget::Newest {
+        return Err(BackupError::SingleSnapshot(file.to_owned()));
     }
     let (mut highest, mut end_ms) = (Zxid::ZERO, 0);
     let end = read_snapshot(file, &mut |_, item| {
@@ -134,7 +139,7 @@ pub(crate) fn from_file(file: &Path, target: &Target) -> Result<Loaded, BackupEr
     let built = sink.end_snapshot(end.digest);
     built.map_err(|why| BackupError::damaged(&name, why))?;
     let (database, time_ms) = sink.finish();
-    Ok(Loaded {
+    Ok(LoadedState {
         database,
         time_ms,
         highest: highest.max(zxid),

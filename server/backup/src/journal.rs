@@ -8,14 +8,14 @@ use futures::{StreamExt, TryStreamExt, stream};
 use crate::catalog::{Catalog, Inventory};
 use crate::error::BackupError;
 use crate::format::{
-    BLOCK, EXTRA, Entry, FILES, FORMAT, JOURNAL, MANIFESTS, Record, Retained, Writer, index_path,
-    manifest_path, number_of, record_path,
+    BLOCK_LEN, DATA_FOLDER, EXTRA, Entry, FORMAT, JOURNAL, MANIFESTS, Record, RetentionHorizon,
+    Writer, index_path, manifest_path, number_of, record_path,
 };
 use crate::legacy;
-use crate::store::{Created, Store};
+use crate::store::{CreateOutcome, Store};
 
 /// The maximum number of concurrent reads, applied both to journal blocks and to the objects within a block.
-const READS: usize = 8;
+const CONCURRENT_READS: usize = 8;
 
 /// The maximum size in bytes of a record or index object. A larger object counts as damaged.
 const LEN_MAX: u64 = 16 << 20;
@@ -54,7 +54,7 @@ impl Catalog {
 /// cannot make the data of a listed record appear to be missing.
 pub(crate) async fn inventory(store: &Store) -> Result<Inventory, BackupError> {
     let mut all = Inventory::new();
-    for folder in [JOURNAL, MANIFESTS, FILES, EXTRA] {
+    for folder in [JOURNAL, MANIFESTS, DATA_FOLDER, EXTRA] {
         all.extend(store.list(folder).await?);
     }
     Ok(all)
@@ -75,7 +75,9 @@ async fn read_records(store: &Store, paths: Vec<String>) -> Result<Records, Back
             Err(other) => Err(other),
         }
     };
-    let found = stream::iter(paths).map(read).buffer_unordered(READS);
+    let found = stream::iter(paths)
+        .map(read)
+        .buffer_unordered(CONCURRENT_READS);
     let found = found.try_concat().await?.into_iter();
     Ok(found.map(|(r, raw)| (r.number, (r, raw))).collect())
 }
@@ -85,7 +87,7 @@ async fn read_records(store: &Store, paths: Vec<String>) -> Result<Records, Back
 async fn read_block(store: &Store, stored: &Inventory, first: u64) -> Result<Records, BackupError> {
     let index = Some(index_path(first)).filter(|path| stored.contains_key(path));
     let mut records = read_records(store, index.into_iter().collect()).await?;
-    let rest = (first..first + BLOCK).filter(|number| !records.contains_key(number));
+    let rest = (first..first + BLOCK_LEN).filter(|number| !records.contains_key(number));
     let rest = rest.map(record_path).filter(|p| stored.contains_key(p));
     let rest = rest.collect();
     records.extend(read_records(store, rest).await?);
@@ -118,7 +120,7 @@ impl Journal {
         let (catalog, next) = (&mut journal.catalog, journal.next);
         catalog.drop_expired();
         catalog.find_unrecorded(&stored);
-        let Retained { zxid, record } = catalog.retained;
+        let RetentionHorizon { zxid, record } = catalog.retained;
         let is_retained = |path: &String| legacy::zxid_of_manifest(path) >= Some(zxid);
         let missing = (record..next).filter(|number| !read.contains(number));
         // A manifest is written after its journal record, so it is no error if the last record has none yet.
@@ -141,7 +143,7 @@ impl Journal {
         for path in paths.into_values() {
             // The manifest may have expired and been deleted since the listing.
             if let Some(raw) = self.store.read(path, legacy::MANIFEST_LEN_MAX).await? {
-                match legacy::manifest(path, &raw) {
+                match legacy::parse_manifest(path, &raw) {
                     Some(manifest) => self.catalog.apply_legacy(manifest),
                     None => damaged.push(path.to_owned()),
                 }
@@ -150,7 +152,9 @@ impl Journal {
         if stored.contains_key(legacy::AGENT) {
             self.legacy_agent = self.store.read(legacy::AGENT, LEN_MAX).await?;
         }
-        if let Some((writer, checkpoint)) = self.legacy_agent.as_deref().and_then(legacy::agent) {
+        if let Some((writer, checkpoint)) =
+            self.legacy_agent.as_deref().and_then(legacy::parse_agent)
+        {
             self.catalog.writer = Some(writer);
             self.catalog.checkpoints.extend(checkpoint);
         }
@@ -162,10 +166,10 @@ impl Journal {
         let numbers = paths_in(stored, JOURNAL).filter_map(|path| number_of(path));
         let numbers: BTreeSet<u64> = numbers.collect();
         self.next = numbers.last().map_or(0, |last| last + 1);
-        let blocks: BTreeSet<u64> = numbers.iter().map(|n| n - n % BLOCK).collect();
+        let blocks: BTreeSet<u64> = numbers.iter().map(|n| n - n % BLOCK_LEN).collect();
         let store = &self.store.clone();
         let blocks = stream::iter(blocks).map(|first| read_block(store, stored, first));
-        let mut blocks = blocks.buffered(READS);
+        let mut blocks = blocks.buffered(CONCURRENT_READS);
         let mut read = BTreeSet::new();
         while let Some(records) = blocks.try_next().await? {
             self.block.clear();
@@ -208,15 +212,15 @@ impl Journal {
     pub(crate) async fn append(
         &mut self,
         writer: &Writer,
-        retained: Retained,
+        retained: RetentionHorizon,
         entry: Entry,
     ) -> Result<(), BackupError> {
         let number = self.next;
         if let Some((first, _)) = self.block.first_key_value()
-            && first / BLOCK < number / BLOCK
+            && first / BLOCK_LEN < number / BLOCK_LEN
         {
             let index: Vec<u8> = self.block.values().flatten().copied().collect();
-            let path = index_path(first - first % BLOCK);
+            let path = index_path(first - first % BLOCK_LEN);
             // An existing index is fine: it has the same records, or readers fall back to the individual record
             // objects.
             self.store.create(&path, index.into()).await?;
@@ -231,7 +235,7 @@ impl Journal {
             entry,
         };
         let (path, raw) = (record_path(number), record.encode()?);
-        if let Created::Taken(_) = self.store.create(&path, raw.clone()).await? {
+        if let CreateOutcome::Exists(_) = self.store.create(&path, raw.clone()).await? {
             return Err(BackupError::Conflict { name: path });
         }
         self.catalog.apply(record);

@@ -41,13 +41,13 @@ impl Keys {
     pub fn read(file: &Path) -> Result<Self, BackupError> {
         let failed = |why: String| BackupError::Key {
             file: file.to_owned(),
-            why,
+            reason: why,
         };
         let mut raw = Vec::new();
         std::fs::File::open(file)
             .and_then(|open| open.take(LEN_MAX).read_to_end(&mut raw))
             .map_err(|e| failed(e.to_string()))?;
-        Self::parse(file, &zk_wire::text_file::text_of(&raw)).map_err(failed)
+        Self::parse(file, &zk_wire::text_file::decode_text(&raw)).map_err(failed)
     }
 
     pub(crate) fn parse(file: &Path, text: &str) -> Result<Self, String> {
@@ -97,8 +97,8 @@ impl Keys {
             }
             let (name, why) = (name.to_owned(), error.to_string());
             match matches!(error, DecryptError::NoMatchingKeys) {
-                true => BackupError::Encrypted { name, why }.into_io(),
-                false => BackupError::Damaged { name, why }.into_io(),
+                true => BackupError::Encrypted { name, reason: why }.into_io(),
+                false => BackupError::Damaged { name, reason: why }.into_io(),
             }
         };
         let secret = self.secret.iter().map(|key| key as &dyn Identity);

@@ -8,8 +8,8 @@ use serde::Deserialize;
 use zk_wire::Zxid;
 
 use crate::format::{
-    Checkpoint, FILES, History, Log, Mark, Piece, Place, Proof, Snapshot, Start, Writer, file_name,
-    hex,
+    AgentLocation, Checkpoint, Continuity, DATA_FOLDER, DataObject, History, Log, NodeFingerprint,
+    ReadBack, Snapshot, Writer, file_name, hex,
 };
 
 pub(crate) const AGENT: &str = "manifest/agent.json";
@@ -34,9 +34,9 @@ struct File {
 }
 
 impl File {
-    fn piece(&self) -> Piece {
-        Piece {
-            path: format!("{FILES}/{}", self.name),
+    fn piece(&self) -> DataObject {
+        DataObject {
+            path: format!("{DATA_FOLDER}/{}", self.name),
             size: self.size,
             plain_size: self.plain_size,
             sha256: Some(self.sha256.clone()),
@@ -47,7 +47,7 @@ impl File {
 }
 
 #[derive(Deserialize)]
-struct Proven {
+struct LegacyReadBack {
     #[serde(with = "hex")]
     zxid: Zxid,
     at: Timestamp,
@@ -62,17 +62,17 @@ struct Manifest {
     after_gap: bool,
     snapshot: File,
     logs: Vec<File>,
-    proven: Option<Proven>,
-    marks: Vec<Mark>,
+    proven: Option<LegacyReadBack>,
+    marks: Vec<NodeFingerprint>,
 }
 
 /// A format 1 manifest, converted to the types of format 2.
-pub(crate) struct Converted {
+pub(crate) struct ConvertedManifest {
     pub(crate) ensemble_id: Option<String>,
     pub(crate) snapshot: Snapshot,
     pub(crate) logs: Vec<Log>,
     pub(crate) checkpoint: Checkpoint,
-    pub(crate) proof: Option<Proof>,
+    pub(crate) proof: Option<ReadBack>,
 }
 
 /// Parses the snapshot's zxid from the path of a format 1 manifest.
@@ -83,7 +83,7 @@ pub(crate) fn zxid_of_manifest(path: &str) -> Option<Zxid> {
 }
 
 /// Parses and converts a format 1 manifest. Returns `None` if it is damaged.
-pub(crate) fn manifest(path: &str, raw: &[u8]) -> Option<Converted> {
+pub(crate) fn parse_manifest(path: &str, raw: &[u8]) -> Option<ConvertedManifest> {
     let manifest: Manifest = serde_json::from_slice(raw).ok()?;
     let piece = manifest.snapshot.piece();
     let mut logs: Vec<Log> = Vec::new();
@@ -109,7 +109,7 @@ pub(crate) fn manifest(path: &str, raw: &[u8]) -> Option<Converted> {
         && zxid_of_manifest(path) == Some(piece.first_zxid)
         && piece.is_well_formed()
         && logs.iter().all(|log| log.piece.is_well_formed());
-    is_valid.then(|| Converted {
+    is_valid.then(|| ConvertedManifest {
         ensemble_id: manifest.ensemble_id,
         logs,
         checkpoint: Checkpoint {
@@ -117,7 +117,7 @@ pub(crate) fn manifest(path: &str, raw: &[u8]) -> Option<Converted> {
             zxid: piece.last_zxid,
             record: 0,
         },
-        proof: manifest.proven.map(|proven| Proof {
+        proof: manifest.proven.map(|proven| ReadBack {
             snapshot: piece.first_zxid,
             zxid: proven.zxid,
             at: proven.at,
@@ -126,8 +126,8 @@ pub(crate) fn manifest(path: &str, raw: &[u8]) -> Option<Converted> {
             piece,
             uploaded: manifest.began,
             start: match manifest.after_gap {
-                true => Start::Gap,
-                false => Start::Continued,
+                true => Continuity::Gap,
+                false => Continuity::Continued,
             },
             history: History::default(),
             recipients: Vec::new(),
@@ -140,11 +140,11 @@ pub(crate) fn manifest(path: &str, raw: &[u8]) -> Option<Converted> {
 }
 
 /// Parses format 1's `agent.json` into the agent's identity and last checkpoint. Returns `None` if it is damaged.
-pub(crate) fn agent(raw: &[u8]) -> Option<(Writer, Option<Checkpoint>)> {
+pub(crate) fn parse_agent(raw: &[u8]) -> Option<(Writer, Option<Checkpoint>)> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Agent {
-        place: Place,
+        place: AgentLocation,
         process: String,
         every_seconds: u64,
         complete_until: Option<Timestamp>,

@@ -61,6 +61,7 @@
 
 mod archive;
 mod catalog;
+mod continuation;
 mod download;
 mod error;
 mod format;
@@ -74,23 +75,22 @@ mod restore;
 mod retention;
 mod server_dir;
 mod store;
-mod succession;
 #[cfg(test)]
 mod tests;
 mod timeline;
 mod upload;
 mod verify;
 
-pub use archive::{Archive, Observation, Options, Server};
+pub use archive::{Archive, BackupOptions, BackupSource, Observation};
 pub use catalog::{Catalog, Chain};
+pub use continuation::ContinuationRefusal;
 pub use download::{Progress, Reader};
 pub use error::BackupError;
-pub use format::{History, Log, Piece, Place, Proof, Snapshot, Start};
+pub use format::{AgentLocation, Continuity, DataObject, History, Log, ReadBack, Snapshot};
 pub use history::{Change, Operation, changes};
 pub use keys::Keys;
 pub use object_store::client::{DnsError, DnsFuture, DnsResolver};
 pub use replay::Replay;
-pub use restore::{Origin, Restored, Target, has_data, read_state, restore};
+pub use restore::{RestoreTarget, Restored, StateSource, has_data, read_state, restore};
 pub use store::Store;
-pub use succession::Refusal;
-pub use verify::{Verdict, verify};
+pub use verify::{VerifyResult, verify};

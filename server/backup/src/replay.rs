@@ -54,7 +54,7 @@ impl Replay {
     /// because they have left no trace in a tree whose digest matches now.
     pub(crate) fn check(&self) -> Result<(), BackupError> {
         match self.divergence {
-            Some((zxid, expected, found)) => Err(BackupError::Digest {
+            Some((zxid, expected, found)) => Err(BackupError::DigestMismatch {
                 zxid,
                 expected,
                 found,

@@ -18,10 +18,10 @@ use zk_wire::{Epoch, Zxid};
 use crate::catalog::Catalog;
 use crate::download::Reader;
 use crate::error::BackupError;
-use crate::format::{FILES, timestamp};
+use crate::format::{DATA_FOLDER, timestamp};
 use crate::replay::Replay;
 use crate::server_dir::ServerDir;
-use crate::timeline::{Cut, Moment};
+use crate::timeline::{TimePosition, TimeSplit};
 use crate::{history, import};
 
 /// The subdirectory of `version-2` in which restored files are written before they are renamed into place.
@@ -29,7 +29,7 @@ const STAGING: &str = "quorate-restore.tmp";
 
 /// Selects the state to restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Target {
+pub enum RestoreTarget {
     /// The newest state in the source.
     Newest,
     /// The state just after the transaction with this zxid.
@@ -42,7 +42,7 @@ pub enum Target {
 
 /// The data that a restore reads: a backup, a server's directories, or a snapshot file.
 #[derive(Debug)]
-pub enum Origin {
+pub enum StateSource {
     /// A backup in an object store or a local directory.
     Backup(Reader),
     /// The `dataDir` of a stopped server, and its `dataLogDir` if one was given.
@@ -67,7 +67,7 @@ pub struct Restored {
 }
 
 /// A state loaded for a restore, with the highest zxid and latest time of its whole source.
-pub(crate) struct Loaded {
+pub(crate) struct LoadedState {
     pub(crate) database: Database,
     /// The timestamp of the state's last transaction, in ms since the Unix epoch; 0 if unknown.
     pub(crate) time_ms: i64,
@@ -82,20 +82,24 @@ pub(crate) struct Loaded {
 /// # Errors
 /// Fails if the directory cannot be read.
 pub fn has_data(dir: &Path) -> Result<bool, BackupError> {
-    Ok(dir_has_data(&dir.join(FILES))?)
+    Ok(dir_has_data(&dir.join(DATA_FOLDER))?)
 }
 
 /// Restores a state into the data directory `to`. If interrupted, the directory has either the whole state or no data.
 ///
 /// # Errors
 /// Fails if the source lacks the target state or is damaged, or if `to` already has data or cannot be written.
-pub async fn restore(from: Origin, target: Target, to: &Path) -> Result<Restored, BackupError> {
+pub async fn restore(
+    from: StateSource,
+    target: RestoreTarget,
+    to: &Path,
+) -> Result<Restored, BackupError> {
     let resolved = fs::canonicalize(to).unwrap_or_else(|_| to.to_owned());
-    if to.ends_with(FILES) || resolved.ends_with(FILES) {
+    if to.ends_with(DATA_FOLDER) || resolved.ends_with(DATA_FOLDER) {
         return Err(BackupError::VersionDir(to.to_owned()));
     }
     if has_data(to)? {
-        return Err(BackupError::Occupied(to.to_owned()));
+        return Err(BackupError::DestinationHasData(to.to_owned()));
     }
     let (state, to) = (read(from, target).await?, to.to_owned());
     spawn_blocking(move || write(state, &to)).await?
@@ -105,42 +109,44 @@ pub async fn restore(from: Origin, target: Target, to: &Path) -> Result<Restored
 ///
 /// # Errors
 /// Fails if the source lacks the target state or is damaged.
-pub async fn read_state(from: Origin, target: Target) -> Result<Database, BackupError> {
+pub async fn read_state(from: StateSource, target: RestoreTarget) -> Result<Database, BackupError> {
     Ok(read(from, target).await?.database)
 }
 
-async fn read(from: Origin, target: Target) -> Result<Loaded, BackupError> {
+async fn read(from: StateSource, target: RestoreTarget) -> Result<LoadedState, BackupError> {
     match from {
-        Origin::Backup(reader) => {
+        StateSource::Backup(reader) => {
             let catalog = Catalog::read(&reader.store).await?;
             for name in &catalog.damaged {
                 warn!("{name} in the backup is missing or damaged");
             }
-            let zxid = choose(&reader, &catalog, target, Timestamp::now()).await?;
+            let zxid = resolve_target(&reader, &catalog, target, Timestamp::now()).await?;
             spawn_blocking(move || from_backup(&reader, &catalog, zxid)).await?
         }
-        Origin::Server(data, log) => {
+        StateSource::Server(data, log) => {
             let dir = ServerDir::new(&data, log.as_deref());
             spawn_blocking(move || import::from_server(dir, &target)).await?
         }
-        Origin::Snapshot(file) => spawn_blocking(move || import::from_file(&file, &target)).await?,
+        StateSource::Snapshot(file) => {
+            spawn_blocking(move || import::from_file(&file, &target)).await?
+        }
     }
 }
 
 /// Resolves a restore target to a zxid. Returns `None` if the target is the newest state.
-pub(crate) async fn choose(
+pub(crate) async fn resolve_target(
     reader: &Reader,
     catalog: &Catalog,
-    target: Target,
+    target: RestoreTarget,
     now: Timestamp,
 ) -> Result<Option<Zxid>, BackupError> {
     let (zxid, reason) = match target {
-        Target::Newest => return Ok(None),
-        Target::Zxid(zxid) => return Ok(Some(zxid)),
-        Target::Time(at) => match catalog.moment(reader.store.url(), at, now)? {
-            Moment::After(zxid) => (zxid, None),
-            Moment::Within(log) => {
-                let mut cut = Cut::default();
+        RestoreTarget::Newest => return Ok(None),
+        RestoreTarget::Zxid(zxid) => return Ok(Some(zxid)),
+        RestoreTarget::Time(at) => match catalog.locate_time(reader.store.url(), at, now)? {
+            TimePosition::After(zxid) => (zxid, None),
+            TimePosition::Within(log) => {
+                let mut cut = TimeSplit::default();
                 let stored = reader.fetch(&log.piece).await?;
                 for (txn, _) in reader.decode(&log.piece, stored)? {
                     cut.push(txn.header.zxid, timestamp(txn.header.time_ms) > at);
@@ -149,8 +155,8 @@ pub(crate) async fn choose(
                 (cut.before.unwrap_or(log.after), None)
             }
         },
-        Target::BeforeDelete(path) => {
-            let sweep = history::last_sweep(reader, catalog, &path).await?;
+        RestoreTarget::BeforeDelete(path) => {
+            let sweep = history::last_recursive_delete(reader, catalog, &path).await?;
             let (first, nodes) = (sweep.first, sweep.nodes);
             let reason = format!(
                 "session {} began to delete {path} with {} at {}, {nodes} nodes in all",
@@ -159,7 +165,7 @@ pub(crate) async fn choose(
             (first.before, Some(reason))
         }
     };
-    reader.progress.chosen(zxid, reason.as_deref());
+    reader.progress.target_resolved(zxid, reason.as_deref());
     Ok(Some(zxid))
 }
 
@@ -168,10 +174,10 @@ pub(crate) fn from_backup(
     reader: &Reader,
     catalog: &Catalog,
     zxid: Option<Zxid>,
-) -> Result<Loaded, BackupError> {
+) -> Result<LoadedState, BackupError> {
     let url = reader.store.url();
     let mut first_error = None;
-    for route in catalog.routes(url, zxid)? {
+    for route in catalog.replay_plans(url, zxid)? {
         if let Some(error) = &first_error {
             warn!("{error}; trying {}", route.snapshot.piece.name());
         }
@@ -179,16 +185,16 @@ pub(crate) fn from_backup(
             Ok(replay) => {
                 let (database, time_ms) = replay.finish();
                 let end_ms = catalog.end_time().map_or(0, Timestamp::as_millisecond);
-                return Ok(Loaded {
+                return Ok(LoadedState {
                     highest: database
                         .last_applied()
-                        .max(catalog.highest().unwrap_or_default()),
+                        .max(catalog.highest_zxid().unwrap_or_default()),
                     database,
                     time_ms,
                     end_ms,
                 });
             }
-            Err(error) if error.object() == Some(&route.snapshot.piece.path) => {
+            Err(error) if error.unreadable_object() == Some(&route.snapshot.piece.path) => {
                 first_error.get_or_insert(error);
             }
             Err(error) => return Err(first_error.unwrap_or(error)),
@@ -198,14 +204,14 @@ pub(crate) fn from_backup(
 }
 
 /// Closes all sessions, raises the epoch, and writes the state to the data directory `to`.
-fn write(state: Loaded, to: &Path) -> Result<Restored, BackupError> {
-    let Loaded {
+fn write(state: LoadedState, to: &Path) -> Result<Restored, BackupError> {
+    let LoadedState {
         mut database,
         time_ms,
         highest,
         end_ms,
     } = state;
-    let epoch = restored_epoch(highest).ok_or(BackupError::Epochs(highest.epoch().0))?;
+    let epoch = restored_epoch(highest).ok_or(BackupError::EpochOverflow(highest.epoch().0))?;
     let through = database.last_applied();
     let mut sessions = 0;
     for txn in database.restore_txns(epoch, end_ms) {
@@ -225,7 +231,7 @@ fn write(state: Loaded, to: &Path) -> Result<Restored, BackupError> {
 /// Writes the files to a staging directory, then renames them into place. The snapshot goes last, so that a server
 /// never starts from a partial restore.
 fn install(database: &Database, epoch: Epoch, to: &Path) -> Result<(), BackupError> {
-    let dir = to.join(FILES);
+    let dir = to.join(DATA_FOLDER);
     let failed = |source| BackupError::File {
         path: dir.clone(),
         source,
@@ -236,7 +242,7 @@ fn install(database: &Database, epoch: Epoch, to: &Path) -> Result<(), BackupErr
         return Err(StorageError::Locked { path: dir }.into());
     }
     if has_data(to)? {
-        return Err(BackupError::Occupied(to.to_owned()));
+        return Err(BackupError::DestinationHasData(to.to_owned()));
     }
     let staging = dir.join(STAGING);
     if staging.exists() {
@@ -251,7 +257,7 @@ fn install(database: &Database, epoch: Epoch, to: &Path) -> Result<(), BackupErr
     drop(storage);
     let snapshot = format!("snapshot.{:x}", zxid.as_u64());
     for name in ["acceptedEpoch", "currentEpoch", &snapshot] {
-        fs::rename(staging.join(FILES).join(name), dir.join(name)).map_err(failed)?;
+        fs::rename(staging.join(DATA_FOLDER).join(name), dir.join(name)).map_err(failed)?;
         StdFs.sync_dir(&dir).map_err(failed)?;
     }
     fs::remove_dir_all(&staging).map_err(failed)?;

@@ -6,7 +6,7 @@ use jiff::SignedDuration;
 
 use crate::catalog::{Catalog, Inventory};
 use crate::format::{
-    BLOCK, JOURNAL, MANIFESTS, Retained, Snapshot, manifest_path, number_of, zxid_of,
+    BLOCK_LEN, JOURNAL, MANIFESTS, RetentionHorizon, Snapshot, manifest_path, number_of, zxid_of,
 };
 use crate::legacy;
 
@@ -16,11 +16,11 @@ const STEP_DIVISOR: i32 = 4;
 
 /// Computes the oldest snapshot and journal record to retain, so that every moment of the retention period `keep` can
 /// be restored from a snapshot that passes `is_sound`.
-pub(crate) fn retained(
+pub(crate) fn horizon(
     catalog: &Catalog,
     keep: SignedDuration,
     is_sound: impl Fn(&Snapshot) -> bool,
-) -> Retained {
+) -> RetentionHorizon {
     let mut age = SignedDuration::ZERO;
     let newer = catalog.checkpoints.iter().rev();
     let oldest = newer.clone().skip(1).zip(newer).find(|(older, newer)| {
@@ -38,16 +38,20 @@ pub(crate) fn retained(
     let zxid = base.piece.first_zxid;
     let logs = catalog.logs.iter().filter(|log| log.piece.last_zxid > zxid);
     let record = logs.map(|log| log.record).fold(oldest.record, u64::min);
-    Retained {
+    RetentionHorizon {
         zxid,
-        record: record - record % BLOCK,
+        record: record - record % BLOCK_LEN,
     }
 }
 
 /// Returns the paths of the expired manifests, data objects and journal objects, each list oldest first. `next` is the
 /// number of the next journal record.
-pub(crate) fn garbage(catalog: &Catalog, inventory: &Inventory, next: u64) -> [Vec<String>; 3] {
-    let Retained { zxid, record } = catalog.retained;
+pub(crate) fn expired_objects(
+    catalog: &Catalog,
+    inventory: &Inventory,
+    next: u64,
+) -> [Vec<String>; 3] {
+    let RetentionHorizon { zxid, record } = catalog.retained;
     let numbers = catalog.snapshots.iter().filter_map(|s| s.record);
     let current: HashSet<String> = numbers.map(manifest_path).collect();
     // Always keep the oldest log: in format 1, a log can start before the oldest snapshot and end after it.

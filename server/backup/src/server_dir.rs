@@ -28,11 +28,11 @@ use zk_wire::snapshot::SnapshotItem;
 use zk_wire::txn::{CreateKind, Txn, TxnBody};
 
 use crate::archive::Observation;
-use crate::catalog::End;
+use crate::catalog::BackupEnd;
+use crate::continuation::NodeSample;
 use crate::error::BackupError;
-use crate::format::{Log, Mark, Piece, timestamp};
+use crate::format::{DataObject, Log, NodeFingerprint, timestamp};
 use crate::replay::Replay;
-use crate::succession::Sample;
 
 /// The size in bytes at which a log object is cut off. This limits memory use and the cost of a failed upload.
 const BATCH_LEN: usize = 8 << 20;
@@ -50,12 +50,12 @@ pub(crate) struct Batch {
     latest: Timestamp,
     pub(crate) time: Timestamp,
     digest: Option<u64>,
-    mark: Option<Mark>,
+    mark: Option<NodeFingerprint>,
 }
 
 impl Batch {
     /// Builds a batch from the given transactions. Returns `None` if there are none.
-    pub(crate) fn of(records: impl IntoIterator<Item = (Txn, Bytes)>) -> Option<Self> {
+    pub(crate) fn from_records(records: impl IntoIterator<Item = (Txn, Bytes)>) -> Option<Self> {
         let mut records = records.into_iter();
         let (txn, raw) = records.next()?;
         let mut batch = Self::starting_with(&txn, &raw);
@@ -84,10 +84,10 @@ impl Batch {
         encode_record(raw, &mut self.bytes);
         (self.last, self.time, self.digest) = (txn.header.zxid, time, txn.digest);
         (self.earliest, self.latest) = (self.earliest.min(time), self.latest.max(time));
-        self.mark = self.mark.or_else(|| mark_of(txn));
+        self.mark = self.mark.or_else(|| fingerprint_of(txn));
     }
 
-    pub(crate) fn describe(&self, piece: Piece, after: Zxid, observed: Timestamp) -> Log {
+    pub(crate) fn describe(&self, piece: DataObject, after: Zxid, observed: Timestamp) -> Log {
         Log {
             piece,
             after,
@@ -102,11 +102,11 @@ impl Batch {
     }
 }
 
-fn mark_of(txn: &Txn) -> Option<Mark> {
+fn fingerprint_of(txn: &Txn) -> Option<NodeFingerprint> {
     let creates =
         |body: &TxnBody| matches!(body, TxnBody::Create(c) if c.kind == CreateKind::Persistent);
     let is_in_multi = matches!(&txn.body, TxnBody::Multi(ops) if ops.iter().any(creates));
-    (creates(&txn.body) || is_in_multi).then(|| Mark {
+    (creates(&txn.body) || is_in_multi).then(|| NodeFingerprint {
         czxid: txn.header.zxid.to_wire(),
         ctime: txn.header.time_ms,
     })
@@ -114,7 +114,7 @@ fn mark_of(txn: &Txn) -> Option<Mark> {
 
 /// The result of reading the server's log after the backup's last transaction.
 #[derive(Debug)]
-pub(crate) enum Tail {
+pub(crate) enum LogTail {
     /// The server has committed no transaction that the backup lacks.
     UpToDate,
     /// The next committed transactions, proven to continue the backup.
@@ -128,7 +128,7 @@ pub(crate) enum Tail {
 
 /// Whether the server's log is known to be complete and committed up to the end of an epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Boundary {
+pub(crate) enum EpochBoundary {
     /// The next transaction in the log is also the next in the ensemble's history: nothing is missing or uncommitted.
     Proven,
     Unproven,
@@ -137,17 +137,17 @@ pub(crate) enum Boundary {
 }
 
 /// A database that was replayed from the server's files. Holds the `TreeLock` until it is dropped.
-pub(crate) struct State {
+pub(crate) struct ReplayedState {
     pub(crate) database: Database,
-    pub(crate) sample: Sample,
+    pub(crate) sample: NodeSample,
     /// The zxid of the first non-fuzzy state that the replay passed through.
     pub(crate) first_exact: Zxid,
     _lock: OwnedMutexGuard<()>,
 }
 
-impl State {
+impl ReplayedState {
     /// Drops the database and releases the `TreeLock`, keeping only the sample of znodes.
-    pub(crate) fn into_sample(self) -> Sample {
+    pub(crate) fn into_sample(self) -> NodeSample {
         self.sample
     }
 }
@@ -162,7 +162,7 @@ pub(crate) struct ServerDir {
     /// The last zxid at which the server's files were confirmed to match the end of the backup.
     anchor: Option<Zxid>,
     /// The last zxid of an epoch that is already proven committed, cached to avoid scanning the log again.
-    proven: Option<Zxid>,
+    proven_epoch_end: Option<Zxid>,
 }
 
 impl ServerDir {
@@ -172,7 +172,7 @@ impl ServerDir {
             log: log.map(Path::to_owned),
             tree_lock: TreeLock::default(),
             anchor: None,
-            proven: None,
+            proven_epoch_end: None,
         }
     }
 
@@ -200,10 +200,14 @@ impl ServerDir {
     ///
     /// # Errors
     /// Fails with [`BackupError::LogBehind`] if the log lacks committed transactions, or if the files cannot be read.
-    pub(crate) fn read_after(&mut self, end: End, seen: &Observation) -> Result<Tail, BackupError> {
+    pub(crate) fn read_after(
+        &mut self,
+        end: BackupEnd,
+        seen: &Observation,
+    ) -> Result<LogTail, BackupError> {
         let committed = seen.committed;
         if committed == end.zxid && self.anchor == Some(committed) {
-            return Ok(Tail::UpToDate);
+            return Ok(LogTail::UpToDate);
         }
         let mut records = self.records(end.zxid, committed)?.peekable();
         let is_end = |(txn, _): &(Txn, Bytes)| txn.header.zxid == end.zxid;
@@ -215,42 +219,42 @@ impl ServerDir {
         let is_idle = self.anchor == Some(end.zxid) && records.peek().is_none();
         match by_log.or(is_idle.then_some(true)) {
             Some(true) => {}
-            Some(false) => return Ok(Tail::Diverged),
+            Some(false) => return Ok(LogTail::Diverged),
             None => match self.digest_at(end.zxid)?.zip(end.digest) {
                 Some((found, known)) if found == known => {}
-                Some(_) => return Ok(Tail::Diverged),
-                None => return Ok(Tail::Gap { is_anchored: false }),
+                Some(_) => return Ok(LogTail::Diverged),
+                None => return Ok(LogTail::Gap { is_anchored: false }),
             },
         }
         self.anchor = Some(end.zxid);
-        let gap = Tail::Gap { is_anchored: true };
+        let gap = LogTail::Gap { is_anchored: true };
         let (txn, raw) = match records.next() {
             Some(Ok(first)) => first,
             Some(Err(e)) if e.is_damage() && self.has_snapshot_after(end.zxid, committed)? => {
                 return Ok(gap);
             }
             Some(Err(e)) => return Err(e.into()),
-            None if committed == end.zxid => return Ok(Tail::UpToDate),
-            None if self.boundary(end.zxid, None, committed)? == Boundary::Unproven => {
+            None if committed == end.zxid => return Ok(LogTail::UpToDate),
+            None if self.boundary(end.zxid, None, committed)? == EpochBoundary::Unproven => {
                 return Ok(gap);
             }
             None => {
                 return self
                     .check_end(end.zxid, end.digest, seen)
-                    .map(|()| Tail::UpToDate);
+                    .map(|()| LogTail::UpToDate);
             }
         };
         if !self.continues(end.zxid, &txn, committed)? {
             return Ok(gap);
         }
-        let batch = gather(&txn, &raw, records, committed);
+        let batch = collect_batch(&txn, &raw, records, committed);
         match self.is_committed(batch.last, committed)? {
-            Boundary::Proven => {
+            EpochBoundary::Proven => {
                 self.anchor = Some(batch.last);
-                Ok(Tail::Batch(Box::new(batch)))
+                Ok(LogTail::Batch(Box::new(batch)))
             }
-            Boundary::Unproven => Ok(gap),
-            Boundary::Pending => Err(self.log_behind(batch.last, committed)?),
+            EpochBoundary::Unproven => Ok(gap),
+            EpochBoundary::Pending => Err(self.log_behind(batch.last, committed)?),
         }
     }
 
@@ -290,7 +294,7 @@ impl ServerDir {
         if last.next() == Some(next.header.zxid) {
             return Ok(true);
         }
-        if self.boundary(last, Some(next.header.zxid), committed)? != Boundary::Proven {
+        if self.boundary(last, Some(next.header.zxid), committed)? != EpochBoundary::Proven {
             return Ok(false);
         }
         let Some(expected) = next.digest else {
@@ -307,10 +311,10 @@ impl ServerDir {
         &mut self,
         zxid: Zxid,
         committed: Zxid,
-    ) -> Result<Boundary, BackupError> {
+    ) -> Result<EpochBoundary, BackupError> {
         let covers = |later: Zxid| later.epoch() == zxid.epoch() && later >= zxid;
-        if covers(committed) || self.proven.is_some_and(covers) {
-            return Ok(Boundary::Proven);
+        if covers(committed) || self.proven_epoch_end.is_some_and(covers) {
+            return Ok(EpochBoundary::Proven);
         }
         let (mut last, mut next) = (zxid, None);
         for record in self.records(successor(zxid), committed)? {
@@ -321,13 +325,13 @@ impl ServerDir {
                     break;
                 }
                 Err(e) if e.is_damage() && self.has_snapshot_after(last, committed)? => {
-                    return Ok(Boundary::Unproven);
+                    return Ok(EpochBoundary::Unproven);
                 }
                 Err(e) => return Err(e.into()),
             }
         }
         let boundary = self.boundary(last, next, committed)?;
-        self.proven = (boundary == Boundary::Proven).then_some(last);
+        self.proven_epoch_end = (boundary == EpochBoundary::Proven).then_some(last);
         Ok(boundary)
     }
 
@@ -338,7 +342,7 @@ impl ServerDir {
         last: Zxid,
         next: Option<Zxid>,
         committed: Zxid,
-    ) -> Result<Boundary, BackupError> {
+    ) -> Result<EpochBoundary, BackupError> {
         let all = snapshots(&self.snapshot_dir()?)?;
         let is_between = |zxid: Zxid| zxid > last && next.map_or(zxid <= committed, |n| zxid < n);
         let mut between = all.iter().filter(|snapshot| is_between(snapshot.zxid));
@@ -346,12 +350,12 @@ impl ServerDir {
         Ok(match next {
             // Ignore incomplete snapshots: a server can start a snapshot just before its log has the same transactions.
             None if committed.counter() > 0 => match between.any(|s| s.complete || s.compressed) {
-                true => Boundary::Unproven,
-                false => Boundary::Pending,
+                true => EpochBoundary::Unproven,
+                false => EpochBoundary::Pending,
             },
-            Some(next) if !follows(last, next) => Boundary::Unproven,
-            _ if has_older && between.next().is_none() => Boundary::Proven,
-            _ => Boundary::Unproven,
+            Some(next) if !follows(last, next) => EpochBoundary::Unproven,
+            _ if has_older && between.next().is_none() => EpochBoundary::Proven,
+            _ => EpochBoundary::Unproven,
         })
     }
 
@@ -365,12 +369,12 @@ impl ServerDir {
     }
 
     /// Replays the server's files up to exactly `zxid`. Returns `None` if they can no longer produce that state.
-    pub(crate) fn exact_state(&self, zxid: Zxid) -> Result<Option<State>, BackupError> {
+    pub(crate) fn exact_state(&self, zxid: Zxid) -> Result<Option<ReplayedState>, BackupError> {
         let all = snapshots(&self.snapshot_dir()?)?;
         if all.iter().all(|snapshot| snapshot.zxid > zxid) {
             return Ok(None);
         }
-        match self.state_until(zxid, Sample::default()) {
+        match self.state_until(zxid, NodeSample::default()) {
             Ok(state) => Ok(Some(state).filter(|state| state.database.last_applied() == zxid)),
             Err(BackupError::Storage(e)) if !e.is_damage() => Err(e.into()),
             Err(e) => {
@@ -381,9 +385,13 @@ impl ServerDir {
     }
 
     /// Replays the state that the server would start with if its log ended at `limit`.
-    pub(crate) fn state_until(&self, limit: Zxid, sample: Sample) -> Result<State, BackupError> {
+    pub(crate) fn state_until(
+        &self,
+        limit: Zxid,
+        sample: NodeSample,
+    ) -> Result<ReplayedState, BackupError> {
         let lock = self.tree_lock.clone().blocking_lock_owned();
-        let mut sink = Sampling {
+        let mut sink = SamplingReplay {
             replay: Replay::default(),
             sample,
         };
@@ -393,7 +401,7 @@ impl ServerDir {
             return Err(BackupError::NoSnapshot(data));
         }
         sink.replay.check()?;
-        Ok(State {
+        Ok(ReplayedState {
             first_exact: sink.replay.first_exact().unwrap_or(found.last),
             database: sink.replay.finish().0,
             sample: sink.sample,
@@ -404,7 +412,7 @@ impl ServerDir {
     /// Rebuilds the content of a log object from the server's log. Returns `None` if the server no longer has it.
     pub(crate) fn reread(&self, log: &Log) -> Result<Option<Batch>, BackupError> {
         let (first, last) = (log.piece.first_zxid, log.piece.last_zxid);
-        let batch = Batch::of(self.records(first, last)?.map_while(Result::ok));
+        let batch = Batch::from_records(self.records(first, last)?.map_while(Result::ok));
         Ok(batch.filter(|batch| {
             (batch.first, batch.last, batch.time) == (first, last, log.time)
                 && batch.bytes.len() as u64 == log.piece.plain_size
@@ -417,7 +425,7 @@ pub(crate) fn successor(zxid: Zxid) -> Zxid {
 }
 
 /// Whether `txn` matches the backup's last transaction by timestamp and digest; `None` if neither can be compared.
-fn matches_end(txn: &Txn, end: End) -> Option<bool> {
+fn matches_end(txn: &Txn, end: BackupEnd) -> Option<bool> {
     let by_time = end.time.map(|time| time == timestamp(txn.header.time_ms));
     let by_digest = end.digest.zip(txn.digest).map(|(a, b)| a == b);
     by_time.into_iter().chain(by_digest).reduce(|a, b| a && b)
@@ -425,7 +433,7 @@ fn matches_end(txn: &Txn, end: End) -> Option<bool> {
 
 /// Collects consecutive committed transactions into a batch. A read error only ends the batch; the next read reports
 /// it.
-fn gather<E>(
+fn collect_batch<E>(
     txn: &Txn,
     raw: &[u8],
     mut rest: impl Iterator<Item = Result<(Txn, Bytes), E>>,
@@ -443,12 +451,12 @@ fn gather<E>(
 }
 
 /// A `Replay` that also samples the fingerprints of persistent znodes.
-struct Sampling {
+struct SamplingReplay {
     replay: Replay,
-    sample: Sample,
+    sample: NodeSample,
 }
 
-impl RecoverySink for Sampling {
+impl RecoverySink for SamplingReplay {
     fn begin(&mut self, zxid: Zxid) {
         self.replay.begin(zxid);
     }
@@ -459,7 +467,7 @@ impl RecoverySink for Sampling {
             && stat.ephemeral_owner == 0
         {
             let (czxid, ctime) = (stat.czxid, stat.ctime);
-            self.sample.add(Mark { czxid, ctime });
+            self.sample.add(NodeFingerprint { czxid, ctime });
         }
         self.replay.item(item)
     }
@@ -469,7 +477,7 @@ impl RecoverySink for Sampling {
     }
 
     fn txn(&mut self, txn: Txn, raw: Bytes) -> Result<(), String> {
-        if let Some(mark) = mark_of(&txn) {
+        if let Some(mark) = fingerprint_of(&txn) {
             self.sample.add(mark);
         }
         self.replay.txn(txn, raw)

@@ -34,12 +34,12 @@ pub struct Store {
     /// A second client that adds checksums to uploads. S3 Object Lock requires them, but some other stores reject them.
     pub(crate) with_checksums: Option<Arc<dyn ObjectStore>>,
     pub(crate) retry_pause: Duration,
-    learned: Arc<Learned>,
+    shared: Arc<StoreState>,
 }
 
 /// State shared by all clones of a [`Store`]: the detected capabilities of the store, and the uploads to abort.
 #[derive(Debug, Default)]
-struct Learned {
+struct StoreState {
     needs_checksums: AtomicBool,
     lacks_conditional_put: AtomicBool,
     lacks_head: AtomicBool,
@@ -48,11 +48,11 @@ struct Learned {
 
 /// The outcome of [`Store::create`].
 #[derive(Debug)]
-pub(crate) enum Created {
+pub(crate) enum CreateOutcome {
     /// The object now has the given content, from this call or an earlier attempt.
     Written,
     /// The object already exists with different content, which is returned.
-    Taken(Bytes),
+    Exists(Bytes),
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -65,14 +65,14 @@ fn is_not_implemented(error: &Error) -> bool {
 }
 
 impl Store {
-    pub(crate) fn over(url: &str, client: Arc<dyn ObjectStore>, folder: Path) -> Self {
+    pub(crate) fn with_client(url: &str, client: Arc<dyn ObjectStore>, folder: Path) -> Self {
         Self {
             url: url.trim_end_matches('/').to_owned(),
             folder,
             plain: client,
             with_checksums: None,
             retry_pause: RETRY_PAUSE,
-            learned: Arc::default(),
+            shared: Arc::default(),
         }
     }
 
@@ -83,7 +83,7 @@ impl Store {
     }
 
     fn client(&self) -> &dyn ObjectStore {
-        let needed = self.learned.needs_checksums.load(Ordering::Relaxed);
+        let needed = self.shared.needs_checksums.load(Ordering::Relaxed);
         let checksummed = self.with_checksums.as_deref().filter(|_| needed);
         checksummed.unwrap_or(&*self.plain)
     }
@@ -109,12 +109,12 @@ impl Store {
     }
 
     pub(crate) async fn exists(&self, path: &str) -> Result<bool, BackupError> {
-        if !self.learned.lacks_head.load(Ordering::Relaxed) {
+        if !self.shared.lacks_head.load(Ordering::Relaxed) {
             match self.client().head(&self.path(path)).await {
                 Ok(_) => return Ok(true),
                 Err(Error::NotFound { .. }) => return Ok(false),
                 Err(error) if !is_not_implemented(&error) => return Err(self.wrap(error)),
-                Err(_) => self.learned.lacks_head.store(true, Ordering::Relaxed),
+                Err(_) => self.shared.lacks_head.store(true, Ordering::Relaxed),
             }
         }
         Ok(self.download(path).await?.is_some())
@@ -141,12 +141,16 @@ impl Store {
 
     /// Creates an object atomically, unless it exists. On a store without conditional writes this is check-then-write,
     /// so two racing agents can both write. The loser notices at its next pass.
-    pub(crate) async fn create(&self, path: &str, content: Bytes) -> Result<Created, BackupError> {
-        let unconditional = &self.learned.lacks_conditional_put;
+    pub(crate) async fn create(
+        &self,
+        path: &str,
+        content: Bytes,
+    ) -> Result<CreateOutcome, BackupError> {
+        let unconditional = &self.shared.lacks_conditional_put;
         let mut is_taken = false;
         if !unconditional.load(Ordering::Relaxed) {
             match self.put(path, &content, PutMode::Create).await {
-                Ok(()) => return Ok(Created::Written),
+                Ok(()) => return Ok(CreateOutcome::Written),
                 Err(Error::AlreadyExists { .. }) => is_taken = true,
                 // On a local file system, a conditional write uses a hard link. File systems without hard links fail
                 // with various errors, so fall back on any of them.
@@ -156,8 +160,8 @@ impl Store {
         }
         match self.read(path, LOG_LEN_MAX).await? {
             // An earlier attempt succeeded, but its response was lost.
-            Some(found) if found == content => return Ok(Created::Written),
-            Some(found) => return Ok(Created::Taken(found)),
+            Some(found) if found == content => return Ok(CreateOutcome::Written),
+            Some(found) => return Ok(CreateOutcome::Exists(found)),
             None if is_taken => return Err(BackupError::Conflict { name: path.into() }),
             None => {}
         }
@@ -169,7 +173,7 @@ impl Store {
                 self.url
             );
         }
-        Ok(Created::Written)
+        Ok(CreateOutcome::Written)
     }
 
     async fn put(&self, path: &str, content: &Bytes, mode: PutMode) -> object_store::Result<()> {
@@ -188,7 +192,7 @@ impl Store {
         let text = error.to_string().to_ascii_lowercase();
         (text.contains("content-md5") || text.contains("x-amz-checksum"))
             && self.with_checksums.is_some()
-            && !self.learned.needs_checksums.swap(true, Ordering::Relaxed)
+            && !self.shared.needs_checksums.swap(true, Ordering::Relaxed)
     }
 
     /// Deletes objects in order, stopping at the first error. Objects that are already gone are ignored.

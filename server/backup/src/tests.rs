@@ -1,13 +1,13 @@
 //! End-to-end tests of the backup crate, with a simulated server and a fault-injecting object store.
 
 mod agents;
-mod days;
-mod fake;
-mod faulty;
+mod daily_cost;
+mod fake_ensemble;
+mod faulty_store;
 mod format_1;
 mod model;
+mod restore_points;
 mod restoring;
-mod searching;
 mod stores;
 
 use std::path::Path;
@@ -18,7 +18,7 @@ use zk_core::db::Database;
 use zk_storage::inspect::survey;
 use zk_wire::{Epoch, Zxid};
 
-use crate::{BackupError, Keys, Origin, Reader, Replay, Store, Target, read_state};
+use crate::{BackupError, Keys, Reader, Replay, RestoreTarget, StateSource, Store, read_state};
 
 fn z(epoch: u32, counter: u32) -> Zxid {
     Zxid::new(Epoch(epoch), counter)
@@ -42,19 +42,20 @@ fn keys(lines: &[impl AsRef<str>]) -> Option<Arc<Keys>> {
     (!text.is_empty()).then(|| Arc::new(Keys::parse(Path::new("key"), &text.join("\n")).unwrap()))
 }
 
-fn origin(store: &Store) -> Origin {
-    Origin::Backup(Reader::new(store.clone(), None))
+fn origin(store: &Store) -> StateSource {
+    StateSource::Backup(Reader::new(store.clone(), None))
 }
 
 /// The last transaction of the state that a target gives.
-async fn restored(store: &Store, target: Target) -> Result<Zxid, BackupError> {
+async fn restored(store: &Store, target: RestoreTarget) -> Result<Zxid, BackupError> {
     Ok(read_state(origin(store), target).await?.last_applied())
 }
 
 /// The messages of `quorate backup verify`.
 async fn faults(reader: &Reader) -> Vec<String> {
     let mut faults = Vec::new();
-    let note = |verdict: crate::Verdict| faults.extend(verdict.result.err().map(|e| e.to_string()));
+    let note =
+        |verdict: crate::VerifyResult| faults.extend(verdict.result.err().map(|e| e.to_string()));
     let failed = crate::verify(reader, note).await.err();
     faults.extend(failed.map(|e| e.to_string()));
     faults

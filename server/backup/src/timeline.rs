@@ -22,20 +22,20 @@ const SKEW_MAX: SignedDuration = SignedDuration::from_secs(60);
 
 /// The position of a wall-clock time among the backup's transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Moment<'a> {
+pub(crate) enum TimePosition<'a> {
     /// The time falls inside this log. Scan its transactions with a [`TimeSplit`] to find the zxid.
     Within(&'a Log),
     /// The time maps to the state just after this zxid.
     After(Zxid),
 }
 
-fn exceeds(later: Timestamp, earlier: Timestamp) -> bool {
+fn exceeds_skew(later: Timestamp, earlier: Timestamp) -> bool {
     later.duration_since(earlier) > SKEW_MAX
 }
 
 /// Scans transactions in zxid order to find where their timestamps cross a target time.
 #[derive(Debug, Default)]
-pub(crate) struct Cut {
+pub(crate) struct TimeSplit {
     /// The last transaction before the timestamps first exceed the target time.
     pub(crate) before: Option<Zxid>,
     /// The first transaction whose timestamp is later than the target time.
@@ -45,7 +45,7 @@ pub(crate) struct Cut {
     out_of_order: Option<Zxid>,
 }
 
-impl Cut {
+impl TimeSplit {
     pub(crate) fn push(&mut self, zxid: Zxid, is_later: bool) {
         match (is_later, self.after) {
             (true, None) => self.after = Some(zxid),
@@ -66,26 +66,26 @@ impl Cut {
 impl Catalog {
     /// Locates a wall-clock time in the backup. Checkpoints dated well after `now`, the caller's current time, do not
     /// count as evidence that a state lasted.
-    pub(crate) fn moment(
+    pub(crate) fn locate_time(
         &self,
         url: &str,
         at: Timestamp,
         now: Timestamp,
-    ) -> Result<Moment<'_>, BackupError> {
+    ) -> Result<TimePosition<'_>, BackupError> {
         let oldest = self.snapshots.first();
         let oldest = oldest.ok_or_else(|| BackupError::Empty(url.to_owned()))?;
         if let Some(reported) = self.checkpoints.iter().rfind(|c| c.time == at) {
-            return Ok(Moment::After(reported.zxid));
+            return Ok(TimePosition::After(reported.zxid));
         }
         let later = self.logs.iter().find(|log| log.latest > at);
         let earlier = self.logs.iter().rfind(|log| log.earliest <= at);
         let [earlier_at, later_at] = [earlier, later].map(|log| log.map(|l| l.piece.first_zxid));
         let is_reversed = later.is_some() && earlier_at > later_at;
-        if is_reversed || self.doubts().any(|doubt| doubt.contains(&at)) {
+        if is_reversed || self.ambiguous_intervals().any(|doubt| doubt.contains(&at)) {
             return Err(self.ambiguous(at, earlier, later));
         }
         if let Some(log) = later.filter(|_| earlier_at == later_at) {
-            return Ok(Moment::Within(log));
+            return Ok(TimePosition::Within(log));
         }
         let passed = self.checkpoints.iter().filter(|c| c.time <= at);
         let passed = passed.filter(|c| later_at.is_none_or(|first| c.zxid < first));
@@ -95,39 +95,39 @@ impl Catalog {
             first: oldest.piece.last_zxid,
         })?;
         let mut coming =
-            (self.checkpoints.iter()).filter(|c| c.time >= at && !exceeds(c.time, now));
+            (self.checkpoints.iter()).filter(|c| c.time >= at && !exceeds_skew(c.time, now));
         let has_lasted = later.is_some_and(|log| log.after == zxid)
             || earlier.is_some_and(|log| log.time == at && of_log == Some(zxid))
             || coming.any(|c| c.zxid == zxid);
         match has_lasted {
-            true => Ok(Moment::After(zxid)),
+            true => Ok(TimePosition::After(zxid)),
             false => Err(self.missing_after(zxid)),
         }
     }
 
     /// Returns the time intervals in which the leader's or the agent's clock may have been wrong.
-    fn doubts(&self) -> impl Iterator<Item = RangeInclusive<Timestamp>> {
+    fn ambiguous_intervals(&self) -> impl Iterator<Item = RangeInclusive<Timestamp>> {
         let of_logs = self.logs.iter().filter_map(|log| {
             let observed = log.observed?;
             let before = self.checkpoints.partition_point(|c| c.zxid <= log.after);
             let before = self.checkpoints.get(before.wrapping_sub(1));
             let since = before.map_or(log.earliest, |checkpoint| checkpoint.time);
-            (exceeds(since, log.earliest) || exceeds(log.latest, observed)).then(|| {
+            (exceeds_skew(since, log.earliest) || exceeds_skew(log.latest, observed)).then(|| {
                 log.earliest.min(since).min(observed)..=log.latest.max(since).max(observed)
             })
         });
-        of_logs.chain(self.doubts_of_checkpoints())
+        of_logs.chain(self.clock_jump_intervals())
     }
 
     /// Returns an interval for each backward jump of the agent's clock. Either the times before the jump or those after
     /// it are wrong, so the interval runs from the last checkpoint earlier than both to the first checkpoint later than
     /// both.
-    fn doubts_of_checkpoints(&self) -> Vec<RangeInclusive<Timestamp>> {
+    fn clock_jump_intervals(&self) -> Vec<RangeInclusive<Timestamp>> {
         let mut doubts = Vec::new();
         let (mut highest, mut open) = (Timestamp::MIN, None::<Timestamp>);
         for (at, checkpoint) in self.checkpoints.iter().enumerate() {
             let time = checkpoint.time;
-            if !exceeds(highest, time) {
+            if !exceeds_skew(highest, time) {
                 highest = highest.max(time);
                 doubts.extend(open.take().map(|from| from..=highest));
             } else if open.is_none_or(|from| time < from) {

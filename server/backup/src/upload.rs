@@ -11,10 +11,10 @@ use zk_wire::Zxid;
 
 use crate::download::decode_log;
 use crate::error::BackupError;
-use crate::format::{EXTRA, FILES, Piece, sha256, to_hex};
+use crate::format::{DATA_FOLDER, DataObject, EXTRA, sha256, to_hex};
 use crate::keys::{Keys, SUFFIX};
 use crate::server_dir::Batch;
-use crate::store::{Created, Store};
+use crate::store::{CreateOutcome, Store};
 
 /// The size in bytes of each part of a multipart upload, except the last. S3's limit of 10,000 parts caps a snapshot at
 /// about 78 GiB.
@@ -29,7 +29,7 @@ pub(crate) enum Placement {
     /// Upload to `version-2/` if the name is free, and otherwise to `extra/`. Used to replace a lost log.
     Replace,
     /// Upload to `extra/`, because the preceding log is not in `version-2/` either.
-    Aside,
+    Extra,
 }
 
 /// Uploads the snapshots and logs of one agent.
@@ -39,7 +39,7 @@ pub(crate) struct Uploader {
     pub(crate) keys: Option<Arc<Keys>>,
     /// The agent's random process id. Together with `extra_count`, it makes the names in `extra/` unique.
     process: String,
-    displaced: u64,
+    extra_count: u64,
 }
 
 impl Uploader {
@@ -48,7 +48,7 @@ impl Uploader {
             store,
             keys,
             process,
-            displaced: 0,
+            extra_count: 0,
         }
     }
 
@@ -58,8 +58,8 @@ impl Uploader {
     }
 
     fn extra_path(&mut self, name: &str) -> String {
-        self.displaced += 1;
-        format!("{EXTRA}/{}-{}_{name}", self.process, self.displaced)
+        self.extra_count += 1;
+        format!("{EXTRA}/{}-{}_{name}", self.process, self.extra_count)
     }
 
     /// Uploads a batch as a log object. Returns the object and the transactions in it, which are only a prefix of the
@@ -68,19 +68,22 @@ impl Uploader {
         &mut self,
         batch: Batch,
         placement: Placement,
-    ) -> Result<(Piece, Batch), BackupError> {
+    ) -> Result<(DataObject, Batch), BackupError> {
         let name = self.name("log", batch.first);
         let stored = match &self.keys {
-            Some(keys) => seal(keys, &batch.bytes).map_err(|e| BackupError::of_io(&name, e))?,
+            Some(keys) => {
+                encrypt(keys, &batch.bytes).map_err(|e| BackupError::from_io(&name, e))?
+            }
             None => batch.bytes.clone(),
         };
-        let (path, stored) = (format!("{FILES}/{name}"), Bytes::from(stored));
-        if placement != Placement::Aside {
-            let Created::Taken(found) = self.store.create(&path, stored.clone()).await? else {
+        let (path, stored) = (format!("{DATA_FOLDER}/{name}"), Bytes::from(stored));
+        if placement != Placement::Extra {
+            let CreateOutcome::Exists(found) = self.store.create(&path, stored.clone()).await?
+            else {
                 return Ok((describe(path, &stored, &batch), batch));
             };
             let records = decode_log(self.keys.as_deref(), &path, found.clone());
-            let orphan = records.ok().and_then(Batch::of);
+            let orphan = records.ok().and_then(Batch::from_records);
             let is_prefix = |orphan: &Batch| batch.bytes.starts_with(&orphan.bytes);
             if let Some(orphan) = orphan.filter(|o| placement == Placement::Append && is_prefix(o))
             {
@@ -94,16 +97,16 @@ impl Uploader {
 
     async fn create_new(&self, path: &str, content: Bytes) -> Result<(), BackupError> {
         match self.store.create(path, content).await? {
-            Created::Written => Ok(()),
-            Created::Taken(_) => Err(BackupError::Conflict { name: path.into() }),
+            CreateOutcome::Written => Ok(()),
+            CreateOutcome::Exists(_) => Err(BackupError::Conflict { name: path.into() }),
         }
     }
 
     /// Serializes a database and streams it to the store as a snapshot object.
-    pub(crate) async fn snapshot(&mut self, state: Database) -> Result<Piece, BackupError> {
+    pub(crate) async fn snapshot(&mut self, state: Database) -> Result<DataObject, BackupError> {
         let zxid = state.last_applied();
         let name = self.name("snapshot", zxid);
-        let mut path = format!("{FILES}/{name}");
+        let mut path = format!("{DATA_FOLDER}/{name}");
         if self.store.exists(&path).await? {
             path = self.extra_path(&name);
         }
@@ -128,7 +131,7 @@ impl Uploader {
             };
             upload.put(part).await?;
         }
-        let plain_size = writing.await?.map_err(|e| BackupError::of_io(&path, e))?;
+        let plain_size = writing.await?.map_err(|e| BackupError::from_io(&path, e))?;
         match upload {
             None => self.create_new(&path, last).await?,
             Some(mut upload) => {
@@ -138,7 +141,7 @@ impl Uploader {
                 upload.finish().await?;
             }
         }
-        Ok(Piece {
+        Ok(DataObject {
             path,
             size,
             plain_size,
@@ -149,8 +152,8 @@ impl Uploader {
     }
 }
 
-fn describe(path: String, stored: &[u8], batch: &Batch) -> Piece {
-    Piece {
+fn describe(path: String, stored: &[u8], batch: &Batch) -> DataObject {
+    DataObject {
         path,
         size: stored.len() as u64,
         plain_size: batch.bytes.len() as u64,
@@ -160,7 +163,7 @@ fn describe(path: String, stored: &[u8], batch: &Batch) -> Piece {
     }
 }
 
-fn seal(keys: &Keys, bytes: &[u8]) -> io::Result<Vec<u8>> {
+fn encrypt(keys: &Keys, bytes: &[u8]) -> io::Result<Vec<u8>> {
     let mut to = keys.encrypt(Vec::new())?;
     to.write_all(bytes)?;
     to.finish()
@@ -168,7 +171,7 @@ fn seal(keys: &Keys, bytes: &[u8]) -> io::Result<Vec<u8>> {
 
 /// Serializes a database as a snapshot file and sends it to `to` in parts. Returns the size before encryption.
 fn serialize(state: &Database, keys: Option<&Keys>, to: mpsc::Sender<Bytes>) -> io::Result<u64> {
-    let mut to = Parts {
+    let mut to = PartWriter {
         to,
         part: Vec::new(),
     };
@@ -187,19 +190,19 @@ fn serialize(state: &Database, keys: Option<&Keys>, to: mpsc::Sender<Bytes>) -> 
 }
 
 /// A writer that splits its input into parts of equal size, as some stores require for multipart uploads.
-struct Parts {
+struct PartWriter {
     to: mpsc::Sender<Bytes>,
     part: Vec<u8>,
 }
 
-impl Parts {
+impl PartWriter {
     fn send(&mut self) -> io::Result<()> {
         let sent = self.to.blocking_send(std::mem::take(&mut self.part).into());
         sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
     }
 }
 
-impl Write for Parts {
+impl Write for PartWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let (fitting, _) = bytes.split_at(bytes.len().min(PART_LEN - self.part.len()));
         self.part.extend_from_slice(fitting);

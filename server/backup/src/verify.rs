@@ -2,14 +2,14 @@
 
 use zk_wire::Zxid;
 
-use crate::catalog::{Catalog, Route};
+use crate::catalog::{Catalog, ReplayPlan};
 use crate::download::Reader;
 use crate::error::BackupError;
-use crate::format::{Snapshot, Start};
+use crate::format::{Continuity, Snapshot};
 
 /// The result of verifying one snapshot with its logs, or a report of a damaged metadata object.
 #[derive(Debug)]
-pub struct Verdict {
+pub struct VerifyResult {
     /// The name of the snapshot or metadata object.
     pub name: String,
     /// The zxid of the last replayed transaction, or the reason why verification failed.
@@ -18,43 +18,43 @@ pub struct Verdict {
 
 /// A plan for verifying one snapshot and its logs.
 #[derive(Debug, Clone)]
-pub(crate) struct Check {
-    pub(crate) route: Route,
+pub(crate) struct ChainCheck {
+    pub(crate) plan: ReplayPlan,
     /// The expected final digest: that of the next snapshot, if the logs reach it without a gap.
     digest: Option<u64>,
 }
 
 impl Catalog {
     /// Plans the verification of the snapshot at index `position`. Returns `None` if there is no such snapshot.
-    pub(crate) fn check(&self, position: usize) -> Option<Result<Check, BackupError>> {
+    pub(crate) fn chain_check(&self, position: usize) -> Option<Result<ChainCheck, BackupError>> {
         let chain = self.chains().nth(position)?;
         let next = self.snapshots.get(position + 1);
-        let continued = next.filter(|next| next.start == Start::Continued);
+        let continued = next.filter(|next| next.start == Continuity::Continued);
         let is_before_next = |zxid: &Zxid| next.is_none_or(|next| *zxid < next.piece.first_zxid);
         let reported = self.checkpoints.iter().map(|checkpoint| checkpoint.zxid);
         let end = reported.filter(is_before_next).fold(chain.end(), Zxid::max);
         let target = continued.map_or(end, |next: &Snapshot| next.piece.first_zxid);
         let target = target.max(chain.snapshot.piece.last_zxid);
-        let route = self.route(chain.snapshot, target, false);
-        Some(route.map(|route| Check {
+        let route = self.replay_plan(chain.snapshot, target, false);
+        Some(route.map(|route| ChainCheck {
             digest: continued.and_then(|next| next.digest),
-            route,
+            plan: route,
         }))
     }
 }
 
-impl Check {
+impl ChainCheck {
     /// Replays the snapshot and its logs, checks the digests, and returns the last zxid. Blocks.
     pub(crate) fn run(&self, reader: &Reader) -> Result<Zxid, BackupError> {
-        if let Some(piece) = self.route.pieces().find(|piece| piece.sha256.is_none()) {
+        if let Some(piece) = self.plan.objects().find(|piece| piece.sha256.is_none()) {
             let why = "the record that describes it is lost, so only its zxids can be restored, not its times";
             return Err(BackupError::damaged(&piece.path, why));
         }
-        let (state, _) = reader.replay(&self.route)?.finish();
+        let (state, _) = reader.replay(&self.plan)?.finish();
         let (zxid, found) = (state.last_applied(), state.digest());
         match self.digest.filter(|expected| *expected != found) {
             None => Ok(zxid),
-            Some(expected) => Err(BackupError::Digest {
+            Some(expected) => Err(BackupError::DigestMismatch {
                 zxid,
                 expected,
                 found,
@@ -67,22 +67,25 @@ impl Check {
 ///
 /// # Errors
 /// Fails if the backup is empty or its metadata cannot be read.
-pub async fn verify(reader: &Reader, mut report: impl FnMut(Verdict)) -> Result<(), BackupError> {
+pub async fn verify(
+    reader: &Reader,
+    mut report: impl FnMut(VerifyResult),
+) -> Result<(), BackupError> {
     let catalog = Catalog::read(&reader.store).await?;
     for name in &catalog.damaged {
         let result = Err(BackupError::damaged(name, "it is missing or unreadable"));
         let name = name.clone();
-        report(Verdict { name, result });
+        report(VerifyResult { name, result });
     }
     if catalog.snapshots.is_empty() {
         return Err(BackupError::Empty(reader.store.url().to_owned()));
     }
     for (position, snapshot) in catalog.snapshots.iter().enumerate() {
-        let Some(check) = catalog.check(position) else {
+        let Some(check) = catalog.chain_check(position) else {
             break;
         };
         let reader = reader.clone();
-        report(Verdict {
+        report(VerifyResult {
             name: snapshot.piece.name().to_owned(),
             result: tokio::task::spawn_blocking(move || check?.run(&reader)).await?,
         });

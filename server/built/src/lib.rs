@@ -9,40 +9,40 @@ use std::process::Command;
 use proc_macro::TokenStream;
 
 /// Standard environment variable for reproducible builds; holds a Unix timestamp in seconds.
-const VARIABLE: &str = "SOURCE_DATE_EPOCH";
+const EPOCH_ENV_VAR: &str = "SOURCE_DATE_EPOCH";
 
 /// Files in the git directory that change with the checked-out commit. The first that exists is tracked.
-const OF_COMMITS: [&str; 2] = ["logs/HEAD", "HEAD"];
+const HEAD_FILES: [&str; 2] = ["logs/HEAD", "HEAD"];
 
 /// Expands to the commit time of the sources in Unix seconds, as an `Option<i64>`.
 ///
 /// Uses `SOURCE_DATE_EPOCH` if set, otherwise the date of the checked-out commit, and `None` if neither is available.
 #[proc_macro]
 pub fn built_at(_: TokenStream) -> TokenStream {
-    let variable = std::env::var(VARIABLE).ok();
+    let variable = std::env::var(EPOCH_ENV_VAR).ok();
     let here = std::env::var("CARGO_MANIFEST_DIR").unwrap_or_else(|_| ".".into());
-    let code = match reported(variable.as_deref()) {
-        Ok(Some(seconds)) => expression(Some(seconds), None),
-        Ok(None) => expression(committed_at(Path::new(&here)), watched(Path::new(&here))),
+    let code = match parse_epoch_var(variable.as_deref()) {
+        Ok(Some(seconds)) => expansion(Some(seconds), None),
+        Ok(None) => expansion(committed_at(Path::new(&here)), head_file(Path::new(&here))),
         Err(why) => format!("::core::compile_error!({why:?})"),
     };
     code.parse().unwrap_or_default()
 }
 
 /// Parses the value of `SOURCE_DATE_EPOCH`. An empty value counts as unset.
-fn reported(variable: Option<&str>) -> Result<Option<i64>, String> {
+fn parse_epoch_var(variable: Option<&str>) -> Result<Option<i64>, String> {
     let text = variable.unwrap_or_default().trim();
     if text.is_empty() {
         return Ok(None);
     }
     let seconds = text.parse().ok().filter(|seconds| *seconds >= 0);
-    let why = || format!("{VARIABLE} is {text:?}; it must be a number of seconds since 1970");
+    let why = || format!("{EPOCH_ENV_VAR} is {text:?}; it must be a number of seconds since 1970");
     seconds.map(Some).ok_or_else(why)
 }
 
 /// Generates the macro's expansion. The code references `SOURCE_DATE_EPOCH` and `file`, so that Cargo rebuilds the
 /// caller when either changes.
-fn expression(seconds: Option<i64>, file: Option<PathBuf>) -> String {
+fn expansion(seconds: Option<i64>, file: Option<PathBuf>) -> String {
     let file = file.map_or_else(String::new, |file| {
         format!("const _: &[u8] = ::core::include_bytes!({file:?});")
     });
@@ -51,25 +51,25 @@ fn expression(seconds: Option<i64>, file: Option<PathBuf>) -> String {
         |seconds| format!("::core::option::Option::Some({seconds}_i64)"),
     );
     format!(
-        "{{ const _: ::core::option::Option<&str> = ::core::option_env!({VARIABLE:?}); {file} {value} }}"
+        "{{ const _: ::core::option::Option<&str> = ::core::option_env!({EPOCH_ENV_VAR:?}); {file} {value} }}"
     )
 }
 
 /// Runs git in `dir` and returns its trimmed output; `None` if git is missing or the command fails.
-fn git(here: &Path, arguments: &[&str]) -> Option<String> {
+fn git(dir: &Path, arguments: &[&str]) -> Option<String> {
     let mut command = Command::new("git");
-    let output = command.args(arguments).current_dir(here).output().ok()?;
+    let output = command.args(arguments).current_dir(dir).output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
     output.status.success().then(|| text.trim().to_owned())
 }
 
-fn committed_at(here: &Path) -> Option<i64> {
-    git(here, &["log", "-1", "--format=%ct"])?.parse().ok()
+fn committed_at(dir: &Path) -> Option<i64> {
+    git(dir, &["log", "-1", "--format=%ct"])?.parse().ok()
 }
 
-fn watched(here: &Path) -> Option<PathBuf> {
-    let file = |name: &&str| Some(here.join(git(here, &["rev-parse", "--git-path", name])?));
-    let files = OF_COMMITS.iter().filter_map(file);
+fn head_file(dir: &Path) -> Option<PathBuf> {
+    let file = |name: &&str| Some(dir.join(git(dir, &["rev-parse", "--git-path", name])?));
+    let files = HEAD_FILES.iter().filter_map(file);
     files.filter_map(|file| file.canonicalize().ok()).next()
 }
 
@@ -79,11 +79,14 @@ mod tests {
 
     #[test]
     fn the_variable_comes_first_and_is_a_number() {
-        assert_eq!(reported(None), Ok(None));
-        assert_eq!(reported(Some("")), Ok(None));
-        assert_eq!(reported(Some("1795341206\n")), Ok(Some(1_795_341_206)));
+        assert_eq!(parse_epoch_var(None), Ok(None));
+        assert_eq!(parse_epoch_var(Some("")), Ok(None));
+        assert_eq!(
+            parse_epoch_var(Some("1795341206\n")),
+            Ok(Some(1_795_341_206))
+        );
         for wrong in ["yesterday", "-1", "1.5"] {
-            let why = reported(Some(wrong)).unwrap_err();
+            let why = parse_epoch_var(Some(wrong)).unwrap_err();
             assert!(why.contains("SOURCE_DATE_EPOCH") && why.contains("seconds"));
         }
     }
@@ -92,7 +95,7 @@ mod tests {
     fn a_commit_has_a_date_and_a_file_that_changes_with_the_next() {
         let dir = std::env::temp_dir().join(format!("quorate-built-{}", std::process::id()));
         std::fs::create_dir_all(&dir).unwrap();
-        assert_eq!((committed_at(&dir), watched(&dir)), (None, None));
+        assert_eq!((committed_at(&dir), head_file(&dir)), (None, None));
         let commit = |at: &str| {
             let who = ["-c", "user.name=x", "-c", "user.email=x@example.org"];
             let what = ["commit", "-q", "--allow-empty", "-m", "x"];
@@ -105,7 +108,7 @@ mod tests {
                     .unwrap()
                     .success()
             );
-            std::fs::read(watched(&dir).unwrap()).unwrap()
+            std::fs::read(head_file(&dir).unwrap()).unwrap()
         };
         assert!(git(&dir, &["init", "-q"]).is_some());
         let before = commit("1795341206 +0200");

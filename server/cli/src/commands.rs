@@ -11,7 +11,7 @@ mod write;
 pub use format::base64;
 
 use super::failure::{AtPath, Failure};
-use super::options::Parsed;
+use super::options::ParsedCommand;
 use super::output::Output;
 use super::verbs::Verb;
 use zk_client::Client;
@@ -32,19 +32,19 @@ impl Context<'_> {
     }
 
     /// Returns the positional argument at index `at`, or the usage message as an error if it is missing.
-    fn word<'p>(&self, parsed: &'p Parsed, at: usize) -> Result<&'p str, Failure> {
-        parsed.word(at).ok_or_else(|| self.usage())
+    fn required_arg<'p>(&self, parsed: &'p ParsedCommand, at: usize) -> Result<&'p str, Failure> {
+        parsed.arg(at).ok_or_else(|| self.usage())
     }
 
     /// Parses the value of `option` as a number. Returns `default` if the option was not given.
     fn number<T: std::str::FromStr>(
         &self,
-        parsed: &Parsed,
+        parsed: &ParsedCommand,
         option: &str,
-        otherwise: T,
+        default: T,
     ) -> Result<T, Failure> {
         match parsed.value(option) {
-            None => Ok(otherwise),
+            None => Ok(default),
             Some(text) => text
                 .parse()
                 .map_err(|_| Failure::new(format!("-{option} argument must be a number: {text}"))),
@@ -56,7 +56,7 @@ impl Context<'_> {
 ///
 /// # Errors
 /// Fails if the arguments are invalid or a request to the server fails.
-pub async fn run(cx: &mut Context<'_>, parsed: Parsed) -> Result<(), Failure> {
+pub async fn run(cx: &mut Context<'_>, parsed: ParsedCommand) -> Result<(), Failure> {
     match cx.verb.name {
         "addWatch" => watch::add_watch(cx, &parsed).await,
         "addauth" => acl::add_auth(cx, &parsed).await,
@@ -83,8 +83,8 @@ pub async fn run(cx: &mut Context<'_>, parsed: Parsed) -> Result<(), Failure> {
     }
 }
 
-async fn sync(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Failure> {
-    let path = cx.word(parsed, 0)?;
+async fn sync(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Result<(), Failure> {
+    let path = cx.required_arg(parsed, 0)?;
     cx.client.sync(path).await.at(path)?;
     cx.out.line("Sync is OK");
     cx.out.field("path", path);

@@ -35,27 +35,27 @@ pub fn candidates(line: &str) -> (usize, Candidates) {
             Candidates::Words(fits.map(|name| format!("{name} ")).collect())
         }
         Some(name) => match word.strip_prefix('-') {
-            Some(begun) => Candidates::Words(options_of(name, begun)),
+            Some(begun) => Candidates::Words(complete_option(name, begun)),
             None => match word.rsplit_once('/') {
                 Some((parent, prefix)) if word.starts_with('/') => Candidates::Children {
                     parent: if parent.is_empty() { "/" } else { parent }.to_owned(),
                     prefix: prefix.to_owned(),
                 },
-                _ => Candidates::Words(words_of(name, word)),
+                _ => Candidates::Words(complete_keyword(name, word)),
             },
         },
     };
     (start, found)
 }
 
-fn options_of(name: &str, begun: &str) -> Vec<String> {
+fn complete_option(name: &str, prefix: &str) -> Vec<String> {
     let options = verbs::find(name).map_or(&[][..], |verb| verb.options);
-    let fits = options.iter().filter(|opt| opt.name.starts_with(begun));
+    let fits = options.iter().filter(|opt| opt.name.starts_with(prefix));
     fits.map(|opt| format!("-{} ", opt.name)).collect()
 }
 
 /// Returns the keyword arguments of command `name` that start with `prefix`, and `/` if the command takes a path.
-fn words_of(name: &str, begun: &str) -> Vec<String> {
+fn complete_keyword(name: &str, prefix: &str) -> Vec<String> {
     let known: &[&str] = match name {
         "printwatches" => &["on", "off"],
         "addauth" => &["digest", "x509", "ip"],
@@ -63,7 +63,7 @@ fn words_of(name: &str, begun: &str) -> Vec<String> {
         _ if verbs::find(name).is_some_and(|verb| verb.takes_path) => &["/"],
         _ => &[],
     };
-    let fits = known.iter().filter(|word| word.starts_with(begun));
+    let fits = known.iter().filter(|word| word.starts_with(prefix));
     fits.map(|word| (*word).to_owned()).collect()
 }
 

@@ -44,13 +44,13 @@ impl Failure {
     }
 
     /// Creates a failure with an empty message, for an error that the command has already printed.
-    pub fn reported() -> Self {
+    pub fn already_reported() -> Self {
         Self::new("")
     }
 
     /// Converts a server or connection error to a failure with zkCli's message. `path` is the znode of the request.
     #[must_use]
-    pub fn of(error: &ClientError, path: Option<&str>) -> Self {
+    pub fn from_client_error(error: &ClientError, path: Option<&str>) -> Self {
         let Some(code) = error.code() else {
             return Self::new(error.to_string());
         };
@@ -106,6 +106,6 @@ pub trait AtPath<T> {
 
 impl<T> AtPath<T> for Result<T, ClientError> {
     fn at(self, path: &str) -> Result<T, Failure> {
-        self.map_err(|e| Failure::of(&e, Some(path)))
+        self.map_err(|e| Failure::from_client_error(&e, Some(path)))
     }
 }

@@ -23,22 +23,23 @@ use zk_client::Client;
 const HISTORY_LEN: usize = 1000;
 
 /// Timeout for listing a znode's children during tab completion.
-const COMPLETION_MAX: Duration = Duration::from_secs(2);
+const COMPLETION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The rustyline helper for tab completion. It completes znode paths through the current session.
-struct Nodes {
+struct ShellCompleter {
     runtime: Handle,
     client: Mutex<Option<Arc<Client>>>,
 }
 
-impl Nodes {
+impl ShellCompleter {
     fn children(&self, parent: &str, prefix: &str) -> Vec<String> {
         let client = self.client.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(client) = client.as_ref().filter(|c| c.state().is_connected()) else {
             return Vec::new();
         };
-        let ask =
-            async { tokio::time::timeout(COMPLETION_MAX, client.children(parent, false)).await };
+        let ask = async {
+            tokio::time::timeout(COMPLETION_TIMEOUT, client.children(parent, false)).await
+        };
         let Ok(Ok((mut names, _))) = self.runtime.block_on(ask) else {
             return Vec::new();
         };
@@ -49,17 +50,17 @@ impl Nodes {
     }
 }
 
-impl Helper for Nodes {}
+impl Helper for ShellCompleter {}
 
-impl Highlighter for Nodes {}
+impl Highlighter for ShellCompleter {}
 
-impl Validator for Nodes {}
+impl Validator for ShellCompleter {}
 
-impl Hinter for Nodes {
+impl Hinter for ShellCompleter {
     type Hint = String;
 }
 
-impl Completer for Nodes {
+impl Completer for ShellCompleter {
     type Candidate = Pair;
 
     fn complete(
@@ -101,7 +102,7 @@ pub fn run(shell: &mut Shell, events: &Events) {
         .auto_add_history(true)
         .history_ignore_space(true);
     let config = config.max_history_size(HISTORY_LEN).map(|c| c.build());
-    let editor = config.and_then(Editor::<Nodes, FileHistory>::with_config);
+    let editor = config.and_then(Editor::<ShellCompleter, FileHistory>::with_config);
     let mut editor = match editor {
         Ok(editor) => editor,
         Err(e) => {
@@ -109,7 +110,7 @@ pub fn run(shell: &mut Shell, events: &Events) {
             return;
         }
     };
-    editor.set_helper(Some(Nodes {
+    editor.set_helper(Some(ShellCompleter {
         runtime: shell.runtime(),
         client: Mutex::new(shell.client()),
     }));
@@ -119,7 +120,7 @@ pub fn run(shell: &mut Shell, events: &Events) {
         editor.load_history(file).ok();
     }
     if let Ok(mut printer) = editor.create_external_printer() {
-        events.print_by(Box::new(move |text| {
+        events.set_printer(Box::new(move |text| {
             printer.print(format!("{text}\n")).ok();
         }));
     }
@@ -140,7 +141,7 @@ pub fn run(shell: &mut Shell, events: &Events) {
             }
         }
     }
-    events.print_by(output::plain());
+    events.set_printer(output::stdout_printer());
     if let Some(file) = &history
         && let Err(e) = editor.save_history(file)
     {

@@ -61,7 +61,7 @@ pub fn run(words: Vec<String>) -> u8 {
     };
     let one_shot = !arguments.command.is_empty();
     // Hide watch and connection events when running a single command, so that scripts see only its result.
-    let events = Events::new(output::plain(), arguments.json, !one_shot);
+    let events = Events::new(output::stdout_printer(), arguments.json, !one_shot);
     let mut shell = match Shell::start(runtime, events.clone(), &arguments) {
         Ok(shell) => shell,
         Err(e) => {
@@ -85,7 +85,7 @@ pub fn run(words: Vec<String>) -> u8 {
         run_lines(&mut shell);
     }
     let code = shell.exit_code();
-    events.show(false);
+    events.set_enabled(false);
     shell.close();
     code
 }

@@ -9,7 +9,7 @@ pub struct Opt {
     /// The option's name, without the leading dash.
     pub name: &'static str,
     /// Whether the option takes a value.
-    pub value: bool,
+    pub takes_value: bool,
     /// Short description of the option for usage messages.
     pub help: &'static str,
 }
@@ -18,7 +18,7 @@ pub struct Opt {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Group {
     /// Any combination of options is allowed.
-    Free,
+    Any,
     /// The options are mutually exclusive, and none is required.
     AtMostOne,
     /// The options are mutually exclusive, and one is required.
@@ -27,13 +27,13 @@ pub enum Group {
 
 /// The parsed options and positional arguments of a shell command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Parsed {
+pub struct ParsedCommand {
     options: Vec<(&'static str, Option<String>)>,
     /// The positional arguments, excluding the command name.
-    pub words: Vec<String>,
+    pub args: Vec<String>,
 }
 
-impl Parsed {
+impl ParsedCommand {
     /// Whether the option `name` was given.
     #[must_use]
     pub fn has(&self, name: &str) -> bool {
@@ -49,8 +49,8 @@ impl Parsed {
 
     /// Returns the positional argument at index `at`, where 0 is the first after the command name.
     #[must_use]
-    pub fn word(&self, at: usize) -> Option<&str> {
-        self.words.get(at).map(String::as_str)
+    pub fn arg(&self, at: usize) -> Option<&str> {
+        self.args.get(at).map(String::as_str)
     }
 
     /// Adds an option as if the user had given it. Used to translate deprecated positional syntax.
@@ -63,15 +63,15 @@ impl Parsed {
 ///
 /// # Errors
 /// Fails if an option is unknown or lacks its value, or if the options violate `group`.
-pub fn parse(words: &[String], known: &[Opt], group: Group) -> Result<Parsed, String> {
-    let mut parsed = Parsed::default();
+pub fn parse(words: &[String], known: &[Opt], group: Group) -> Result<ParsedCommand, String> {
+    let mut parsed = ParsedCommand::default();
     let mut words = words.iter();
     let mut only_words = false;
     while let Some(word) = words.next() {
         let name = word.strip_prefix('-').filter(|name| !name.is_empty());
         let is_number = word.parse::<f64>().is_ok();
         let Some(name) = name.filter(|_| !only_words && !is_number) else {
-            parsed.words.push(word.clone());
+            parsed.args.push(word.clone());
             continue;
         };
         if name == "-" {
@@ -79,7 +79,7 @@ pub fn parse(words: &[String], known: &[Opt], group: Group) -> Result<Parsed, St
             continue;
         }
         for (opt, attached) in find(name, known).ok_or(format!("Unrecognized option: {word}"))? {
-            let value = match (opt.value, attached) {
+            let value = match (opt.takes_value, attached) {
                 (false, _) => None,
                 (true, Some(value)) => Some(value),
                 (true, None) => {
@@ -91,7 +91,7 @@ pub fn parse(words: &[String], known: &[Opt], group: Group) -> Result<Parsed, St
                     Some(value.ok_or(format!("Missing argument for option: {}", opt.name))?)
                 }
             };
-            if let (Some((other, _)), true) = (parsed.options.first(), group != Group::Free)
+            if let (Some((other, _)), true) = (parsed.options.first(), group != Group::Any)
                 && *other != opt.name
             {
                 return Err(format!(
@@ -121,7 +121,7 @@ fn find(name: &str, known: &[Opt]) -> Option<Vec<(Opt, Option<String>)>> {
         return Some(vec![(opt, None)]);
     }
     if let Some((name, value)) = name.split_once('=')
-        && let Some(opt) = by_name(name).filter(|opt| opt.value)
+        && let Some(opt) = by_name(name).filter(|opt| opt.takes_value)
     {
         return Some(vec![(opt, Some(value.to_owned()))]);
     }
@@ -129,7 +129,7 @@ fn find(name: &str, known: &[Opt]) -> Option<Vec<(Opt, Option<String>)>> {
     for (at, letter) in name.char_indices() {
         let opt = by_name(letter.encode_utf8(&mut [0; 4]))?;
         let behind = name.get(at + letter.len_utf8()..).unwrap_or_default();
-        if opt.value && !behind.is_empty() {
+        if opt.takes_value && !behind.is_empty() {
             found.push((opt, Some(behind.to_owned())));
             return Some(found);
         }
@@ -143,7 +143,13 @@ fn find(name: &str, known: &[Opt]) -> Option<Vec<(Opt, Option<String>)>> {
 pub fn help(known: &[Opt]) -> String {
     let mut sorted: Vec<&Opt> = known.iter().collect();
     sorted.sort_by_key(|opt| opt.name);
-    let left = |opt: &Opt| format!(" -{}{}", opt.name, if opt.value { " <arg>" } else { "" });
+    let left = |opt: &Opt| {
+        format!(
+            " -{}{}",
+            opt.name,
+            if opt.takes_value { " <arg>" } else { "" }
+        )
+    };
     let width = sorted.iter().map(|opt| left(opt).len()).max().unwrap_or(0);
     let mut text = String::new();
     for opt in sorted {
@@ -160,7 +166,7 @@ mod tests {
     const fn opt(name: &'static str, value: bool) -> Opt {
         Opt {
             name,
-            value,
+            takes_value: value,
             help: "h",
         }
     }
@@ -173,13 +179,13 @@ mod tests {
 
     #[test]
     fn options_stand_anywhere() {
-        let parsed = parse(&words("/a -s -v -1 data -w"), KNOWN, Group::Free).unwrap();
+        let parsed = parse(&words("/a -s -v -1 data -w"), KNOWN, Group::Any).unwrap();
         assert!(parsed.has("s") && parsed.has("w"));
         assert_eq!(parsed.value("v"), Some("-1"));
-        assert_eq!(parsed.words, ["/a", "data"]);
-        let parsed = parse(&words("-swv7 -- -x"), KNOWN, Group::Free).unwrap();
+        assert_eq!(parsed.args, ["/a", "data"]);
+        let parsed = parse(&words("-swv7 -- -x"), KNOWN, Group::Any).unwrap();
         assert_eq!(parsed.value("v"), Some("7"));
-        assert_eq!(parsed.words, ["-x"]);
+        assert_eq!(parsed.args, ["-x"]);
     }
 
     #[test]
@@ -187,9 +193,9 @@ mod tests {
         let check = |line: &str, group, want: &str| {
             assert_eq!(parse(&words(line), KNOWN, group).unwrap_err(), want);
         };
-        check("-x /a", Group::Free, "Unrecognized option: -x");
-        check("/a -v", Group::Free, "Missing argument for option: v");
-        check("-v -s", Group::Free, "Missing argument for option: v");
+        check("-x /a", Group::Any, "Unrecognized option: -x");
+        check("/a -v", Group::Any, "Missing argument for option: v");
+        check("-v -s", Group::Any, "Missing argument for option: v");
         check(
             "-s -w",
             Group::AtMostOne,

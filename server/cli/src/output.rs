@@ -11,32 +11,32 @@ use std::task::Poll;
 use serde_json::{Map, Value, json};
 use tokio::sync::mpsc;
 
-use crate::terminal::{Shape, escaped, put};
-use zk_client::Notice;
+use crate::terminal::{Shape, escaped, write_line};
+use zk_client::WatchedEvent;
 
 /// A callback that prints an event. The line editor installs its own, so that events do not garble the prompt.
 pub type Printer = Box<dyn FnMut(String) + Send>;
 
 /// Returns a [`Printer`] that writes to standard output.
 #[must_use]
-pub fn plain() -> Printer {
-    Box::new(|text| put(&mut io::stdout().lock(), &text, Shape::Lines))
+pub fn stdout_printer() -> Printer {
+    Box::new(|text| write_line(&mut io::stdout().lock(), &text, Shape::Lines))
 }
 
 struct Inner {
-    notices: Option<mpsc::Receiver<Notice>>,
+    notices: Option<mpsc::Receiver<WatchedEvent>>,
     printer: Printer,
     json: bool,
-    shown: bool,
+    enabled: bool,
 }
 
 impl Inner {
-    fn show(&mut self, notice: &Notice) {
-        if !self.shown {
+    fn show(&mut self, notice: &WatchedEvent) {
+        if !self.enabled {
             return;
         }
         let text = if self.json {
-            let Notice {
+            let WatchedEvent {
                 state,
                 kind,
                 path,
@@ -51,7 +51,7 @@ impl Inner {
 }
 
 /// Formats an event as zkCli does, without a trailing newline.
-fn event_text(notice: &Notice) -> String {
+fn event_text(notice: &WatchedEvent) -> String {
     // Always escape the path, because the line editor's printer writes to the terminal without escaping.
     let path = escaped(notice.path.as_deref().unwrap_or("null"), Shape::Line);
     format!(
@@ -68,12 +68,12 @@ pub struct Events(Arc<Mutex<Inner>>);
 impl Events {
     /// Creates an event printer with no client attached. `enabled` sets whether events are printed or discarded.
     #[must_use]
-    pub fn new(printer: Printer, json: bool, shown: bool) -> Self {
+    pub fn new(printer: Printer, json: bool, enabled: bool) -> Self {
         Self(Arc::new(Mutex::new(Inner {
             notices: None,
             printer,
             json,
-            shown,
+            enabled,
         })))
     }
 
@@ -83,7 +83,7 @@ impl Events {
 
     /// Prints the previous client's pending events, then spawns a task that prints those from `notices`. Must be called
     /// within a tokio runtime.
-    pub fn follow(&self, notices: mpsc::Receiver<Notice>) {
+    pub fn attach(&self, notices: mpsc::Receiver<WatchedEvent>) {
         self.drain();
         self.with(|inner| inner.notices = Some(notices));
         let events = self.clone();
@@ -114,18 +114,18 @@ impl Events {
 
     /// Whether events are printed, as set by `printwatches`.
     #[must_use]
-    pub fn shown(&self) -> bool {
-        self.with(|inner| inner.shown)
+    pub fn is_enabled(&self) -> bool {
+        self.with(|inner| inner.enabled)
     }
 
     /// Turns the printing of events on or off. Events already received are handled under the old setting.
-    pub fn show(&self, shown: bool) {
+    pub fn set_enabled(&self, enabled: bool) {
         self.drain();
-        self.with(|inner| inner.shown = shown);
+        self.with(|inner| inner.enabled = enabled);
     }
 
     /// Replaces the callback that prints events.
-    pub fn print_by(&self, printer: Printer) {
+    pub fn set_printer(&self, printer: Printer) {
         self.with(|inner| inner.printer = printer);
     }
 }
@@ -161,15 +161,15 @@ impl Output {
     fn print(&mut self, text: impl Display, shape: Shape) {
         self.events.drain();
         if !self.json {
-            put(&mut io::stdout().lock(), &text.to_string(), shape);
+            write_line(&mut io::stdout().lock(), &text.to_string(), shape);
         }
     }
 
     /// Prints a warning or other diagnostic to stderr. Prints no text in JSON mode.
-    pub fn remark(&mut self, text: impl Display) {
+    pub fn warn(&mut self, text: impl Display) {
         self.events.drain();
         if !self.json {
-            put(&mut io::stderr().lock(), &text.to_string(), Shape::Lines);
+            write_line(&mut io::stderr().lock(), &text.to_string(), Shape::Lines);
         }
     }
 
@@ -181,7 +181,7 @@ impl Output {
     }
 
     /// Finishes the command's output: prints the result object in JSON mode, or else the error message, if any.
-    pub fn end(mut self, command: &str, outcome: &Result<(), super::failure::Failure>) {
+    pub fn finish(mut self, command: &str, outcome: &Result<(), super::failure::Failure>) {
         self.events.drain();
         if self.json {
             let mut object = Map::new();
@@ -192,11 +192,11 @@ impl Output {
                 object.insert("error".into(), failure.to_json());
             }
             let text = Value::Object(object).to_string();
-            put(&mut io::stdout().lock(), &text, Shape::Json);
+            write_line(&mut io::stdout().lock(), &text, Shape::Json);
         } else if let Err(failure) = outcome
             && !failure.message().is_empty()
         {
-            put(&mut io::stderr().lock(), failure.message(), Shape::Lines);
+            write_line(&mut io::stderr().lock(), failure.message(), Shape::Lines);
         }
     }
 }
@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn an_event_reads_as_in_zkcli() {
-        let notice = Notice {
+        let notice = WatchedEvent {
             state: "SyncConnected",
             kind: "NodeCreated",
             path: Some("/a".into()),

@@ -3,7 +3,7 @@
 use std::io::{self, BufRead};
 use std::iter;
 
-use zk_wire::text_file::text_of;
+use zk_wire::text_file::decode_text;
 
 /// Yields the lines of `input` as they arrive. UTF-16 input is first read to its end.
 pub fn lines(mut input: impl BufRead) -> impl Iterator<Item = io::Result<String>> {
@@ -20,7 +20,7 @@ pub fn lines(mut input: impl BufRead) -> impl Iterator<Item = io::Result<String>
         };
         match read {
             Ok(0) => None,
-            Ok(_) => Some(Ok(text_of(&raw))),
+            Ok(_) => Some(Ok(decode_text(&raw))),
             Err(e) => Some(Err(e)),
         }
     });

@@ -13,7 +13,7 @@ use super::failure::Failure;
 use super::output::{Events, Output};
 use super::verbs::{self, Verb};
 use super::{line, options};
-use zk_client::{Client, ClientError, Connect, Options, State, Tls};
+use zk_client::{Client, ClientError, ConnectString, Options, State, Tls};
 
 /// Number of earlier commands that `history` prints, in addition to the `history` command itself.
 const HISTORY_SHOWN: usize = 10;
@@ -69,7 +69,7 @@ impl Shell {
 
     fn connect(&mut self, server: &str) -> Result<(), ClientError> {
         let options = Options {
-            connect: Connect::parse(server)?,
+            connect: ConnectString::parse(server)?,
             timeout: self.timeout,
             read_only: self.read_only,
             tls: self.tls.clone(),
@@ -79,7 +79,7 @@ impl Shell {
         let runtime = Arc::clone(&self.runtime);
         let _inside = runtime.enter();
         let (client, notices) = Client::start(options);
-        self.events.follow(notices);
+        self.events.attach(notices);
         self.client = Some(Arc::new(client));
         Ok(())
     }
@@ -102,7 +102,7 @@ impl Shell {
     #[must_use]
     pub fn wait_connected(&self) -> bool {
         let client = self.client.as_ref();
-        client.is_some_and(|client| self.runtime.block_on(client.connected(self.timeout)))
+        client.is_some_and(|client| self.runtime.block_on(client.wait_connected(self.timeout)))
     }
 
     /// Returns the current client, which tab completion uses to list znodes.
@@ -157,12 +157,12 @@ impl Shell {
         let outcome = match verbs::find(name) {
             Some(verb) => self.dispatch(verb, words, &mut out),
             None => {
-                out.remark(verbs::listing());
+                out.warn(verbs::listing());
                 Err(Failure::not_found(name))
             }
         };
         self.exit_code = outcome.as_ref().map_or_else(Failure::exit_code, |()| 0);
-        out.end(name, &outcome);
+        out.finish(name, &outcome);
         Next::Continue
     }
 
@@ -174,10 +174,10 @@ impl Shell {
     ) -> Result<(), Failure> {
         let behind = words.get(1..).unwrap_or_default();
         let parsed = options::parse(behind, verb.options, verb.group).map_err(Failure::new)?;
-        if parsed.words.len() < verb.words_min || parsed.has("?") {
+        if parsed.args.len() < verb.args_min || parsed.has("?") {
             return Err(Failure::new(verb.usage()));
         }
-        let first = parsed.word(0);
+        let first = parsed.arg(0);
         match verb.name {
             "help" => {
                 out.lines(verbs::listing());
@@ -196,25 +196,30 @@ impl Shell {
             "redo" => self.redo(first.unwrap_or_default()),
             "printwatches" => {
                 if let Some(word) = first {
-                    self.events.show(word == "on");
+                    self.events.set_enabled(word == "on");
                 } else {
-                    let state = if self.events.shown() { "on" } else { "off" };
+                    let state = if self.events.is_enabled() {
+                        "on"
+                    } else {
+                        "off"
+                    };
                     out.line(format_args!("printwatches is {state}"));
                 }
-                out.field("printwatches", self.events.shown());
+                out.field("printwatches", self.events.is_enabled());
                 Ok(())
             }
             "connect" => {
                 let server = first.map_or_else(|| self.server.clone(), str::to_owned);
-                self.connect(&server).map_err(|e| Failure::of(&e, None))
+                self.connect(&server)
+                    .map_err(|e| Failure::from_client_error(&e, None))
             }
             "close" => {
-                self.alive()?;
+                self.live_client()?;
                 self.close();
                 Ok(())
             }
             _ => {
-                let client = self.alive()?;
+                let client = self.live_client()?;
                 let mut cx = Context {
                     client: &client,
                     out,
@@ -225,7 +230,7 @@ impl Shell {
         }
     }
 
-    fn alive(&self) -> Result<Arc<Client>, Failure> {
+    fn live_client(&self) -> Result<Arc<Client>, Failure> {
         let client = self.client.clone().filter(|c| c.state().is_alive());
         client.ok_or_else(|| Failure::new("Not connected"))
     }
@@ -257,7 +262,7 @@ impl Shell {
         if self.exit_code == 0 {
             Ok(())
         } else {
-            Err(Failure::reported())
+            Err(Failure::already_reported())
         }
     }
 }

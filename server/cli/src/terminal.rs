@@ -20,7 +20,7 @@ pub enum Shape {
 
 /// Writes `text` and a newline, escaped if `out` is a terminal. Exits the process if the write fails, as when the
 /// reader has closed the pipe.
-pub fn put<W: Write + IsTerminal>(out: &mut W, text: &str, shape: Shape) {
+pub fn write_line<W: Write + IsTerminal>(out: &mut W, text: &str, shape: Shape) {
     let text = if out.is_terminal() {
         escaped(text, shape)
     } else {
@@ -33,14 +33,14 @@ pub fn put<W: Write + IsTerminal>(out: &mut W, text: &str, shape: Shape) {
 
 /// Escapes the control and bidirectional formatting characters in `text`, so that it is safe to print on a terminal.
 pub fn escaped(text: &str, shape: Shape) -> Cow<'_, str> {
-    let obeyed = |c: char| is_obeyed(c, shape);
-    if !text.contains(obeyed) {
+    let must_escape = |c: char| needs_escape(c, shape);
+    if !text.contains(must_escape) {
         return Cow::Borrowed(text);
     }
     let mut out = String::with_capacity(text.len() + 16);
     for c in text.chars() {
         match shape {
-            _ if !obeyed(c) => out.push(c),
+            _ if !must_escape(c) => out.push(c),
             // Every escaped character is below U+10000, so four hex digits suffice.
             Shape::Json => out.push_str(&format!("\\u{:04x}", u32::from(c))),
             Shape::Line | Shape::Lines => out.extend(c.escape_default()),
@@ -50,7 +50,7 @@ pub fn escaped(text: &str, shape: Shape) -> Cow<'_, str> {
 }
 
 /// Whether a terminal would interpret `c` instead of displaying it. Newlines and tabs count only for single-line text.
-fn is_obeyed(c: char, shape: Shape) -> bool {
+fn needs_escape(c: char, shape: Shape) -> bool {
     match c {
         '\n' | '\t' => shape == Shape::Line,
         // Unicode bidirectional controls can reorder the following text so that it reads differently.

@@ -15,9 +15,9 @@ pub struct Verb {
     /// Whether the command's options are mutually exclusive.
     pub group: Group,
     /// Minimum number of positional arguments.
-    pub words_min: usize,
+    pub args_min: usize,
     /// Whether the usage message also lists each option with its help text.
-    pub explains: bool,
+    pub lists_options: bool,
     /// Whether the first positional argument is a znode path.
     pub takes_path: bool,
 }
@@ -27,7 +27,7 @@ impl Verb {
     #[must_use]
     pub fn usage(&self) -> String {
         let line = format!("{} {}", self.name, self.usage);
-        if self.explains {
+        if self.lists_options {
             format!("{line}\n{}", options::help(self.options))
         } else {
             line
@@ -38,7 +38,7 @@ impl Verb {
 const fn flag(name: &'static str, help: &'static str) -> Opt {
     Opt {
         name,
-        value: false,
+        takes_value: false,
         help,
     }
 }
@@ -46,7 +46,7 @@ const fn flag(name: &'static str, help: &'static str) -> Opt {
 const fn valued(name: &'static str, help: &'static str) -> Opt {
     Opt {
         name,
-        value: true,
+        takes_value: true,
         help,
     }
 }
@@ -56,16 +56,16 @@ const fn verb(name: &'static str, usage: &'static str, options: &'static [Opt]) 
         name,
         usage,
         options,
-        group: Group::Free,
-        words_min: 0,
-        explains: false,
+        group: Group::Any,
+        args_min: 0,
+        lists_options: false,
         takes_path: false,
     }
 }
 
 const fn on_path(name: &'static str, usage: &'static str, options: &'static [Opt]) -> Verb {
     Verb {
-        words_min: 1,
+        args_min: 1,
         takes_path: true,
         ..verb(name, usage, options)
     }
@@ -83,7 +83,7 @@ pub const VERBS: &[Verb] = &[
         &[valued("m", "mode")],
     ),
     Verb {
-        words_min: 1,
+        args_min: 1,
         ..verb("addauth", "scheme auth", &[])
     },
     verb("close", "", &[]),
@@ -118,7 +118,7 @@ pub const VERBS: &[Verb] = &[
         ..on_path("delquota", "[-n|-b|-N|-B] path", QUOTA_KINDS)
     },
     Verb {
-        explains: true,
+        lists_options: true,
         ..on_path(
             "get",
             "[-s] [-w] [-b] [-x] path",
@@ -133,7 +133,7 @@ pub const VERBS: &[Verb] = &[
     on_path("getAcl", "[-s] path", &[flag("s", "stats")]),
     on_path("getAllChildrenNumber", "path", &[]),
     Verb {
-        words_min: 0,
+        args_min: 0,
         ..on_path("getEphemerals", "path", &[])
     },
     verb("help", "", &[]),
@@ -171,7 +171,7 @@ pub const VERBS: &[Verb] = &[
         ],
     ),
     Verb {
-        words_min: 1,
+        args_min: 1,
         ..verb("redo", "cmdno", &[])
     },
     on_path(
@@ -187,8 +187,8 @@ pub const VERBS: &[Verb] = &[
         ],
     ),
     Verb {
-        explains: true,
-        words_min: 2,
+        lists_options: true,
+        args_min: 2,
         ..on_path(
             "set",
             "path data [-s] [-v version] [-b]",
@@ -200,7 +200,7 @@ pub const VERBS: &[Verb] = &[
         )
     },
     Verb {
-        words_min: 2,
+        args_min: 2,
         ..on_path(
             "setAcl",
             "[-s] [-v version] [-R] path acl",

@@ -31,14 +31,14 @@ impl fmt::Display for Address {
 
 /// A parsed connect string.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Connect {
+pub struct ConnectString {
     /// The servers to try; never empty.
     pub servers: Vec<Address>,
     /// Prefix added to every path that this client sends; empty if there is no chroot.
     pub chroot: String,
 }
 
-impl Connect {
+impl ConnectString {
     /// Parses `host:port[,host:port..][/chroot]`.
     ///
     /// # Errors
@@ -46,7 +46,7 @@ impl Connect {
     pub fn parse(text: &str) -> Result<Self, ClientError> {
         let bad = |why: String| ClientError::Address {
             text: text.to_owned(),
-            why,
+            reason: why,
         };
         let (servers, chroot) = match text.find('/') {
             Some(at) => text.split_at(at),
@@ -86,7 +86,8 @@ fn parse_server(text: &str) -> Result<Address, String> {
             // the rest is a valid address, and either the group looks like a port or the whole text is not a valid
             // address.
             Some((head, tail))
-                if head.contains(':') && !(is_v6(head) && (is_port(tail) || !is_v6(text))) =>
+                if head.contains(':')
+                    && !(is_v6(head) && (looks_like_port(tail) || !is_v6(text))) =>
             {
                 (text, None)
             }
@@ -122,7 +123,7 @@ fn is_v6(text: &str) -> bool {
 
 /// Whether the last group of an unbracketed IPv6 address is probably a port. Numbers below 1024 are treated as part of
 /// the address.
-fn is_port(text: &str) -> bool {
+fn looks_like_port(text: &str) -> bool {
     text.len() >= 4 && text.parse::<u16>().is_ok_and(|port| port >= 1024)
 }
 
@@ -132,13 +133,13 @@ mod tests {
 
     #[test]
     fn servers_and_chroot() {
-        let parsed = Connect::parse("a:1,b , [::1]:3,fe80::1/x/y").unwrap();
+        let parsed = ConnectString::parse("a:1,b , [::1]:3,fe80::1/x/y").unwrap();
         let shown: Vec<String> = parsed.servers.iter().map(ToString::to_string).collect();
         assert_eq!(shown, ["a:1", "b:2181", "[::1]:3", "[fe80::1]:2181"]);
         assert_eq!(parsed.chroot, "/x/y");
-        assert_eq!(Connect::parse("a/").unwrap().chroot, "");
+        assert_eq!(ConnectString::parse("a/").unwrap().chroot, "");
         for bad in ["", ",", "a:b", "a:1/x/", ":1", "[::1", "a:1:2"] {
-            assert!(Connect::parse(bad).is_err(), "{bad}");
+            assert!(ConnectString::parse(bad).is_err(), "{bad}");
         }
     }
 
@@ -153,7 +154,7 @@ mod tests {
             ("2001:db8:0:0:0:0:0:1", "[2001:db8:0:0:0:0:0:1]:2181"),
             ("2001:db8:0:0:0:0:0:1:80", "[2001:db8:0:0:0:0:0:1]:80"),
         ] {
-            let parsed = Connect::parse(text).unwrap();
+            let parsed = ConnectString::parse(text).unwrap();
             assert_eq!(parsed.servers[0].to_string(), expected, "{text}");
         }
     }

@@ -16,7 +16,7 @@ const FRAME_LEN_MAX: usize = 64 << 20;
 /// A server connection and its read buffer.
 pub(super) struct Connection {
     stream: Box<dyn Stream>,
-    unread: BytesMut,
+    read_buffer: BytesMut,
 }
 
 impl Connection {
@@ -27,10 +27,10 @@ impl Connection {
     ) -> io::Result<(Self, ConnectResponse)> {
         let mut connection = Self {
             stream,
-            unread: BytesMut::new(),
+            read_buffer: BytesMut::new(),
         };
         connection.send(&request.encode()).await?;
-        let frame = connection.frame().await?;
+        let frame = connection.read_frame().await?;
         let response = ConnectResponse::decode(frame).map_err(io::Error::other)?;
         Ok((connection, response))
     }
@@ -46,21 +46,21 @@ impl Connection {
     }
 
     /// Reads the next frame. Cancel-safe: partial data stays in the read buffer.
-    async fn frame(&mut self) -> io::Result<Bytes> {
+    async fn read_frame(&mut self) -> io::Result<Bytes> {
         loop {
-            let whole = frame::take_frame(&mut self.unread, 0, FRAME_LEN_MAX);
+            let whole = frame::take_frame(&mut self.read_buffer, 0, FRAME_LEN_MAX);
             if let Some(content) = whole.map_err(io::Error::other)? {
                 return Ok(content);
             }
-            if self.stream.read_buf(&mut self.unread).await? == 0 {
+            if self.stream.read_buf(&mut self.read_buffer).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
     }
 
     /// Reads the next reply or watch event. Cancel-safe: partial data stays in the read buffer.
-    pub(super) async fn reply(&mut self) -> io::Result<(ReplyHeader, Reader)> {
-        let mut reader = Reader::unlimited(self.frame().await?);
+    pub(super) async fn read_reply(&mut self) -> io::Result<(ReplyHeader, Reader)> {
+        let mut reader = Reader::unlimited(self.read_frame().await?);
         let header = ReplyHeader::decode(&mut reader).map_err(io::Error::other)?;
         Ok((header, reader))
     }

@@ -30,20 +30,20 @@ pub enum ClientError {
     #[error("cannot read the reply of the server: {0}")]
     Reply(#[from] DecodeError),
     /// The connect string is invalid.
-    #[error("{text:?} is not a list of servers: {why}; write for example 127.0.0.1:2181")]
+    #[error("{text:?} is not a list of servers: {reason}; write for example 127.0.0.1:2181")]
     Address {
         /// The invalid connect string.
         text: String,
         /// Description of the syntax error.
-        why: String,
+        reason: String,
     },
     /// A TLS certificate or key file is unusable.
-    #[error("{}: {why}", file.display())]
+    #[error("{}: {reason}", file.display())]
     Tls {
         /// Path of the certificate or key file.
         file: PathBuf,
         /// Reason why the file is unusable.
-        why: String,
+        reason: String,
     },
 }
 

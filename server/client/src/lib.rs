@@ -22,24 +22,24 @@ use tokio::sync::{mpsc, oneshot, watch};
 use zk_wire::client::{OpCode, Request, Response};
 use zk_wire::{SessionId, Xid};
 
-pub use address::{Address, Connect};
+pub use address::{Address, ConnectString};
 pub use error::{ClientError, code, keeper_message};
 pub use ops::{CreateMode, NodeData};
 pub use path::validate;
 pub use transport::{Tls, TlsFiles};
-pub use watches::{Removal, Removed, WatchKind};
+pub use watches::{RemovedWatch, WatchKind, WatchSelector};
 
 /// Maximum number of requests queued for the session task.
-const CALLS_MAX: usize = 1024;
+const QUEUED_CALLS_MAX: usize = 1024;
 
 /// Maximum number of undelivered events. When the queue is full, the session task blocks until the consumer catches up.
-const NOTICES_MAX: usize = 1024;
+const QUEUED_EVENTS_MAX: usize = 1024;
 
 /// Connection settings for a [`Client`].
 #[derive(Clone)]
 pub struct Options {
     /// Server addresses and chroot path.
-    pub connect: Connect,
+    pub connect: ConnectString,
     /// Requested session timeout.
     pub timeout: Duration,
     /// Whether the client accepts a server in read-only mode.
@@ -96,7 +96,7 @@ impl State {
 
 /// A watch event or a session state change (Apache's `WatchedEvent`).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Notice {
+pub struct WatchedEvent {
     /// Apache's `KeeperState` name, such as `SyncConnected`, `Disconnected` or `Expired`.
     pub state: &'static str,
     /// Apache's `EventType` name, such as `NodeCreated`; the string `"None"` for a session state change.
@@ -109,14 +109,14 @@ pub struct Notice {
 
 /// Change that a request makes to the client's own session state once its reply arrives.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Effect {
+enum SessionEffect {
     Nothing,
     /// Records a watch of this kind on the path.
     Watch(WatchKind, String),
     /// Removes the matching watches on the path from the client's watch table.
-    Unwatch(Removal, String),
+    Unwatch(WatchSelector, String),
     /// Stores the credentials, to resend them after each reconnect.
-    Identity,
+    AddAuth,
     /// Ends the session.
     Close,
 }
@@ -124,12 +124,12 @@ enum Effect {
 /// A request queued for the session task, with the channel for its reply.
 struct Call {
     request: Request,
-    effect: Effect,
-    answer: oneshot::Sender<Result<Response, ClientError>>,
+    effect: SessionEffect,
+    reply_tx: oneshot::Sender<Result<Response, ClientError>>,
 }
 
 /// A request that was sent and is waiting for its reply.
-struct Sent {
+struct InFlightCall {
     xid: Xid,
     op: OpCode,
     call: Call,
@@ -137,7 +137,7 @@ struct Sent {
 
 /// Session state and id, as published by the session task.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Status {
+pub struct SessionStatus {
     /// Current state of the session.
     pub state: State,
     /// The session id; `None` until the first handshake succeeds.
@@ -147,17 +147,17 @@ pub struct Status {
 /// Handle to a ZooKeeper session. Dropping it does not close the session, which then expires after its timeout.
 pub struct Client {
     calls: mpsc::Sender<Call>,
-    status: watch::Receiver<Status>,
+    status: watch::Receiver<SessionStatus>,
     chroot: String,
 }
 
 impl Client {
     /// Spawns the session task and returns the client and its event stream. Must be called inside a tokio runtime.
     #[must_use]
-    pub fn start(options: Options) -> (Self, mpsc::Receiver<Notice>) {
-        let (calls, calls_in) = mpsc::channel(CALLS_MAX);
-        let (notices, notices_in) = mpsc::channel(NOTICES_MAX);
-        let (status_out, status) = watch::channel(Status {
+    pub fn start(options: Options) -> (Self, mpsc::Receiver<WatchedEvent>) {
+        let (calls, calls_in) = mpsc::channel(QUEUED_CALLS_MAX);
+        let (notices, notices_in) = mpsc::channel(QUEUED_EVENTS_MAX);
+        let (status_out, status) = watch::channel(SessionStatus {
             state: State::Connecting,
             session: None,
         });
@@ -185,7 +185,7 @@ impl Client {
     }
 
     /// Waits up to `limit` for a connection to a server. Returns false on timeout or if the session has ended.
-    pub async fn connected(&self, limit: Duration) -> bool {
+    pub async fn wait_connected(&self, limit: Duration) -> bool {
         let mut status = self.status.clone();
         let ready = status.wait_for(|s| s.state.is_connected() || !s.state.is_alive());
         match tokio::time::timeout(limit, ready).await {
@@ -194,7 +194,7 @@ impl Client {
         }
     }
 
-    async fn call(&self, request: Request, effect: Effect) -> Result<Response, ClientError> {
+    async fn call(&self, request: Request, effect: SessionEffect) -> Result<Response, ClientError> {
         if !self.state().is_alive() {
             return Err(ClientError::Closed);
         }
@@ -202,7 +202,7 @@ impl Client {
         let call = Call {
             request,
             effect,
-            answer,
+            reply_tx: answer,
         };
         self.calls
             .send(call)

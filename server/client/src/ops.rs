@@ -14,8 +14,8 @@ use zk_wire::{Acl, DecodeError, Stat};
 
 use super::error::ClientError;
 use super::path::validate;
-use super::watches::{Removal, WatchKind};
-use super::{Client, Effect};
+use super::watches::{WatchKind, WatchSelector};
+use super::{Client, SessionEffect};
 
 /// The kind of znode to create (Apache's `CreateMode`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +46,7 @@ impl CreateMode {
         )
     }
 
-    fn on_wire(self) -> (CreateOp, i32, i64) {
+    fn to_wire(self) -> (CreateOp, i32, i64) {
         match self {
             Self::Persistent => (CreateOp::Create, 0, NO_TTL),
             Self::Ephemeral => (CreateOp::Create, 1, NO_TTL),
@@ -78,20 +78,20 @@ impl Client {
         }
     }
 
-    fn checked(&self, path: &str) -> Result<String, ClientError> {
+    fn checked_server_path(&self, path: &str) -> Result<String, ClientError> {
         validate(path, false).map_err(ClientError::Path)?;
         Ok(self.server_path(path))
     }
 
-    async fn ask(&self, request: Request) -> Result<Response, ClientError> {
-        self.call(request, Effect::Nothing).await
+    async fn request(&self, request: Request) -> Result<Response, ClientError> {
+        self.call(request, SessionEffect::Nothing).await
     }
 
-    fn effect(watch: bool, kind: WatchKind, path: &str) -> Effect {
+    fn watch_effect(watch: bool, kind: WatchKind, path: &str) -> SessionEffect {
         if watch {
-            Effect::Watch(kind, path.to_owned())
+            SessionEffect::Watch(kind, path.to_owned())
         } else {
-            Effect::Nothing
+            SessionEffect::Nothing
         }
     }
 
@@ -107,7 +107,7 @@ impl Client {
         mode: CreateMode,
     ) -> Result<String, ClientError> {
         validate(path, mode.is_sequential()).map_err(ClientError::Path)?;
-        let (op, flags, ttl_ms) = mode.on_wire();
+        let (op, flags, ttl_ms) = mode.to_wire();
         let create = CreateRequest {
             path: self.server_path(path),
             data,
@@ -115,12 +115,12 @@ impl Client {
             flags,
             ttl_ms,
         };
-        match self.ask(Request::Create { create, op }).await? {
+        match self.request(Request::Create { create, op }).await? {
             Response::Path(path) | Response::PathStat(path, _) => {
                 let own = path.strip_prefix(&self.chroot).map(str::to_owned);
                 Ok(own.unwrap_or(path))
             }
-            other => Err(unexpected(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -129,8 +129,8 @@ impl Client {
     /// # Errors
     /// Fails with `NoNode`, `BadVersion`, `NotEmpty` or another [`ClientError`].
     pub async fn delete(&self, path: &str, version: i32) -> Result<(), ClientError> {
-        let path = self.checked(path)?;
-        self.ask(Request::Delete { path, version }).await?;
+        let path = self.checked_server_path(path)?;
+        self.request(Request::Delete { path, version }).await?;
         Ok(())
     }
 
@@ -142,11 +142,11 @@ impl Client {
         let mut ops = Vec::with_capacity(paths.len());
         for path in paths {
             ops.push(MultiOp::Delete {
-                path: self.checked(path)?,
+                path: self.checked_server_path(path)?,
                 version: -1,
             });
         }
-        match self.ask(Request::Multi(ops)).await? {
+        match self.request(Request::Multi(ops)).await? {
             Response::Multi(results) => {
                 let failed = results.iter().find_map(|result| match result {
                     MultiResult::Error(code) if *code != 0 => Some(*code),
@@ -154,7 +154,7 @@ impl Client {
                 });
                 failed.map_or(Ok(()), |code| Err(ClientError::Code(code)))
             }
-            other => Err(unexpected(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -163,11 +163,11 @@ impl Client {
     /// # Errors
     /// Fails with `NoNode` if the znode does not exist, or with another [`ClientError`].
     pub async fn exists(&self, path: &str, watch: bool) -> Result<Stat, ClientError> {
-        let path = self.checked(path)?;
-        let effect = Self::effect(watch, WatchKind::Exist, &path);
+        let path = self.checked_server_path(path)?;
+        let effect = Self::watch_effect(watch, WatchKind::Exist, &path);
         match self.call(Request::Exists { path, watch }, effect).await? {
             Response::Stat(stat) => Ok(stat),
-            other => Err(unexpected(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -176,15 +176,15 @@ impl Client {
     /// # Errors
     /// Fails with `NoNode`, `NoAuth` or another [`ClientError`].
     pub async fn get_data(&self, path: &str, watch: bool) -> Result<NodeData, ClientError> {
-        let path = self.checked(path)?;
+        let path = self.checked_server_path(path)?;
         self.data_at(path, watch).await
     }
 
     async fn data_at(&self, path: String, watch: bool) -> Result<NodeData, ClientError> {
-        let effect = Self::effect(watch, WatchKind::Data, &path);
+        let effect = Self::watch_effect(watch, WatchKind::Data, &path);
         match self.call(Request::GetData { path, watch }, effect).await? {
             Response::Data(data, stat) => Ok(NodeData { data, stat }),
-            other => Err(unexpected(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -198,16 +198,16 @@ impl Client {
         data: Bytes,
         version: i32,
     ) -> Result<Stat, ClientError> {
-        let path = self.checked(path)?;
+        let path = self.checked_server_path(path)?;
         let data = Some(data);
         let request = Request::SetData {
             path,
             data,
             version,
         };
-        match self.ask(request).await? {
+        match self.request(request).await? {
             Response::Stat(stat) => Ok(stat),
-            other => Err(unexpected(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -220,14 +220,14 @@ impl Client {
         path: &str,
         watch: bool,
     ) -> Result<(Vec<String>, Stat), ClientError> {
-        let path = self.checked(path)?;
-        let effect = Self::effect(watch, WatchKind::Child, &path);
+        let path = self.checked_server_path(path)?;
+        let effect = Self::watch_effect(watch, WatchKind::Child, &path);
         match self
             .call(Request::GetChildren2 { path, watch }, effect)
             .await?
         {
             Response::ChildrenStat(names, stat) => Ok((names, stat)),
-            other => Err(unexpected(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -236,10 +236,10 @@ impl Client {
     /// # Errors
     /// Fails with `NoNode`, `NoAuth` or another [`ClientError`].
     pub async fn acl(&self, path: &str) -> Result<(Vec<Acl>, Stat), ClientError> {
-        let path = self.checked(path)?;
-        match self.ask(Request::GetAcl { path }).await? {
+        let path = self.checked_server_path(path)?;
+        match self.request(Request::GetAcl { path }).await? {
             Response::Acl(acl, stat) => Ok((acl, stat)),
-            other => Err(unexpected(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -253,12 +253,12 @@ impl Client {
         acl: Vec<Acl>,
         version: i32,
     ) -> Result<Stat, ClientError> {
-        let path = self.checked(path)?;
+        let path = self.checked_server_path(path)?;
         let acl = Some(acl);
         let request = Request::SetAcl { path, acl, version };
-        match self.ask(request).await? {
+        match self.request(request).await? {
             Response::Stat(stat) => Ok(stat),
-            other => Err(unexpected(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -267,8 +267,8 @@ impl Client {
     /// # Errors
     /// Fails if the path is invalid, the connection is lost or the session has ended.
     pub async fn sync(&self, path: &str) -> Result<(), ClientError> {
-        let path = Some(self.checked(path)?);
-        self.ask(Request::Sync { path }).await?;
+        let path = Some(self.checked_server_path(path)?);
+        self.request(Request::Sync { path }).await?;
         Ok(())
     }
 
@@ -281,7 +281,7 @@ impl Client {
             scheme: Some(scheme.to_owned()),
             auth: Some(auth),
         };
-        self.call(request, Effect::Identity).await?;
+        self.call(request, SessionEffect::AddAuth).await?;
         Ok(())
     }
 
@@ -290,9 +290,9 @@ impl Client {
     /// # Errors
     /// Fails if the connection is lost or the session has ended.
     pub async fn who_am_i(&self) -> Result<Vec<ClientInfo>, ClientError> {
-        match self.ask(Request::WhoAmI).await? {
+        match self.request(Request::WhoAmI).await? {
             Response::WhoAmI(identities) => Ok(identities),
-            other => Err(unexpected(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -301,13 +301,13 @@ impl Client {
     /// # Errors
     /// Fails if the path is invalid, the server rejects the watch or the connection is lost.
     pub async fn add_watch(&self, path: &str, recursive: bool) -> Result<(), ClientError> {
-        let path = self.checked(path)?;
+        let path = self.checked_server_path(path)?;
         let kind = if recursive {
             WatchKind::Recursive
         } else {
             WatchKind::Persistent
         };
-        let effect = Effect::Watch(kind, path.clone());
+        let effect = SessionEffect::Watch(kind, path.clone());
         let mode = i32::from(recursive);
         self.call(Request::AddWatch { path, mode }, effect).await?;
         Ok(())
@@ -318,9 +318,9 @@ impl Client {
     /// # Errors
     /// Fails with `NoWatcher`, without contacting the server, if there is no such watch, or with another
     /// [`ClientError`].
-    pub async fn remove_watches(&self, path: &str, what: Removal) -> Result<(), ClientError> {
-        let path = self.checked(path)?;
-        let effect = Effect::Unwatch(what, path.clone());
+    pub async fn remove_watches(&self, path: &str, what: WatchSelector) -> Result<(), ClientError> {
+        let path = self.checked_server_path(path)?;
+        let effect = SessionEffect::Unwatch(what, path.clone());
         let kind = what.to_wire();
         self.call(Request::RemoveWatches { path, kind }, effect)
             .await?;
@@ -332,10 +332,10 @@ impl Client {
     /// # Errors
     /// Fails if the prefix is not a valid path, the connection is lost or the session has ended.
     pub async fn ephemerals(&self, prefix: &str) -> Result<Vec<String>, ClientError> {
-        let prefix = Some(self.checked(prefix)?);
-        match self.ask(Request::GetEphemerals { prefix }).await? {
+        let prefix = Some(self.checked_server_path(prefix)?);
+        match self.request(Request::GetEphemerals { prefix }).await? {
             Response::Children(paths) => Ok(paths),
-            other => Err(unexpected(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -344,10 +344,10 @@ impl Client {
     /// # Errors
     /// Fails with `NoNode`, `NoAuth` or another [`ClientError`].
     pub async fn all_children_number(&self, path: &str) -> Result<i32, ClientError> {
-        let path = self.checked(path)?;
-        match self.ask(Request::GetAllChildrenNumber { path }).await? {
+        let path = self.checked_server_path(path)?;
+        match self.request(Request::GetAllChildrenNumber { path }).await? {
             Response::Total(number) => Ok(number),
-            other => Err(unexpected(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -364,9 +364,9 @@ impl Client {
     /// # Errors
     /// Fails with `ReconfigDisabled`, `ReconfigInProgress`, `NewConfigNoQuorum` or another [`ClientError`].
     pub async fn reconfig(&self, change: ReconfigRequest) -> Result<NodeData, ClientError> {
-        match self.ask(Request::Reconfig(change)).await? {
+        match self.request(Request::Reconfig(change)).await? {
             Response::Data(data, stat) => Ok(NodeData { data, stat }),
-            other => Err(unexpected(&other)),
+            other => Err(unexpected_reply(&other)),
         }
     }
 
@@ -375,13 +375,13 @@ impl Client {
     /// # Errors
     /// Fails if the connection is lost before the reply arrives.
     pub async fn close(&self) -> Result<(), ClientError> {
-        match self.call(Request::CloseSession, Effect::Close).await {
+        match self.call(Request::CloseSession, SessionEffect::Close).await {
             Ok(_) | Err(ClientError::Closed) => Ok(()),
             Err(why) => Err(why),
         }
     }
 }
 
-fn unexpected(reply: &Response) -> ClientError {
+fn unexpected_reply(reply: &Response) -> ClientError {
     DecodeError::Invalid(format!("{reply:?}")).into()
 }

@@ -19,8 +19,8 @@ use zk_wire::{Xid, Zxid};
 use super::connection::Connection;
 use super::error::{ClientError, code};
 use super::transport;
-use super::watches::{Removed, Watches, left_by};
-use super::{Call, Effect, Notice, Options, Sent, State, Status};
+use super::watches::{RemovedWatch, Watches, registered_watch};
+use super::{Call, InFlightCall, Options, SessionEffect, SessionStatus, State, WatchedEvent};
 
 /// Reserved xids for pings, auth packets and watch re-registration (`ClientCnxn`).
 mod xid {
@@ -32,23 +32,23 @@ mod xid {
 }
 
 /// Maximum number of requests in flight on the connection.
-const UNDER_WAY_MAX: usize = 1000;
+const IN_FLIGHT_MAX: usize = 1000;
 
 /// Delay before retrying after every server has failed once.
-const ROUND_PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Minimum timeout for a connection attempt.
-const DIAL_MIN: Duration = Duration::from_millis(1000);
+const CONNECT_TIMEOUT_MIN: Duration = Duration::from_millis(1000);
 
 /// Reason why the client stops using a connection.
-enum End {
+enum ConnectionEnd {
     /// The connection failed; the session continues on the next server.
     Broken(io::Error),
     /// The session has ended in this final state.
-    Over(State),
+    SessionEnded(State),
 }
 
-impl From<io::Error> for End {
+impl From<io::Error> for ConnectionEnd {
     fn from(why: io::Error) -> Self {
         Self::Broken(why)
     }
@@ -57,27 +57,27 @@ impl From<io::Error> for End {
 pub(super) struct Session {
     options: Options,
     calls: mpsc::Receiver<Call>,
-    notices: mpsc::Sender<Notice>,
-    status: watch::Sender<Status>,
+    events: mpsc::Sender<WatchedEvent>,
+    status: watch::Sender<SessionStatus>,
     /// Session id, password and timeout from the last successful handshake.
-    granted: Option<ConnectResponse>,
-    seen: Zxid,
+    handshake: Option<ConnectResponse>,
+    last_zxid_seen: Zxid,
     next_xid: i32,
-    under_way: VecDeque<Sent>,
-    identities: Vec<Request>,
+    in_flight: VecDeque<InFlightCall>,
+    auth_requests: Vec<Request>,
     watches: Watches,
     /// Round-robin index of the next server to try.
-    turn: usize,
+    next_server: usize,
     /// The last logged connection error, kept to suppress repeated warnings.
-    problem: String,
+    last_warning: String,
 }
 
 impl Session {
     pub(super) fn new(
         options: Options,
         calls: mpsc::Receiver<Call>,
-        notices: mpsc::Sender<Notice>,
-        status: watch::Sender<Status>,
+        events: mpsc::Sender<WatchedEvent>,
+        status: watch::Sender<SessionStatus>,
     ) -> Self {
         // Start at a pseudo-random server to spread clients across the ensemble.
         let clock = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
@@ -85,16 +85,16 @@ impl Session {
         Self {
             options,
             calls,
-            notices,
+            events,
             status,
-            granted: None,
-            seen: Zxid::ZERO,
+            handshake: None,
+            last_zxid_seen: Zxid::ZERO,
             next_xid: 1,
-            under_way: VecDeque::new(),
-            identities: Vec::new(),
+            in_flight: VecDeque::new(),
+            auth_requests: Vec::new(),
             watches: Watches::default(),
-            turn,
-            problem: String::new(),
+            next_server: turn,
+            last_warning: String::new(),
         }
     }
 
@@ -109,24 +109,25 @@ impl Session {
                 Err(over) => break over,
             };
             let end = self.serve(connection).await;
-            let lost = |call: Call| drop(call.answer.send(Err(connection_loss())));
-            self.under_way.drain(..).for_each(|sent| lost(sent.call));
+            let lost = |call: Call| drop(call.reply_tx.send(Err(connection_loss())));
+            self.in_flight.drain(..).for_each(|sent| lost(sent.call));
             match end {
-                End::Broken(why) => {
+                ConnectionEnd::Broken(why) => {
                     debug!("connection lost: {why}");
-                    self.enter(State::Connecting, Some("Disconnected")).await;
+                    self.set_state(State::Connecting, Some("Disconnected"))
+                        .await;
                 }
-                End::Over(state) => break state,
+                ConnectionEnd::SessionEnded(state) => break state,
             }
         };
-        let word = match over {
+        let keeper_state = match over {
             State::Expired => "Expired",
             State::AuthFailed => "AuthFailed",
             State::Closed | State::Connecting | State::Connected | State::ConnectedReadOnly => {
                 "Closed"
             }
         };
-        self.enter(over, Some(word)).await;
+        self.set_state(over, Some(keeper_state)).await;
     }
 
     /// Tries the servers round-robin until one accepts the session. Returns the final state as `Err` if the session
@@ -140,30 +141,30 @@ impl Session {
                             return Err(State::Expired);
                         }
                         let read_only = granted.read_only == Some(true);
-                        self.granted = Some(granted);
-                        let (state, word) = if read_only {
+                        self.handshake = Some(granted);
+                        let (state, keeper_state) = if read_only {
                             (State::ConnectedReadOnly, "ConnectedReadOnly")
                         } else {
                             (State::Connected, "SyncConnected")
                         };
-                        self.enter(state, Some(word)).await;
+                        self.set_state(state, Some(keeper_state)).await;
                         return Ok(connection);
                     }
-                    Err(why) => self.warn(why),
+                    Err(why) => self.warn_if_new(why),
                 }
             }
             // No server is reachable: fail the queued requests, so that their callers can retry.
             while let Ok(call) = self.calls.try_recv() {
-                if call.effect == Effect::Close {
-                    drop(call.answer.send(Ok(Response::Empty)));
+                if call.effect == SessionEffect::Close {
+                    drop(call.reply_tx.send(Ok(Response::Empty)));
                     return Err(State::Closed);
                 }
-                drop(call.answer.send(Err(connection_loss())));
+                drop(call.reply_tx.send(Err(connection_loss())));
             }
             if self.calls.is_closed() {
                 return Err(State::Closed);
             }
-            sleep(ROUND_PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
@@ -172,19 +173,19 @@ impl Session {
         let server = servers
             .iter()
             .cycle()
-            .nth(self.turn % servers.len().max(1))
+            .nth(self.next_server % servers.len().max(1))
             .ok_or("no server to connect to")?;
-        self.turn = self.turn.wrapping_add(1);
+        self.next_server = self.next_server.wrapping_add(1);
         let share = self.options.timeout / u32::try_from(servers.len()).unwrap_or(u32::MAX);
-        let limit = share.max(DIAL_MIN);
+        let limit = share.max(CONNECT_TIMEOUT_MIN);
         let stream = transport::dial(server, self.options.tls.as_ref(), limit);
         let at = |why: io::Error| format!("{server}: {why}");
         let stream = stream.await.map_err(at)?;
-        let password = self.granted.as_ref().map_or([0; 16], |g| g.password);
+        let password = self.handshake.as_ref().map_or([0; 16], |g| g.password);
         let request = ConnectRequest {
-            last_zxid_seen: self.seen,
+            last_zxid_seen: self.last_zxid_seen,
             timeout_ms: i32::try_from(self.options.timeout.as_millis()).unwrap_or(i32::MAX),
-            session: self.granted.as_ref().map(|g| g.session),
+            session: self.handshake.as_ref().map(|g| g.session),
             password: Bytes::copy_from_slice(&password),
             read_only: Some(self.options.read_only),
         };
@@ -198,41 +199,44 @@ impl Session {
         }
     }
 
-    fn warn(&mut self, why: String) {
-        if self.problem != why {
+    fn warn_if_new(&mut self, why: String) {
+        if self.last_warning != why {
             warn!("{why}");
-            self.problem = why;
+            self.last_warning = why;
         }
     }
 
     /// Exchanges requests and replies on `connection` until it breaks or the session ends.
-    async fn serve(&mut self, mut connection: Connection) -> End {
-        match self.converse(&mut connection).await {
-            Ok(state) => End::Over(state),
+    async fn serve(&mut self, mut connection: Connection) -> ConnectionEnd {
+        match self.run_connection(&mut connection).await {
+            Ok(state) => ConnectionEnd::SessionEnded(state),
             Err(end) => end,
         }
     }
 
-    async fn converse(&mut self, connection: &mut Connection) -> Result<State, End> {
-        let granted = self.granted.as_ref().map_or(0, |g| g.timeout_ms);
+    async fn run_connection(
+        &mut self,
+        connection: &mut Connection,
+    ) -> Result<State, ConnectionEnd> {
+        let granted = self.handshake.as_ref().map_or(0, |g| g.timeout_ms);
         let timeout = Duration::from_millis(u64::try_from(granted).unwrap_or(0));
-        for identity in self.identities.clone() {
+        for identity in self.auth_requests.clone() {
             connection
                 .send(&identity.encode_with_header(xid::AUTH))
                 .await?;
         }
-        if let Some(watches) = self.watches.carried(self.seen) {
+        if let Some(watches) = self.watches.to_set_watches(self.last_zxid_seen) {
             let request = Request::SetWatches(watches);
             let raw = request.encode_with_header(xid::SET_WATCHES);
             connection.send(&raw).await?;
         }
-        let mut heard = Instant::now();
+        let mut last_received = Instant::now();
         let mut sent = Instant::now();
         loop {
-            let room = self.under_way.len() < UNDER_WAY_MAX;
+            let room = self.in_flight.len() < IN_FLIGHT_MAX;
             tokio::select! {
-                reply = connection.reply() => {
-                    heard = Instant::now();
+                reply = connection.read_reply() => {
+                    last_received = Instant::now();
                     let (header, reader) = reply?;
                     if let Some(over) = self.receive(header, reader).await? {
                         return Ok(over);
@@ -247,7 +251,7 @@ impl Session {
                     sent = Instant::now();
                     connection.send(&Request::Ping.encode_with_header(xid::PING)).await?;
                 }
-                () = sleep_until(heard + timeout * 2 / 3) => {
+                () = sleep_until(last_received + timeout * 2 / 3) => {
                     return Err(io::Error::from(io::ErrorKind::TimedOut).into());
                 }
             }
@@ -255,14 +259,14 @@ impl Session {
     }
 
     async fn send(&mut self, connection: &mut Connection, call: Call) -> io::Result<()> {
-        if let Effect::Unwatch(what, path) = &call.effect
-            && !self.watches.holds(path, *what)
+        if let SessionEffect::Unwatch(what, path) = &call.effect
+            && !self.watches.contains(path, *what)
         {
             let none = ClientError::Code(ErrorCode::NoWatcher.to_wire());
-            drop(call.answer.send(Err(none)));
+            drop(call.reply_tx.send(Err(none)));
             return Ok(());
         }
-        let xid = if call.effect == Effect::Identity {
+        let xid = if call.effect == SessionEffect::AddAuth {
             xid::AUTH
         } else {
             let xid = Xid(self.next_xid);
@@ -271,75 +275,75 @@ impl Session {
         };
         let raw = call.request.encode_with_header(xid);
         let op = call.request.op();
-        self.under_way.push_back(Sent { xid, op, call });
+        self.in_flight.push_back(InFlightCall { xid, op, call });
         connection.send(&raw).await
     }
 
     /// Handles a reply or watch event. Returns the session's final state if the reply ends the session.
     async fn receive(&mut self, header: ReplyHeader, mut r: Reader) -> io::Result<Option<State>> {
         if header.zxid > 0 {
-            self.seen = self.seen.max(Zxid::from_wire(header.zxid));
+            self.last_zxid_seen = self.last_zxid_seen.max(Zxid::from_wire(header.zxid));
         }
         if header.xid == event::EVENT_XID {
             let event = WatcherEvent::decode(&mut r).map_err(io::Error::other)?;
-            self.watches.fired(event.kind, &event.path);
-            self.tell(event, header.zxid).await;
+            self.watches.remove_triggered(event.kind, &event.path);
+            self.emit_watch_event(event, header.zxid).await;
             return Ok(None);
         }
         // Servers answer auth packets immediately, and all other requests in FIFO order.
         let at = match header.xid {
             xid::PING | xid::SET_WATCHES => return Ok(None),
-            xid::AUTH => self.under_way.iter().position(|s| s.xid == xid::AUTH),
+            xid::AUTH => self.in_flight.iter().position(|s| s.xid == xid::AUTH),
             xid => {
-                let due = self.under_way.iter().position(|s| s.xid != xid::AUTH);
-                let due = due.filter(|at| self.under_way.get(*at).is_some_and(|s| s.xid == xid));
+                let due = self.in_flight.iter().position(|s| s.xid != xid::AUTH);
+                let due = due.filter(|at| self.in_flight.get(*at).is_some_and(|s| s.xid == xid));
                 let odd = || io::Error::other(format!("unexpected reply with xid {xid}"));
                 Some(due.ok_or_else(odd)?)
             }
         };
-        let Some(sent) = at.and_then(|at| self.under_way.remove(at)) else {
+        let Some(sent) = at.and_then(|at| self.in_flight.remove(at)) else {
             // No caller is waiting: this reply is for credentials that were resent after a reconnect.
             return Ok((header.err != 0).then_some(State::AuthFailed));
         };
-        let over = self.settle(&sent.call, header.err).await;
+        let over = self.apply_effect(&sent.call, header.err).await;
         let answer = if header.err == 0 {
             Response::decode(sent.op, &mut r).map_err(ClientError::Reply)
         } else {
             Err(ClientError::Code(header.err))
         };
-        drop(sent.call.answer.send(answer));
+        drop(sent.call.reply_tx.send(answer));
         Ok(over)
     }
 
     /// Applies the `SessionEffect` of an answered request. Returns the session's final state if the reply ends the
     /// session.
-    async fn settle(&mut self, call: &Call, err: i32) -> Option<State> {
+    async fn apply_effect(&mut self, call: &Call, err: i32) -> Option<State> {
         match &call.effect {
-            Effect::Watch(kind, path) => {
-                if let Some(kind) = left_by(*kind, err) {
+            SessionEffect::Watch(kind, path) => {
+                if let Some(kind) = registered_watch(*kind, err) {
                     self.watches.add(kind, path);
                 }
             }
-            Effect::Unwatch(what, path) if err == 0 => {
+            SessionEffect::Unwatch(what, path) if err == 0 => {
                 for removed in self.watches.remove(path, *what) {
                     let kind = match removed {
-                        Removed::Data => "DataWatchRemoved",
-                        Removed::Child => "ChildWatchRemoved",
-                        Removed::Persistent => "PersistentWatchRemoved",
+                        RemovedWatch::Data => "DataWatchRemoved",
+                        RemovedWatch::Child => "ChildWatchRemoved",
+                        RemovedWatch::Persistent => "PersistentWatchRemoved",
                     };
                     let path = self.client_path(path);
-                    self.notice("SyncConnected", kind, Some(path), -1).await;
+                    self.emit_event("SyncConnected", kind, Some(path), -1).await;
                 }
             }
-            Effect::Identity if err != 0 => return Some(State::AuthFailed),
-            Effect::Identity => self.identities.push(call.request.clone()),
-            Effect::Close => return Some(State::Closed),
-            Effect::Nothing | Effect::Unwatch(..) => {}
+            SessionEffect::AddAuth if err != 0 => return Some(State::AuthFailed),
+            SessionEffect::AddAuth => self.auth_requests.push(call.request.clone()),
+            SessionEffect::Close => return Some(State::Closed),
+            SessionEffect::Nothing | SessionEffect::Unwatch(..) => {}
         }
         None
     }
 
-    async fn tell(&self, event: WatcherEvent, zxid: i64) {
+    async fn emit_watch_event(&self, event: WatcherEvent, zxid: i64) {
         let kind = match event.kind {
             EventKind::NodeCreated => "NodeCreated",
             EventKind::NodeDeleted => "NodeDeleted",
@@ -347,7 +351,8 @@ impl Session {
             EventKind::NodeChildrenChanged => "NodeChildrenChanged",
         };
         let path = self.client_path(&event.path);
-        self.notice("SyncConnected", kind, Some(path), zxid).await;
+        self.emit_event("SyncConnected", kind, Some(path), zxid)
+            .await;
     }
 
     /// Strips the chroot from a server path.
@@ -359,30 +364,30 @@ impl Session {
         }
     }
 
-    async fn enter(&self, state: State, word: Option<&'static str>) {
-        let session = self.granted.as_ref().map(|g| g.session);
+    async fn set_state(&self, state: State, keeper_state: Option<&'static str>) {
+        let session = self.handshake.as_ref().map(|g| g.session);
         let changed = self.status.borrow().state != state;
-        self.status.send_replace(Status { state, session });
-        if let Some(word) = word.filter(|_| changed) {
-            self.notice(word, "None", None, -1).await;
+        self.status.send_replace(SessionStatus { state, session });
+        if let Some(word) = keeper_state.filter(|_| changed) {
+            self.emit_event(word, "None", None, -1).await;
         }
     }
 
-    async fn notice(
+    async fn emit_event(
         &self,
         state: &'static str,
         kind: &'static str,
         path: Option<String>,
         zxid: i64,
     ) {
-        let notice = Notice {
+        let notice = WatchedEvent {
             state,
             kind,
             path,
             zxid,
         };
         // Ignore the error: the caller may have dropped the event receiver.
-        self.notices.send(notice).await.ok();
+        self.events.send(notice).await.ok();
     }
 }
 

@@ -16,7 +16,7 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use super::address::Address;
 use super::error::ClientError;
-use zk_wire::text_file::text_of;
+use zk_wire::text_file::decode_text;
 
 /// A plaintext or TLS byte stream.
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -45,50 +45,50 @@ impl TlsFiles {
         }
         let Some(ca) = &self.ca else {
             let file = self.cert.as_ref().or(self.key.as_ref());
-            return Err(bad(
+            return Err(tls_file_error(
                 file.map_or(Path::new("--tls-ca"), PathBuf::as_path),
                 "add --tls-ca with the CA that signed the server's certificate",
             ));
         };
         let mut roots = RootCertStore::empty();
         for cert in certificates(ca)? {
-            roots.add(cert).map_err(|e| bad(ca, e))?;
+            roots.add(cert).map_err(|e| tls_file_error(ca, e))?;
         }
         let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()
-            .map_err(|e| bad(ca, e))?
+            .map_err(|e| tls_file_error(ca, e))?
             .with_root_certificates(roots);
         let config = match (&self.cert, &self.key) {
             (None, None) => builder.with_no_client_auth(),
             (Some(cert), Some(key)) => {
-                let text = text_of(&fs::read(key).map_err(|e| bad(key, e))?);
+                let text = decode_text(&fs::read(key).map_err(|e| tls_file_error(key, e))?);
                 let private = PrivateKeyDer::from_pem_slice(text.as_bytes());
-                let private = private.map_err(|e| bad(key, e))?;
+                let private = private.map_err(|e| tls_file_error(key, e))?;
                 builder
                     .with_client_auth_cert(certificates(cert)?, private)
-                    .map_err(|e| bad(cert, e))?
+                    .map_err(|e| tls_file_error(cert, e))?
             }
             (Some(one), None) | (None, Some(one)) => {
-                return Err(bad(one, "use --tls-cert and --tls-key together"));
+                return Err(tls_file_error(one, "use --tls-cert and --tls-key together"));
             }
         };
         Ok(Some(Tls(TlsConnector::from(Arc::new(config)))))
     }
 }
 
-fn bad(file: &Path, why: impl ToString) -> ClientError {
+fn tls_file_error(file: &Path, why: impl ToString) -> ClientError {
     ClientError::Tls {
         file: file.to_owned(),
-        why: why.to_string(),
+        reason: why.to_string(),
     }
 }
 
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, ClientError> {
-    let text = text_of(&fs::read(file).map_err(|e| bad(file, e))?);
+    let text = decode_text(&fs::read(file).map_err(|e| tls_file_error(file, e))?);
     let certs: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
-    let certs = certs.map_err(|e| bad(file, e))?;
+    let certs = certs.map_err(|e| tls_file_error(file, e))?;
     if certs.is_empty() {
-        return Err(bad(file, "the file contains no certificate"));
+        return Err(tls_file_error(file, "the file contains no certificate"));
     }
     Ok(certs)
 }
@@ -104,11 +104,11 @@ pub(super) async fn dial(
     limit: Duration,
 ) -> io::Result<Box<dyn Stream>> {
     let attempt = async {
-        let found = quorate_dns::addresses(&server.host, server.port).await;
+        let found = quorate_dns::resolve(&server.host, server.port).await;
         let mut last = io::Error::other("the host name has no IP address");
         for address in found.map_err(io::Error::other)? {
             match TcpStream::connect(address).await {
-                Ok(stream) => return secured(stream, server, tls).await,
+                Ok(stream) => return maybe_start_tls(stream, server, tls).await,
                 Err(e) => last = e,
             }
         }
@@ -118,7 +118,7 @@ pub(super) async fn dial(
     tokio::time::timeout(limit, attempt).await.map_err(late)?
 }
 
-async fn secured(
+async fn maybe_start_tls(
     stream: TcpStream,
     server: &Address,
     tls: Option<&Tls>,

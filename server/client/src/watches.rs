@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use zk_wire::Zxid;
 use zk_wire::client::request::PersistentWatches;
-use zk_wire::client::{CarriedWatches, ErrorCode, EventKind};
+use zk_wire::client::{ErrorCode, EventKind, SetWatchesRequest};
 
 /// The kind of watch that a request registers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub enum WatchKind {
 
 /// Selects which watches to remove from a path (`Watcher.WatcherType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Removal {
+pub enum WatchSelector {
     /// Watches set by getChildren.
     Children,
     /// Watches set by getData or exists.
@@ -37,7 +37,7 @@ pub enum Removal {
     Any,
 }
 
-impl Removal {
+impl WatchSelector {
     /// Returns the `WatcherType` number used on the wire.
     #[must_use]
     pub fn to_wire(self) -> i32 {
@@ -53,7 +53,7 @@ impl Removal {
 
 /// The type of a removed watch, which selects one of Apache's `*WatchRemoved` events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Removed {
+pub enum RemovedWatch {
     /// A getData or exists watch (`DataWatchRemoved`).
     Data,
     /// A getChildren watch (`ChildWatchRemoved`).
@@ -86,7 +86,7 @@ impl Watches {
     }
 
     /// Removes the one-shot watches that an event of this kind has triggered.
-    pub(super) fn fired(&mut self, kind: EventKind, path: &str) {
+    pub(super) fn remove_triggered(&mut self, kind: EventKind, path: &str) {
         if matches!(
             kind,
             EventKind::NodeChildrenChanged | EventKind::NodeDeleted
@@ -100,42 +100,42 @@ impl Watches {
     }
 
     /// Whether `path` has a watch of the given type.
-    pub(super) fn holds(&self, path: &str, what: Removal) -> bool {
+    pub(super) fn contains(&self, path: &str, what: WatchSelector) -> bool {
         let data = || self.data.contains(path) || self.exist.contains(path);
         let child = || self.child.contains(path);
         let persistent = || self.persistent.contains(path);
         let recursive = || self.recursive.contains(path);
         match what {
-            Removal::Children => child(),
-            Removal::Data => data(),
-            Removal::Persistent => persistent(),
-            Removal::Recursive => recursive(),
-            Removal::Any => data() || child() || persistent() || recursive(),
+            WatchSelector::Children => child(),
+            WatchSelector::Data => data(),
+            WatchSelector::Persistent => persistent(),
+            WatchSelector::Recursive => recursive(),
+            WatchSelector::Any => data() || child() || persistent() || recursive(),
         }
     }
 
     /// Removes the matching watches from `path` and returns the types that were present.
-    pub(super) fn remove(&mut self, path: &str, what: Removal) -> BTreeSet<Removed> {
+    pub(super) fn remove(&mut self, path: &str, what: WatchSelector) -> BTreeSet<RemovedWatch> {
         let mut removed = BTreeSet::new();
-        let any = what == Removal::Any;
-        if any || what == Removal::Children {
-            note(self.child.remove(path), Removed::Child, &mut removed);
+        let any = what == WatchSelector::Any;
+        if any || what == WatchSelector::Children {
+            insert_if(self.child.remove(path), RemovedWatch::Child, &mut removed);
         }
-        if any || what == Removal::Data {
+        if any || what == WatchSelector::Data {
             let there = self.data.remove(path) | self.exist.remove(path);
-            note(there, Removed::Data, &mut removed);
+            insert_if(there, RemovedWatch::Data, &mut removed);
         }
-        if any || what == Removal::Persistent {
-            note(
+        if any || what == WatchSelector::Persistent {
+            insert_if(
                 self.persistent.remove(path),
-                Removed::Persistent,
+                RemovedWatch::Persistent,
                 &mut removed,
             );
         }
-        if any || what == Removal::Recursive {
-            note(
+        if any || what == WatchSelector::Recursive {
+            insert_if(
                 self.recursive.remove(path),
-                Removed::Persistent,
+                RemovedWatch::Persistent,
                 &mut removed,
             );
         }
@@ -143,7 +143,7 @@ impl Watches {
     }
 
     /// Builds the setWatches2 body that re-registers all watches after a reconnect; `None` if there are no watches.
-    pub(super) fn carried(&self, seen: Zxid) -> Option<CarriedWatches> {
+    pub(super) fn to_set_watches(&self, seen: Zxid) -> Option<SetWatchesRequest> {
         let list = |set: &BTreeSet<String>| set.iter().cloned().collect::<Vec<_>>();
         let sets = [
             &self.data,
@@ -155,7 +155,7 @@ impl Watches {
         if sets.iter().all(|set| set.is_empty()) {
             return None;
         }
-        Some(CarriedWatches {
+        Some(SetWatchesRequest {
             relative_zxid: seen,
             data: list(&self.data),
             exist: list(&self.exist),
@@ -164,20 +164,20 @@ impl Watches {
                 exact: list(&self.persistent),
                 recursive: list(&self.recursive),
             }),
-            cut_short: false,
+            truncated_at_null: false,
         })
     }
 }
 
-fn note(there: bool, what: Removed, removed: &mut BTreeSet<Removed>) {
-    if there {
+fn insert_if(condition: bool, what: RemovedWatch, removed: &mut BTreeSet<RemovedWatch>) {
+    if condition {
         removed.insert(what);
     }
 }
 
 /// Returns the watch that the server registered, given the requested kind and the reply's error code.
-pub(super) fn left_by(asked: WatchKind, err: i32) -> Option<WatchKind> {
-    match (asked, err) {
+pub(super) fn registered_watch(requested: WatchKind, err: i32) -> Option<WatchKind> {
+    match (requested, err) {
         // exists on an existing znode sets a data watch.
         (WatchKind::Exist, 0) => Some(WatchKind::Data),
         (kind, 0) => Some(kind),
@@ -197,12 +197,15 @@ mod tests {
         for kind in [WatchKind::Data, WatchKind::Child, WatchKind::Persistent] {
             watches.add(kind, "/a");
         }
-        watches.fired(EventKind::NodeDeleted, "/a");
-        assert!(!watches.holds("/a", Removal::Data) && !watches.holds("/a", Removal::Children));
-        let carried = watches.carried(Zxid::ZERO).unwrap();
+        watches.remove_triggered(EventKind::NodeDeleted, "/a");
+        assert!(
+            !watches.contains("/a", WatchSelector::Data)
+                && !watches.contains("/a", WatchSelector::Children)
+        );
+        let carried = watches.to_set_watches(Zxid::ZERO).unwrap();
         assert_eq!(carried.persistent.unwrap().exact, ["/a"]);
-        let removed = watches.remove("/a", Removal::Any);
-        assert!(removed.iter().eq([&Removed::Persistent]));
-        assert_eq!(watches.carried(Zxid::ZERO), None);
+        let removed = watches.remove("/a", WatchSelector::Any);
+        assert!(removed.iter().eq([&RemovedWatch::Persistent]));
+        assert_eq!(watches.to_set_watches(Zxid::ZERO), None);
     }
 }

@@ -11,11 +11,11 @@ use crate::db::TxnOutcome;
 
 /// One entry of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Audited {
+pub enum AuditEntry {
     /// A client requested a write.
     Write {
         /// The client that sent the request.
-        who: Asker,
+        client: AuditedClient,
         /// The opcode of the request.
         op: OpCode,
         /// The encoded request body, as the client sent it.
@@ -26,14 +26,14 @@ pub enum Audited {
     /// A client attempted to authenticate.
     Login {
         /// The client, with the user names that it has authenticated as.
-        who: Asker,
+        client: AuditedClient,
         /// The authentication scheme that the client named; `None` if it named none.
         scheme: Option<String>,
         /// Whether authentication succeeded.
-        proven: bool,
+        succeeded: bool,
     },
     /// An ephemeral node was deleted because its session ended.
-    EphemeralGone {
+    EphemeralDeleted {
         /// The session that owned the node.
         session: SessionId,
         /// Path of the node.
@@ -43,7 +43,7 @@ pub enum Audited {
 
 /// The client to which an audit entry is attributed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Asker {
+pub struct AuditedClient {
     /// The client's session.
     pub session: SessionId,
     /// The client's authenticated user names, comma-separated; empty if there are none.

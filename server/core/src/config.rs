@@ -46,9 +46,9 @@ pub struct PeerConfig {
     /// Authentication and authorization settings.
     pub auth: AuthSettings,
     /// Settings for local sessions and read-only mode.
-    pub sessions: SessionKinds,
+    pub session_modes: SessionModes,
     /// Settings for container nodes, TTL nodes and quotas.
-    pub kinds: NodeKinds,
+    pub node_settings: NodeSettings,
     /// The zxid counter at which the leader starts a new epoch, before the counter overflows.
     pub roll_over_at: u32,
     /// Whether `observerMasterPort` is set, so that observers connect to followers instead of the leader.
@@ -101,7 +101,7 @@ impl Default for HistoryLimits {
 
 /// Settings for local sessions and read-only mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct SessionKinds {
+pub struct SessionModes {
     /// `localSessionsEnabled`: in an ensemble, a new session is known only to the server that created it.
     pub local: bool,
     /// `localSessionsUpgradingEnabled`: a local session that creates an ephemeral becomes global.
@@ -191,28 +191,28 @@ pub struct ReconfigSettings {
     pub enabled: bool,
     /// Whether the first leader assigns a version to the initial config, before any reconfig. Servers without
     /// reconfiguration support cannot lead after that.
-    pub first_version: bool,
+    pub versions_initial_config: bool,
     /// `standaloneEnabled`: an ensemble needs at least two voters, because a single server would run standalone.
     pub standalone_enabled: bool,
     /// `multiAddress.enabled`: a server may have several addresses. Servers without this setting cannot parse such a
     /// config.
-    pub several_addresses: bool,
+    pub multi_address: bool,
 }
 
 impl Default for ReconfigSettings {
     fn default() -> Self {
         Self {
             enabled: true,
-            first_version: false,
+            versions_initial_config: false,
             standalone_enabled: true,
-            several_addresses: false,
+            multi_address: false,
         }
     }
 }
 
 /// Settings for container nodes, TTL nodes and quotas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct NodeKinds {
+pub struct NodeSettings {
     /// `extendedTypesEnabled`: allows TTL nodes.
     pub extended_types: bool,
     /// `znode.container.checkIntervalMs`: the interval between scans for container and TTL nodes to delete.
@@ -225,7 +225,7 @@ pub struct NodeKinds {
     pub enforce_quota: bool,
 }
 
-impl Default for NodeKinds {
+impl Default for NodeSettings {
     fn default() -> Self {
         Self {
             extended_types: false,

@@ -12,12 +12,12 @@ mod config_node;
 mod digest;
 mod load;
 mod node;
-mod owners;
 mod paged;
 mod path;
 mod quota;
 mod recovery;
 mod restored;
+mod session_table;
 mod snapshot;
 mod subtree;
 mod tree;
@@ -29,25 +29,25 @@ use zk_wire::{Acl, SessionId, StatPersisted, Zxid};
 
 pub use acl::AclList;
 pub use apply::{Change, TxnOutcome};
-pub use recovery::{Entry, HistoryState, Recent, Recovery, RecoveryBuilder};
+pub use recovery::{HistoryState, LogEntry, RecentTxn, Recovery, RecoveryBuilder};
 
 pub(crate) use acl::acl_weight;
-pub(crate) use config_node::{config_in, config_of, parse_config};
-pub(crate) use digest::{node_digest, restated_digest};
+pub(crate) use config_node::{config_from_tree, config_from_txn, parse_config};
+pub(crate) use digest::{digest_with_new_stat, node_digest};
 pub(crate) use node::{Node, container_owner, ttl_of, ttl_owner};
 pub(crate) use path::{is_valid, parent_of};
 pub use quota::QuotaTotals;
-pub(crate) use quota::{Figures, recounted_by};
+pub(crate) use quota::{QuotaValues, recounted_by};
 pub(crate) use recovery::keep_recent;
 pub(crate) use restored::RestoredState;
 pub use restored::restored_epoch;
-pub use snapshot::SnapshotPieces;
-pub use subtree::{Effect, RestoreStep};
+pub use snapshot::SnapshotChunks;
+pub use subtree::{RestoreEffect, RestoreStep};
 
 use acl::AclTable;
-use owners::Owners;
 use paged::PagedMap;
 use quota::QuotaPaths;
+use session_table::SessionTable;
 use tree::Tree;
 
 /// Path of the znode that exposes the ensemble's membership to clients.
@@ -61,7 +61,7 @@ pub(crate) const BUILT_IN: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", C
 pub struct Database {
     tree: Tree,
     acls: AclTable,
-    owners: Owners,
+    session_table: SessionTable,
     /// The paths of all container and TTL nodes, as a set.
     containers_and_ttls: PagedMap,
     quotas: QuotaPaths,
@@ -80,24 +80,24 @@ impl Database {
     /// Creates a database that has only the built-in znodes.
     #[must_use]
     pub fn new() -> Self {
-        let mut db = Self::bare();
-        db.insert("", &None, StatPersisted::default());
-        db.insert("/zookeeper", &None, StatPersisted::default());
+        let mut db = Self::without_nodes();
+        db.insert_built_in("", &None, StatPersisted::default());
+        db.insert_built_in("/zookeeper", &None, StatPersisted::default());
         let read_only: AclList = Some(Arc::from([Acl::world(zk_wire::data::perms::READ)]));
         let config = StatPersisted {
             aversion: -1,
             ..StatPersisted::default()
         };
-        db.insert(CONFIG_PATH, &read_only, config);
-        db.insert("/zookeeper/quota", &None, StatPersisted::default());
+        db.insert_built_in(CONFIG_PATH, &read_only, config);
+        db.insert_built_in("/zookeeper/quota", &None, StatPersisted::default());
         db
     }
 
-    fn bare() -> Self {
+    fn without_nodes() -> Self {
         Self {
             tree: Tree::default(),
             acls: AclTable::default(),
-            owners: Owners::default(),
+            session_table: SessionTable::default(),
             containers_and_ttls: PagedMap::default(),
             quotas: QuotaPaths::default(),
             digest: 0,
@@ -139,19 +139,19 @@ impl Database {
     }
 
     /// Number of descendants of `path`, at any depth.
-    pub(crate) fn descendants(&self, path: &str) -> u64 {
+    pub(crate) fn descendant_count(&self, path: &str) -> u64 {
         self.tree.count_below(path)
     }
 
     /// Returns the ACL of `node`; `None` means open to everyone.
     pub(crate) fn acl_of(&self, node: &Node<'_>) -> AclList {
-        self.acls.list(node.head.acl_id)
+        self.acls.list(node.header.acl_id)
     }
 
     /// Borrows the ACL of `node`. Unlike `acl_of` it leaves the reference count alone, on which concurrent readers
     /// would contend.
-    pub(crate) fn acl_in_place(&self, node: &Node<'_>) -> Option<&[Acl]> {
-        self.acls.in_place(node.head.acl_id)
+    pub(crate) fn acl_ref(&self, node: &Node<'_>) -> Option<&[Acl]> {
+        self.acls.list_ref(node.header.acl_id)
     }
 
     /// An upper bound on the [`acl_weight`] of any ACL in this database.
@@ -161,41 +161,41 @@ impl Database {
 
     /// Iterates over all sessions, with their timeouts in ms.
     pub fn sessions(&self) -> impl Iterator<Item = (SessionId, i32)> {
-        self.owners.sessions_from(SessionId(i64::MIN))
+        self.session_table.sessions_from(SessionId(i64::MIN))
     }
 
     /// Number of sessions.
     #[must_use]
     pub fn session_count(&self) -> u64 {
-        self.owners.len()
+        self.session_table.len()
     }
 
     /// Returns the timeout of `session` in ms; `None` if the session does not exist.
     #[must_use]
     pub fn session_timeout_ms(&self, session: SessionId) -> Option<i32> {
-        self.owners.timeout_ms(session)
+        self.session_table.timeout_ms(session)
     }
 
     /// Paths of the ephemerals of a session, in byte order.
     pub(crate) fn ephemerals_of(&self, session: SessionId) -> impl Iterator<Item = String> {
-        self.owners.owned_by(session)
+        self.session_table.ephemerals_of(session)
     }
 
     /// Lengths of the paths of a session's ephemeral nodes, without allocating the paths.
     pub(crate) fn ephemeral_path_lens(&self, session: SessionId) -> impl Iterator<Item = usize> {
-        self.owners.path_lens(session)
+        self.session_table.path_lens(session)
     }
 
     /// Iterates over the paths of all ephemeral nodes, with their sessions.
     pub fn ephemerals(&self) -> impl Iterator<Item = (SessionId, String)> {
-        self.owners.owned()
+        self.session_table.ephemerals()
     }
 
     /// Paths of container and TTL nodes in byte order, starting at `first`.
     pub(crate) fn containers_and_ttls(&self, first: &str) -> impl Iterator<Item = String> {
         self.containers_and_ttls
             .iter_from(first.as_bytes())
-            .map(|entry| entry.text_from(0))
+            .map(|entry| entry.key_string_from(0))
     }
 
     /// Number of znodes as Apache ZooKeeper reports it: the root counts twice, as `""` and as `"/"`.
@@ -207,7 +207,7 @@ impl Database {
     /// Number of ephemerals.
     #[must_use]
     pub fn ephemeral_count(&self) -> u64 {
-        self.owners.owned_len()
+        self.session_table.ephemeral_count()
     }
 
     /// Total length of all paths and data, in bytes.

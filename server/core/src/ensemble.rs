@@ -61,7 +61,7 @@ impl Config {
 pub(crate) struct Ensemble {
     me: Sid,
     /// This server's role if the committed config does not list it.
-    outside: Role,
+    unlisted_role: Role,
     committed: Arc<Config>,
     /// The config of an uncommitted reconfiguration. Invariant: its version is higher than that of `committed`.
     proposed: Option<Arc<Config>>,
@@ -74,15 +74,18 @@ impl Ensemble {
         Self {
             bugs,
             me,
-            outside: Role::Participant,
+            unlisted_role: Role::Participant,
             committed: Arc::new(Config::new(membership)),
             proposed: None,
         }
     }
 
     /// Sets the role that this server has while the committed config does not list it.
-    pub(crate) fn coming_as(self, outside: Role) -> Self {
-        Self { outside, ..self }
+    pub(crate) fn with_unlisted_role(self, unlisted_role: Role) -> Self {
+        Self {
+            unlisted_role,
+            ..self
+        }
     }
 
     /// Creates the view of a standalone server, which is a quorum by itself.
@@ -95,7 +98,7 @@ impl Ensemble {
         Self {
             bugs: Bugs::default(),
             me,
-            outside: Role::Participant,
+            unlisted_role: Role::Participant,
             committed: Arc::new(config),
             proposed: None,
         }
@@ -153,7 +156,7 @@ impl Ensemble {
     /// Whether this server is an observer.
     pub(crate) fn is_observer(&self) -> bool {
         let own = self.committed.membership.servers.get(&self.me);
-        own.map_or(self.outside, |s| s.role) == Role::Observer
+        own.map_or(self.unlisted_role, |s| s.role) == Role::Observer
     }
 
     /// Whether `sid` is a voter in the committed or the proposed config.
@@ -168,7 +171,7 @@ impl Ensemble {
     }
 
     /// Whether `sid` is a voter in the committed config.
-    pub(crate) fn votes_now(&self, sid: Sid) -> bool {
+    pub(crate) fn is_committed_voter(&self, sid: Sid) -> bool {
         self.committed.voters.contains(&sid)
     }
 
@@ -247,7 +250,7 @@ pub(crate) mod tests {
         let quorum = |e: &Ensemble, sids: &[i64]| e.is_quorum(sids.iter().map(|s| Sid(*s)));
         assert!(!quorum(&e, &[1, 2]) && !quorum(&e, &[4, 5]) && !quorum(&e, &[1, 3, 2]));
         assert!(quorum(&e, &[1, 3, 4]) && e.voters().count() == 5);
-        assert!(e.is_voter(Sid(5)) && !e.votes_now(Sid(5)));
+        assert!(e.is_voter(Sid(5)) && !e.is_committed_voter(Sid(5)));
         e.activate(members(&[3, 4, 5], 7));
         assert!(quorum(&e, &[4, 5]) && !e.is_voter(Sid(1)) && e.proposed().is_none());
         assert!(e.propose(members(&[3, 4], 9)) && e.propose(members(&[3, 4, 5], 7)));

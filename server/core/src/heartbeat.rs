@@ -33,7 +33,7 @@ fn ms(from: Mono, to: Mono) -> u64 {
 
 /// A clock for failure detection that excludes the time during which this process was paused.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Awake {
+pub(crate) struct LivenessClock {
     /// Silence after which a peer is considered lost, in ms; 0 disables heartbeats.
     timeout_ms: u64,
     interval_ms: u64,
@@ -43,10 +43,10 @@ pub(crate) struct Awake {
     /// Whether the last call to `advance` detected a pause of this process.
     late: bool,
     /// No peer times out before this time, so that input that arrived during a pause is read first.
-    judges_from: Mono,
+    grace_until: Mono,
 }
 
-impl Awake {
+impl LivenessClock {
     pub(crate) fn new(timeout_ms: u64, now: Mono) -> Self {
         Self {
             timeout_ms,
@@ -54,13 +54,13 @@ impl Awake {
             at: now,
             ran_ms: 0,
             late: false,
-            judges_from: now,
+            grace_until: now,
         }
     }
 
     /// Advances the clock to `now`. The process wakes at least once per heartbeat interval, so a gap of more than two
     /// intervals is treated as a pause and counts as only one.
-    pub(crate) fn turn(&mut self, now: Mono, bugs: Bugs) {
+    pub(crate) fn advance(&mut self, now: Mono, bugs: Bugs) {
         let gap_ms = ms(self.at, now);
         self.at = now;
         let late = gap_ms > 2 * self.interval_ms && !bugs.own_pause_is_silence();
@@ -68,19 +68,19 @@ impl Awake {
         // Only the first of consecutive pauses starts a grace period. The process reads input between them, and must
         // time out peers eventually.
         if late && !self.late {
-            self.judges_from = now.plus(self.interval_ms);
+            self.grace_until = now.plus(self.interval_ms);
         }
         self.late = late;
     }
 
     /// Whether peers may time out now. False during the grace period after a pause of this process.
-    pub(crate) fn judges(&self) -> bool {
-        self.judges_from <= self.at
+    pub(crate) fn may_time_out(&self) -> bool {
+        self.grace_until <= self.at
     }
 
     /// Returns the timeout deadline `at`, postponed if necessary to the end of the grace period after a pause.
-    pub(crate) fn judgement(&self, at: Mono) -> Mono {
-        at.max(self.judges_from)
+    pub(crate) fn defer_timeout(&self, at: Mono) -> Mono {
+        at.max(self.grace_until)
     }
 
     /// Returns the time of the last call to `advance`.
@@ -89,7 +89,7 @@ impl Awake {
     }
 
     /// Returns the time by which this process must wake again: one heartbeat interval from now.
-    pub(crate) fn next_turn(&self) -> Mono {
+    pub(crate) fn next_wakeup(&self) -> Mono {
         self.at.plus(self.interval_ms)
     }
 
@@ -115,28 +115,28 @@ impl Awake {
 
 /// Detects the failure of the peer on one connection from missing heartbeats.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Pulse {
+pub(crate) struct FailureDetector {
     /// The running time of this process, excluding pauses, when the peer last sent anything, in ms.
-    heard_at: u64,
+    last_activity_ms: u64,
     /// The peer's latest heartbeat; `None` if it has sent none. Apache servers never do.
     last: Option<Heartbeat>,
 }
 
-impl Pulse {
-    pub(crate) fn new(awake: &Awake) -> Self {
+impl FailureDetector {
+    pub(crate) fn new(clock: &LivenessClock) -> Self {
         Self {
-            heard_at: awake.ran_ms,
+            last_activity_ms: clock.ran_ms,
             last: None,
         }
     }
 
     /// Restarts the timeout because data of any kind has arrived from the peer.
-    pub(crate) fn hears(&mut self, awake: &Awake) {
-        self.heard_at = awake.ran_ms;
+    pub(crate) fn record_activity(&mut self, clock: &LivenessClock) {
+        self.last_activity_ms = clock.ran_ms;
     }
 
     /// Records a heartbeat from the peer. The first heartbeat arms the detector.
-    pub(crate) fn beats(&mut self, heartbeat: Heartbeat) {
+    pub(crate) fn record_heartbeat(&mut self, heartbeat: Heartbeat) {
         self.last = Some(heartbeat);
     }
 
@@ -147,17 +147,17 @@ impl Pulse {
 
     /// Returns the time at which the peer counts as lost if it stays silent and this process does not pause. `None`
     /// unless both sides use heartbeats.
-    pub(crate) fn lost_at(&self, awake: &Awake) -> Option<Mono> {
-        let last = self.last.filter(|_| awake.has_heartbeats())?;
+    pub(crate) fn lost_at(&self, clock: &LivenessClock) -> Option<Mono> {
+        let last = self.last.filter(|_| clock.has_heartbeats())?;
         let promised_ms = MISSED_MIN * u64::from(last.interval_ms);
-        let silent_ms = awake.ran_ms - self.heard_at;
-        let left_ms = awake.timeout_ms.max(promised_ms).saturating_sub(silent_ms);
-        Some(awake.judgement(awake.at.plus(left_ms)))
+        let silent_ms = clock.ran_ms - self.last_activity_ms;
+        let left_ms = clock.timeout_ms.max(promised_ms).saturating_sub(silent_ms);
+        Some(clock.defer_timeout(clock.at.plus(left_ms)))
     }
 
     /// Whether the peer's heartbeat timeout has expired.
-    pub(crate) fn is_lost(&self, awake: &Awake) -> bool {
-        self.lost_at(awake).is_some_and(|at| at <= awake.at)
+    pub(crate) fn is_lost(&self, clock: &LivenessClock) -> bool {
+        self.lost_at(clock).is_some_and(|at| at <= clock.at)
     }
 }
 
@@ -166,15 +166,15 @@ mod tests {
     use super::*;
 
     /// Returns a clock with a 2 s timeout, and a detector that received one heartbeat at time 0.
-    fn one_heartbeat() -> (Awake, Pulse) {
-        let awake = Awake::new(2000, Mono::from_ms(0));
-        let mut pulse = Pulse::new(&awake);
-        pulse.beats(awake.heartbeat(1, 2000));
+    fn one_heartbeat() -> (LivenessClock, FailureDetector) {
+        let awake = LivenessClock::new(2000, Mono::from_ms(0));
+        let mut pulse = FailureDetector::new(&awake);
+        pulse.record_heartbeat(awake.heartbeat(1, 2000));
         (awake, pulse)
     }
 
-    fn turn(awake: &mut Awake, at_ms: u64) {
-        awake.turn(Mono::from_ms(at_ms), Bugs::default());
+    fn turn(awake: &mut LivenessClock, at_ms: u64) {
+        awake.advance(Mono::from_ms(at_ms), Bugs::default());
     }
 
     #[test]
@@ -191,8 +191,8 @@ mod tests {
 
     #[test]
     fn who_says_no_heartbeats_is_not_judged_by_them() {
-        let mut awake = Awake::new(2000, Mono::from_ms(0));
-        let pulse = Pulse::new(&awake);
+        let mut awake = LivenessClock::new(2000, Mono::from_ms(0));
+        let pulse = FailureDetector::new(&awake);
         for at in (0..60_000).step_by(100) {
             turn(&mut awake, at);
         }
@@ -206,11 +206,11 @@ mod tests {
             turn(&mut awake, at);
         }
         turn(&mut awake, 30_000);
-        assert!(!awake.judges() && !pulse.is_lost(&awake));
-        pulse.hears(&awake);
+        assert!(!awake.may_time_out() && !pulse.is_lost(&awake));
+        pulse.record_activity(&awake);
         for at in (30_200..32_000).step_by(200) {
             turn(&mut awake, at);
-            assert!(awake.judges() && !pulse.is_lost(&awake), "{at}");
+            assert!(awake.may_time_out() && !pulse.is_lost(&awake), "{at}");
         }
     }
 
@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn the_slow_heartbeats_of_another_server_are_waited_for() {
         let (mut awake, mut pulse) = one_heartbeat();
-        pulse.beats(Heartbeat {
+        pulse.record_heartbeat(Heartbeat {
             interval_ms: 1000,
             ..awake.heartbeat(2, 2000)
         });

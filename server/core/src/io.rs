@@ -10,9 +10,9 @@ use zk_wire::quorum::Packet;
 use zk_wire::{DecodeError, Epoch, Id, SessionId, Sid, Xid, Zxid};
 
 use crate::config::{AuthSettings, ClientLimits, Credentials};
-use crate::db::{Database, Entry, Recent, Recovery};
+use crate::db::{Database, LogEntry, RecentTxn, Recovery};
 use crate::ensemble::Configs;
-use crate::sasl::{Judged, NONCE_LEN};
+use crate::sasl::{NONCE_LEN, SaslOutcome};
 use crate::status::{ElectionCause, PeerEvent};
 
 /// Identifies a client connection. The shell assigns these ids and never reuses one.
@@ -60,7 +60,7 @@ pub enum Input {
         link: LinkId,
         /// The last zxid that the learner has in common with the log, and the transactions after it, oldest first.
         /// `None` if the log cannot provide them, or if a snapshot is cheaper to send.
-        found: Option<(Zxid, Vec<Entry>)>,
+        found: Option<(Zxid, Vec<LogEntry>)>,
     },
     /// An election notification arrived on the election port.
     Notification {
@@ -104,7 +104,7 @@ pub enum Input {
     },
     /// Part of a long packet or snapshot was transferred on a quorum connection, which shows that the other end is
     /// alive.
-    LinkBytes {
+    LinkProgress {
         /// The quorum connection that made progress.
         link: LinkId,
     },
@@ -141,13 +141,13 @@ pub enum Input {
         /// The voter that is to become leader; `None` picks the most up-to-date voter.
         to: Option<Sid>,
         /// Time in ms after which the transfer is abandoned.
-        patience_ms: u64,
+        timeout_ms: u64,
         /// The cause to report for the change of leader.
         cause: ElectionCause,
     },
     /// An operator confirms that this server's empty data directory never held data, so that the server may vote in a
     /// new ensemble. The reply is the event `Bootstrapped`, once that is durable, or `BootstrapRefused`.
-    Form,
+    Bootstrap,
     /// This server is about to stop. The reply is the event `MayLeave`, once its leader has a quorum without it. There
     /// is no reply if the leader does not support this request.
     Leave,
@@ -197,7 +197,7 @@ pub enum ClientFrame {
         /// The client's request id, echoed in the reply.
         xid: Xid,
         /// The result of evaluating the SASL token.
-        judged: Judged,
+        judged: SaslOutcome,
     },
     /// A request that was queued for too long before it reached the core. It fails with `THROTTLEDOP` and is not
     /// executed.
@@ -227,7 +227,7 @@ impl ClientFrame {
             Ok(None) => Self::Unimplemented { xid },
             // Apache, too, decodes such a multiRead and fails on the null only while it builds the reply.
             Err(DecodeError::Null(_)) if op == OpCode::MultiRead => Self::WritesInMultiRead { xid },
-            Err(_) if op == OpCode::MultiRead && holds_writes(&body, field_len_max) => {
+            Err(_) if op == OpCode::MultiRead && is_multi_of_writes(&body, field_len_max) => {
                 Self::WritesInMultiRead { xid }
             }
             Err(_) => Self::Undecodable { xid, op, body },
@@ -249,7 +249,7 @@ impl ClientFrame {
 }
 
 /// Whether the body of a multiRead that failed to decode is a valid, non-empty multi of writes.
-fn holds_writes(body: &Bytes, field_len_max: usize) -> bool {
+fn is_multi_of_writes(body: &Bytes, field_len_max: usize) -> bool {
     let multi = Request::decode(OpCode::Multi, body.clone(), field_len_max);
     matches!(multi, Ok(Some(Request::Multi(ops))) if !ops.is_empty())
 }
@@ -275,7 +275,7 @@ pub enum DiskOp {
     Initialize,
     /// Durably mark the data on disk as differing from the quorum's. Nothing more is appended to it, and the next
     /// [`DiskOp::InstallSnapshot`] moves it aside instead of deleting it.
-    Distrust,
+    MarkOutvoted,
     /// Truncate the log after `to`, discard newer snapshots, and recover the state. Completed by [`Input::Truncated`]
     /// or [`Input::TruncateImpossible`].
     Truncate {
@@ -335,7 +335,7 @@ pub enum Output {
         /// Whether to connect to any observer master (a follower that accepts observers) instead of the leader.
         via_master: bool,
         /// Timeout for all connection attempts together, in ms.
-        patience_ms: u64,
+        timeout_ms: u64,
     },
     /// Send a packet on a quorum connection.
     ToLink {
@@ -356,7 +356,7 @@ pub enum Output {
         /// The quorum connection to close.
         link: LinkId,
         /// The reason for closing, for the log.
-        why: String,
+        reason: String,
     },
     /// Send a frame to a client. The shell adds the length prefix.
     ToClient {
@@ -372,7 +372,7 @@ pub enum Output {
         /// The client connection to close.
         conn: ConnId,
         /// The reason for closing, for the log.
-        why: &'static str,
+        reason: &'static str,
     },
     /// Drop this replaced state outside of the core's lock, because freeing a large tree can take seconds.
     Discard(Discarded),
@@ -409,11 +409,11 @@ pub struct LargeReply {
 #[derive(Debug)]
 pub struct Discarded {
     _database: Box<Database>,
-    _recent: VecDeque<Recent>,
+    _recent: VecDeque<RecentTxn>,
 }
 
 impl Discarded {
-    pub(crate) fn new(database: Database, recent: VecDeque<Recent>) -> Self {
+    pub(crate) fn new(database: Database, recent: VecDeque<RecentTxn>) -> Self {
         Self {
             _database: Box::new(database),
             _recent: recent,

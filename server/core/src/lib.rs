@@ -42,10 +42,10 @@ mod zab;
 
 pub use bugs::Bugs;
 pub use config::{
-    AuthSettings, Credentials, DigestAlgorithm, HistoryLimits, HoldSettings, NodeKinds, PeerConfig,
-    ReconfigSettings, Secret, SessionKinds,
+    AuthSettings, Credentials, DigestAlgorithm, HistoryLimits, HoldSettings, NodeSettings,
+    PeerConfig, ReconfigSettings, Secret, SessionModes,
 };
-pub use db::{Database, HistoryState, Recovery, RecoveryBuilder, SnapshotPieces};
+pub use db::{Database, HistoryState, Recovery, RecoveryBuilder, SnapshotChunks};
 pub use ensemble::Configs;
 pub use io::{
     ClientFrame, ConnId, Discarded, DiskOp, DiskSeq, Input, LargeRead, LargeReply, LinkId, Output,
@@ -53,5 +53,5 @@ pub use io::{
 };
 pub use peer::{Peer, SharedRead};
 pub use sasl::NONCE_LEN;
-pub use status::{ElectionCause, HoldEnd, PeerEvent, Status};
+pub use status::{ElectionCause, HoldEndReason, PeerEvent, Status};
 pub use time::{Mono, Now};

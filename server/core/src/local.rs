@@ -4,12 +4,12 @@ pub(crate) mod ballot;
 mod configs;
 pub(crate) mod disk;
 pub(crate) mod history;
+mod integrity;
 mod outvoted;
 pub(crate) mod resuming;
 pub(crate) mod role_change;
 mod snapshots;
 mod tail;
-mod worth;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,41 +20,41 @@ use zk_wire::quorum::Heartbeat;
 use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, SessionId, Sid, Xid, Zxid};
 
-use crate::audit::Audited;
+use crate::audit::AuditEntry;
 use crate::config::{PeerConfig, disk_stall_ms};
 use crate::db::{
-    CONFIG_PATH, Change, Database, Entry, HistoryState, Recent, Recovery, RestoredState,
-    TxnOutcome, config_in,
+    CONFIG_PATH, Change, Database, HistoryState, LogEntry, RecentTxn, Recovery, RestoredState,
+    TxnOutcome, config_from_tree,
 };
 use crate::election::Vote;
 use crate::ensemble::Ensemble;
-use crate::heartbeat::Awake;
+use crate::heartbeat::LivenessClock;
 use crate::io::{ConnId, Discarded, DiskOp, DiskSeq, LinkId, Output, Outputs};
 use crate::request::clients::Clients;
 use crate::session::{LocalSessions, MoveTable, SessionIds};
 use crate::status::{PeerEvent, Phase};
 use crate::time::{Mono, Now};
 
-use ballot::Ballot;
+use ballot::ElectionMemory;
 use configs::is_in_history;
-use disk::{After, Disk};
+use disk::{DiskTracker, OnDurable};
 use history::History;
+use integrity::DataIntegrity;
 use resuming::Resuming;
 use role_change::RoleChange;
 use snapshots::SnapshotSchedule;
 use tail::Tail;
-use worth::Worth;
 
 /// Capacity that the reusable buffer of znode changes keeps between transactions.
-const CHANGES_KEPT: usize = 16;
+const CHANGES_CAPACITY: usize = 16;
 
 /// The path by which a transaction gets applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum ApplySource {
     /// Committed during the broadcast phase.
     Live,
     /// Taken from the uncommitted tail, normally because a new leader has established it as history.
-    History,
+    Tail,
 }
 
 /// The server's state that all roles share.
@@ -71,8 +71,8 @@ pub(crate) struct Local {
     /// it.
     pub(crate) last_logged: Zxid,
     pub(crate) epochs: Epochs,
-    pub(crate) worth: Worth,
-    pub(crate) ballot: Ballot,
+    pub(crate) integrity: DataIntegrity,
+    pub(crate) ballot: ElectionMemory,
     pub(crate) clients: Clients,
     pub(crate) resuming: Resuming,
     pub(crate) moves: MoveTable,
@@ -85,26 +85,26 @@ pub(crate) struct Local {
     pub(crate) session_ids: SessionIds,
     pub(crate) local_sessions: LocalSessions,
     /// Error codes to send to clients instead of the one in the leader's failed transaction, by request.
-    instead: BTreeMap<(SessionId, Xid), ErrorCode>,
-    pub(crate) disk: Disk,
+    error_overrides: BTreeMap<(SessionId, Xid), ErrorCode>,
+    pub(crate) disk: DiskTracker,
     pub(crate) snapshots: SnapshotSchedule,
     /// The in-flight disk operation that bootstraps this server's empty data directory.
-    pub(crate) forming: Option<DiskSeq>,
+    pub(crate) bootstrap_seq: Option<DiskSeq>,
     /// Tracks pauses of this process, which must not count towards timeouts.
-    pub(crate) awake: Awake,
+    pub(crate) awake: LivenessClock,
     /// The time at which this process started.
     pub(crate) started: Mono,
     /// A pending switch between follower and observer under the same leader, caused by a reconfiguration.
     pub(crate) role_change: Option<RoleChange>,
     /// Incremented whenever a role begins or ends, so that disk completions for an earlier role are ignored.
-    pub(crate) role_no: u64,
+    pub(crate) role_generation: u64,
     next_link: u64,
     /// Whether this server is serving clients under an established leader.
     pub(crate) serving: bool,
     /// The last time at which this server was serving under a leader.
     pub(crate) last_served: Mono,
     /// Transactions that an ended role still writes; used only by the deliberate bug for ZOOKEEPER-4712.
-    pub(crate) late: Vec<Entry>,
+    pub(crate) late: Vec<LogEntry>,
 }
 
 /// The epochs that this server has persisted, and the floor for the next epoch that it proposes.
@@ -123,7 +123,7 @@ impl Local {
     pub(crate) fn new(cfg: PeerConfig, recovery: Recovery, now: Now) -> Self {
         let mut ensemble = match &cfg.membership {
             Some(membership) => Ensemble::new(membership.clone(), cfg.sid, cfg.bugs)
-                .coming_as(cfg.joining.unwrap_or(Role::Participant)),
+                .with_unlisted_role(cfg.joining.unwrap_or(Role::Participant)),
             None => Ensemble::standalone(cfg.sid),
         };
         if cfg.reconfig.enabled && cfg.membership.is_some() {
@@ -132,7 +132,7 @@ impl Local {
             // of the log was truncated or never acknowledged.
             let last = recovery.database.last_applied();
             let in_file = cfg.proposed.clone().filter(|m| is_in_history(m, last));
-            let seen = [in_file, config_in(&recovery.database)];
+            let seen = [in_file, config_from_tree(&recovery.database)];
             if let Some(seen) = seen.into_iter().flatten().max_by_key(|m| m.version) {
                 ensemble.propose(seen);
             }
@@ -157,32 +157,32 @@ impl Local {
                 current: recovery.current_epoch,
                 promised_elsewhere: Epoch::default(),
             },
-            worth: Worth::new(recovery.history_state),
-            ballot: Ballot::default(),
+            integrity: DataIntegrity::new(recovery.history_state),
+            ballot: ElectionMemory::default(),
             clients: Clients::new(&cfg, now.mono),
             resuming: Resuming::default(),
             session_ids: SessionIds::new(cfg.sid, now.wall_ms),
             local_sessions: LocalSessions::new(cfg.tick_ms),
-            instead: BTreeMap::new(),
-            disk: Disk::default(),
+            error_overrides: BTreeMap::new(),
+            disk: DiskTracker::default(),
             snapshots: SnapshotSchedule::new(cfg.snap_count, cfg.snap_bytes, cfg.seed),
-            forming: None,
-            awake: Awake::new(cfg.heartbeat_timeout_ms, now.mono),
+            bootstrap_seq: None,
+            awake: LivenessClock::new(cfg.heartbeat_timeout_ms, now.mono),
             started: now.mono,
             role_change: None,
-            role_no: 0,
+            role_generation: 0,
             next_link: 1,
             serving: false,
             last_served: now.mono,
             late: Vec::new(),
             cfg,
         };
-        local.show_config(now);
+        local.update_config_node(now);
         local
     }
 
     /// Writes the committed config to `/zookeeper/config`, unless that node already has it.
-    pub(crate) fn show_config(&mut self, now: Now) {
+    pub(crate) fn update_config_node(&mut self, now: Now) {
         let text = self.ensemble.text().to_owned();
         let shown = self.db.node(CONFIG_PATH).and_then(|node| node.data());
         if shown != Some(text.as_bytes()) {
@@ -210,8 +210,13 @@ impl Local {
     }
 
     /// Issues a disk operation. `after` is carried out when it is durable, unless the role has changed by then.
-    pub(crate) fn disk(&mut self, op: DiskOp, after: Option<After>, out: &mut Outputs) {
-        let after = after.map(|a| (self.role_no, a));
+    pub(crate) fn submit_to_disk(
+        &mut self,
+        op: DiskOp,
+        after: Option<OnDurable>,
+        out: &mut Outputs,
+    ) {
+        let after = after.map(|a| (self.role_generation, a));
         self.disk.submit(op, after, self.awake.now(), out);
     }
 
@@ -226,11 +231,11 @@ impl Local {
             .disk
             .busy_since()
             .map(|at| at.plus(self.disk_stall_ms()));
-        self.awake.judges() && stalled_at.is_some_and(|at| at <= self.awake.now())
+        self.awake.may_time_out() && stalled_at.is_some_and(|at| at <= self.awake.now())
     }
 
     /// Submits a transaction to the log.
-    pub(crate) fn append(&mut self, entry: &Entry, after: Option<After>, out: &mut Outputs) {
+    pub(crate) fn append(&mut self, entry: &LogEntry, after: Option<OnDurable>, out: &mut Outputs) {
         let zxid = entry.zxid();
         assert!(
             zxid > self.last_logged,
@@ -239,7 +244,7 @@ impl Local {
         );
         self.last_logged = zxid;
         self.snapshots.logged(entry.raw.len());
-        self.disk(
+        self.submit_to_disk(
             DiskOp::Append {
                 zxid,
                 raw: entry.raw.clone(),
@@ -250,23 +255,23 @@ impl Local {
     }
 
     /// Applies a committed transaction to the database, then sends its watch notifications and replies.
-    pub(crate) fn apply_committed(&mut self, entry: &Entry, out: &mut Outputs) {
-        self.apply(entry, Way::Live, out);
-        self.history.push(Recent::new(entry.zxid(), &entry.raw));
+    pub(crate) fn apply_committed(&mut self, entry: &LogEntry, out: &mut Outputs) {
+        self.apply(entry, ApplySource::Live, out);
+        self.history.push(RecentTxn::new(entry.zxid(), &entry.raw));
         self.snapshot_if_due(out);
     }
 
-    fn apply(&mut self, entry: &Entry, way: Way, out: &mut Outputs) {
+    fn apply(&mut self, entry: &LogEntry, way: ApplySource, out: &mut Outputs) {
         let header = entry.txn.header;
         let zxid = header.zxid;
         let mut changes = std::mem::take(&mut self.changes);
-        while self.db.apply_slice(&entry.txn, &mut changes) {
+        while self.db.apply_close_batch(&entry.txn, &mut changes) {
             self.report_changes(entry, &changes, way, out);
             self.clients.notify(&self.db, &header, &changes, out);
             changes.clear();
         }
         let mut outcome = self.db.apply(&entry.txn, &mut changes);
-        let instead = self.instead.remove(&(header.session, header.xid));
+        let instead = self.error_overrides.remove(&(header.session, header.xid));
         if let (TxnOutcome::Failed(_), Some(code)) = (&outcome, instead) {
             outcome = TxnOutcome::Failed(code.to_wire());
         }
@@ -276,13 +281,15 @@ impl Local {
             self.moves.remove(header.session);
         }
         let digest = self.db.digest();
-        let mismatch = self.worth.compare(entry, digest, way == Way::Live);
+        let mismatch = self
+            .integrity
+            .check_digest(entry, digest, way == ApplySource::Live);
         out.extend(mismatch.map(Output::Event));
         out.push(Output::Event(PeerEvent::Applied {
             zxid,
             digest,
-            proposed_ms: (way == Way::Live).then_some(header.time_ms),
-            asked_here: self.clients.has_session(header.session),
+            proposed_ms: (way == ApplySource::Live).then_some(header.time_ms),
+            from_local_client: self.clients.has_session(header.session),
         }));
         self.report_changes(entry, &changes, way, out);
         let released = self
@@ -290,17 +297,23 @@ impl Local {
             .applied(&self.db, &header, outcome, &changes, out);
         self.resuming.released.extend(released);
         changes.clear();
-        changes.shrink_to(CHANGES_KEPT);
+        changes.shrink_to(CHANGES_CAPACITY);
         self.changes = changes;
     }
 
     /// Reports changes to the metrics and the audit log.
-    fn report_changes(&mut self, entry: &Entry, changes: &[Change], way: Way, out: &mut Outputs) {
-        if way == Way::Live {
-            self.clients.wrote(changes, out);
+    fn report_changes(
+        &mut self,
+        entry: &LogEntry,
+        changes: &[Change],
+        way: ApplySource,
+        out: &mut Outputs,
+    ) {
+        if way == ApplySource::Live {
+            self.clients.report_writes(changes, out);
         }
         if self.cfg.audit && ends_session(entry) {
-            out.extend(gone_with(entry.txn.header.session, changes));
+            out.extend(audit_deleted_ephemerals(entry.txn.header.session, changes));
         }
     }
 
@@ -308,7 +321,7 @@ impl Local {
     /// from the session's earlier connections must have been applied, because a client may restart its xids on each
     /// connection. Returns whether the connection continues.
     pub(crate) fn settle_session(&mut self, conn: ConnId, valid: bool, out: &mut Outputs) -> bool {
-        let released = self.clients.renewed(&self.db, conn, valid, out);
+        let released = self.clients.complete_handshake(&self.db, conn, valid, out);
         let goes_on = released.is_some();
         self.resuming.released.extend(released);
         goes_on
@@ -322,24 +335,34 @@ impl Local {
 
     /// The sessions created by transactions in the uncommitted tail.
     pub(crate) fn sessions_in_tail(&self) -> BTreeSet<SessionId> {
-        let creates = |entry: &&Entry| matches!(entry.txn.body, TxnBody::CreateSession { .. });
+        let creates = |entry: &&LogEntry| matches!(entry.txn.body, TxnBody::CreateSession { .. });
         let created = self.tail.iter().filter(creates);
         created.map(|entry| entry.txn.header.session).collect()
     }
 
     /// Writes `acceptedEpoch`, the promise to follow no leader of an epoch before `epoch`.
-    pub(crate) fn accept_epoch(&mut self, epoch: Epoch, after: Option<After>, out: &mut Outputs) {
+    pub(crate) fn accept_epoch(
+        &mut self,
+        epoch: Epoch,
+        after: Option<OnDurable>,
+        out: &mut Outputs,
+    ) {
         let accepted = self.epochs.accepted;
         assert!(
             epoch >= accepted,
             "epoch {epoch} is accepted after {accepted}"
         );
         self.epochs.accepted = epoch;
-        self.disk(DiskOp::AcceptedEpoch(epoch), after, out);
+        self.submit_to_disk(DiskOp::AcceptedEpoch(epoch), after, out);
     }
 
     /// Writes `currentEpoch`. The initial history of `epoch` must already have been submitted to the disk.
-    pub(crate) fn begin_epoch(&mut self, epoch: Epoch, after: Option<After>, out: &mut Outputs) {
+    pub(crate) fn begin_epoch(
+        &mut self,
+        epoch: Epoch,
+        after: Option<OnDurable>,
+        out: &mut Outputs,
+    ) {
         let accepted = self.epochs.accepted;
         assert_eq!(
             epoch, accepted,
@@ -347,18 +370,18 @@ impl Local {
         );
         self.epochs.current = epoch;
         self.restored = None;
-        self.disk(DiskOp::CurrentEpoch(epoch), after, out);
+        self.submit_to_disk(DiskOp::CurrentEpoch(epoch), after, out);
     }
 
     /// Makes the client receive `code` instead of the leader's error code if this request fails.
-    pub(crate) fn say_instead(&mut self, session: SessionId, xid: Xid, code: ErrorCode) {
-        self.instead.insert((session, xid), code);
+    pub(crate) fn override_error(&mut self, session: SessionId, xid: Xid, code: ErrorCode) {
+        self.error_overrides.insert((session, xid), code);
     }
 
     /// Drops all local sessions. They do not outlive the role in which they were created.
     pub(crate) fn forget_local_sessions(&mut self) {
         self.local_sessions.clear();
-        self.instead.clear();
+        self.error_overrides.clear();
     }
 
     /// Adds a logged transaction that is not known to be committed to the uncommitted tail.
@@ -366,18 +389,18 @@ impl Local {
     /// Votes and synchronization take the tail into account, as they would after a restart. The tree, clients and
     /// watches do not see it until a leader is established, whose TRUNC or SNAP first removes what was never committed.
     /// If the tail outgrows its limit, all client connections are closed and it is applied early.
-    pub(crate) fn take_ahead(&mut self, entry: Entry, out: &mut Outputs) {
+    pub(crate) fn push_uncommitted(&mut self, entry: LogEntry, out: &mut Outputs) {
         if self.cfg.bugs.answer_from_uncommitted() {
             self.apply_committed(&entry, out);
             return;
         }
-        self.history.push(Recent::new(entry.zxid(), &entry.raw));
+        self.history.push(RecentTxn::new(entry.zxid(), &entry.raw));
         self.tail.push(entry);
-        if self.tail.is_too_much() {
+        if self.tail.exceeds_limit() {
             // Close all connections first, so that no client sees the effects of uncommitted transactions.
             self.clients.state_replaced(false, out);
             for entry in self.tail.take() {
-                self.apply(&entry, Way::History, out);
+                self.apply(&entry, ApplySource::Tail, out);
             }
         }
     }
@@ -389,7 +412,7 @@ impl Local {
     }
 
     /// Returns a clone of the database with the uncommitted tail applied.
-    pub(crate) fn history_state(&self) -> Database {
+    pub(crate) fn database_with_tail(&self) -> Database {
         let mut db = self.db.clone();
         for entry in self.tail.iter() {
             db.apply(&entry.txn, &mut Vec::new());
@@ -405,7 +428,7 @@ impl Local {
         self.serving = true;
         self.ballot.failed_attempts = 0;
         for entry in self.tail.take() {
-            self.apply(&entry, Way::History, out);
+            self.apply(&entry, ApplySource::Tail, out);
         }
         // Advance to the epoch's first zxid, so that a client that saw it on another server is not refused as being
         // ahead.
@@ -416,13 +439,13 @@ impl Local {
 
     /// Adopts the state recovered after a log truncation. The in-memory tree is kept if dropping the truncated part of
     /// the tail makes the history end at the same zxid; otherwise it is replaced.
-    pub(crate) fn reload(&mut self, recovery: Recovery, now: Now, out: &mut Outputs) {
+    pub(crate) fn adopt_truncated(&mut self, recovery: Recovery, now: Now, out: &mut Outputs) {
         let to = recovery.database.last_applied();
-        self.tail.cut(to);
+        self.tail.truncate(to);
         self.drop_truncated_config(to, out);
         if self.history_last() == to {
             self.last_logged = to;
-            self.history.cut(to);
+            self.history.truncate(to);
             let unused = Discarded::new(recovery.database, recovery.recent);
             out.push(Output::Discard(unused));
             return;
@@ -433,21 +456,21 @@ impl Local {
         self.last_logged = to;
         self.replace_state(recovery.database, out);
         self.history = History::new(recovery.recent, self.cfg.history);
-        self.show_config(now);
+        self.update_config_node(now);
     }
 
     /// Replaces the state in memory and on disk with a leader's snapshot.
-    pub(crate) fn install(&mut self, database: Database, now: Now, out: &mut Outputs) {
+    pub(crate) fn install_snapshot(&mut self, database: Database, now: Now, out: &mut Outputs) {
         self.tail.take();
-        self.worth.fuzzy_until = None;
+        self.integrity.fuzzy_until = None;
         let goes_back = database.last_applied() < self.db.last_applied();
         self.clients.state_replaced(goes_back, out);
         self.replace_state(database, out);
-        self.worth.wants_snapshot = false;
+        self.integrity.wants_snapshot = false;
         self.last_logged = self.db.last_applied();
-        self.show_config(now);
-        self.write_down(out);
-        self.snapshots.begun();
+        self.update_config_node(now);
+        self.persist_database(out);
+        self.snapshots.reset();
     }
 
     /// Swaps in another database and clears the recent transactions. The shell frees the old ones.
@@ -458,23 +481,23 @@ impl Local {
     }
 
     /// Replaces the snapshots and logs on disk with a snapshot of the in-memory database.
-    pub(crate) fn write_down(&mut self, out: &mut Outputs) {
+    pub(crate) fn persist_database(&mut self, out: &mut Outputs) {
         let state = Box::new(self.db.clone());
-        self.disk(DiskOp::InstallSnapshot(state), None, out);
+        self.submit_to_disk(DiskOp::InstallSnapshot(state), None, out);
     }
 
     fn snapshot_if_due(&mut self, out: &mut Outputs) {
         if self.serving && self.snapshots.is_due(self.db.snapshot_len()) {
             let state = Box::new(self.db.clone());
-            self.disk(DiskOp::SaveSnapshot(state), None, out);
-            self.snapshots.begun();
+            self.submit_to_disk(DiskOp::SaveSnapshot(state), None, out);
+            self.snapshots.reset();
         }
     }
 
     /// The last zxid that this server reports to its leader. It reports zero, like an empty server, to get a snapshot.
-    pub(crate) fn history_end(&self) -> Zxid {
+    pub(crate) fn reported_zxid(&self) -> Zxid {
         // A restored server needs a snapshot, too: two restores can give different states the same zxid.
-        if self.worth.wants_snapshot || self.restored.is_some() {
+        if self.integrity.wants_snapshot || self.restored.is_some() {
             Zxid::ZERO
         } else {
             self.last_logged
@@ -483,7 +506,7 @@ impl Local {
 
     /// Whether this server's history is complete, so that it may vote in elections and count towards a new epoch.
     pub(crate) fn has_vote(&self) -> bool {
-        self.worth.history_state == HistoryState::Whole || self.cfg.bugs.lost_history_votes()
+        self.integrity.history_state == HistoryState::Whole || self.cfg.bugs.lost_history_votes()
     }
 
     /// This server's vote for itself, or `Vote::NOBODY` if its history is incomplete or it is a voter in neither the
@@ -514,7 +537,7 @@ impl Local {
         }
     }
 
-    pub(crate) fn event_phase(
+    pub(crate) fn report_phase(
         state: ServerState,
         phase: Phase,
         leader: Option<Sid>,
@@ -529,18 +552,21 @@ impl Local {
 }
 
 /// Builds the audit events for the ephemeral nodes that were deleted with `session`.
-fn gone_with(session: SessionId, changes: &[Change]) -> impl Iterator<Item = Output> {
+fn audit_deleted_ephemerals(
+    session: SessionId,
+    changes: &[Change],
+) -> impl Iterator<Item = Output> {
     changes.iter().filter_map(move |change| {
         let Change::Deleted { path, .. } = change else {
             return None;
         };
         let path = path.clone();
-        let audited = Audited::EphemeralGone { session, path };
+        let audited = AuditEntry::EphemeralDeleted { session, path };
         Some(Output::Event(PeerEvent::Audited(Box::new(audited))))
     })
 }
 
 /// Whether the transaction is a closeSession.
-pub(crate) fn ends_session(entry: &Entry) -> bool {
+pub(crate) fn ends_session(entry: &LogEntry) -> bool {
     matches!(entry.txn.body, TxnBody::CloseSession { .. })
 }

@@ -9,16 +9,16 @@
 //! When a role ends, its quorum connections close and its clients are suspended. The server votes again only after all
 //! disk operations are durable, so its vote reflects what a restart would find.
 
+mod bootstrap;
 mod clients;
 mod elections;
-mod form;
-mod held;
 mod leases;
 mod read_only;
 mod report;
 mod role;
 mod role_change;
 mod shared_read;
+mod suspension;
 
 use std::collections::VecDeque;
 
@@ -26,7 +26,7 @@ use zk_wire::Sid;
 use zk_wire::election::ServerState;
 
 use crate::config::PeerConfig;
-use crate::db::{Entry, Recovery};
+use crate::db::{LogEntry, Recovery};
 use crate::io::{DiskSeq, Input, LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::local::role_change::RoleChange;
@@ -68,11 +68,11 @@ impl Peer {
             let leading = Leading::standalone(&mut self.local, now, out);
             self.role = Role::Leading(Box::new(leading));
             let me = Some(self.local.cfg.sid);
-            Local::event_phase(ServerState::Leading, Phase::Broadcast, me, out);
+            Local::report_phase(ServerState::Leading, Phase::Broadcast, me, out);
         } else {
             let configs = self.local.configs();
             out.extend(configs.map(|c| Output::Configs(Box::new(c))));
-            self.look_when_drained(now, out);
+            self.elect_when_drained(now, out);
         }
     }
 
@@ -88,11 +88,11 @@ impl Peer {
         [
             role,
             self.local.local_sessions.next_deadline(),
-            self.local.clients.hold_deadline(),
+            self.local.clients.suspension_deadline(),
             self.renewal_deadline(),
             self.local.role_change.map(RoleChange::until),
             self.read_only_at(),
-            self.stands_back_until(),
+            self.abstention_deadline(),
             self.has_work().then(|| self.local.awake.now()),
         ]
         .into_iter()
@@ -112,12 +112,12 @@ impl Peer {
     /// Handles one input and appends the resulting outputs to `out`.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outputs) {
         let bugs = self.local.cfg.bugs;
-        self.local.awake.turn(now.mono, bugs);
+        self.local.awake.advance(now.mono, bugs);
         self.local.clients.begin_turn(now.mono);
         if let Err(RoleOver(why)) = self.dispatch(now, input, out) {
             self.end_role(&why, true, now, out);
         }
-        self.turn(now, out);
+        self.advance_role_change(now, out);
         self.resume_clients(now, out);
         self.handle_released(now, out);
         self.renew_leases(now, out);
@@ -131,7 +131,7 @@ impl Peer {
             Input::DiskDone { through } => self.disk_done(through, now, out),
             Input::Truncated { seq, recovery } => self.truncated(seq, *recovery, now, out),
             Input::TruncateImpossible { seq } => {
-                self.local.worth.wants_snapshot = true;
+                self.local.integrity.wants_snapshot = true;
                 self.disk_done(seq, now, out)?;
                 if let Role::Learner(learner) = &self.role
                     && learner.is_truncating()
@@ -160,7 +160,7 @@ impl Peer {
                     }
                     Role::Draining | Role::Looking(_) => out.push(Output::CloseLink {
                         link,
-                        why: "this server is not the leader".into(),
+                        reason: "this server is not the leader".into(),
                     }),
                 }
                 Ok(())
@@ -195,10 +195,10 @@ impl Peer {
                 Some(learner) => learner.snapshot(zxid, database, &mut self.local, now),
                 None => Ok(()),
             },
-            Input::LinkBytes { link } => {
+            Input::LinkProgress { link } => {
                 match &mut self.role {
-                    Role::Leading(leading) => leading.hears(link, &self.local, now),
-                    Role::Learner(learner) => learner.hears(link, &self.local, now),
+                    Role::Leading(leading) => leading.record_activity(link, &self.local, now),
+                    Role::Learner(learner) => learner.record_activity(link, &self.local, now),
                     Role::Draining | Role::Looking(_) => {}
                 }
                 Ok(())
@@ -226,22 +226,22 @@ impl Peer {
             }
             Input::Transfer {
                 to,
-                patience_ms,
+                timeout_ms: patience_ms,
                 cause,
             } => self.transfer(to, patience_ms, cause, now, out),
-            Input::Form => {
-                self.form(out);
+            Input::Bootstrap => {
+                self.bootstrap(out);
                 Ok(())
             }
             Input::Leave => {
                 if let Role::Learner(learner) = &self.role {
-                    learner.leave(out);
+                    learner.announce_shutdown(out);
                 }
                 Ok(())
             }
             Input::Credentials(credentials) => {
                 self.local.cfg.auth.credentials = *credentials;
-                self.local.clients.judge_by(&self.local.cfg.auth);
+                self.local.clients.set_auth_settings(&self.local.cfg.auth);
                 Ok(())
             }
             Input::ClientClosed { conn } => {
@@ -270,7 +270,10 @@ impl Peer {
     }
 
     fn disk_done(&mut self, through: DiskSeq, now: Now, out: &mut Outputs) -> Result<(), RoleOver> {
-        let mut due = self.local.disk.done(through, self.local.role_no, now.mono);
+        let mut due = self
+            .local
+            .disk
+            .done(through, self.local.role_generation, now.mono);
         let is_cumulative = match &self.role {
             Role::Learner(learner) => learner.leader_takes_cumulative_acks(),
             Role::Leading(_) | Role::Draining | Role::Looking(_) => true,
@@ -285,8 +288,8 @@ impl Peer {
                 Role::Draining | Role::Looking(_) => {}
             }
         }
-        self.form_when_durable(through, out);
-        self.look_when_drained(now, out);
+        self.finish_bootstrap_if_durable(through, out);
+        self.elect_when_drained(now, out);
         Ok(())
     }
 
@@ -301,12 +304,14 @@ impl Peer {
             if let Err(over) = learner.truncated(recovery, &mut self.local, now, out) {
                 // Mark the truncation as done even though the role ends, because the next election waits for an idle
                 // disk.
-                self.local.disk.done(seq, self.local.role_no, now.mono);
+                self.local
+                    .disk
+                    .done(seq, self.local.role_generation, now.mono);
                 return Err(over);
             }
         } else {
             // The learner role ended while the truncation was in flight, but the log was still truncated.
-            self.local.reload(recovery, now, out);
+            self.local.adopt_truncated(recovery, now, out);
         }
         self.disk_done(seq, now, out)
     }
@@ -315,21 +320,21 @@ impl Peer {
     fn transfer(
         &mut self,
         to: Option<Sid>,
-        patience_ms: u64,
+        timeout_ms: u64,
         cause: ElectionCause,
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         let outcome = match &mut self.role {
             Role::Leading(leading) => {
-                leading.transfer(to, cause, patience_ms, &mut self.local, now, out)
+                leading.transfer(to, cause, timeout_ms, &mut self.local, now, out)
             }
             Role::Draining | Role::Looking(_) | Role::Learner(_) => {
                 Err("this server is not the leader".to_owned())
             }
         };
         outcome.unwrap_or_else(|why| {
-            out.push(Output::Event(PeerEvent::TransferRefused { why }));
+            out.push(Output::Event(PeerEvent::TransferRefused { reason: why }));
             Ok(())
         })
     }
@@ -351,13 +356,13 @@ impl Peer {
     }
 
     /// Ends the current role and suspends the client connections until a leader is established again.
-    fn end_role(&mut self, why: &str, link_is_open: bool, now: Now, out: &mut Outputs) {
+    fn end_role(&mut self, reason: &str, link_is_open: bool, now: Now, out: &mut Outputs) {
         let state = self.state();
         self.local.role_change = None;
         if self.local.serving && state == ServerState::Leading {
             self.local.resuming.sealed = true;
         }
-        if self.local.ballot.next.is_none() {
+        if self.local.ballot.successor.is_none() {
             self.local.ballot.cause = match state {
                 ServerState::Leading => ElectionCause::QuorumLost,
                 ServerState::Looking | ServerState::Following | ServerState::Observing => {
@@ -366,26 +371,30 @@ impl Peer {
             };
         }
         match &self.role {
-            Role::Leading(leading) => self.local.ballot.heard.extend(leading.last_heard()),
+            Role::Leading(leading) => self
+                .local
+                .ballot
+                .last_contact
+                .extend(leading.last_contacts()),
             Role::Learner(learner) => {
                 // If no observer master was available, dial the leader next: masters serve only after the leader does,
                 // and a pending reconfiguration may need this observer's vote.
                 self.local.ballot.bypass_masters |= learner.found_no_master();
-                let leader = learner.heard_at.map(|at| (learner.leader, at));
-                self.local.ballot.heard.extend(leader);
+                let leader = learner.last_contact_at.map(|at| (learner.leader, at));
+                self.local.ballot.last_contact.extend(leader);
             }
             Role::Draining | Role::Looking(_) => {}
         }
-        let tail: VecDeque<Entry> = match std::mem::replace(&mut self.role, Role::Draining) {
+        let tail: VecDeque<LogEntry> = match std::mem::replace(&mut self.role, Role::Draining) {
             Role::Leading(leading) => leading.end(out).into(),
-            Role::Learner(learner) => learner.end(why, link_is_open, out),
+            Role::Learner(learner) => learner.end(reason, link_is_open, out),
             Role::Draining | Role::Looking(_) => VecDeque::new(),
         };
         out.push(Output::Event(PeerEvent::RoleLost {
             state,
-            why: why.to_owned(),
+            reason: reason.to_owned(),
         }));
-        self.local.role_no += 1;
+        self.local.role_generation += 1;
         let failed = &mut self.local.ballot.failed_attempts;
         *failed = failed.saturating_add(u32::from(!self.local.serving));
         self.local.serving = false;
@@ -400,11 +409,11 @@ impl Peer {
                 self.local.late.extend(tail.iter().cloned());
             }
             for entry in tail {
-                self.local.take_ahead(entry, out);
+                self.local.push_uncommitted(entry, out);
             }
         }
-        self.local.give_up_state(out);
-        self.look_when_drained(now, out);
+        self.local.abandon_outvoted_state(out);
+        self.elect_when_drained(now, out);
     }
 
     fn link_closed(&mut self, link: LinkId, now: Now, out: &mut Outputs) -> Result<(), RoleOver> {

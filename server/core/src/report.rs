@@ -54,14 +54,14 @@ impl Peer {
     /// Lists the paths of ephemeral nodes by session.
     #[must_use]
     pub fn ephemeral_report(&self) -> BTreeMap<SessionId, Vec<String>> {
-        listed(self.database().ephemerals(), LISTED_BYTES_MAX)
+        group_by_session(self.database().ephemerals(), LISTED_BYTES_MAX)
     }
 
     /// Lists the paths of data watches by session. Child watches are omitted, as in Apache ZooKeeper.
     #[must_use]
     pub fn watch_report(&self) -> BTreeMap<SessionId, Vec<String>> {
         let watches = self.data_watches();
-        listed(
+        group_by_session(
             watches.map(|(session, path)| (session, path.to_owned())),
             LISTED_BYTES_MAX,
         )
@@ -75,7 +75,7 @@ impl Peer {
 
     /// Whether the ACL of the root znode grants all permissions to a client with these identities.
     #[must_use]
-    pub fn may_do_all_at_root(&self, identities: &[Id]) -> bool {
+    pub fn has_all_permissions_on_root(&self, identities: &[Id]) -> bool {
         let database = self.database();
         let acl = database.node("/").and_then(|node| database.acl_of(&node));
         grants_all(acl.as_deref(), identities, &self.config().auth)
@@ -84,10 +84,10 @@ impl Peer {
     /// Whether these identities include the superuser, or the root's ACL explicitly grants them all permissions.
     /// Entries of the `world` scheme are ignored, because they say nothing about who the client is.
     #[must_use]
-    pub fn is_named_for_all_at_root(&self, identities: &[Id]) -> bool {
+    pub fn is_root_admin(&self, identities: &[Id]) -> bool {
         let database = self.database();
         let acl = database.node("/").and_then(|node| database.acl_of(&node));
-        named_for_all(acl.as_deref(), identities, &self.config().auth)
+        grants_all_explicitly(acl.as_deref(), identities, &self.config().auth)
     }
 
     /// Returns the sampled (zxid, tree digest) pairs, oldest first.
@@ -98,7 +98,7 @@ impl Peer {
 }
 
 /// Groups paths by session. The listing ends with [`MORE_PATHS`] where it would exceed `bytes_max`.
-fn listed(
+fn group_by_session(
     all: impl Iterator<Item = (SessionId, String)>,
     bytes_max: usize,
 ) -> BTreeMap<SessionId, Vec<String>> {
@@ -118,7 +118,7 @@ fn listed(
 }
 
 /// The single permission bits. An ACL check passes if any requested bit is granted, so each is checked separately.
-const BITS: [i32; 5] = [
+const PERMISSION_BITS: [i32; 5] = [
     perms::READ,
     perms::WRITE,
     perms::CREATE,
@@ -127,11 +127,12 @@ const BITS: [i32; 5] = [
 ];
 
 fn grants_all(acl: Option<&[Acl]>, identities: &[Id], settings: &AuthSettings) -> bool {
-    BITS.into_iter()
+    PERMISSION_BITS
+        .into_iter()
         .all(|bit| permits(acl, bit, identities, settings))
 }
 
-fn named_for_all(acl: Option<&[Acl]>, identities: &[Id], settings: &AuthSettings) -> bool {
+fn grants_all_explicitly(acl: Option<&[Acl]>, identities: &[Id], settings: &AuthSettings) -> bool {
     if identities
         .iter()
         .any(|id| id.scheme.as_deref() == Some("super"))
@@ -165,7 +166,7 @@ mod tests {
         let all = [(1, "/a"), (1, "/b"), (2, "/c"), (2, "/d")];
         let list = |bytes_max| {
             let all = all.map(|(session, path)| (SessionId(session), path.to_owned()));
-            let listed = listed(all.into_iter(), bytes_max);
+            let listed = group_by_session(all.into_iter(), bytes_max);
             listed.into_values().collect::<Vec<_>>()
         };
         assert_eq!(list(1000), [["/a", "/b"], ["/c", "/d"]]);
@@ -177,7 +178,7 @@ mod tests {
     fn what_anyone_may_do_names_nobody() {
         let settings = AuthSettings::default();
         let me = [Id::new("digest", "me:x")];
-        let named = |acl: &[Acl]| named_for_all(Some(acl), &me, &settings);
+        let named = |acl: &[Acl]| grants_all_explicitly(Some(acl), &me, &settings);
         let open = Acl::world(perms::ALL);
         assert!(grants_all(
             Some(std::slice::from_ref(&open)),
@@ -185,7 +186,7 @@ mod tests {
             &settings
         ));
         assert!(!named(std::slice::from_ref(&open)));
-        assert!(!named(&[]) && !named_for_all(None, &me, &settings));
+        assert!(!named(&[]) && !grants_all_explicitly(None, &me, &settings));
         assert!(named(&[open, entry(perms::ALL, "digest", "me:x")]));
         assert!(!named(&[entry(perms::ALL, "digest", "other:x")]));
         let all_but_admin = perms::ALL & !perms::ADMIN;
@@ -205,9 +206,9 @@ mod tests {
         };
         let acl = [entry(perms::ALL, "digest", "me:x")];
         let me = [Id::new("digest", "me:x")];
-        assert!(!named_for_all(Some(&acl), &me, &settings));
+        assert!(!grants_all_explicitly(Some(&acl), &me, &settings));
         let root = [Id::new("super", "")];
-        assert!(named_for_all(Some(&acl), &root, &settings));
-        assert!(named_for_all(None, &root, &settings));
+        assert!(grants_all_explicitly(Some(&acl), &root, &settings));
+        assert!(grants_all_explicitly(None, &root, &settings));
     }
 }

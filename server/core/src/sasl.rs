@@ -7,19 +7,19 @@ mod digest_md5;
 
 use bytes::Bytes;
 
-pub use digest_md5::{Client, DigestMd5, NONCE_LEN, NotProven, Service, Step};
+pub use digest_md5::{Client, DigestMd5, NONCE_LEN, SaslError, Service, Step};
 
 /// The result of verifying one SASL token from a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Judged {
+pub enum SaslOutcome {
     /// The exchange continues: send this challenge to the client.
     Challenge(Bytes),
     /// The client has authenticated.
-    Proven {
+    Authenticated {
         /// The authenticated user name.
         user: String,
         /// The server's final token for the client, if the mechanism has one.
-        answer: Option<Bytes>,
+        final_token: Option<Bytes>,
     },
     /// Authentication failed. The client gets no second attempt on this connection.
     Refused,

@@ -56,7 +56,7 @@ mod local;
 mod moves;
 mod tracker;
 
-pub(crate) use check::{LocalView, SessionCheck};
+pub(crate) use check::{LocalSessionInfo, SessionCheck};
 pub(crate) use ids::SessionIds;
 pub(crate) use local::LocalSessions;
 pub(crate) use moves::MoveTable;

@@ -7,7 +7,7 @@ use zk_wire::election::ServerState;
 use zk_wire::membership::Membership;
 use zk_wire::{Epoch, Round, SessionId, Sid, Zxid};
 
-use crate::audit::Audited;
+use crate::audit::AuditEntry;
 use crate::db::HistoryState;
 use crate::ensemble::Configs;
 use crate::time::Mono;
@@ -94,11 +94,11 @@ pub struct VoterStatus {
     /// The voter's server id.
     pub sid: Sid,
     /// Whether the voter is this server itself.
-    pub here: bool,
+    pub is_self: bool,
     /// The voter's last vote; `None` if it has sent none since this server began looking for a leader.
     pub vote: Option<VoteStatus>,
     /// The time of the last message of any kind from the voter, or this server's start time if there was none.
-    pub heard_at: Mono,
+    pub last_contact: Mono,
 }
 
 impl VoterStatus {
@@ -106,14 +106,14 @@ impl VoterStatus {
     /// which case it repeats its vote every few seconds.
     #[must_use]
     pub fn unreachable_ms(&self, now: Mono) -> Option<u64> {
-        let silent_ms = now.as_ms().saturating_sub(self.heard_at.as_ms());
-        let takes_part = self.vote.is_some() && silent_ms <= VOTES_EACH_MS;
-        (!self.here && !takes_part).then_some(silent_ms)
+        let silent_ms = now.as_ms().saturating_sub(self.last_contact.as_ms());
+        let takes_part = self.vote.is_some() && silent_ms <= VOTE_INTERVAL_MAX_MS;
+        (!self.is_self && !takes_part).then_some(silent_ms)
     }
 }
 
 /// Maximum interval in ms between two votes of a server that takes part in an election, with some slack.
-const VOTES_EACH_MS: u64 = 7_000;
+const VOTE_INTERVAL_MAX_MS: u64 = 7_000;
 
 /// The status of an election, as seen by this server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -130,7 +130,7 @@ pub struct ElectionStatus {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Synchronization {
     /// The method: "DIFF", "DIFF from the log", "TRUNC" or "SNAP".
-    pub how: &'static str,
+    pub method: &'static str,
     /// Number of transactions sent to the learner.
     pub txns: u64,
     /// Size of the transactions or of the snapshot sent to the learner, in bytes.
@@ -222,7 +222,7 @@ pub struct Status {
 
 /// The reason why a suspended client connection was closed instead of resumed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum HoldEnd {
+pub enum HoldEndReason {
     /// There was no leader for too long.
     Time,
     /// The queued requests exceeded `quorate.hold.requestsMax`.
@@ -237,7 +237,7 @@ pub enum HoldEnd {
     Moved,
 }
 
-impl HoldEnd {
+impl HoldEndReason {
     /// Every variant, for registering one counter each.
     pub const ALL: [Self; 6] = [
         Self::Time,
@@ -308,11 +308,11 @@ pub enum Oversized {
 
 /// The result of checking the name that a client sends with the `ensemble` authentication scheme.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum EnsembleName {
+pub enum EnsembleNameCheck {
     /// The client named this ensemble.
-    Known,
+    Matches,
     /// The client named a different ensemble, so its connection is closed.
-    Other,
+    Mismatch,
     /// The client sent no name, or this ensemble has no `ensembleAuthName`.
     Unchecked,
 }
@@ -392,7 +392,7 @@ pub enum PeerEvent {
         election: Option<Box<ElectionStatus>>,
     },
     /// The election has not produced a leader yet. Emitted at growing intervals.
-    ElectionGoesOn {
+    ElectionInProgress {
         /// The votes that this server has seen so far.
         election: Box<ElectionStatus>,
         /// The monotonic time of this event.
@@ -403,7 +403,7 @@ pub enum PeerEvent {
         /// The role that ended.
         state: ServerState,
         /// The reason why the role ended.
-        why: String,
+        reason: String,
     },
     /// A learner was synchronized.
     Synchronized {
@@ -413,7 +413,7 @@ pub enum PeerEvent {
         sync: Synchronization,
     },
     /// The number of synchronizations of one kind in progress. Emitted when one starts or finishes.
-    SyncsUnderWay {
+    SyncsInProgress {
         /// The kind of synchronization that is counted: DIFF (including TRUNC) or SNAP.
         kind: SyncKind,
         /// Number of learners that are being synchronized by this method.
@@ -443,7 +443,7 @@ pub enum PeerEvent {
         count: u64,
     },
     /// A top-level znode was deleted, so its namespace no longer exists.
-    NamespaceGone {
+    NamespaceDeleted {
         /// Name of the namespace.
         namespace: Arc<str>,
     },
@@ -463,16 +463,16 @@ pub enum PeerEvent {
         count: u64,
     },
     /// A client sent an ensemble name with the `ensemble` authentication scheme.
-    EnsembleNamed {
+    EnsembleNameChecked {
         /// The result of comparing the client's name with this ensemble's.
-        name: EnsembleName,
+        result: EnsembleNameCheck,
     },
     /// This leader refused a client's reconfig request, so the membership is unchanged.
     ReconfigRefused {
         /// The client's IP address; empty if unknown.
         client: String,
         /// The reason for the refusal, for the log.
-        why: String,
+        reason: String,
     },
     /// A global session expired.
     SessionExpired {
@@ -493,20 +493,20 @@ pub enum PeerEvent {
     /// A leadership transfer was started but failed; the leader is unchanged.
     TransferFailed {
         /// The reason why the transfer failed.
-        why: &'static str,
+        reason: &'static str,
     },
     /// A requested leadership transfer was refused and never started.
     TransferRefused {
         /// The reason why the transfer was refused.
-        why: String,
+        reason: String,
     },
     /// The successful reply to [`crate::Input::Bootstrap`]: this server's history durably counts as complete, so it may
     /// vote.
-    Formed,
+    Bootstrapped,
     /// The negative reply to [`crate::Input::Bootstrap`]: this server cannot be bootstrapped.
-    FormRefused {
+    BootstrapRefused {
         /// The reason why the bootstrap was refused.
-        why: String,
+        reason: String,
     },
     /// The reply to [`crate::Input::Leave`]: the leader has a quorum without this server, which can now stop.
     MayLeave,
@@ -528,22 +528,22 @@ pub enum PeerEvent {
         state: ServerState,
     },
     /// This server failed to lead, and abstains at first so that the others can elect a leader without it.
-    StandsBack,
+    Abstains,
     /// A suspended client connection was closed instead of resumed.
     HoldEnded {
         /// The reason why the connection was closed.
-        why: HoldEnd,
+        reason: HoldEndReason,
     },
     /// A suspended client connection resumed under the new leader.
-    WentOn {
+    ConnectionResumed {
         /// The connection's session.
         session: SessionId,
         /// The session's timeout in ms.
         timeout_ms: i32,
         /// Number of in-flight requests that were resubmitted to the new leader.
-        again: u64,
+        resubmitted: u64,
         /// Number of requests that were queued while the connection was suspended.
-        held: u64,
+        queued: u64,
     },
     /// Read-only mode began or ended.
     ReadOnly {
@@ -581,19 +581,19 @@ pub enum PeerEvent {
     /// This server starts from a restored backup. It supports only leaders that also start from one.
     StartsRestored,
     /// The servers' tree digests differ, and no quorum agrees on one digest.
-    NobodyIsRight {
+    NoDigestQuorum {
         /// The tree digest of each server that answered.
         digests: Vec<(Sid, u64)>,
     },
     /// A new config of the ensemble was committed and took effect.
-    ConfigInForce {
+    ConfigActivated {
         /// The version of the new config.
         version: i64,
         /// The lines of the new config, comma-separated.
         members: String,
     },
     /// An entry for the audit log. Emitted only if `PeerConfig::audit` is set.
-    Audited(Box<Audited>),
+    Audited(Box<AuditEntry>),
     /// A transaction was applied.
     Applied {
         /// The zxid of the applied transaction.
@@ -604,7 +604,7 @@ pub enum PeerEvent {
         /// applied as part of a new leader's history instead of live traffic.
         proposed_ms: Option<i64>,
         /// Whether the transaction's session is connected to this server.
-        asked_here: bool,
+        from_local_client: bool,
     },
 }
 
@@ -623,9 +623,9 @@ mod tests {
         };
         let voter = |here, vote| VoterStatus {
             sid: Sid(2),
-            here,
+            is_self: here,
             vote,
-            heard_at: Mono::from_ms(1_000),
+            last_contact: Mono::from_ms(1_000),
         };
         let unreachable = |voter: VoterStatus, at| voter.unreachable_ms(Mono::from_ms(at));
         assert_eq!(unreachable(voter(false, Some(vote)), 5_000), None);

@@ -27,7 +27,7 @@ fn interface_index(_: &str) -> io::Result<u32> {
 
 /// Parses an IP literal, including a scoped IPv6 address such as `fe80::1%eth0`. Returns `None` if `host` is not a
 /// literal.
-pub(super) fn literal(host: &str, port: u16) -> Option<io::Result<SocketAddr>> {
+pub(super) fn parse_literal(host: &str, port: u16) -> Option<io::Result<SocketAddr>> {
     let Some((address, scope)) = host.split_once('%') else {
         let ip = host.parse::<IpAddr>().ok()?;
         return Some(Ok(SocketAddr::new(ip, port)));
@@ -37,12 +37,14 @@ pub(super) fn literal(host: &str, port: u16) -> Option<io::Result<SocketAddr>> {
 }
 
 /// Returns all addresses that the `/etc/hosts` content `text` lists for a host name or alias, IPv4 first.
-pub(super) fn listed(text: &str, name: &str, port: u16) -> Vec<SocketAddr> {
+pub(super) fn lookup(text: &str, name: &str, port: u16) -> Vec<SocketAddr> {
     let of_line = |line: &str| {
         let mut words = line.split('#').next()?.split_whitespace();
         let address = words.next()?;
         let has_name = words.any(|word| word.eq_ignore_ascii_case(name));
-        has_name.then(|| literal(address, port)?.ok()).flatten()
+        has_name
+            .then(|| parse_literal(address, port)?.ok())
+            .flatten()
     };
     let mut found = Vec::new();
     for address in text.lines().filter_map(of_line) {
@@ -55,10 +57,10 @@ pub(super) fn listed(text: &str, name: &str, port: u16) -> Vec<SocketAddr> {
 }
 
 /// Returns all host names and aliases that the `/etc/hosts` content `text` lists for `address`.
-pub(super) fn names(text: &str, address: IpAddr) -> Vec<String> {
+pub(super) fn reverse_lookup(text: &str, address: IpAddr) -> Vec<String> {
     let of_line = |line: &str| {
         let mut words = line.split('#').next()?.split_whitespace();
-        let listed = literal(words.next()?, 0)?.ok()?;
+        let listed = parse_literal(words.next()?, 0)?.ok()?;
         let names: Vec<String> = words.map(str::to_owned).collect();
         (listed.ip().to_canonical() == address.to_canonical()).then_some(names)
     };
@@ -74,7 +76,7 @@ mod tests {
         let text = "127.0.0.1\tlocalhost\n::1 zk-a # 10.0.0.9 zk-b\n\n10.0.0.1   zk-a.lan ZK-A # first\n\
                     10.0.0.2 zk-b\n#10.0.0.3 zk-b\nnonsense zk-b\n10.0.0.2 zk-b\nfe80::2%3 zk-c\n";
         let found = |name| -> Vec<String> {
-            let found = listed(text, name, 7);
+            let found = lookup(text, name, 7);
             found.iter().map(ToString::to_string).collect()
         };
         assert_eq!(found("zk-a"), ["10.0.0.1:7", "[::1]:7"]);
@@ -82,7 +84,7 @@ mod tests {
         assert_eq!(found("zk-b"), ["10.0.0.2:7"]);
         assert_eq!(found("zk-c"), ["[fe80::2%3]:7"]);
         assert!(found("zk").is_empty() && found("10.0.0.1").is_empty());
-        let names = |address: &str| names(text, address.parse().unwrap());
+        let names = |address: &str| reverse_lookup(text, address.parse().unwrap());
         assert_eq!(names("10.0.0.1"), ["zk-a.lan", "ZK-A"]);
         assert_eq!(names("::ffff:10.0.0.2"), ["zk-b", "zk-b"]);
         assert_eq!(names("::1"), ["zk-a"]);

@@ -12,26 +12,26 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use zk_wire::text_file::text_of;
+use zk_wire::text_file::decode_text;
 
 /// Overall timeout of one lookup, across all name servers and search domains.
-const LOOKUP_MAX: Duration = Duration::from_secs(5);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-const HOSTS: &str = "/etc/hosts";
+const HOSTS_PATH: &str = "/etc/hosts";
 
 /// Failure to resolve a host name.
 #[derive(Debug, Error)]
 pub enum ResolveError {
     /// The lookup failed, for example because the name does not exist or `/etc/resolv.conf` is unusable.
-    #[error("cannot resolve {host:?}: {why}")]
+    #[error("cannot resolve {host:?}: {reason}")]
     Failed {
         /// The host name that failed to resolve.
         host: String,
         /// The resolver's error message.
-        why: String,
+        reason: String,
     },
     /// No name server responded before the lookup timeout.
-    #[error("cannot resolve {host:?}: no answer within {} s", LOOKUP_MAX.as_secs())]
+    #[error("cannot resolve {host:?}: no answer within {} s", LOOKUP_TIMEOUT.as_secs())]
     TimedOut {
         /// The host name whose lookup timed out.
         host: String,
@@ -43,12 +43,12 @@ pub enum ResolveError {
 ///
 /// # Errors
 /// Fails if the name does not resolve or the lookup times out.
-pub async fn addresses(host: &str, port: u16) -> Result<Vec<SocketAddr>, ResolveError> {
+pub async fn resolve(host: &str, port: u16) -> Result<Vec<SocketAddr>, ResolveError> {
     let failed = |why: String| ResolveError::Failed {
         host: host.to_owned(),
-        why,
+        reason: why,
     };
-    if let Some(address) = hosts::literal(host, port) {
+    if let Some(address) = hosts::parse_literal(host, port) {
         return address
             .map(|at| vec![at])
             .map_err(|e| failed(e.to_string()));
@@ -56,11 +56,11 @@ pub async fn addresses(host: &str, port: u16) -> Result<Vec<SocketAddr>, Resolve
     if host.eq_ignore_ascii_case("localhost") {
         return Ok(vec![SocketAddr::new(Ipv4Addr::LOCALHOST.into(), port)]);
     }
-    let listed = hosts::listed(&hosts_file(), host, port);
+    let listed = hosts::lookup(&hosts_file(), host, port);
     if !listed.is_empty() {
         return Ok(listed);
     }
-    let found = tokio::time::timeout(LOOKUP_MAX, servers::ask(host)).await;
+    let found = tokio::time::timeout(LOOKUP_TIMEOUT, servers::resolve(host)).await;
     let found = found.map_err(|_| ResolveError::TimedOut {
         host: host.to_owned(),
     })?;
@@ -71,24 +71,24 @@ pub async fn addresses(host: &str, port: u16) -> Result<Vec<SocketAddr>, Resolve
 /// Looks up the host names of `address` in `/etc/hosts`, then in reverse DNS. Returns an empty list on failure.
 ///
 /// The owner of an address controls its PTR records, so confirm a name with a forward lookup before trusting it.
-pub async fn names(address: IpAddr) -> Vec<String> {
-    let listed = hosts::names(&hosts_file(), address);
+pub async fn reverse_lookup(address: IpAddr) -> Vec<String> {
+    let listed = hosts::reverse_lookup(&hosts_file(), address);
     if !listed.is_empty() {
         return listed;
     }
-    let found = tokio::time::timeout(LOOKUP_MAX, servers::ask_names(address)).await;
+    let found = tokio::time::timeout(LOOKUP_TIMEOUT, servers::reverse_lookup(address)).await;
     found.ok().and_then(Result::ok).unwrap_or_default()
 }
 
 /// Reads `/etc/hosts`. A missing or unreadable file counts as empty, so that lookups fall through to DNS.
 fn hosts_file() -> String {
-    let text = std::fs::read(HOSTS).map(|raw| text_of(&raw));
+    let text = std::fs::read(HOSTS_PATH).map(|raw| decode_text(&raw));
     text.unwrap_or_default()
 }
 
 /// Returns `host` as it appears in a TLS certificate, that is, without an IPv6 zone suffix such as `%eth0`.
 #[must_use]
-pub fn certified(host: &str) -> &str {
+pub fn certificate_name(host: &str) -> &str {
     host.split_once('%').map_or(host, |(address, _)| address)
 }
 
@@ -104,14 +104,14 @@ mod tests {
             ("localhost", "127.0.0.1:5"),
             ("fe80::1%7", "[fe80::1%7]:5"),
         ] {
-            let found = addresses(host, 5).await.unwrap();
+            let found = resolve(host, 5).await.unwrap();
             assert_eq!(found, [expected.parse().unwrap()], "{host}");
         }
     }
 
     #[tokio::test]
     async fn an_interface_that_is_not_there_is_named() {
-        let said = addresses("fe80::1%nowhere0", 5).await.unwrap_err();
+        let said = resolve("fe80::1%nowhere0", 5).await.unwrap_err();
         assert!(said.to_string().contains("\"nowhere0\""), "{said}");
     }
 }

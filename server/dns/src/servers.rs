@@ -18,11 +18,11 @@ use hickory_resolver::proto::rr::{RData, Record, RecordType};
 use tokio::time::sleep;
 
 /// Time to wait for one name server before also querying the next.
-const TURN: Duration = Duration::from_secs(1);
+const STAGGER_DELAY: Duration = Duration::from_secs(1);
 
 /// Maximum timeout of one DNS query. Shorter than the overall lookup timeout, so that an A response is still used when
 /// the AAAA query times out, and vice versa.
-const ANSWER_MAX: Duration = Duration::from_secs(4);
+const QUERY_TIMEOUT_MAX: Duration = Duration::from_secs(4);
 
 type Conf = (ResolverConfig, ResolverOpts);
 
@@ -32,15 +32,16 @@ fn conf() -> Result<Conf, String> {
 
     const FILE: &str = "/etc/resolv.conf";
     /// The last content of `/etc/resolv.conf` and its parsed form, cached so that parse warnings are logged only once.
-    static KNOWN: Mutex<Option<(Vec<u8>, Conf)>> = Mutex::new(None);
+    static CACHED: Mutex<Option<(Vec<u8>, Conf)>> = Mutex::new(None);
 
     let raw = std::fs::read(FILE).map_err(|e| format!("{FILE}: {e}"))?;
-    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = CACHED.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some((_, conf)) = known.as_ref().filter(|(before, _)| *before == raw) {
         return Ok(conf.clone());
     }
-    let conf = hickory_resolver::system_conf::parse_resolv_conf(zk_wire::text_file::text_of(&raw))
-        .map_err(|e| format!("/etc/hosts does not have it, and {FILE} cannot be read: {e}"))?;
+    let conf =
+        hickory_resolver::system_conf::parse_resolv_conf(zk_wire::text_file::decode_text(&raw))
+            .map_err(|e| format!("/etc/hosts does not have it, and {FILE} cannot be read: {e}"))?;
     *known = Some((raw, conf.clone()));
     Ok(conf)
 }
@@ -53,12 +54,12 @@ fn conf() -> Result<Conf, String> {
 }
 
 /// Resolves `host` through DNS. IPv4 addresses come first.
-pub(super) async fn ask(host: &str) -> Result<Vec<IpAddr>, String> {
+pub(super) async fn resolve(host: &str) -> Result<Vec<IpAddr>, String> {
     let (config, options) = conf()?;
-    addresses(host, &config, options).await
+    resolve_with(host, &config, options).await
 }
 
-async fn addresses(
+async fn resolve_with(
     host: &str,
     config: &ResolverConfig,
     options: ResolverOpts,
@@ -67,16 +68,16 @@ async fn addresses(
         let found = resolver.lookup_ip(host).await?;
         Ok(found.iter().collect())
     };
-    ask_each(question, config, options).await
+    query_staggered(question, config, options).await
 }
 
 /// Looks up the PTR records of `address`.
-pub(super) async fn ask_names(address: IpAddr) -> Result<Vec<String>, String> {
+pub(super) async fn reverse_lookup(address: IpAddr) -> Result<Vec<String>, String> {
     let (config, options) = conf()?;
-    names(address, &config, options).await
+    reverse_lookup_with(address, &config, options).await
 }
 
-async fn names(
+async fn reverse_lookup_with(
     address: IpAddr,
     config: &ResolverConfig,
     options: ResolverOpts,
@@ -91,22 +92,22 @@ async fn names(
         let found = resolver.lookup(address, RecordType::PTR).await?;
         Ok(found.answers().iter().filter_map(name).collect())
     };
-    ask_each(question, config, options).await
+    query_staggered(question, config, options).await
 }
 
 /// Runs `query` against each name server with staggered starts. The first definitive response wins, even a negative
 /// one.
-async fn ask_each<T, F: Future<Output = Result<Vec<T>, NetError>>>(
-    question: impl Fn(TokioResolver) -> F,
+async fn query_staggered<T, F: Future<Output = Result<Vec<T>, NetError>>>(
+    query: impl Fn(TokioResolver) -> F,
     config: &ResolverConfig,
     mut options: ResolverOpts,
 ) -> Result<Vec<T>, String> {
     options.cache_size = 0;
     options.use_hosts_file = ResolveHosts::Never;
     options.ip_strategy = LookupIpStrategy::Ipv4AndIpv6;
-    options.timeout = options.timeout.min(ANSWER_MAX);
+    options.timeout = options.timeout.min(QUERY_TIMEOUT_MAX);
     let mut asked = FuturesUnordered::new();
-    let mut turn = Duration::ZERO;
+    let mut delay = Duration::ZERO;
     for server in config.name_servers() {
         let (domain, search) = (config.domain().cloned(), config.search().to_vec());
         let config = ResolverConfig::from_parts(domain, search, vec![server.clone()]);
@@ -114,12 +115,12 @@ async fn ask_each<T, F: Future<Output = Result<Vec<T>, NetError>>>(
         let mut builder = TokioResolver::builder_with_config(config, provider);
         *builder.options_mut() = options.clone();
         let resolver = builder.build().map_err(|e| e.to_string())?;
-        let answer = question(resolver);
+        let answer = query(resolver);
         asked.push(async move {
-            sleep(turn).await;
+            sleep(delay).await;
             answer.await
         });
-        turn += TURN;
+        delay += STAGGER_DELAY;
     }
     let mut why = "no name server is configured".to_owned();
     while let Some(answer) = asked.next().await {
@@ -181,7 +182,7 @@ mod tests {
         NameServerConfig::new(at.ip(), true, vec![udp])
     }
 
-    async fn found(
+    async fn resolve_to_string(
         text: &str,
         host: &str,
         servers: Vec<NameServerConfig>,
@@ -189,7 +190,7 @@ mod tests {
         let text = format!("nameserver 127.0.0.1\n{text}");
         let (conf, options) = parse_resolv_conf(text).unwrap();
         let conf = ResolverConfig::from_parts(None, conf.search().to_vec(), servers);
-        let found = addresses(host, &conf, options).await?;
+        let found = resolve_with(host, &conf, options).await?;
         Ok(format!("{found:?}"))
     }
 
@@ -206,12 +207,12 @@ mod tests {
         ] {
             let servers = vec![server(Some((pod, ip))).await];
             assert_eq!(
-                found(text, host, servers).await,
+                resolve_to_string(text, host, servers).await,
                 Ok("[10.0.0.7]".into()),
                 "{host}"
             );
         }
-        let away = found(text, "zk-1.peers", vec![server(Some((pod, ip))).await]).await;
+        let away = resolve_to_string(text, "zk-1.peers", vec![server(Some((pod, ip))).await]).await;
         assert!(away.is_err());
     }
 
@@ -220,7 +221,7 @@ mod tests {
         let ip = Ipv4Addr::new(10, 0, 0, 7);
         let servers = vec![server(None).await, server(Some(("zk.lan.", ip))).await];
         let conf = ResolverConfig::from_parts(None, vec![], servers);
-        let asked = |ip: Ipv4Addr| names(ip.into(), &conf, ResolverOpts::default());
+        let asked = |ip: Ipv4Addr| reverse_lookup_with(ip.into(), &conf, ResolverOpts::default());
         assert_eq!(asked(ip).await, Ok(vec!["zk.lan".to_owned()]));
         assert!(asked(Ipv4Addr::new(10, 0, 0, 8)).await.is_err());
     }
@@ -232,14 +233,20 @@ mod tests {
             server(Some(("zk.", inside))).await,
             server(Some(("zk.", outside))).await,
         ];
-        assert_eq!(found("", "zk", both).await, Ok("[10.0.0.1]".into()));
+        assert_eq!(
+            resolve_to_string("", "zk", both).await,
+            Ok("[10.0.0.1]".into())
+        );
         let start = Instant::now();
         let second = vec![server(None).await, server(Some(("zk.", outside))).await];
-        assert_eq!(found("", "zk", second).await, Ok("[192.0.2.1]".into()));
+        assert_eq!(
+            resolve_to_string("", "zk", second).await,
+            Ok("[192.0.2.1]".into())
+        );
         assert!(
-            start.elapsed() < ANSWER_MAX,
+            start.elapsed() < QUERY_TIMEOUT_MAX,
             "the silent one is not waited for"
         );
-        assert!(found("", "zk", vec![]).await.is_err());
+        assert!(resolve_to_string("", "zk", vec![]).await.is_err());
     }
 }

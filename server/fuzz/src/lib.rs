@@ -9,10 +9,10 @@
 //! is a separate package for coverage-guided fuzzing (`./run fuzz`).
 
 mod dir;
-mod noise;
+mod mutator;
 mod targets;
 
-pub use noise::Noise;
+pub use mutator::Mutator;
 
 /// A fuzz target: a decoder under test, and its seed corpus.
 #[derive(Debug, Clone, Copy)]

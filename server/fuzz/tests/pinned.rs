@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use zk_fuzz::{Noise, TARGETS};
+use zk_fuzz::{Mutator, TARGETS};
 
 /// Number of mutated inputs per target. Targets that create a directory take about 0.1 ms per input.
 const ROUNDS: usize = 3000;
@@ -36,7 +36,7 @@ fn seeds_are_well_formed_and_noise_is_taken() {
         for seed in &seeds {
             (target.run)(seed);
         }
-        let mut noise = Noise::new(1, seeds);
+        let mut noise = Mutator::new(1, seeds);
         for _ in 0..ROUNDS {
             (target.run)(&noise.input());
         }

@@ -6,13 +6,13 @@
 //! ```
 
 use crate::crypto::Key;
-use crate::error::Refused;
+use crate::error::KerberosError;
 
 const HEAD_LEN: usize = 16;
 
-const BY_ACCEPTOR: u8 = 1;
+const SENT_BY_ACCEPTOR: u8 = 1;
 const SEALED: u8 = 2;
-const BY_SUBKEY: u8 = 4;
+const ACCEPTOR_SUBKEY: u8 = 4;
 
 /// Maximum bytes after the header of a Wrap token. The payload is only the security layer choice and a user name.
 const MESSAGE_MAX: usize = 4096;
@@ -37,7 +37,7 @@ impl Side {
     fn flag(self) -> u8 {
         match self {
             Self::Initiator => 0,
-            Self::Acceptor => BY_ACCEPTOR,
+            Self::Acceptor => SENT_BY_ACCEPTOR,
         }
     }
 
@@ -56,14 +56,19 @@ pub(crate) struct Context {
     pub(crate) side: Side,
     pub(crate) key: Key,
     /// Whether `key` is a subkey that the acceptor chose (the `AcceptorSubkey` flag).
-    pub(crate) by_subkey: bool,
+    pub(crate) uses_acceptor_subkey: bool,
     /// The sequence number of the next outgoing token.
     pub(crate) sequence: u64,
 }
 
 impl Context {
     fn flags(&self, side: Side) -> u8 {
-        side.flag() | if self.by_subkey { BY_SUBKEY } else { 0 }
+        side.flag()
+            | if self.uses_acceptor_subkey {
+                ACCEPTOR_SUBKEY
+            } else {
+                0
+            }
     }
 
     /// Builds a signed, unencrypted Wrap token around `message`.
@@ -80,14 +85,25 @@ impl Context {
     }
 
     /// Verifies a Wrap token from the peer and returns its message.
-    pub(crate) fn unwrap(&self, token: &[u8]) -> Result<Vec<u8>, Refused> {
-        const WHAT: Refused = Refused::Damaged("the token behind the login");
+    pub(crate) fn unwrap(&self, token: &[u8]) -> Result<Vec<u8>, KerberosError> {
+        const WHAT: KerberosError = KerberosError::Malformed("the token behind the login");
         let (head, rest) = token.split_first_chunk::<HEAD_LEN>().ok_or(WHAT)?;
-        let [5, 4, flags, 0xff, len1, len2, turned1, turned2, number @ ..] = head else {
+        let [
+            5,
+            4,
+            flags,
+            0xff,
+            len1,
+            len2,
+            rotation1,
+            rotation2,
+            number @ ..,
+        ] = head
+        else {
             return Err(WHAT);
         };
         if flags & SEALED != 0 {
-            return Err(Refused::Layer);
+            return Err(KerberosError::UnsupportedLayer);
         }
         let side = self.side.other();
         let mac_len = usize::from(u16::from_be_bytes([*len1, *len2]));
@@ -96,14 +112,14 @@ impl Context {
         }
         let mut rest = rest.to_vec();
         if !rest.is_empty() {
-            let turned = usize::from(u16::from_be_bytes([*turned1, *turned2]));
-            let by = turned % rest.len();
+            let rotation = usize::from(u16::from_be_bytes([*rotation1, *rotation2]));
+            let by = rotation % rest.len();
             rest.rotate_left(by);
         }
         let checksum = rest.split_off(rest.len() - mac_len);
         let signed_head = [&[5, 4, *flags, 0xff, 0, 0, 0, 0][..], number].concat();
         let parts = [rest.as_slice(), &signed_head];
-        if !self.key.is_checksum(side.usage(), &parts, &checksum) {
+        if !self.key.verify_checksum(side.usage(), &parts, &checksum) {
             return Err(WHAT);
         }
         Ok(rest)
@@ -119,7 +135,7 @@ mod tests {
         [Side::Initiator, Side::Acceptor].map(|side| Context {
             side,
             key: Key::new(enctype, &vec![3; enctype.key_len()]).unwrap(),
-            by_subkey,
+            uses_acceptor_subkey: by_subkey,
             sequence: 7,
         })
     }

@@ -99,20 +99,20 @@ impl Enctype {
 
     fn mac(self, key: &[u8], parts: &[&[u8]]) -> Vec<u8> {
         match self {
-            Self::Aes128Sha1 | Self::Aes256Sha1 => tag(started::<Hmac<Sha1>>(key, parts)),
-            Self::Aes128Sha2 => tag(started::<Hmac<Sha256>>(key, parts)),
-            Self::Aes256Sha2 => tag(started::<Hmac<Sha384>>(key, parts)),
+            Self::Aes128Sha1 | Self::Aes256Sha1 => tag(hmac_over::<Hmac<Sha1>>(key, parts)),
+            Self::Aes128Sha2 => tag(hmac_over::<Hmac<Sha256>>(key, parts)),
+            Self::Aes256Sha2 => tag(hmac_over::<Hmac<Sha384>>(key, parts)),
         }
     }
 
     /// Verifies a truncated HMAC in constant time.
-    fn is_mac(self, key: &[u8], parts: &[&[u8]], mac: &[u8]) -> bool {
+    fn verify_mac(self, key: &[u8], parts: &[&[u8]], mac: &[u8]) -> bool {
         let right = match self {
             Self::Aes128Sha1 | Self::Aes256Sha1 => {
-                started::<Hmac<Sha1>>(key, parts).verify_truncated_left(mac)
+                hmac_over::<Hmac<Sha1>>(key, parts).verify_truncated_left(mac)
             }
-            Self::Aes128Sha2 => started::<Hmac<Sha256>>(key, parts).verify_truncated_left(mac),
-            Self::Aes256Sha2 => started::<Hmac<Sha384>>(key, parts).verify_truncated_left(mac),
+            Self::Aes128Sha2 => hmac_over::<Hmac<Sha256>>(key, parts).verify_truncated_left(mac),
+            Self::Aes256Sha2 => hmac_over::<Hmac<Sha384>>(key, parts).verify_truncated_left(mac),
         };
         mac.len() == self.mac_len() && right.is_ok()
     }
@@ -124,7 +124,7 @@ impl std::fmt::Display for Enctype {
     }
 }
 
-fn started<M: Mac + KeyInit>(key: &[u8], parts: &[&[u8]]) -> M {
+fn hmac_over<M: Mac + KeyInit>(key: &[u8], parts: &[&[u8]]) -> M {
     let mut mac = <M as KeyInit>::new_from_slice(key).expect("HMAC takes keys of any length");
     for part in parts {
         mac.update(part);
@@ -181,8 +181,8 @@ impl Key {
         let integrity = self.derive(usage, Purpose::Integrity);
         let over_plain = self.enctype.mac(&integrity, &[&data]);
         match self.enctype {
-            Enctype::Aes128Sha1 | Enctype::Aes128Sha2 => seal::<Aes128>(&key, &mut data),
-            Enctype::Aes256Sha1 | Enctype::Aes256Sha2 => seal::<Aes256>(&key, &mut data),
+            Enctype::Aes128Sha1 | Enctype::Aes128Sha2 => cts_encrypt::<Aes128>(&key, &mut data),
+            Enctype::Aes256Sha1 | Enctype::Aes256Sha2 => cts_encrypt::<Aes256>(&key, &mut data),
         }
         let mac = if self.enctype.is_sha2() {
             self.enctype.mac(&integrity, &[&[0; BLOCK_LEN], &data])
@@ -204,17 +204,17 @@ impl Key {
         }
         let integrity = self.derive(usage, Purpose::Integrity);
         let over_cipher = [&[0; BLOCK_LEN][..], cipher];
-        if self.enctype.is_sha2() && !self.enctype.is_mac(&integrity, &over_cipher, mac) {
+        if self.enctype.is_sha2() && !self.enctype.verify_mac(&integrity, &over_cipher, mac) {
             return None;
         }
         let key = self.derive(usage, Purpose::Encryption);
         // Zeroize the plaintext on drop: a decrypted ticket contains a session key.
         let mut data = Zeroizing::new(cipher.to_vec());
         match self.enctype {
-            Enctype::Aes128Sha1 | Enctype::Aes128Sha2 => open::<Aes128>(&key, &mut data),
-            Enctype::Aes256Sha1 | Enctype::Aes256Sha2 => open::<Aes256>(&key, &mut data),
+            Enctype::Aes128Sha1 | Enctype::Aes128Sha2 => cts_decrypt::<Aes128>(&key, &mut data),
+            Enctype::Aes256Sha1 | Enctype::Aes256Sha2 => cts_decrypt::<Aes256>(&key, &mut data),
         }
-        if !self.enctype.is_sha2() && !self.enctype.is_mac(&integrity, &[&data], mac) {
+        if !self.enctype.is_sha2() && !self.enctype.verify_mac(&integrity, &[&data], mac) {
             return None;
         }
         data.drain(..BLOCK_LEN);
@@ -230,25 +230,25 @@ impl Key {
     }
 
     /// Verifies the keyed checksum of the concatenated `parts` in constant time.
-    pub(crate) fn is_checksum(&self, usage: u32, parts: &[&[u8]], checksum: &[u8]) -> bool {
+    pub(crate) fn verify_checksum(&self, usage: u32, parts: &[&[u8]], checksum: &[u8]) -> bool {
         let key = self.derive(usage, Purpose::Checksum);
-        self.enctype.is_mac(&key, parts, checksum)
+        self.enctype.verify_mac(&key, parts, checksum)
     }
 
     fn derive(&self, usage: u32, purpose: Purpose) -> Zeroizing<Vec<u8>> {
         let [a, b, c, d] = usage.to_be_bytes();
         let constant = [a, b, c, d, purpose as u8];
         Zeroizing::new(match (self.enctype, purpose) {
-            (Enctype::Aes128Sha1, _) => chained::<Aes128>(&self.bytes, &constant, 16),
-            (Enctype::Aes256Sha1, _) => chained::<Aes256>(&self.bytes, &constant, 32),
-            (Enctype::Aes128Sha2, _) => self.hashed(&constant, 16),
-            (Enctype::Aes256Sha2, Purpose::Encryption) => self.hashed(&constant, 32),
-            (Enctype::Aes256Sha2, _) => self.hashed(&constant, 24),
+            (Enctype::Aes128Sha1, _) => derive_dk::<Aes128>(&self.bytes, &constant, 16),
+            (Enctype::Aes256Sha1, _) => derive_dk::<Aes256>(&self.bytes, &constant, 32),
+            (Enctype::Aes128Sha2, _) => self.derive_hmac_sha2(&constant, 16),
+            (Enctype::Aes256Sha2, Purpose::Encryption) => self.derive_hmac_sha2(&constant, 32),
+            (Enctype::Aes256Sha2, _) => self.derive_hmac_sha2(&constant, 24),
         })
     }
 
     /// The key derivation function KDF-HMAC-SHA2 (RFC 8009, section 3).
-    fn hashed(&self, constant: &[u8], len: u32) -> Vec<u8> {
+    fn derive_hmac_sha2(&self, constant: &[u8], len: u32) -> Vec<u8> {
         let bits = (len * 8).to_be_bytes();
         let parts: [&[u8]; 4] = [&[0, 0, 0, 1], constant, &[0], &bits];
         let mut key = self.enctype.mac(&self.bytes, &parts);
@@ -258,7 +258,7 @@ impl Key {
 }
 
 /// The key derivation function DK (RFC 3961, section 5.1).
-fn chained<C: KeyInit + BlockCipherEncrypt + BlockSizeUser<BlockSize = BlockSize>>(
+fn derive_dk<C: KeyInit + BlockCipherEncrypt + BlockSizeUser<BlockSize = BlockSize>>(
     key: &[u8],
     constant: &[u8],
     len: usize,
@@ -275,13 +275,13 @@ fn chained<C: KeyInit + BlockCipherEncrypt + BlockSizeUser<BlockSize = BlockSize
 
 type BlockSize = <Aes128 as BlockSizeUser>::BlockSize;
 
-fn seal<C: KeyInit + BlockCipherEncrypt>(key: &[u8], data: &mut [u8]) {
+fn cts_encrypt<C: KeyInit + BlockCipherEncrypt>(key: &[u8], data: &mut [u8]) {
     let mode = <CbcCs3<C> as KeyIvInit>::new_from_slices(key, &[0; BLOCK_LEN]);
     let mode = mode.expect("keys are as long as their type");
     mode.encrypt(data).expect("there is at least one block");
 }
 
-fn open<C: KeyInit + BlockCipherDecrypt>(key: &[u8], data: &mut [u8]) {
+fn cts_decrypt<C: KeyInit + BlockCipherDecrypt>(key: &[u8], data: &mut [u8]) {
     let mode = <CbcCs3<C> as KeyIvInit>::new_from_slices(key, &[0; BLOCK_LEN]);
     let mode = mode.expect("keys are as long as their type");
     mode.decrypt(data).expect("there is at least one block");
@@ -298,7 +298,7 @@ fn n_fold(text: &[u8]) -> [u8; BLOCK_LEN] {
     };
     // The repeated input must be exactly lcm(input length, block length) bytes long. A larger common multiple would
     // give another sum.
-    let blocks = text.len() / common_divisor(text.len(), BLOCK_LEN);
+    let blocks = text.len() / gcd(text.len(), BLOCK_LEN);
     let sum = (0..blocks).fold(0u128, |sum, block| {
         let first = block * BLOCK_LEN * 8;
         let number = (first..first + BLOCK_LEN * 8).fold(0, |number, at| (number << 1) | bit(at));
@@ -308,8 +308,8 @@ fn n_fold(text: &[u8]) -> [u8; BLOCK_LEN] {
     sum.to_be_bytes()
 }
 
-fn common_divisor(a: usize, b: usize) -> usize {
-    if b == 0 { a } else { common_divisor(b, a % b) }
+fn gcd(a: usize, b: usize) -> usize {
+    if b == 0 { a } else { gcd(b, a % b) }
 }
 
 #[cfg(test)]
@@ -403,10 +403,10 @@ mod tests {
                 }
             }
             let checksum = key(1).checksum(23, &[b"ab", b"c"]);
-            assert!(key(1).is_checksum(23, &[b"abc"], &checksum));
-            assert!(!key(1).is_checksum(23, &[b"abc"], &checksum[1..]));
-            assert!(!key(1).is_checksum(23, &[b"abc"], b""));
-            assert!(!key(1).is_checksum(24, &[b"abc"], &checksum));
+            assert!(key(1).verify_checksum(23, &[b"abc"], &checksum));
+            assert!(!key(1).verify_checksum(23, &[b"abc"], &checksum[1..]));
+            assert!(!key(1).verify_checksum(23, &[b"abc"], b""));
+            assert!(!key(1).verify_checksum(24, &[b"abc"], &checksum));
         }
     }
 }

@@ -4,7 +4,7 @@ use crate::crypto::Enctype;
 
 /// The reason why Kerberos authentication failed. Messages include a remedy where there is one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum KerberosError {
     /// The token is not a GSSAPI token of the Kerberos mechanism.
     #[error(
         "the token is not a Kerberos token of GSSAPI: the other side must log in with a Krb5LoginModule"
@@ -12,13 +12,13 @@ pub enum Refused {
     NotKerberos,
     /// The named part of a message cannot be decoded, decrypted or verified.
     #[error("{0} is damaged")]
-    Damaged(&'static str),
+    Malformed(&'static str),
     /// A ticket or key uses an unsupported encryption type.
     #[error(
         "{what} is encrypted with {}, which is not supported: let the KDC and the clients use AES \
          (aes256-cts-hmac-sha1-96)", Enctype::name_of(*number)
     )]
-    Enctype {
+    UnsupportedEnctype {
         /// The message part that uses the encryption type, such as "the ticket".
         what: &'static str,
         /// The IANA number of the encryption type.
@@ -49,7 +49,7 @@ pub enum Refused {
     },
     /// The ticket's start time is in the future, or its INVALID flag is set.
     #[error("the ticket of {client} is not valid yet: check the clocks")]
-    NotYet {
+    NotYetValid {
         /// The client principal in the ticket.
         client: String,
     },
@@ -69,17 +69,17 @@ pub enum Refused {
     Replayed(String),
     /// The replay cache is full, so no more logins can be accepted for now.
     #[error("too many logins within {} s", 2 * crate::CLOCK_SKEW.as_secs())]
-    TooMany,
+    ReplayCacheFull,
     /// The authenticator and the ticket name different clients.
     #[error("the ticket belongs to another principal")]
-    NotTheOwner,
+    ClientMismatch,
     /// The principal cannot be written as an unambiguous ACL id.
     #[error(
         "an ACL cannot contain this principal: it has more than two parts, an empty part, or a part with / or \
          @"
     )]
-    Name,
+    InvalidName,
     /// The peer requires a SASL security layer (integrity or confidentiality), which is not supported.
     #[error("the client asked for a protection layer, which is not supported")]
-    Layer,
+    UnsupportedLayer,
 }

@@ -4,7 +4,7 @@
 use der::asn1::AnyRef;
 use der::{Decode, Encode, Tag, TagNumber, Tagged};
 
-use crate::error::Refused;
+use crate::error::KerberosError;
 
 /// The DER encoding of the Kerberos mechanism OID, 1.2.840.113554.1.2.2.
 const KERBEROS: [u8; 11] = [
@@ -19,23 +19,23 @@ const FRAME: Tag = Tag::Application {
 /// The token id (`TOK_ID`), which identifies the Kerberos message inside a GSSAPI token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u16)]
-pub(crate) enum Kind {
+pub(crate) enum TokenId {
     ApReq = 0x0100,
     ApRep = 0x0200,
 }
 
 /// Strips the GSSAPI framing from a token of the expected kind and returns the Kerberos message.
-pub(crate) fn opened(token: &[u8], kind: Kind) -> Result<&[u8], Refused> {
-    let frame = AnyRef::from_der(token).map_err(|_| Refused::NotKerberos)?;
+pub(crate) fn decode_token(token: &[u8], kind: TokenId) -> Result<&[u8], KerberosError> {
+    let frame = AnyRef::from_der(token).map_err(|_| KerberosError::NotKerberos)?;
     let inner = Some(frame).filter(|frame| frame.tag() == FRAME);
     inner
         .and_then(|frame| frame.value().strip_prefix(&KERBEROS))
         .and_then(|rest| rest.strip_prefix(&(kind as u16).to_be_bytes()))
-        .ok_or(Refused::NotKerberos)
+        .ok_or(KerberosError::NotKerberos)
 }
 
 /// Wraps a Kerberos message in GSSAPI framing.
-pub(crate) fn framed(kind: Kind, message: &[u8]) -> Vec<u8> {
+pub(crate) fn encode_token(kind: TokenId, message: &[u8]) -> Vec<u8> {
     let inner = [&KERBEROS[..], &(kind as u16).to_be_bytes()[..], message].concat();
     let frame = AnyRef::new(FRAME, &inner).and_then(|frame| frame.to_der());
     frame.expect("messages are short")
@@ -47,16 +47,22 @@ mod tests {
 
     #[test]
     fn only_whole_tokens_of_kerberos_are_opened() {
-        let token = framed(Kind::ApReq, b"message");
+        let token = encode_token(TokenId::ApReq, b"message");
         assert_eq!(token[..3], [0x60, 20, 0x06]);
-        assert_eq!(opened(&token, Kind::ApReq), Ok(&b"message"[..]));
-        assert_eq!(opened(&token, Kind::ApRep), Err(Refused::NotKerberos));
+        assert_eq!(decode_token(&token, TokenId::ApReq), Ok(&b"message"[..]));
+        assert_eq!(
+            decode_token(&token, TokenId::ApRep),
+            Err(KerberosError::NotKerberos)
+        );
         for len in 0..token.len() {
-            assert!(opened(&token[..len], Kind::ApReq).is_err(), "{len}");
+            assert!(
+                decode_token(&token[..len], TokenId::ApReq).is_err(),
+                "{len}"
+            );
         }
         let longer = [&token[..], b"x"].concat();
-        assert!(opened(&longer, Kind::ApReq).is_err());
-        let long = framed(Kind::ApRep, &[7; 70_000]);
-        assert_eq!(opened(&long, Kind::ApRep), Ok(&[7; 70_000][..]));
+        assert!(decode_token(&longer, TokenId::ApReq).is_err());
+        let long = encode_token(TokenId::ApRep, &[7; 70_000]);
+        assert_eq!(decode_token(&long, TokenId::ApRep), Ok(&[7; 70_000][..]));
     }
 }

@@ -4,27 +4,27 @@ use std::time::Duration;
 
 use der::asn1::{AnyRef, BitStringRef};
 
-use crate::acceptor::{GSS_CHECKSUM, NO_LAYER, WANTS_PROOF};
+use crate::acceptor::{GSS_CHECKSUM, GSS_MUTUAL_FLAG, NO_SECURITY_LAYER};
 use crate::context::{Context, Side};
 use crate::crypto::{CONFOUNDER_LEN, Key};
-use crate::error::Refused;
-use crate::gss::{Kind, framed, opened};
-use crate::kdc::{Credential, TICKET, at, octets};
+use crate::error::KerberosError;
+use crate::gss::{TokenId, decode_token, encode_token};
+use crate::kdc::{Credential, TICKET, kerberos_time, octets};
 use crate::messages::{
-    ApRep, ApReq, Authenticator, Checksum, EncApRepPart, Encrypted, Name, Text, VERSION, decoded,
-    encoded, tags, usages,
+    ApRep, ApReq, Authenticator, Checksum, EncApRepPart, Encrypted, KerberosString, Name, VERSION,
+    decode_message, encode_message, tags, usages,
 };
 use crate::principal::Principal;
 
 /// `GSS_C_INTEG_FLAG`: the initiator requests support for signed messages.
-const SIGNED: u32 = 32;
+const GSS_INTEG_FLAG: u32 = 32;
 
 /// The AP-REQ options with only `mutual-required` set, which asks the acceptor for an AP-REP.
-const WANTS_ANSWER: [u8; 4] = [0x20, 0, 0, 0];
+const MUTUAL_REQUIRED: [u8; 4] = [0x20, 0, 0, 0];
 
 /// The initiator's state in a GSSAPI handshake.
 #[derive(Debug)]
-pub struct Connecting {
+pub struct Initiator {
     key: Key,
     made_at: Duration,
     sequence: u32,
@@ -42,12 +42,12 @@ pub fn connect(
     now: Duration,
     confounder: [u8; CONFOUNDER_LEN],
     number: [u8; 4],
-) -> (Connecting, Vec<u8>) {
+) -> (Initiator, Vec<u8>) {
     // Clear the top bits, because some implementations read the sequence number as signed.
     let sequence = u32::from_be_bytes(number) >> 2;
-    let shown = authenticator(&credential.client, now, sequence);
-    let token = request(credential, &shown, confounder);
-    let connecting = Connecting {
+    let plain_authenticator = authenticator(&credential.client, now, sequence);
+    let token = request(credential, &plain_authenticator, confounder);
+    let connecting = Initiator {
         key: credential.key.clone(),
         made_at: Duration::from_micros(u64::try_from(now.as_micros()).unwrap_or(0)),
         sequence,
@@ -58,26 +58,26 @@ pub fn connect(
 
 /// Encodes a plaintext authenticator with the client's name, the current time and the GSSAPI flags.
 pub(crate) fn authenticator(shown_by: &Principal, now: Duration, sequence: u32) -> Vec<u8> {
-    let flags = (WANTS_PROOF | SIGNED).to_le_bytes();
+    let flags = (GSS_MUTUAL_FLAG | GSS_INTEG_FLAG).to_le_bytes();
     let checksum = [&[16, 0, 0, 0], &[0; 16][..], &flags].concat();
     let authenticator = Authenticator {
         version: VERSION,
-        realm: Text(shown_by.realm.clone()),
+        realm: KerberosString(shown_by.realm.clone()),
         client: Name {
             kind: 1,
-            parts: shown_by.parts.iter().cloned().map(Text).collect(),
+            parts: shown_by.parts.iter().cloned().map(KerberosString).collect(),
         },
         checksum: Some(Checksum {
             kind: GSS_CHECKSUM,
             bytes: octets(&checksum),
         }),
         micros: i32::try_from(now.subsec_micros()).unwrap_or(0),
-        time: at(now),
+        time: kerberos_time(now),
         subkey: None,
         sequence: Some(sequence.into()),
         authorization: None,
     };
-    encoded(tags::AUTHENTICATOR, &authenticator)
+    encode_message(tags::AUTHENTICATOR, &authenticator)
 }
 
 /// Builds the AP-REQ token from a ticket and a plaintext authenticator, which is encrypted with the session key.
@@ -91,7 +91,7 @@ pub(crate) fn request(
     let request = ApReq {
         version: VERSION,
         kind: tags::number(tags::AP_REQ),
-        options: BitStringRef::from_bytes(&WANTS_ANSWER).expect("it is short"),
+        options: BitStringRef::from_bytes(&MUTUAL_REQUIRED).expect("it is short"),
         ticket: AnyRef::new(TICKET, &credential.ticket).expect("it came in a message"),
         authenticator: Encrypted {
             enctype: key.enctype().number(),
@@ -99,37 +99,38 @@ pub(crate) fn request(
             cipher: octets(&cipher),
         },
     };
-    framed(Kind::ApReq, &encoded(tags::AP_REQ, &request))
+    encode_token(TokenId::ApReq, &encode_message(tags::AP_REQ, &request))
 }
 
-impl Connecting {
+impl Initiator {
     /// Processes a token from the acceptor (the AP-REP, then the security layer offer) and returns the reply.
     ///
     /// # Errors
     /// Fails if a token cannot be verified, or if the acceptor requires a security layer.
-    pub fn answer(&mut self, token: &[u8]) -> Result<Vec<u8>, Refused> {
+    pub fn step(&mut self, token: &[u8]) -> Result<Vec<u8>, KerberosError> {
         if let Some(context) = &mut self.context {
             let offered = context.unwrap(token)?;
             let layers = offered.first().copied().unwrap_or(0);
-            let [plain, ..] = NO_LAYER;
-            if layers & plain == 0 || offered.len() != NO_LAYER.len() {
-                return Err(Refused::Layer);
+            let [plain, ..] = NO_SECURITY_LAYER;
+            if layers & plain == 0 || offered.len() != NO_SECURITY_LAYER.len() {
+                return Err(KerberosError::UnsupportedLayer);
             }
-            return Ok(context.wrap(&NO_LAYER));
+            return Ok(context.wrap(&NO_SECURITY_LAYER));
         }
         const WHAT: &str = "the other side's proof";
-        let reply: ApRep = decoded(tags::AP_REP, opened(token, Kind::ApRep)?, WHAT)?;
-        let plain = reply.part.open(&self.key, usages::AP_REP, WHAT)?;
-        let part: EncApRepPart = decoded(tags::ENC_AP_REP_PART, &plain, WHAT)?;
+        let reply: ApRep =
+            decode_message(tags::AP_REP, decode_token(token, TokenId::ApRep)?, WHAT)?;
+        let plain = reply.part.decrypt(&self.key, usages::AP_REP, WHAT)?;
+        let part: EncApRepPart = decode_message(tags::ENC_AP_REP_PART, &plain, WHAT)?;
         let micros = u64::try_from(part.micros).unwrap_or(0);
         if part.time.to_unix_duration() + Duration::from_micros(micros) != self.made_at {
-            return Err(Refused::Damaged(WHAT));
+            return Err(KerberosError::Malformed(WHAT));
         }
         let subkey = part.subkey.as_ref().map(|key| key.key("the session"));
         let subkey = subkey.transpose()?;
         self.context = Some(Context {
             side: Side::Initiator,
-            by_subkey: subkey.is_some(),
+            uses_acceptor_subkey: subkey.is_some(),
             key: subkey.unwrap_or_else(|| self.key.clone()),
             sequence: self.sequence.into(),
         });
@@ -138,7 +139,7 @@ impl Connecting {
 
     /// Whether the acceptor has authenticated itself with a valid AP-REP.
     #[must_use]
-    pub fn is_proven(&self) -> bool {
+    pub fn is_acceptor_authenticated(&self) -> bool {
         self.context.is_some()
     }
 }

@@ -9,18 +9,19 @@ use der::asn1::{AnyRef, BitStringRef, GeneralizedTime, OctetStringRef};
 use der::{Encode, Sequence, Tag, Tagged};
 
 use crate::crypto::{CONFOUNDER_LEN, Enctype, Key};
-use crate::error::Refused;
+use crate::error::KerberosError;
 use crate::keytab::Keytab;
 use crate::messages::{
-    Encrypted, EncryptionKey, Name, Text, VERSION, decoded, encoded, tags, usages,
+    Encrypted, EncryptionKey, KerberosString, Name, VERSION, decode_message, encode_message, tags,
+    usages,
 };
 use crate::principal::Principal;
 
 /// Maximum length of a KDC reply in bytes.
-pub const ANSWER_LEN_MAX: usize = 256 * 1024;
+pub const KDC_REPLY_LEN_MAX: usize = 256 * 1024;
 
 /// The pre-authentication type `PA-ENC-TIMESTAMP`: a timestamp encrypted with the client's key.
-const ENCRYPTED_TIME: i32 = 2;
+const PA_ENC_TIMESTAMP: i32 = 2;
 
 /// The error code `KDC_ERR_SVC_UNAVAILABLE`.
 const SVC_UNAVAILABLE: i32 = 29;
@@ -31,16 +32,16 @@ const SERVICE: i32 = 3;
 
 /// The reason why no ticket could be obtained from a KDC.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NoTicket {
+pub enum TicketError {
     /// The KDC rejected the request with a KRB-ERROR.
-    #[error("the KDC refused to give {client} a ticket for {service}: {why}")]
+    #[error("the KDC refused to give {client} a ticket for {service}: {reason}")]
     Refused {
         /// The principal that requested the ticket.
         client: String,
         /// The service principal that the ticket was requested for.
         service: String,
         /// An explanation and remedy, followed by the KDC's error code and text.
-        why: String,
+        reason: String,
     },
     /// The KDC returned `KDC_ERR_SVC_UNAVAILABLE`. Another KDC may succeed.
     #[error("the KDC is unavailable")]
@@ -50,7 +51,7 @@ pub enum NoTicket {
     NoKey(String),
     /// The KDC's reply cannot be decoded or decrypted, or does not match the request.
     #[error("cannot read the answer of the KDC: {0}")]
-    Answer(#[from] Refused),
+    InvalidReply(#[from] KerberosError),
 }
 
 /// A service ticket with its client principal, session key and expiry time.
@@ -66,7 +67,7 @@ pub struct Credential {
 
 /// An AS-REQ for a KDC, with the state needed to verify the reply.
 #[derive(Debug)]
-pub struct Question<'a> {
+pub struct TicketRequest<'a> {
     client: &'a Principal,
     service: &'a Principal,
     keytab: &'a Keytab,
@@ -76,7 +77,7 @@ pub struct Question<'a> {
 }
 
 #[derive(Sequence)]
-struct Proof<'a> {
+struct PaData<'a> {
     #[asn1(context_specific = "1")]
     kind: i32,
     #[asn1(context_specific = "2")]
@@ -98,7 +99,7 @@ struct Body<'a> {
     #[asn1(context_specific = "1")]
     client: Name,
     #[asn1(context_specific = "2")]
-    realm: Text,
+    realm: KerberosString,
     #[asn1(context_specific = "3")]
     service: Name,
     #[asn1(context_specific = "5")]
@@ -116,7 +117,7 @@ struct AsReq<'a> {
     #[asn1(context_specific = "2")]
     kind: i32,
     #[asn1(context_specific = "3")]
-    proofs: Vec<Proof<'a>>,
+    padata: Vec<PaData<'a>>,
     #[asn1(context_specific = "4")]
     body: Body<'a>,
 }
@@ -128,9 +129,9 @@ struct AsRep<'a> {
     #[asn1(context_specific = "1")]
     kind: i32,
     #[asn1(context_specific = "2", optional = "true")]
-    hints: Option<AnyRef<'a>>,
+    padata: Option<AnyRef<'a>>,
     #[asn1(context_specific = "3")]
-    realm: Text,
+    realm: KerberosString,
     #[asn1(context_specific = "4")]
     client: Name,
     #[asn1(context_specific = "5")]
@@ -160,13 +161,13 @@ struct EncKdcRepPart<'a> {
     #[asn1(context_specific = "8", optional = "true")]
     renew_till: Option<GeneralizedTime>,
     #[asn1(context_specific = "9")]
-    realm: Text,
+    realm: KerberosString,
     #[asn1(context_specific = "10")]
     service: Name,
     #[asn1(context_specific = "11", optional = "true")]
     addresses: Option<AnyRef<'a>>,
     #[asn1(context_specific = "12", optional = "true")]
-    hints: Option<AnyRef<'a>>,
+    padata: Option<AnyRef<'a>>,
 }
 
 #[derive(Sequence)]
@@ -186,25 +187,30 @@ struct KrbError<'a> {
     #[asn1(context_specific = "6")]
     code: i32,
     #[asn1(context_specific = "7", optional = "true")]
-    client_realm: Option<Text>,
+    client_realm: Option<KerberosString>,
     #[asn1(context_specific = "8", optional = "true")]
     client: Option<Name>,
     #[asn1(context_specific = "9")]
-    realm: Text,
+    realm: KerberosString,
     #[asn1(context_specific = "10")]
     service: Name,
     #[asn1(context_specific = "11", optional = "true")]
-    text: Option<Text>,
+    text: Option<KerberosString>,
     #[asn1(context_specific = "12", optional = "true")]
     data: Option<AnyRef<'a>>,
 }
 
 fn name(kind: i32, principal: &Principal) -> Name {
-    let parts = principal.parts.iter().cloned().map(Text).collect();
+    let parts = principal
+        .parts
+        .iter()
+        .cloned()
+        .map(KerberosString)
+        .collect();
     Name { kind, parts }
 }
 
-impl<'a> Question<'a> {
+impl<'a> TicketRequest<'a> {
     /// Builds a request for a ticket that lets `client` authenticate to `service`.
     ///
     /// `now` is the time since the Unix epoch. `confounder` and `nonce` must be fresh random bytes.
@@ -218,14 +224,14 @@ impl<'a> Question<'a> {
         now: Duration,
         confounder: [u8; CONFOUNDER_LEN],
         nonce: [u8; 4],
-    ) -> Result<Self, NoTicket> {
+    ) -> Result<Self, TicketError> {
         let enctypes = keytab.enctypes(client);
-        let no_key = || NoTicket::NoKey(client.to_string());
+        let no_key = || TicketError::NoKey(client.to_string());
         let enctype = enctypes.first().ok_or_else(no_key)?;
         let keys = keytab.keys(client, *enctype, 0);
         let key = keys.first().ok_or_else(no_key)?;
         let time = EncryptedTime {
-            time: at(now),
+            time: kerberos_time(now),
             micros: i32::try_from(now.subsec_micros()).ok(),
         };
         let time = time.to_der().expect("it is short");
@@ -240,17 +246,17 @@ impl<'a> Question<'a> {
         let request = AsReq {
             version: VERSION,
             kind: tags::number(tags::AS_REQ),
-            proofs: vec![Proof {
-                kind: ENCRYPTED_TIME,
+            padata: vec![PaData {
+                kind: PA_ENC_TIMESTAMP,
                 value: octets(&sealed),
             }],
             body: Body {
                 options: BitStringRef::from_bytes(&[0; 4]).expect("it is short"),
                 client: name(USER, client),
-                realm: Text(client.realm.clone()),
+                realm: KerberosString(client.realm.clone()),
                 service: name(SERVICE, service),
                 // An end time of zero requests the longest lifetime that the KDC allows.
-                till: at(Duration::ZERO),
+                till: kerberos_time(Duration::ZERO),
                 nonce,
                 enctypes: enctypes.iter().map(|enctype| enctype.number()).collect(),
             },
@@ -260,7 +266,7 @@ impl<'a> Question<'a> {
             service,
             keytab,
             nonce,
-            message: encoded(tags::AS_REQ, &request),
+            message: encode_message(tags::AS_REQ, &request),
         })
     }
 
@@ -268,37 +274,38 @@ impl<'a> Question<'a> {
     ///
     /// # Errors
     /// Fails if the KDC returned an error, or if the reply is malformed or does not match this request.
-    pub fn answered(&self, answer: &[u8]) -> Result<Credential, NoTicket> {
+    pub fn parse_reply(&self, answer: &[u8]) -> Result<Credential, TicketError> {
         const WHAT: &str = "the ticket";
-        if let Ok(error) = decoded::<KrbError>(tags::KRB_ERROR, answer, WHAT) {
+        if let Ok(error) = decode_message::<KrbError>(tags::KRB_ERROR, answer, WHAT) {
             if error.code == SVC_UNAVAILABLE {
-                return Err(NoTicket::Unavailable);
+                return Err(TicketError::Unavailable);
             }
-            return Err(NoTicket::Refused {
+            return Err(TicketError::Refused {
                 client: self.client.to_string(),
                 service: self.service.to_string(),
-                why: explained(&error),
+                reason: describe_error(&error),
             });
         }
-        let reply: AsRep = decoded(tags::AS_REP, answer, WHAT)?;
+        let reply: AsRep = decode_message(tags::AS_REP, answer, WHAT)?;
         let (what, number) = (WHAT, reply.part.enctype);
-        let enctype = Enctype::from_number(number).ok_or(Refused::Enctype { what, number })?;
+        let enctype = Enctype::from_number(number)
+            .ok_or(KerberosError::UnsupportedEnctype { what, number })?;
         let kvno = reply.part.kvno.and_then(|kvno| u32::try_from(kvno).ok());
         let keys = self.keytab.keys(self.client, enctype, kvno.unwrap_or(0));
         let opened = keys.iter().find_map(|key| {
-            let plain = reply.part.open(key, usages::AS_REP, WHAT);
+            let plain = reply.part.decrypt(key, usages::AS_REP, WHAT);
             plain.ok()
         });
-        let opened = opened.ok_or(Refused::Damaged(WHAT))?;
+        let opened = opened.ok_or(KerberosError::Malformed(WHAT))?;
         // Some KDCs tag this part as `EncTGSRepPart` even in an AS-REP (RFC 4120, section 5.4.2).
-        let part: EncKdcRepPart = decoded(tags::ENC_AS_REP_PART, &opened, WHAT)
-            .or_else(|_| decoded(tags::ENC_TGS_REP_PART, &opened, WHAT))?;
-        let is_ours = part.nonce == self.nonce
+        let part: EncKdcRepPart = decode_message(tags::ENC_AS_REP_PART, &opened, WHAT)
+            .or_else(|_| decode_message(tags::ENC_TGS_REP_PART, &opened, WHAT))?;
+        let matches_request = part.nonce == self.nonce
             && part.service.principal(&part.realm)? == *self.service
             && reply.client.principal(&reply.realm)? == *self.client
             && reply.ticket.tag() == TICKET;
-        if !is_ours {
-            return Err(Refused::Damaged(WHAT).into());
+        if !matches_request {
+            return Err(KerberosError::Malformed(WHAT).into());
         }
         Ok(Credential {
             client: self.client.clone(),
@@ -315,7 +322,7 @@ pub(crate) const TICKET: Tag = Tag::Application {
     number: tags::TICKET,
 };
 
-pub(crate) fn at(time: Duration) -> GeneralizedTime {
+pub(crate) fn kerberos_time(time: Duration) -> GeneralizedTime {
     let seconds = Duration::from_secs(time.as_secs());
     GeneralizedTime::from_unix_duration(seconds).expect("it is before the year 10000")
 }
@@ -325,7 +332,7 @@ pub(crate) fn octets(bytes: &[u8]) -> &OctetStringRef {
 }
 
 /// Explains a KDC error code and suggests a remedy (RFC 4120, section 7.5.9).
-fn explained(error: &KrbError) -> String {
+fn describe_error(error: &KrbError) -> String {
     let why = match error.code {
         6 => "the KDC does not know the client: create the principal",
         7 => "the KDC does not know the service: create the principal, or correct the host name",
@@ -358,11 +365,11 @@ mod tests {
         let file = keytab(&[keytab_entry(&client, 1, 18, &[1; 32])]);
         let keys = Keytab::read(&file).unwrap();
         let now = Duration::from_secs(1_700_000_000);
-        let ask = |client| Question::new(client, &service, &keys, now, [1; 16], [2; 4]);
+        let ask = |client| TicketRequest::new(client, &service, &keys, now, [1; 16], [2; 4]);
         let none = ask(&service).err();
-        assert_eq!(none, Some(NoTicket::NoKey("zkquorum/h2@R".to_owned())));
+        assert_eq!(none, Some(TicketError::NoKey("zkquorum/h2@R".to_owned())));
         let question = ask(&client).unwrap();
-        let asked: AsReq = decoded(tags::AS_REQ, &question.message, "it").unwrap();
+        let asked: AsReq = decode_message(tags::AS_REQ, &question.message, "it").unwrap();
         assert_eq!(asked.body.service, name(SERVICE, &service));
         assert_eq!(asked.body.enctypes, [18]);
         let error = KrbError {
@@ -370,27 +377,27 @@ mod tests {
             kind: 30,
             client_time: None,
             client_micros: None,
-            server_time: at(now),
+            server_time: kerberos_time(now),
             server_micros: 0,
             code: 24,
             client_realm: None,
             client: None,
-            realm: Text("R".to_owned()),
+            realm: KerberosString("R".to_owned()),
             service: name(SERVICE, &service),
-            text: Some(Text("PREAUTH_FAILED\0".to_owned())),
+            text: Some(KerberosString("PREAUTH_FAILED\0".to_owned())),
             data: None,
         };
-        let answer = encoded(tags::KRB_ERROR, &error);
-        let why = question.answered(&answer).unwrap_err().to_string();
+        let answer = encode_message(tags::KRB_ERROR, &error);
+        let why = question.parse_reply(&answer).unwrap_err().to_string();
         assert!(
             why.contains("learner/h1@R") && why.contains("export the keytab again"),
             "{why}"
         );
         for len in 0..answer.len() {
-            assert!(question.answered(&answer[..len]).is_err(), "{len}");
+            assert!(question.parse_reply(&answer[..len]).is_err(), "{len}");
         }
         // An AS-REQ that is echoed back must not be accepted as a reply.
-        assert!(question.answered(&question.message).is_err());
+        assert!(question.parse_reply(&question.message).is_err());
         assert!(AsRep::from_der(&question.message).is_err());
     }
 }

@@ -34,7 +34,7 @@ pub struct Keytab {
 pub enum BadKeytab {
     /// The file does not start with the keytab magic number.
     #[error("it is not a keytab; export one with ktadd (MIT) or ktpass (Active Directory)")]
-    NotOne,
+    NotAKeytab,
     /// The file is truncated or has a malformed entry.
     #[error("it is incomplete or damaged; export it again")]
     Damaged,
@@ -42,7 +42,7 @@ pub enum BadKeytab {
     #[error(
         "it has no key of {wanted}, only of {found}: correct principal= or export the right keytab"
     )]
-    NotThere {
+    PrincipalNotFound {
         /// The requested principal.
         wanted: String,
         /// Up to five of the principals in the keytab, separated by commas.
@@ -53,7 +53,7 @@ pub enum BadKeytab {
         "all its keys of {principal} have the type {enctypes}, which is not supported: export it again with \
          -e aes256-cts-hmac-sha1-96:normal"
     )]
-    Enctypes {
+    UnsupportedEnctypes {
         /// The principal that the keys are for.
         principal: String,
         /// The names of the unsupported encryption types, separated by commas.
@@ -67,7 +67,7 @@ impl Keytab {
     /// # Errors
     /// Fails if the file is not a keytab, or is truncated or malformed.
     pub fn read(file: &[u8]) -> Result<Self, BadKeytab> {
-        let mut rest = file.strip_prefix(&[5, 2]).ok_or(BadKeytab::NotOne)?;
+        let mut rest = file.strip_prefix(&[5, 2]).ok_or(BadKeytab::NotAKeytab)?;
         let mut entries = Vec::new();
         while !rest.is_empty() {
             let len = i32::from_be_bytes(take(&mut rest).ok_or(BadKeytab::Damaged)?);
@@ -90,7 +90,7 @@ impl Keytab {
     /// # Errors
     /// Fails if the principal has no key, or only keys of unsupported types.
     pub fn check(&self, principal: &Principal) -> Result<(), BadKeytab> {
-        let own: Vec<&Entry> = self.of(principal).collect();
+        let own: Vec<&Entry> = self.entries_for(principal).collect();
         if own.iter().any(|entry| entry.key.is_some()) {
             return Ok(());
         }
@@ -103,7 +103,7 @@ impl Keytab {
         if own.is_empty() {
             let all = self.entries.iter();
             let found = listed(all.map(|entry| entry.principal.to_string()).collect());
-            return Err(BadKeytab::NotThere {
+            return Err(BadKeytab::PrincipalNotFound {
                 wanted: principal.to_string(),
                 found: Some(found)
                     .filter(|f| !f.is_empty())
@@ -111,7 +111,7 @@ impl Keytab {
             });
         }
         let enctypes = own.iter().map(|entry| Enctype::name_of(entry.enctype));
-        Err(BadKeytab::Enctypes {
+        Err(BadKeytab::UnsupportedEnctypes {
             principal: principal.to_string(),
             enctypes: listed(enctypes.collect()),
         })
@@ -122,16 +122,16 @@ impl Keytab {
         self.entries.iter().map(|entry| &entry.principal)
     }
 
-    fn of<'a>(&'a self, principal: &Principal) -> impl Iterator<Item = &'a Entry> {
+    fn entries_for<'a>(&'a self, principal: &Principal) -> impl Iterator<Item = &'a Entry> {
         let all = self.entries.iter();
         all.filter(move |entry| entry.principal == *principal)
     }
 
     /// Returns the supported encryption types of the principal's newest key version, most preferred first.
     pub(crate) fn enctypes(&self, principal: &Principal) -> Vec<Enctype> {
-        let newest = self.of(principal).map(|entry| entry.kvno).max();
+        let newest = self.entries_for(principal).map(|entry| entry.kvno).max();
         let keys = self
-            .of(principal)
+            .entries_for(principal)
             .filter(|entry| Some(entry.kvno) == newest);
         let enctypes = keys.filter_map(|entry| Some(entry.key.as_ref()?.enctype()));
         let mut enctypes: Vec<Enctype> = enctypes.collect();
@@ -145,7 +145,7 @@ impl Keytab {
     /// given.
     pub(crate) fn keys(&self, principal: &Principal, enctype: Enctype, kvno: u32) -> Vec<&Key> {
         let mut found: Vec<(u32, &Key)> = self
-            .of(principal)
+            .entries_for(principal)
             .filter_map(|entry| Some((entry.kvno, entry.key.as_ref()?)))
             .filter(|(_, key)| key.enctype() == enctype)
             .collect();
@@ -160,7 +160,7 @@ fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
     Some(*taken)
 }
 
-fn counted<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+fn take_length_prefixed<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let len = usize::from(u16::from_be_bytes(take(rest)?));
     let (taken, behind) = rest.split_at_checked(len)?;
     *rest = behind;
@@ -168,7 +168,7 @@ fn counted<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 }
 
 fn text(rest: &mut &[u8]) -> Option<String> {
-    Some(String::from_utf8_lossy(counted(rest)?).into_owned())
+    Some(String::from_utf8_lossy(take_length_prefixed(rest)?).into_owned())
 }
 
 fn entry(record: &[u8]) -> Option<Entry> {
@@ -180,7 +180,7 @@ fn entry(record: &[u8]) -> Option<Entry> {
     let _kind_and_time: [u8; 8] = take(&mut rest)?;
     let [short] = take(&mut rest)?;
     let enctype = i32::from(u16::from_be_bytes(take(&mut rest)?));
-    let bytes = counted(&mut rest)?;
+    let bytes = take_length_prefixed(&mut rest)?;
     let long = take(&mut rest).map(u32::from_be_bytes);
     let key = Enctype::from_number(enctype).and_then(|enctype| Key::new(enctype, bytes));
     Some(Entry {

@@ -33,15 +33,15 @@ mod replay;
 #[cfg(any(test, feature = "made-up"))]
 pub mod testing;
 
-pub use acceptor::{Accepted, Answer, Service, accept};
+pub use acceptor::{AcceptStep, Accepted, Service, accept};
 pub use crypto::{CONFOUNDER_LEN, Enctype};
-pub use error::Refused;
-pub use initiator::{Connecting, connect};
-pub use kdc::{ANSWER_LEN_MAX, Credential, NoTicket, Question};
+pub use error::KerberosError;
+pub use initiator::{Initiator, connect};
+pub use kdc::{Credential, KDC_REPLY_LEN_MAX, TicketError, TicketRequest};
 pub use keytab::{BadKeytab, KEYTAB_LEN_MAX, Keytab};
 pub use names::{BadRules, NameRules};
 pub use principal::{BadPrincipal, Principal};
-pub use replay::Replays;
+pub use replay::ReplayCache;
 
 /// Maximum tolerated clock difference when checking tickets and authenticators.
 pub const CLOCK_SKEW: std::time::Duration = std::time::Duration::from_secs(5 * 60);

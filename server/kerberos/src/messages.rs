@@ -8,7 +8,7 @@ use der::{SliceReader, Tag, TagMode, TagNumber, Writer};
 use zeroize::Zeroizing;
 
 use crate::crypto::{CONFOUNDER_LEN, Enctype, Key};
-use crate::error::Refused;
+use crate::error::KerberosError;
 use crate::principal::Principal;
 
 /// The Kerberos protocol version number (`pvno`).
@@ -48,13 +48,13 @@ pub(crate) mod usages {
 /// A `KerberosString`: a name component or realm. It is tagged `GeneralString`, but read as UTF-8 without that type's
 /// character set rules.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Text(pub(crate) String);
+pub(crate) struct KerberosString(pub(crate) String);
 
-impl FixedTag for Text {
+impl FixedTag for KerberosString {
     const TAG: Tag = Tag::GeneralString;
 }
 
-impl<'a> DecodeValue<'a> for Text {
+impl<'a> DecodeValue<'a> for KerberosString {
     type Error = der::Error;
 
     fn decode_value<R: Reader<'a>>(reader: &mut R, header: Header) -> der::Result<Self> {
@@ -64,7 +64,7 @@ impl<'a> DecodeValue<'a> for Text {
     }
 }
 
-impl EncodeValue for Text {
+impl EncodeValue for KerberosString {
     fn value_len(&self) -> der::Result<Length> {
         self.0.len().try_into()
     }
@@ -79,12 +79,12 @@ pub(crate) struct Name {
     #[asn1(context_specific = "0")]
     pub(crate) kind: i32,
     #[asn1(context_specific = "1")]
-    pub(crate) parts: Vec<Text>,
+    pub(crate) parts: Vec<KerberosString>,
 }
 
 impl Name {
     /// Combines this name with `realm` into a validated principal.
-    pub(crate) fn principal(&self, realm: &Text) -> Result<Principal, Refused> {
+    pub(crate) fn principal(&self, realm: &KerberosString) -> Result<Principal, KerberosError> {
         let parts = self.parts.iter().map(|part| part.0.clone()).collect();
         Principal::checked(parts, realm.0.clone())
     }
@@ -103,27 +103,27 @@ pub(crate) struct Encrypted<'a> {
 impl Encrypted<'_> {
     /// Decrypts the ciphertext with `key`, which must have the same encryption type. `what` names the message part in
     /// errors.
-    pub(crate) fn open(
+    pub(crate) fn decrypt(
         &self,
         key: &Key,
         usage: u32,
         what: &'static str,
-    ) -> Result<Zeroizing<Vec<u8>>, Refused> {
+    ) -> Result<Zeroizing<Vec<u8>>, KerberosError> {
         let plain = Some(key).filter(|key| key.enctype().number() == self.enctype);
         let plain = plain.and_then(|key| key.decrypt(usage, self.cipher.as_bytes()));
-        plain.ok_or(Refused::Damaged(what))
+        plain.ok_or(KerberosError::Malformed(what))
     }
 }
 
 /// DER-encodes a message under its application tag and returns the ciphertext.
-pub(crate) fn sealed<T: EncodeValue + FixedTag>(
+pub(crate) fn encode_encrypted<T: EncodeValue + FixedTag>(
     key: &Key,
     usage: u32,
     tag: TagNumber,
     message: &T,
     confounder: [u8; CONFOUNDER_LEN],
 ) -> Vec<u8> {
-    key.encrypt(usage, &encoded(tag, message), confounder)
+    key.encrypt(usage, &encode_message(tag, message), confounder)
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Sequence)]
@@ -135,10 +135,11 @@ pub(crate) struct EncryptionKey<'a> {
 }
 
 impl EncryptionKey<'_> {
-    pub(crate) fn key(&self, what: &'static str) -> Result<Key, Refused> {
+    pub(crate) fn key(&self, what: &'static str) -> Result<Key, KerberosError> {
         let number = self.enctype;
-        let enctype = Enctype::from_number(number).ok_or(Refused::Enctype { what, number })?;
-        Key::new(enctype, self.bytes.as_bytes()).ok_or(Refused::Damaged(what))
+        let enctype = Enctype::from_number(number)
+            .ok_or(KerberosError::UnsupportedEnctype { what, number })?;
+        Key::new(enctype, self.bytes.as_bytes()).ok_or(KerberosError::Malformed(what))
     }
 }
 
@@ -147,7 +148,7 @@ pub(crate) struct Ticket<'a> {
     #[asn1(context_specific = "0")]
     pub(crate) version: i32,
     #[asn1(context_specific = "1")]
-    pub(crate) realm: Text,
+    pub(crate) realm: KerberosString,
     #[asn1(context_specific = "2")]
     pub(crate) service: Name,
     #[asn1(context_specific = "3")]
@@ -161,7 +162,7 @@ pub(crate) struct EncTicketPart<'a> {
     #[asn1(context_specific = "1")]
     pub(crate) key: EncryptionKey<'a>,
     #[asn1(context_specific = "2")]
-    pub(crate) realm: Text,
+    pub(crate) realm: KerberosString,
     #[asn1(context_specific = "3")]
     pub(crate) client: Name,
     #[asn1(context_specific = "4")]
@@ -216,7 +217,7 @@ pub(crate) struct Authenticator<'a> {
     #[asn1(context_specific = "0")]
     pub(crate) version: i32,
     #[asn1(context_specific = "1")]
-    pub(crate) realm: Text,
+    pub(crate) realm: KerberosString,
     #[asn1(context_specific = "2")]
     pub(crate) client: Name,
     #[asn1(context_specific = "3", optional = "true")]
@@ -235,7 +236,7 @@ pub(crate) struct Authenticator<'a> {
 
 impl Authenticator<'_> {
     /// Returns the authenticator's timestamp as the time since the Unix epoch.
-    pub(crate) fn made_at(&self) -> Duration {
+    pub(crate) fn timestamp(&self) -> Duration {
         let micros = u64::try_from(self.micros).unwrap_or(0);
         self.time.to_unix_duration() + Duration::from_micros(micros)
     }
@@ -264,23 +265,26 @@ pub(crate) struct EncApRepPart<'a> {
 }
 
 /// DER-decodes a message with the given application tag. Trailing bytes are an error.
-pub(crate) fn decoded<'a, T: Decode<'a, Error = der::Error>>(
+pub(crate) fn decode_message<'a, T: Decode<'a, Error = der::Error>>(
     tag: TagNumber,
     bytes: &'a [u8],
     what: &'static str,
-) -> Result<T, Refused> {
+) -> Result<T, KerberosError> {
     let read = || {
         let mut reader = SliceReader::new(bytes)?;
         let found = der::asn1::Application::<T>::decode_explicit(&mut reader, tag)?;
         reader.finish()?;
         Ok::<_, der::Error>(found)
     };
-    let found = read().ok().flatten().ok_or(Refused::Damaged(what))?;
+    let found = read()
+        .ok()
+        .flatten()
+        .ok_or(KerberosError::Malformed(what))?;
     Ok(found.value)
 }
 
 /// DER-encodes a message under the given application tag.
-pub(crate) fn encoded<T: EncodeValue + FixedTag>(tag: TagNumber, message: &T) -> Vec<u8> {
+pub(crate) fn encode_message<T: EncodeValue + FixedTag>(tag: TagNumber, message: &T) -> Vec<u8> {
     let message = ApplicationRef {
         tag_number: tag,
         tag_mode: TagMode::Explicit,

@@ -7,15 +7,15 @@
 
 use regex::{Captures, Regex};
 
-use crate::error::Refused;
+use crate::error::KerberosError;
 use crate::principal::Principal;
 
 /// A syntax error in `auth_to_local` rules.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{why} in {rule:?}; write for example RULE:[1:$1@$0](.*@EXAMPLE\\.COM)s/@.*// DEFAULT")]
+#[error("{reason} in {rule:?}; write for example RULE:[1:$1@$0](.*@EXAMPLE\\.COM)s/@.*// DEFAULT")]
 pub struct BadRules {
     rule: String,
-    why: String,
+    reason: String,
 }
 
 /// Parsed `auth_to_local` rules, which map principals to ACL ids.
@@ -31,21 +31,21 @@ pub struct NameRules {
 #[derive(Debug, Clone)]
 enum Rule {
     Default,
-    Made(Box<Made>),
+    Custom(Box<CustomRule>),
 }
 
 #[derive(Debug, Clone)]
-struct Made {
+struct CustomRule {
     /// The number of components that a principal must have for the rule to apply.
     parts: usize,
     /// The format string, as literals and `$n` references to components. `$0` is the realm.
-    format: Vec<Piece>,
+    format: Vec<TemplatePart>,
     matches: Option<Regex>,
     replaces: Option<Replacement>,
 }
 
 #[derive(Debug, Clone)]
-enum Piece {
+enum TemplatePart {
     Text(String),
     Part(usize),
 }
@@ -53,7 +53,7 @@ enum Piece {
 #[derive(Debug, Clone)]
 struct Replacement {
     from: Regex,
-    to: Vec<Piece>,
+    to: Vec<TemplatePart>,
     all: bool,
 }
 
@@ -84,9 +84,9 @@ impl NameRules {
         let mut found = Vec::new();
         let mut rest = rules.trim();
         while !rest.is_empty() {
-            let (rule, behind) = rule(rest).map_err(|why| BadRules {
+            let (rule, behind) = parse_rule(rest).map_err(|why| BadRules {
                 rule: rest.to_owned(),
-                why,
+                reason: why,
             })?;
             found.push(rule);
             rest = behind.trim_start();
@@ -106,9 +106,9 @@ impl NameRules {
     ///
     /// # Errors
     /// Fails if the principal has more than two components.
-    pub fn name(&self, principal: &Principal) -> Result<String, Refused> {
+    pub fn name(&self, principal: &Principal) -> Result<String, KerberosError> {
         if principal.parts.len() > 2 {
-            return Err(Refused::Name);
+            return Err(KerberosError::InvalidName);
         }
         let applied = self
             .rules
@@ -128,43 +128,51 @@ impl NameRules {
     }
 
     fn apply(&self, rule: &Rule, principal: &Principal) -> Option<String> {
-        let Rule::Made(made) = rule else {
-            let is_ours = principal.realm == self.default_realm;
-            return principal.parts.first().filter(|_| is_ours).cloned();
+        let Rule::Custom(custom) = rule else {
+            let is_default_realm = principal.realm == self.default_realm;
+            return principal
+                .parts
+                .first()
+                .filter(|_| is_default_realm)
+                .cloned();
         };
-        if made.parts != principal.parts.len() {
+        if custom.parts != principal.parts.len() {
             return None;
         }
-        let text = filled(&made.format, |part| match part.checked_sub(1) {
+        let text = expand_template(&custom.format, |part| match part.checked_sub(1) {
             None => Some(principal.realm.as_str()),
             Some(at) => principal.parts.get(at).map(String::as_str),
         });
-        if made
+        if custom
             .matches
             .as_ref()
             .is_some_and(|regex| !regex.is_match(&text))
         {
             return None;
         }
-        let Some(Replacement { from, to, all }) = &made.replaces else {
+        let Some(Replacement { from, to, all }) = &custom.replaces else {
             return Some(text);
         };
-        let with = |found: &Captures| filled(to, |group| found.get(group).map(|m| m.as_str()));
+        let with =
+            |found: &Captures| expand_template(to, |group| found.get(group).map(|m| m.as_str()));
         let replaced = from.replacen(&text, usize::from(!all), with);
         Some(replaced.into_owned())
     }
 }
 
-fn filled<'a>(pieces: &'a [Piece], part: impl Fn(usize) -> Option<&'a str>) -> String {
+fn expand_template<'a>(
+    pieces: &'a [TemplatePart],
+    part: impl Fn(usize) -> Option<&'a str>,
+) -> String {
     let pieces = pieces.iter().map(|piece| match piece {
-        Piece::Text(text) => text,
-        Piece::Part(at) => part(*at).unwrap_or_default(),
+        TemplatePart::Text(text) => text,
+        TemplatePart::Part(at) => part(*at).unwrap_or_default(),
     });
     pieces.collect()
 }
 
 /// Parses the first rule of `text`, and returns the rule and the remaining text, or an error message.
-fn rule(text: &str) -> Result<(Rule, &str), String> {
+fn parse_rule(text: &str) -> Result<(Rule, &str), String> {
     if let Some(rest) = text.strip_prefix("DEFAULT") {
         return Ok((Rule::Default, rest));
     }
@@ -191,7 +199,7 @@ fn rule(text: &str) -> Result<(Rule, &str), String> {
             .ok_or("the third / after s/ is missing")?;
         let all = behind.strip_prefix('g');
         let from = regex(from)?;
-        let to = pieces(to, from.captures_len() - 1, true)?;
+        let to = parse_template(to, from.captures_len() - 1, true)?;
         replaces = Some(Replacement {
             from,
             to,
@@ -199,13 +207,13 @@ fn rule(text: &str) -> Result<(Rule, &str), String> {
         });
         rest = all.unwrap_or(behind);
     }
-    let made = Made {
+    let custom = CustomRule {
         parts,
-        format: pieces(format, parts, false)?,
+        format: parse_template(format, parts, false)?,
         matches,
         replaces,
     };
-    Ok((Rule::Made(Box::new(made)), rest))
+    Ok((Rule::Custom(Box::new(custom)), rest))
 }
 
 fn regex(text: &str) -> Result<Regex, String> {
@@ -218,7 +226,11 @@ fn regex(text: &str) -> Result<Regex, String> {
 
 /// Splits a template into literals and references `$0` to `$max`. With `with_backslash`, a backslash escapes the next
 /// character.
-fn pieces(text: &str, max: usize, with_backslash: bool) -> Result<Vec<Piece>, String> {
+fn parse_template(
+    text: &str,
+    max: usize,
+    with_backslash: bool,
+) -> Result<Vec<TemplatePart>, String> {
     let mut out = Vec::new();
     let mut plain = String::new();
     let mut chars = text.chars().peekable();
@@ -231,13 +243,13 @@ fn pieces(text: &str, max: usize, with_backslash: bool) -> Result<Vec<Piece>, St
             let part = part.filter(|part| *part <= max);
             let part =
                 part.ok_or_else(|| format!("$ must be followed by a number from 0 to {max}"))?;
-            out.push(Piece::Text(std::mem::take(&mut plain)));
-            out.push(Piece::Part(part));
+            out.push(TemplatePart::Text(std::mem::take(&mut plain)));
+            out.push(TemplatePart::Part(part));
         } else {
             plain.push(c);
         }
     }
-    out.push(Piece::Text(plain));
+    out.push(TemplatePart::Text(plain));
     Ok(out)
 }
 
@@ -333,6 +345,9 @@ mod tests {
     #[test]
     fn a_principal_of_three_parts_has_no_name() {
         let rules = NameRules::read("DEFAULT", "R", false, false).unwrap();
-        assert_eq!(rules.name(&"a/b/c@R".parse().unwrap()), Err(Refused::Name));
+        assert_eq!(
+            rules.name(&"a/b/c@R".parse().unwrap()),
+            Err(KerberosError::InvalidName)
+        );
     }
 }

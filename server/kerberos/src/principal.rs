@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::error::Refused;
+use crate::error::KerberosError;
 
 /// A Kerberos principal, such as `service/host@REALM` or `user@REALM`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,12 +22,12 @@ pub struct BadPrincipal(String);
 impl Principal {
     /// Builds a principal from untrusted components. Rejects empty components, control characters and the separators
     /// `/` and `@`, which would allow impersonating another principal.
-    pub(crate) fn checked(parts: Vec<String>, realm: String) -> Result<Self, Refused> {
+    pub(crate) fn checked(parts: Vec<String>, realm: String) -> Result<Self, KerberosError> {
         let is_plain = |part: &String| {
             !part.is_empty() && !part.contains(|c: char| "/@".contains(c) || c.is_control())
         };
         if parts.is_empty() || !parts.iter().chain([&realm]).all(is_plain) {
-            return Err(Refused::Name);
+            return Err(KerberosError::InvalidName);
         }
         Ok(Self { parts, realm })
     }
@@ -81,7 +81,7 @@ mod tests {
             let parts = parts.into_iter().map(str::to_owned).collect();
             assert_eq!(
                 Principal::checked(parts, "R".to_owned()),
-                Err(Refused::Name)
+                Err(KerberosError::InvalidName)
             );
         }
     }

@@ -8,15 +8,16 @@ use der::{Encode, Tag};
 
 use crate::crypto::{CONFOUNDER_LEN, Enctype, Key};
 use crate::initiator;
-use crate::kdc::{Credential, at, octets};
+use crate::kdc::{Credential, kerberos_time, octets};
 use crate::messages::{
-    EncTicketPart, Encrypted, EncryptionKey, Name, Text, Ticket, VERSION, sealed, tags, usages,
+    EncTicketPart, Encrypted, EncryptionKey, KerberosString, Name, Ticket, VERSION,
+    encode_encrypted, tags, usages,
 };
 use crate::principal::Principal;
 
 /// A test service with its keytab, and a client's ticket for that service.
 #[derive(Debug)]
-pub struct MadeUp {
+pub struct KerberosFixture {
     /// The service principal that the ticket is for.
     pub service: Principal,
     /// The contents of a keytab file with the service's key.
@@ -25,20 +26,20 @@ pub struct MadeUp {
     pub ticket: Credential,
 }
 
-impl MadeUp {
+impl KerberosFixture {
     /// Creates a fixture whose ticket is valid at `now`, the time since the Unix epoch.
     #[must_use]
     pub fn at(now: Duration) -> Self {
-        let wish = Issued::new(Enctype::Aes256Sha1, now);
+        let spec = TicketSpec::new(Enctype::Aes256Sha1, now);
         let service = Principal {
             parts: vec!["zookeeper".to_owned(), "h".to_owned()],
             realm: "R".to_owned(),
         };
-        let key = vec![wish.service_key; wish.enctype.key_len()];
+        let key = vec![spec.service_key; spec.enctype.key_len()];
         Self {
             keytab: keytab(&[keytab_entry(&service, 3, 18, &key)]),
             service,
-            ticket: issued(&wish),
+            ticket: issue_ticket(&spec),
         }
     }
 
@@ -67,7 +68,7 @@ pub(crate) fn hex(text: &str) -> Vec<u8> {
 
 const SHORT: &str = "tests write short ones";
 
-fn counted(text: &[u8]) -> Vec<u8> {
+fn length_prefixed(text: &[u8]) -> Vec<u8> {
     let len = u16::try_from(text.len()).expect(SHORT);
     [&len.to_be_bytes(), text].concat()
 }
@@ -77,14 +78,14 @@ fn counted(text: &[u8]) -> Vec<u8> {
 pub fn keytab_entry(principal: &Principal, kvno: u32, enctype: u16, key: &[u8]) -> Vec<u8> {
     let count = u16::try_from(principal.parts.len()).expect(SHORT);
     let mut out = count.to_be_bytes().to_vec();
-    out.extend(counted(principal.realm.as_bytes()));
+    out.extend(length_prefixed(principal.realm.as_bytes()));
     for part in &principal.parts {
-        out.extend(counted(part.as_bytes()));
+        out.extend(length_prefixed(part.as_bytes()));
     }
     out.extend([0, 0, 0, 1, 0, 0, 0, 0]);
     out.push(kvno.to_be_bytes()[3]);
     out.extend(enctype.to_be_bytes());
-    out.extend(counted(key));
+    out.extend(length_prefixed(key));
     out.extend(kvno.to_be_bytes());
     out
 }
@@ -101,11 +102,11 @@ pub fn keytab(entries: &[Vec<u8>]) -> Vec<u8> {
 }
 
 /// The parameters of a ticket to issue in a test.
-pub(crate) struct Issued {
+pub(crate) struct TicketSpec {
     pub(crate) client: Principal,
     pub(crate) enctype: Enctype,
     /// The encryption type number written into the ticket, which may differ from the type actually used.
-    pub(crate) enctype_said: i32,
+    pub(crate) claimed_enctype: i32,
     /// The byte that is repeated to form the service's key.
     pub(crate) service_key: u8,
     pub(crate) begins: Duration,
@@ -113,13 +114,13 @@ pub(crate) struct Issued {
     pub(crate) is_invalid: bool,
 }
 
-impl Issued {
+impl TicketSpec {
     /// Returns the parameters of a ticket for `bob@R` that is valid at `now`.
     pub(crate) fn new(enctype: Enctype, now: Duration) -> Self {
         Self {
             client: "bob@R".parse().expect("a name"),
             enctype,
-            enctype_said: enctype.number(),
+            claimed_enctype: enctype.number(),
             service_key: 1,
             begins: now - Duration::from_secs(600),
             ends: now + Duration::from_secs(3600),
@@ -129,51 +130,54 @@ impl Issued {
 }
 
 /// Issues a ticket for `zookeeper/h@R`, as a KDC would.
-pub(crate) fn issued(wish: &Issued) -> Credential {
+pub(crate) fn issue_ticket(spec: &TicketSpec) -> Credential {
     let key = |byte| {
-        let bytes = vec![byte; wish.enctype.key_len()];
-        Key::new(wish.enctype, &bytes).expect("it has the length of one")
+        let bytes = vec![byte; spec.enctype.key_len()];
+        Key::new(spec.enctype, &bytes).expect("it has the length of one")
     };
-    let number = wish.enctype.number();
+    let number = spec.enctype.number();
     let session = key(5);
     let names = |parts: &[&str]| Name {
         kind: 1,
-        parts: parts.iter().map(|part| Text((*part).to_owned())).collect(),
+        parts: parts
+            .iter()
+            .map(|part| KerberosString((*part).to_owned()))
+            .collect(),
     };
-    let flags = [u8::from(wish.is_invalid), 0, 0, 0];
-    let client: Vec<&str> = wish.client.parts.iter().map(String::as_str).collect();
+    let flags = [u8::from(spec.is_invalid), 0, 0, 0];
+    let client: Vec<&str> = spec.client.parts.iter().map(String::as_str).collect();
     let part = EncTicketPart {
         flags: BitStringRef::from_bytes(&flags).expect(SHORT),
         key: EncryptionKey {
             enctype: number,
             bytes: octets(session.bytes()),
         },
-        realm: Text(wish.client.realm.clone()),
+        realm: KerberosString(spec.client.realm.clone()),
         client: names(&client),
         transited: AnyRef::new(Tag::Sequence, b"").expect(SHORT),
-        auth_time: at(wish.begins),
+        auth_time: kerberos_time(spec.begins),
         start_time: None,
-        end_time: at(wish.ends),
+        end_time: kerberos_time(spec.ends),
         renew_till: None,
         addresses: None,
         authorization: None,
     };
     let tag = tags::ENC_TICKET_PART;
-    let cipher = sealed(&key(wish.service_key), usages::TICKET, tag, &part, [4; 16]);
+    let cipher = encode_encrypted(&key(spec.service_key), usages::TICKET, tag, &part, [4; 16]);
     let ticket = Ticket {
         version: VERSION,
-        realm: Text("R".to_owned()),
+        realm: KerberosString("R".to_owned()),
         service: names(&["zookeeper", "h"]),
         part: Encrypted {
-            enctype: wish.enctype_said,
+            enctype: spec.claimed_enctype,
             kvno: Some(3),
             cipher: octets(&cipher),
         },
     };
     Credential {
-        client: wish.client.clone(),
+        client: spec.client.clone(),
         ticket: ticket.to_der().expect(SHORT),
         key: session,
-        expires: wish.ends,
+        expires: spec.ends,
     }
 }

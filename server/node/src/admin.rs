@@ -2,10 +2,11 @@
 
 mod access;
 mod audit;
+mod bootstrap;
 mod commands;
+mod cross_site;
 mod election;
 mod failure;
-mod form;
 mod guard;
 mod json;
 mod listener;
@@ -16,12 +17,11 @@ mod migration;
 mod page;
 mod reconfig;
 mod restore;
+mod router;
 mod routes;
-mod sites;
 mod status;
 pub mod token;
 mod transfer;
-mod way;
 
 use std::sync::Arc;
 
@@ -34,10 +34,10 @@ use crate::context::ServerContext;
 use crate::net::client_port::ClientPort;
 use crate::observability::metrics;
 
-pub use access::{May, Who};
+pub use access::{AccessPolicy, Grant};
 pub(crate) use election::election_page;
-pub use routes::{WAYS, WORDS, Word};
-pub use way::Way;
+pub use router::AdminRoute;
+pub use routes::{FOUR_LETTER_WORDS, FourLetterWordInfo, ROUTES};
 
 /// The driver counts as stuck, and both probes fail, if it has published no status for this long.
 const STUCK_MS: u64 = 5000;
@@ -52,7 +52,7 @@ const LEADERLESS_GRACE_MS: u64 = 10_000;
 /// Never fails at present: accept errors are logged and retried.
 pub async fn run(clients: Arc<ClientPort>, listener: TcpListener) -> std::io::Result<()> {
     let context = clients.context.clone();
-    let app = way::router(clients);
+    let app = router::admin_router(clients);
     listener::serve(&context, listener, app).await
 }
 
@@ -64,12 +64,12 @@ pub async fn run_metrics(
     context: Arc<ServerContext>,
     listener: TcpListener,
 ) -> std::io::Result<()> {
-    let app = way::metrics_router(context.clone());
+    let app = router::metrics_router(context.clone());
     listener::serve_metrics(&context, listener, app).await
 }
 
 async fn livez(State(context): State<Arc<ServerContext>>) -> Response {
-    if !context.reading.is_over() {
+    if !context.load_progress.is_finished() {
         return "ok".into_response();
     }
     let age_ms = context
@@ -85,15 +85,15 @@ async fn livez(State(context): State<Arc<ServerContext>>) -> Response {
 
 async fn readyz(State(context): State<Arc<ServerContext>>) -> Response {
     context.refresh().await;
-    match unready(&context) {
+    match not_ready_reason(&context) {
         None => "ok".into_response(),
         Some(why) => (StatusCode::SERVICE_UNAVAILABLE, why).into_response(),
     }
 }
 
 /// Returns the reason why the readiness probe fails, or `None` if this server is ready for clients.
-fn unready(context: &ServerContext) -> Option<String> {
-    if let Some(why) = context.reading.why_not() {
+fn not_ready_reason(context: &ServerContext) -> Option<String> {
+    if let Some(why) = context.load_progress.unavailable_reason() {
         return Some(why);
     }
     let published = context.published();

@@ -15,7 +15,7 @@ const PERIOD: Duration = Duration::from_secs(10);
 
 /// Starts a thread that periodically makes mimalloc release memory that has been free for a second. mimalloc does so
 /// only when a thread requests more memory or exits, and neither happens in an idle server.
-pub(crate) fn give_back() {
+pub(crate) fn spawn_purge_thread() {
     let begun = thread::Builder::new()
         .name("quorate-memory".into())
         .spawn(|| {

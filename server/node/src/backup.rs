@@ -3,18 +3,18 @@
 mod agent;
 mod arguments;
 mod history;
-mod names;
-mod page;
 mod progress;
+mod resolver;
 mod restore;
 mod server;
+mod status_api;
 mod subtree;
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::{Args, Subcommand};
-use quorate_backup::{BackupError, Catalog, Chain, Keys, Reader, Start, Store, Verdict};
+use quorate_backup::{BackupError, Catalog, Chain, Continuity, Keys, Reader, Store, VerifyResult};
 use thiserror::Error;
 
 pub use agent::RunArguments;
@@ -52,11 +52,11 @@ pub struct VerifyArguments {
 
 /// An error that ends `quorate backup` or `quorate restore`.
 #[derive(Debug, Error)]
-enum Failure {
+enum BackupCommandError {
     #[error(transparent)]
     Backup(#[from] BackupError),
     #[error(transparent)]
-    Server(#[from] server::AskError),
+    Server(#[from] server::ServerQueryError),
     #[error("{0}")]
     System(#[from] std::io::Error),
     #[error("{0}")]
@@ -72,7 +72,7 @@ enum Failure {
 /// Runs a `quorate backup` subcommand and returns the process exit code.
 #[must_use]
 pub fn run(what: Backup) -> i32 {
-    finish(async {
+    run_to_exit_code(async {
         match what {
             Backup::Run(arguments) => agent::run(arguments).await,
             Backup::List { url } => list(&url).await,
@@ -85,10 +85,10 @@ pub fn run(what: Backup) -> i32 {
 /// Runs `quorate restore` and returns the process exit code.
 #[must_use]
 pub fn restore(arguments: RestoreArguments) -> i32 {
-    finish(restore::run(arguments))
+    run_to_exit_code(restore::run(arguments))
 }
 
-fn finish(work: impl Future<Output = Result<(), Failure>>) -> i32 {
+fn run_to_exit_code(work: impl Future<Output = Result<(), BackupCommandError>>) -> i32 {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();
@@ -110,7 +110,7 @@ fn finish(work: impl Future<Output = Result<(), Failure>>) -> i32 {
 }
 
 fn open(url: &str) -> Result<Store, BackupError> {
-    Store::open(url, Arc::new(names::Names))
+    Store::open(url, Arc::new(resolver::StoreResolver))
 }
 
 fn keys(file: Option<&PathBuf>) -> Result<Option<Arc<Keys>>, BackupError> {
@@ -123,21 +123,21 @@ fn reader(url: &str, key_file: Option<&PathBuf>) -> Result<Reader, BackupError> 
     Ok(Reader {
         store: open(url)?,
         keys: keys(key_file)?,
-        progress: Arc::new(progress::Bar::default()),
+        progress: Arc::new(progress::DownloadProgress::default()),
     })
 }
 
 /// Runs a future to completion, or cancels it on SIGINT or SIGTERM.
 async fn until_interrupted<T>(
-    work: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
+    work: impl Future<Output = Result<T, BackupCommandError>>,
+) -> Result<T, BackupCommandError> {
     tokio::select! {
         done = work => done,
-        signal = shutdown::requested() => Err(signal.map_or_else(Failure::from, |()| Failure::Interrupted)),
+        signal = shutdown::wait_for_signal() => Err(signal.map_or_else(BackupCommandError::from, |()| BackupCommandError::Interrupted)),
     }
 }
 
-async fn read(store: &Store) -> Result<Catalog, BackupError> {
+async fn read_catalog(store: &Store) -> Result<Catalog, BackupError> {
     let catalog = Catalog::read(store).await?;
     match catalog.newest_snapshot().is_none() {
         true => Err(BackupError::Empty(store.url().to_owned())),
@@ -146,14 +146,14 @@ async fn read(store: &Store) -> Result<Catalog, BackupError> {
 }
 
 fn print(line: &str) {
-    terminal::put(&mut std::io::stdout().lock(), line, Shape::Lines);
+    terminal::write_line(&mut std::io::stdout().lock(), line, Shape::Lines);
 }
 
 /// Prints one line for each snapshot with its logs, then the recovery point.
-async fn list(url: &str) -> Result<(), Failure> {
-    let catalog = read(&open(url)?).await?;
+async fn list(url: &str) -> Result<(), BackupCommandError> {
+    let catalog = read_catalog(&open(url)?).await?;
     for chain in catalog.chains() {
-        print(&line(chain));
+        print(&describe_chain(chain));
     }
     if let Some((until, _)) = catalog.recovery_point() {
         print(&format!("complete until {until}"));
@@ -161,7 +161,7 @@ async fn list(url: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-fn line(chain: Chain<'_>) -> String {
+fn describe_chain(chain: Chain<'_>) -> String {
     let snapshot = chain.snapshot;
     let time = chain.logs.last().map_or(snapshot.uploaded, |log| log.time);
     let logs: u64 = chain.logs.iter().map(|log| log.piece.size).sum();
@@ -169,11 +169,11 @@ fn line(chain: Chain<'_>) -> String {
         Some(at) => format!("proven at {at}"),
         None => "not proven yet".to_owned(),
     }];
-    let (history, is_first) = (&snapshot.history, snapshot.start != Start::Continued);
+    let (history, is_first) = (&snapshot.history, snapshot.start != Continuity::Continued);
     if is_first && !history.id.is_empty() {
         notes.push(format!("history {}", history.id));
     }
-    if snapshot.start == Start::Fork {
+    if snapshot.start == Continuity::Fork {
         notes.push("forked by a restore".to_owned());
     }
     if !snapshot.recipients.is_empty() {
@@ -192,10 +192,10 @@ fn line(chain: Chain<'_>) -> String {
 }
 
 /// Verifies the whole backup, and prints the result for each snapshot and each damaged metadata object.
-async fn verify(arguments: VerifyArguments) -> Result<(), Failure> {
+async fn verify(arguments: VerifyArguments) -> Result<(), BackupCommandError> {
     let reader = reader(&arguments.url, arguments.key_file.as_ref())?;
     let mut faults = 0;
-    quorate_backup::verify(&reader, |Verdict { name, result }| match result {
+    quorate_backup::verify(&reader, |VerifyResult { name, result }| match result {
         Ok(zxid) => print(&format!("{name}: all is well up to {zxid}")),
         Err(error) => {
             faults += 1;
@@ -205,6 +205,6 @@ async fn verify(arguments: VerifyArguments) -> Result<(), Failure> {
     .await?;
     match faults {
         0 => Ok(()),
-        _ => Err(Failure::Unverified(faults)),
+        _ => Err(BackupCommandError::Unverified(faults)),
     }
 }

@@ -22,14 +22,14 @@ fn wall_ms() -> i64 {
 
 /// One reading of the monotonic and wall clocks, shared by everything that happens in one step of the core.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Reading {
+pub(crate) struct ClockReading {
     /// Time since the process started, at full resolution, for metrics and traces.
     pub(crate) elapsed: Duration,
     /// The monotonic and wall-clock time in milliseconds, as passed to the core.
     pub(crate) now: Now,
 }
 
-impl Reading {
+impl ClockReading {
     fn at(elapsed: Duration) -> Self {
         let now = Now {
             mono: Mono::from_ms(ms(elapsed)),
@@ -61,17 +61,17 @@ impl Clock {
     }
 
     /// Reads the monotonic clock and the wall clock.
-    pub(crate) fn read(self) -> Reading {
-        Reading::at(self.elapsed())
+    pub(crate) fn read(self) -> ClockReading {
+        ClockReading::at(self.elapsed())
     }
 
     /// Reads the monotonic clock. Reuses the wall-clock time of `last` if both readings fall in the same millisecond.
-    pub(crate) fn read_after(self, last: Reading) -> Reading {
+    pub(crate) fn read_after(self, last: ClockReading) -> ClockReading {
         let elapsed = self.elapsed();
         if ms(elapsed) == last.now.mono.as_ms() {
-            return Reading { elapsed, ..last };
+            return ClockReading { elapsed, ..last };
         }
-        Reading::at(elapsed)
+        ClockReading::at(elapsed)
     }
 
     /// Returns the milliseconds since the process started.

@@ -7,6 +7,8 @@
 mod audit;
 mod auth;
 mod dynamic;
+#[cfg(test)]
+mod encoding_tests;
 mod env_file;
 mod error;
 mod flags;
@@ -28,40 +30,40 @@ mod paths;
 mod reader;
 mod role;
 mod runtime;
-#[cfg(test)]
-mod saved;
 pub(crate) mod secrets;
 mod sessions;
 mod settings;
 mod storage;
-mod stray;
 mod tls;
 mod traces;
+mod typos;
 mod zones;
 
 pub use audit::AuditSettings;
-pub use auth::{Accepting, Dialing, JAAS_KEY, LoginFiles, PeerAuthSettings, is_about_users};
+pub use auth::{
+    InboundPeerAuth, JAAS_KEY, LoginFiles, OutboundPeerAuth, PeerAuthSettings, affects_sasl_users,
+};
 pub use dynamic::ConfigFiles;
 pub use error::ConfigError;
-pub use flags::{Flag, Flags};
-pub use identity::{PodIdentity, settle_my_id};
+pub use flags::{JvmFlags, SystemProperty};
+pub use identity::{PodIdentity, persist_my_id};
 pub use kerberos::{ClientKerberos, LearnerKerberos, ServiceKerberos};
 pub use limits::{
     ConnectionThrottle, LargeRequests, Limits, MemoryLimits, RequestThrottle, SessionWeights,
 };
 pub use listeners::client_bind;
-pub use members_file::settle_members;
+pub use members_file::persist_members;
 pub use migration::Migration;
 pub use monitoring::{AdminSettings, MetricsProvider, PageLogin};
 pub use multi_address::MultiAddress;
 pub use password_files::{SUPER_PASSWORD_KEY, USERS_DIR_KEY};
 pub use runtime::{RuntimeSettings, changed_keys, is_runtime, revision_of};
 pub use sessions::SessionSettings;
-pub use settings::{BindAddress, MembersFrom, Mode, Settings, bind, read_text};
-pub(crate) use tls::of_bouncy_castle;
+pub use settings::{BindAddress, MembershipSource, Mode, Settings, bind, read_text};
+pub(crate) use tls::bcfks_unsupported_message;
 pub use tls::{
-    ClientAuth, ClientHosts, Offered, PeerTlsSettings, ServerNames, StoreFile, StoreKind,
-    StorePassword, TlsSettings, TlsVersion,
+    ClientAuth, ClientHostVerification, PeerTlsSettings, ServerHostVerification, StoreFile,
+    StoreKind, StorePassword, TlsProtocols, TlsSettings, TlsVersion,
 };
 pub use traces::TraceSettings;
 pub use zones::Zones;

@@ -21,10 +21,10 @@ use tracing::warn;
 
 use self::setup::Setup;
 use self::variables::Variables;
-use crate::config::{BindAddress, ConfigError, Flags, Settings};
+use crate::config::{BindAddress, ConfigError, JvmFlags, Settings};
 
-const ANSWER_MAX: Duration = Duration::from_secs(5);
-const ANSWER_LEN_MAX: u64 = 64 * 1024;
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+const RESPONSE_LEN_MAX: u64 = 64 * 1024;
 
 /// The subcommands of `quorate container`.
 #[derive(Debug, Subcommand)]
@@ -56,12 +56,12 @@ pub enum Flavor {
 #[derive(Debug, Error)]
 pub enum ContainerError {
     /// An environment variable is invalid or missing. The message omits the value, which may be a secret.
-    #[error("{name}: {why}")]
+    #[error("{name}: {reason}")]
     Variable {
         /// The name of the environment variable.
         name: String,
         /// The problem and how to fix it.
-        why: String,
+        reason: String,
     },
     /// A file cannot be read or written.
     #[error("{}: {source}; check that the container's user may write to this directory", path.display())]
@@ -99,7 +99,7 @@ impl Flavor {
 pub fn run(command: &Container) -> Result<(), ContainerError> {
     match command {
         Container::Configure { flavor } => {
-            let (setup, unused) = flavor.translate(Variables::of_process())?;
+            let (setup, unused) = flavor.translate(Variables::from_env())?;
             if !unused.is_empty() {
                 warn!("{}: not supported, ignored", unused.join(", "));
             }
@@ -114,7 +114,7 @@ pub fn run(command: &Container) -> Result<(), ContainerError> {
 
 /// Sends the four-letter word `srvr` to the local server and returns the `Mode:` line of the response.
 fn mode(config: &Path) -> Result<String, ContainerError> {
-    let settings = Settings::load(config, None, &Flags::beside(config)?)?;
+    let settings = Settings::load(config, None, &JvmFlags::load(config)?)?;
     let address = match settings.client {
         Some(BindAddress::All(port)) => format!("127.0.0.1:{port}"),
         Some(host) => host.to_string(),
@@ -125,10 +125,10 @@ fn mode(config: &Path) -> Result<String, ContainerError> {
     };
     let ask = || {
         let mut stream = TcpStream::connect(&address)?;
-        stream.set_read_timeout(Some(ANSWER_MAX))?;
+        stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
         stream.write_all(b"srvr")?;
         let mut answer = String::new();
-        stream.take(ANSWER_LEN_MAX).read_to_string(&mut answer)?;
+        stream.take(RESPONSE_LEN_MAX).read_to_string(&mut answer)?;
         std::io::Result::Ok(answer)
     };
     let answer = ask().map_err(|error| ContainerError::Status(format!("{address}: {error}")))?;

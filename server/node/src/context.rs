@@ -17,17 +17,17 @@ use zk_wire::{Epoch, Sid, Zxid};
 
 use crate::clock::Clock;
 use crate::config::{MetricsProvider, Settings};
-use crate::disk::Reading;
-use crate::driver::query::Queries;
-use crate::lifecycle::memory::Shares;
+use crate::disk::LoadProgress;
+use crate::driver::query::QuerySender;
+use crate::lifecycle::memory::MemoryBudgets;
 use crate::lifecycle::peer_config::peer_config;
-use crate::lifecycle::reload::InForce;
+use crate::lifecycle::reload::ActiveSettings;
 use crate::migration;
-use crate::net::client_port::{Client, LongRequests, tell_closed};
+use crate::net::client_port::{Client, RequestMemoryBudget, log_closed};
 use crate::net::nonce;
-use crate::net::outbox::Unread;
+use crate::net::outbox::QueuedBytes;
 use crate::net::peer_failures::PeerFailures;
-use crate::net::tls::Contexts;
+use crate::net::tls::ReloadableTls;
 use crate::observability::history::History;
 use crate::observability::metrics::{Limit, Metrics};
 use crate::observability::telemetry::Telemetry;
@@ -39,11 +39,11 @@ const TRACE_MASK: i64 = 306;
 const REFRESH_LIMIT: Duration = Duration::from_millis(200);
 
 /// Delay before a requested restart, so that the HTTP response can reach the caller first.
-const ANSWER_PAUSE: Duration = Duration::from_millis(100);
+const RESTART_DELAY: Duration = Duration::from_millis(100);
 
 /// A copy of the core's status, which the driver publishes so that readers need not lock the core.
 #[derive(Debug)]
-pub struct Published {
+pub struct PublishedStatus {
     /// The core's status at the time `at_ms`.
     pub status: Status,
     /// Time of publication, in ms since the process started.
@@ -54,7 +54,7 @@ pub struct Published {
     pub served_at_ms: Option<u64>,
 }
 
-impl Published {
+impl PublishedStatus {
     /// Wraps the status at startup, before the server has served any client.
     fn first(status: Status, clock: Clock) -> Self {
         Self {
@@ -67,11 +67,11 @@ impl Published {
 }
 
 /// The result of a leadership transfer: the new leader's id, or the reason for the failure.
-pub type Transfer = Result<Sid, String>;
+pub type TransferResult = Result<Sid, String>;
 
 /// The result of a bootstrap request: `Ok` once the server durably has its vote or if it already had one, otherwise the
 /// reason for the refusal.
-pub type Formed = Result<(), String>;
+pub type BootstrapResult = Result<(), String>;
 
 /// Process-wide state shared by the driver, the network ports and the admin handlers.
 #[derive(Debug)]
@@ -86,88 +86,99 @@ pub struct ServerContext {
     pub settings: Settings,
     /// Progress of loading the data directory. Until loading ends, the published status is that of an empty server and
     /// must not be exposed.
-    pub reading: Reading,
+    pub load_progress: LoadProgress,
     /// A random id of this process. Callers detect a restart by a change of this id.
     pub instance_id: String,
     /// Handles for logging, audit logging and tracing.
     pub telemetry: Telemetry,
     /// The channel to the core, for admin inputs and for data that the published status lacks.
-    pub queries: Queries,
+    pub queries: QuerySender,
     /// Broadcasts the result of the most recent leadership transfer.
-    pub transfers: watch::Sender<Option<Transfer>>,
+    pub transfers: watch::Sender<Option<TransferResult>>,
     /// Broadcasts the result of the most recent request to bootstrap with an empty data directory.
-    pub formed: watch::Sender<Option<Formed>>,
+    pub bootstrap_result: watch::Sender<Option<BootstrapResult>>,
     /// The zxid of a state restored from a backup that is staged in the data directory but not yet adopted.
     restored: Mutex<Option<Zxid>>,
     /// Signals the process to shut down cleanly and restart from its on-disk state.
     pub restart: Notify,
     /// The state of the migration requests that this process has received.
-    pub migration: migration::Requests,
+    pub migration: migration::MigrationRequests,
     /// Tracks the total size of the replies that are queued for all clients but not yet read.
-    pub unread: Arc<Unread>,
+    pub unread: Arc<QueuedBytes>,
     /// The memory budget for large client requests that are being received or processed.
-    pub long_requests: LongRequests,
+    pub long_requests: RequestMemoryBudget,
     /// Becomes true once a quorum is known to follow the leader without this server, so that this server can stop.
     pub may_leave: watch::Sender<bool>,
     /// The TLS keys and certificates of the admin port; unset unless HTTPS is enabled.
-    pub admin_tls: OnceLock<Arc<Contexts>>,
+    pub admin_tls: OnceLock<Arc<ReloadableTls>>,
     /// Recent failures of TLS and SASL between servers.
     pub peer_failures: Arc<PeerFailures>,
     /// The bearer token with which a caller of the admin port proves that it can read the data directory.
     pub admin_token: String,
-    in_force: ArcSwap<InForce>,
-    visitors: AtomicU64,
+    active_settings: ArcSwap<ActiveSettings>,
+    four_letter_connections: AtomicU64,
     trace_mask: AtomicI64,
     last_snapshot: Mutex<(Zxid, i64)>,
-    published: RwLock<Arc<Published>>,
+    published: RwLock<Arc<PublishedStatus>>,
     clients: Mutex<BTreeMap<ConnId, Arc<Client>>>,
 }
 
 /// A guard that counts a four-letter-word connection as open until the guard is dropped.
 #[derive(Debug)]
-pub struct Visit<'a>(&'a ServerContext);
+pub struct FourLetterGuard<'a>(&'a ServerContext);
 
-impl Drop for Visit<'_> {
+impl Drop for FourLetterGuard<'_> {
     fn drop(&mut self) {
-        self.0.visitors.fetch_sub(1, Ordering::Relaxed);
+        self.0
+            .four_letter_connections
+            .fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 impl ServerContext {
     /// Creates the context before the data directory is loaded, with the status of an empty server.
     #[must_use]
-    pub fn new(clock: Clock, settings: Settings, queries: Queries, telemetry: Telemetry) -> Self {
-        telemetry.log.set(settings.runtime.log_levels.clone());
-        let shares = Shares::here(&settings.limits.memory);
+    pub fn new(
+        clock: Clock,
+        settings: Settings,
+        queries: QuerySender,
+        telemetry: Telemetry,
+    ) -> Self {
+        telemetry
+            .log
+            .set_configured(settings.runtime.log_levels.clone());
+        let shares = MemoryBudgets::for_process(&settings.limits.memory);
         let nothing = RecoveryBuilder::new().finish(Epoch::default(), Epoch::default());
         let empty = Peer::new(peer_config(clock, &settings), nothing, clock.now());
-        let first = Published::first(empty.status(), clock);
+        let first = PublishedStatus::first(empty.status(), clock);
         Self {
             clock,
             metrics: Metrics {
-                audit: telemetry.audit.lines(),
+                audit: telemetry.audit.counters(),
                 traces: telemetry.traces.counts(),
                 ..Metrics::default()
             },
             history: History::default(),
-            in_force: ArcSwap::from_pointee(InForce::at_start(settings.runtime.clone())),
+            active_settings: ArcSwap::from_pointee(ActiveSettings::at_start(
+                settings.runtime.clone(),
+            )),
             settings,
-            reading: Reading::default(),
+            load_progress: LoadProgress::default(),
             instance_id: nonce::text(),
             telemetry,
             queries,
             transfers: watch::Sender::new(None),
-            formed: watch::Sender::new(None),
+            bootstrap_result: watch::Sender::new(None),
             restored: Mutex::default(),
             restart: Notify::new(),
-            migration: migration::Requests::default(),
-            unread: Unread::new(shares.replies_bytes),
-            long_requests: LongRequests::new(shares.requests_bytes),
+            migration: migration::MigrationRequests::default(),
+            unread: QueuedBytes::new(shares.replies_bytes),
+            long_requests: RequestMemoryBudget::new(shares.requests_bytes),
             may_leave: watch::Sender::new(false),
             admin_tls: OnceLock::new(),
             peer_failures: Arc::default(),
             admin_token: nonce::text(),
-            visitors: AtomicU64::new(0),
+            four_letter_connections: AtomicU64::new(0),
             trace_mask: AtomicI64::new(TRACE_MASK),
             last_snapshot: Mutex::new((Zxid::ZERO, clock.wall_ms())),
             published: RwLock::new(Arc::new(first)),
@@ -176,10 +187,10 @@ impl ServerContext {
     }
 
     /// Publishes the first real status and marks the data directory as loaded.
-    pub fn begin(&self, status: Status) {
+    pub fn finish_loading(&self, status: Status) {
         self.note_snapshot(status.zxid_applied);
-        self.publish(Published::first(status, self.clock));
-        self.reading.end();
+        self.publish(PublishedStatus::first(status, self.clock));
+        self.load_progress.finish();
     }
 
     /// Restarts the process after a short delay, which lets the HTTP response reach the caller. A caller that misses
@@ -187,25 +198,27 @@ impl ServerContext {
     pub fn restart_soon(self: &Arc<Self>) {
         let context = self.clone();
         tokio::spawn(async move {
-            tokio::time::sleep(ANSWER_PAUSE).await;
+            tokio::time::sleep(RESTART_DELAY).await;
             context.restart.notify_one();
         });
     }
 
     /// Returns the current values of the reloadable settings. Hold the guard only briefly.
-    pub fn in_force(&self) -> Guard<Arc<InForce>> {
-        self.in_force.load()
+    pub fn active_settings(&self) -> Guard<Arc<ActiveSettings>> {
+        self.active_settings.load()
     }
 
     /// Replaces the reloadable settings and applies their log levels.
-    pub fn put_in_force(&self, in_force: InForce) {
-        self.telemetry.log.set(in_force.settings.log_levels.clone());
-        self.in_force.store(Arc::new(in_force));
+    pub fn set_active_settings(&self, in_force: ActiveSettings) {
+        self.telemetry
+            .log
+            .set_configured(in_force.settings.log_levels.clone());
+        self.active_settings.store(Arc::new(in_force));
     }
 
     /// Returns the most recently published status of the core.
     #[must_use]
-    pub fn published(&self) -> Arc<Published> {
+    pub fn published(&self) -> Arc<PublishedStatus> {
         self.published
             .read()
             .unwrap_or_else(PoisonError::into_inner)
@@ -215,7 +228,7 @@ impl ServerContext {
     /// Makes the core publish a fresh status, which reflects everything that clients saw before this call. If the core
     /// does not respond promptly, the previous status stays, so that a stuck server can still be diagnosed.
     pub async fn refresh(&self) {
-        if !self.reading.is_over() {
+        if !self.load_progress.is_finished() {
             return;
         }
         if tokio::time::timeout(REFRESH_LIMIT, self.queries.publish()).await != Ok(true) {
@@ -240,7 +253,7 @@ impl ServerContext {
     }
 
     /// Replaces the published status of the core.
-    pub fn publish(&self, published: Published) {
+    pub fn publish(&self, published: PublishedStatus) {
         *self
             .published
             .write()
@@ -267,14 +280,14 @@ impl ServerContext {
     #[must_use]
     pub fn connections(&self) -> u64 {
         let clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
-        clients.len() as u64 + self.visitors.load(Ordering::Relaxed)
+        clients.len() as u64 + self.four_letter_connections.load(Ordering::Relaxed)
     }
 
     /// Counts a four-letter-word request as one received packet, and as an open connection until the guard is dropped.
-    pub fn visit(&self) -> Visit<'_> {
+    pub fn track_four_letter_word(&self) -> FourLetterGuard<'_> {
         self.metrics.packets_received.inc();
-        self.visitors.fetch_add(1, Ordering::Relaxed);
-        Visit(self)
+        self.four_letter_connections.fetch_add(1, Ordering::Relaxed);
+        FourLetterGuard(self)
     }
 
     /// Returns all open client connections, oldest first.
@@ -286,8 +299,8 @@ impl ServerContext {
 
     /// Closes slow clients if the unread replies of all clients exceed their limit: the worst offenders first, and only
     /// as many as necessary. Call this after each reply; the common case is one atomic load.
-    pub fn relieve(&self) {
-        if self.unread.is_too_much() {
+    pub fn evict_slow_clients(&self) {
+        if self.unread.is_over_limit() {
             self.close_slow_clients();
         }
     }
@@ -296,15 +309,15 @@ impl ServerContext {
     fn close_slow_clients(&self) {
         let now = Instant::now();
         let clients = self.clients().into_iter();
-        let mut clients: Vec<_> = clients.map(|c| (c.outbox.burden(now), c)).collect();
+        let mut clients: Vec<_> = clients.map(|c| (c.outbox.slowness_score(now), c)).collect();
         clients.sort_by_key(|(burden, _)| std::cmp::Reverse(*burden));
         for (_, client) in clients {
-            if self.unread.has_room() {
+            if self.unread.is_below_low_watermark() {
                 return;
             }
             let why = "it does not read its replies, and the unread replies of all clients exceed \
                        quorate.replies.bytesMax";
-            tell_closed(client.address, why);
+            log_closed(client.address, why);
             self.metrics.slow_clients_closed.inc();
             self.metrics.limits.count(Limit::RepliesBytes);
             client

@@ -6,7 +6,7 @@
 //! collect.
 
 mod open;
-mod reading;
+mod progress;
 mod restored;
 mod throttled;
 mod timed;
@@ -17,12 +17,12 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Notify, oneshot};
-use zk_core::db::{Entry, Recovery};
+use zk_core::db::{LogEntry, Recovery};
 use zk_core::{Database, DiskOp, DiskSeq, LinkId};
 use zk_wire::Zxid;
 
-pub use open::{OpenError, Opened, lock, read};
-pub use reading::Reading;
+pub use open::{OpenError, RecoveredDir, lock, read};
+pub use progress::LoadProgress;
 pub use worker::spawn;
 
 /// A completion report from the storage thread to the driver.
@@ -34,7 +34,7 @@ pub enum DiskReport {
     TruncateImpossible(DiskSeq),
     /// The result of reading the log for a learner's DIFF: the last zxid in common and the transactions after it, or
     /// `None` if the log cannot supply them.
-    LogRead(DiskSeq, LinkId, Option<(Zxid, Vec<Entry>)>),
+    LogRead(DiskSeq, LinkId, Option<(Zxid, Vec<LogEntry>)>),
     /// The log was truncated. Carries the state recovered from the remaining data.
     Truncated(DiskSeq, Box<Recovery>),
 }
@@ -42,15 +42,15 @@ pub enum DiskReport {
 /// The queue of operations for the storage thread, and the queue of its completion reports for the driver.
 #[derive(Debug, Default)]
 pub struct DiskQueue {
-    todo: Mutex<Todo>,
-    more: Condvar,
+    pending: Mutex<PendingJobs>,
+    work_available: Condvar,
     reports: Mutex<VecDeque<DiskReport>>,
     reported: Notify,
 }
 
 /// The result of saving a snapshot that an administrator requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Saved {
+pub enum SaveOutcome {
     /// The snapshot file is durable.
     Written {
         /// The last zxid in the snapshot, which is also part of the file name.
@@ -73,59 +73,63 @@ enum Job {
         since: Duration,
     },
     /// Saves a snapshot that an administrator requested, and sends the outcome on the channel.
-    Save(Box<Database>, oneshot::Sender<Saved>),
+    Save(Box<Database>, oneshot::Sender<SaveOutcome>),
 }
 
 #[derive(Debug, Default)]
-struct Todo {
+struct PendingJobs {
     ops: VecDeque<Job>,
     closed: bool,
     /// Whether the storage thread is waiting on the condition variable. Tracked because a notification costs a system
     /// call even when no thread waits.
-    is_waited_for: bool,
+    worker_is_asleep: bool,
 }
 
 impl DiskQueue {
-    fn lock(&self) -> MutexGuard<'_, Todo> {
-        self.todo.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, PendingJobs> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Queues an operation without waking the storage thread. Call [`DiskQueue::wake_worker`] after the last operation
     /// of a batch.
-    pub fn push(&self, seq: DiskSeq, op: DiskOp, since: Duration) {
-        self.lock().ops.push_back(Job::Op { seq, op, since });
+    pub fn push(&self, seq: DiskSeq, op: DiskOp, queued_at: Duration) {
+        self.lock().ops.push_back(Job::Op {
+            seq,
+            op,
+            since: queued_at,
+        });
     }
 
     /// Queues a snapshot of `state` behind the pending operations, and wakes the storage thread.
-    pub fn save(&self, state: Database, reply: oneshot::Sender<Saved>) {
+    pub fn save(&self, state: Database, reply: oneshot::Sender<SaveOutcome>) {
         self.lock().ops.push_back(Job::Save(Box::new(state), reply));
-        self.flush();
+        self.wake_worker();
     }
 
     /// Wakes the storage thread if it is asleep and operations are queued.
-    pub fn flush(&self) {
+    pub fn wake_worker(&self) {
         let mut todo = self.lock();
-        let must_wake = !todo.ops.is_empty() && std::mem::take(&mut todo.is_waited_for);
+        let must_wake = !todo.ops.is_empty() && std::mem::take(&mut todo.worker_is_asleep);
         drop(todo);
         if must_wake {
-            self.more.notify_one();
+            self.work_available.notify_one();
         }
     }
 
     /// Whether the storage thread is working on a batch rather than waiting for operations.
     #[must_use]
     pub fn is_busy(&self) -> bool {
-        !self.lock().is_waited_for
+        !self.lock().worker_is_asleep
     }
 
     /// Closes the queue. The storage thread exits after it has finished the queued operations.
     pub fn close(&self) {
         self.lock().closed = true;
-        self.more.notify_one();
+        self.work_available.notify_one();
     }
 
     /// Waits until the storage thread signals new reports. Spurious wakeups are possible.
-    pub async fn reported(&self) {
+    pub async fn wait_for_reports(&self) {
         self.reported.notified().await;
     }
 
@@ -151,14 +155,17 @@ impl DiskQueue {
             if todo.closed {
                 return None;
             }
-            todo.is_waited_for = true;
-            todo = self.more.wait(todo).unwrap_or_else(PoisonError::into_inner);
+            todo.worker_is_asleep = true;
+            todo = self
+                .work_available
+                .wait(todo)
+                .unwrap_or_else(PoisonError::into_inner);
         }
     }
 
     /// Queues a report and wakes the driver.
     fn report(&self, report: DiskReport) {
-        self.leave(report);
+        self.push_report(report);
         self.wake_driver();
     }
 
@@ -167,7 +174,7 @@ impl DiskQueue {
     }
 
     /// Queues a report without waking the driver. Consecutive `Done` reports are coalesced into the newest.
-    fn leave(&self, report: DiskReport) {
+    fn push_report(&self, report: DiskReport) {
         let mut reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
         if let (Some(DiskReport::Done(old)), DiskReport::Done(new)) = (reports.back_mut(), &report)
         {
@@ -204,8 +211,8 @@ mod tests {
         queue.close();
         assert_eq!(queue.take().map(|ops| ops.len()), Some(3));
         assert!(queue.take().is_none());
-        queue.leave(DiskReport::Done(DiskSeq(1)));
-        queue.leave(DiskReport::Done(DiskSeq(3)));
+        queue.push_report(DiskReport::Done(DiskSeq(1)));
+        queue.push_report(DiskReport::Done(DiskSeq(3)));
         assert!(matches!(
             queue.next_report(),
             Some(DiskReport::Done(DiskSeq(3)))

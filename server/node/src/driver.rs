@@ -9,10 +9,10 @@
 //! schedules expensive requests and applies backpressure from the disk.
 
 mod keepalive;
+mod pending_flush;
 pub mod query;
 pub mod router;
 mod shared;
-mod touched;
 mod turn;
 
 use std::collections::VecDeque;
@@ -90,7 +90,7 @@ impl Driver {
             tokio::select! {
                 () = &mut stop => break,
                 () = std::future::ready(()), if has_work => {}
-                () = self.disk.reported() => {}
+                () = self.disk.wait_for_reports() => {}
                 Some(message) = self.peers.recv(), if !has_work => peers.push_back(message),
                 Some(message) = self.clients.recv(), if !has_work => {
                     clients.push_back(message);
@@ -103,8 +103,8 @@ impl Driver {
                 Some(asked) = self.queries.recv() => query = Some(asked),
                 () = &mut timer => {}
             }
-            take_more(&mut self.peers, &mut peers);
-            take_more(&mut self.clients, &mut clients);
+            fill_batch(&mut self.peers, &mut peers);
+            fill_batch(&mut self.clients, &mut clients);
             next = self.core.turn(|core| {
                 core.disk_reports();
                 core.peer_messages(&mut peers);
@@ -121,7 +121,7 @@ impl Driver {
 }
 
 /// Moves waiting messages from the channel into the turn's batch, up to `TURN_MAX`, without blocking.
-fn take_more<T>(queue: &mut mpsc::Receiver<T>, turn: &mut VecDeque<T>) {
+fn fill_batch<T>(queue: &mut mpsc::Receiver<T>, turn: &mut VecDeque<T>) {
     let room = TURN_MAX.saturating_sub(turn.len());
     turn.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(room));
 }

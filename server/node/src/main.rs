@@ -119,7 +119,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    version::built_at(quorate_built::built_at!());
+    version::set_built_at(quorate_built::built_at!());
     let arguments = Arguments::parse();
     let format = arguments.log_format;
     let code = match arguments.command {
@@ -131,7 +131,7 @@ fn main() -> ExitCode {
             observer,
         } => {
             let log = format.start(&Levels::info());
-            allocator::give_back();
+            allocator::spawn_purge_thread();
             let pod = pod_name.zip(id_base).map(|(name, id_base)| PodIdentity {
                 name,
                 id_base,

@@ -44,7 +44,7 @@ pub(crate) enum Action {
 
 /// The reason why a migration action was refused or failed.
 #[derive(Debug, Error)]
-pub(crate) enum Refused {
+pub(crate) enum MigrationActionError {
     #[error(
         "this server takes part in no migration: it has no quorate.migration lines, or its ensemble has their addresses"
     )]
@@ -65,7 +65,7 @@ pub(crate) enum Refused {
 
 /// The state of the migration requests that this process has received.
 #[derive(Debug)]
-pub struct Requests {
+pub struct MigrationRequests {
     /// The highest request generation seen, which fences off stale requests. The lock is held while a request executes.
     generation: tokio::sync::Mutex<i64>,
     /// Set before the vote file is changed. From then on the process must restart, and refuses further requests.
@@ -73,7 +73,7 @@ pub struct Requests {
     released: AtomicI64,
 }
 
-impl Default for Requests {
+impl Default for MigrationRequests {
     fn default() -> Self {
         Self {
             generation: tokio::sync::Mutex::new(NONE),
@@ -84,15 +84,15 @@ impl Default for Requests {
 }
 
 /// Returns the configured migration, unless the committed config shows that it is complete.
-fn under_way<'a>(context: &'a ServerContext, status: &Status) -> Option<&'a Migration> {
+fn active_migration<'a>(context: &'a ServerContext, status: &Status) -> Option<&'a Migration> {
     let members = &status.configs.as_ref()?.committed;
     let migration = context.settings.migration.as_ref();
-    migration.filter(|migration| !migration.is_over(members))
+    migration.filter(|migration| !migration.is_complete(members))
 }
 
 /// Builds the migration section of `/v1/status`; `None` if no migration is in progress.
 pub(crate) fn page(context: &ServerContext, status: &Status) -> Option<MigrationPage> {
-    let migration = under_way(context, status)?;
+    let migration = active_migration(context, status)?;
     let requests = &context.migration;
     let released = requests.released.load(Ordering::SeqCst);
     let restarts = requests.restarts.load(Ordering::SeqCst);
@@ -101,12 +101,12 @@ pub(crate) fn page(context: &ServerContext, status: &Status) -> Option<Migration
         server_id: migration.id.0,
         votes: migration.votes || restarts,
         released: Some(released).filter(|generation| *generation != NONE),
-        problem: restarting.or_else(|| problem(migration, status)),
+        problem: restarting.or_else(|| vote_blocker(migration, status)),
     })
 }
 
 /// Returns the reason why this server must not take over the vote, or `None` if it may.
-fn problem(migration: &Migration, status: &Status) -> Option<String> {
+fn vote_blocker(migration: &Migration, status: &Status) -> Option<String> {
     let configs = status.configs.as_ref()?;
     if !status.serving {
         return Some("it is not in sync with a leader".to_owned());
@@ -124,26 +124,26 @@ fn problem(migration: &Migration, status: &Status) -> Option<String> {
 
 /// Executes a migration action, unless a request of a higher generation came first. Returns whether the process must
 /// restart.
-pub(crate) async fn carry_out(
+pub(crate) async fn execute_action(
     port: &Arc<ClientPort>,
     action: Action,
     generation: i64,
-) -> Result<bool, Refused> {
+) -> Result<bool, MigrationActionError> {
     let context = &port.context;
     let requests = &context.migration;
     let mut highest = requests.generation.lock().await;
     let status = &context.published().status;
-    let migration = under_way(context, status).ok_or(Refused::NoMigration)?;
+    let migration = active_migration(context, status).ok_or(MigrationActionError::NoMigration)?;
     if generation < *highest {
-        return Err(Refused::Outdated(*highest));
+        return Err(MigrationActionError::Outdated(*highest));
     }
     *highest = generation;
     if requests.restarts.load(Ordering::SeqCst) {
-        return Err(Refused::Restarting);
+        return Err(MigrationActionError::Restarting);
     }
     match (action, migration.votes) {
         (Action::Vote, true) | (Action::Withdraw, false) => return Ok(false),
-        (Action::Release, true) => return Err(Refused::Votes),
+        (Action::Release, true) => return Err(MigrationActionError::Votes),
         (Action::Release, false) => {
             barrier(port).await?;
             requests.released.store(generation, Ordering::SeqCst);
@@ -153,8 +153,8 @@ pub(crate) async fn carry_out(
         (Action::Vote, false) => {
             requests.released.store(NONE, Ordering::SeqCst);
             let status = barrier(port).await?;
-            if let Some(why) = problem(migration, &status) {
-                return Err(Refused::Unfit(why));
+            if let Some(why) = vote_blocker(migration, &status) {
+                return Err(MigrationActionError::Unfit(why));
             }
             info!(
                 "migration: voting as server {} from zxid {} and digest {:016x} on",
@@ -187,12 +187,17 @@ async fn barrier(port: &Arc<ClientPort>) -> Result<Status, CallError> {
         };
         session.call(&Request::Multi(vec![check])).await?;
         session.close().await;
-        let issued = queries.ask(Peer::disk_issued).await.ok_or_else(stops)?;
-        while queries.ask(Peer::disk_durable).await.ok_or_else(stops)? < issued {
+        let issued = queries.inspect(Peer::disk_issued).await.ok_or_else(stops)?;
+        while queries
+            .inspect(Peer::disk_durable)
+            .await
+            .ok_or_else(stops)?
+            < issued
+        {
             sleep(DISK_POLL).await;
         }
-        queries.ask(Peer::status).await.ok_or_else(stops)
+        queries.inspect(Peer::status).await.ok_or_else(stops)
     };
     let passed = timeout(BARRIER_MAX, pass).await;
-    passed.map_err(|_| CallError::Late)?
+    passed.map_err(|_| CallError::Timeout)?
 }

@@ -2,8 +2,8 @@
 
 pub mod client_port;
 pub mod connect;
+pub mod connection_limiter;
 pub mod descriptors;
-pub mod door;
 pub mod election_port;
 pub mod kerberos;
 pub mod listen;

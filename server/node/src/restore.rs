@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_backup::{BackupError, Origin, Target};
+use quorate_backup::{BackupError, RestoreTarget, StateSource};
 use thiserror::Error;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{JoinError, spawn_blocking};
@@ -55,27 +55,27 @@ impl From<BackupError> for RestoreError {
 #[derive(Debug, Clone)]
 pub(crate) struct Restorer {
     pub(crate) port: Arc<ClientPort>,
-    place: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 /// A subtree restore that holds the server's only restore permit.
 #[derive(Debug)]
 pub(crate) struct Restore {
     port: Arc<ClientPort>,
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Restorer {
     pub(crate) fn new(port: Arc<ClientPort>) -> Self {
-        let place = Arc::new(Semaphore::new(1));
-        Self { port, place }
+        let permits = Arc::new(Semaphore::new(1));
+        Self { port, permits }
     }
 
     pub(crate) fn begin(&self) -> Result<Restore, RestoreError> {
-        let place = self.place.clone().try_acquire_owned();
+        let permit = self.permits.clone().try_acquire_owned();
         Ok(Restore {
             port: self.port.clone(),
-            _place: place.map_err(|_| RestoreError::Busy)?,
+            _permit: permit.map_err(|_| RestoreError::Busy)?,
         })
     }
 }
@@ -93,7 +93,7 @@ pub(crate) fn check_memory(len: u64) -> Result<(), RestoreError> {
 
 /// Loads a snapshot file into an in-memory database.
 pub(crate) async fn load(file: PathBuf) -> Result<Database, RestoreError> {
-    Ok(quorate_backup::read_state(Origin::Snapshot(file), Target::Newest).await?)
+    Ok(quorate_backup::read_state(StateSource::Snapshot(file), RestoreTarget::Newest).await?)
 }
 
 impl Restore {
@@ -110,7 +110,7 @@ impl Restore {
         let (earlier, path, context) =
             (earlier.clone(), path.to_owned(), self.port.context.clone());
         let summary =
-            spawn_blocking(move || Summary::of(&present, &earlier, &path, &context.settings));
+            spawn_blocking(move || Summary::compute(&present, &earlier, &path, &context.settings));
         summary.await?.map_err(RestoreError::Refused)
     }
 
@@ -148,8 +148,8 @@ impl Restore {
         let mut failed = 0;
         while let Err(error) = self.attempt(earlier, path).await? {
             failed += 1;
-            let (why, may_pass) = explain(&error);
-            if !may_pass || failed == ATTEMPTS_MAX {
+            let (why, is_retryable) = explain(&error);
+            if !is_retryable || failed == ATTEMPTS_MAX {
                 return Err(RestoreError::Incomplete(why));
             }
             info!("the restore of {path:?} compares the trees again: {why}");
@@ -170,7 +170,7 @@ impl Restore {
             .port
             .context
             .queries
-            .ask(|peer| peer.database().clone());
+            .inspect(|peer| peer.database().clone());
         let stops = || CallError::Closed("the server is shutting down".into());
         Ok((client, present.await.ok_or_else(stops)?))
     }
@@ -227,7 +227,7 @@ fn explain(error: &CallError) -> (String, bool) {
             ),
         },
         CallError::Closed(_) => (error.to_string(), true),
-        CallError::Late => {
+        CallError::Timeout => {
             let why = "the leader does not answer; it must be a Quorate server that can restore";
             (why.into(), false)
         }

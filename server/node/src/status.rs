@@ -9,10 +9,10 @@ use thiserror::Error;
 use quorate_cli::terminal::{self, Shape};
 
 /// Timeout for connecting, for sending a request, and for reading the status response.
-const ANSWER_MAX: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of response bytes that are read.
-const ANSWER_LEN_MAX: u64 = 1024 * 1024;
+const RESPONSE_LEN_MAX: u64 = 1024 * 1024;
 
 /// An error while sending a request to a server's admin port.
 #[derive(Debug, Error)]
@@ -45,7 +45,7 @@ pub enum StatusError {
 pub fn print(admin: &str) -> Result<(), StatusError> {
     let page = fetch(admin)?;
     let text = format!("{page:#}");
-    terminal::put(&mut std::io::stdout().lock(), &text, Shape::Json);
+    terminal::write_line(&mut std::io::stdout().lock(), &text, Shape::Json);
     Ok(())
 }
 
@@ -54,7 +54,7 @@ pub fn print(admin: &str) -> Result<(), StatusError> {
 /// # Errors
 /// Fails if the address is invalid, the server is unreachable, or the response is not JSON.
 pub fn fetch(admin: &str) -> Result<serde_json::Value, StatusError> {
-    request(admin, "GET /v1/status", None, ANSWER_MAX)
+    request(admin, "GET /v1/status", None, TIMEOUT)
 }
 
 /// Sends an HTTP request without a body and parses the response body as JSON. `line` is the method and path, and
@@ -83,9 +83,9 @@ pub(crate) fn request(
         source,
     };
     let ask = || {
-        let mut stream = TcpStream::connect_timeout(&socket, ANSWER_MAX)?;
+        let mut stream = TcpStream::connect_timeout(&socket, TIMEOUT)?;
         stream.set_read_timeout(Some(within))?;
-        stream.set_write_timeout(Some(ANSWER_MAX))?;
+        stream.set_write_timeout(Some(TIMEOUT))?;
         let host = &address;
         let login = token
             .map(|token| format!("Authorization: Bearer {token}\r\n"))
@@ -95,7 +95,7 @@ pub(crate) fn request(
             "{line} HTTP/1.1\r\nHost: {host}\r\n{login}Connection: close\r\n\r\n"
         )?;
         let mut answer = String::new();
-        stream.take(ANSWER_LEN_MAX).read_to_string(&mut answer)?;
+        stream.take(RESPONSE_LEN_MAX).read_to_string(&mut answer)?;
         std::io::Result::Ok(answer)
     };
     let answer = ask().map_err(failed)?;

@@ -22,11 +22,11 @@ use crate::invariants::liveness::Liveness;
 use crate::invariants::local_sessions::LocalSessions;
 use crate::invariants::mutual_exclusion::Locks;
 use crate::invariants::real_time::RealTime;
-use crate::invariants::restored::Restored;
+use crate::invariants::restore::RestoreChecker;
 use crate::invariants::session_expiry::SessionExpiry;
 use crate::invariants::total_order::TotalOrder;
 use crate::invariants::transfer::Transfers;
-use crate::invariants::{CheckResult, cleanups, empty_disk};
+use crate::invariants::{CheckResult, container_cleanup, empty_disk};
 use crate::oracle::Oracle;
 
 /// Statistics of a run, which show how much of the system the run exercised.
@@ -51,7 +51,7 @@ pub struct Counts {
     /// Number of sessions expired by a leader.
     pub expired: u64,
     /// Number of times that a client resumed its session on a new connection.
-    pub resumed: u64,
+    pub sessions_resumed: u64,
     /// Number of local sessions that expired.
     pub expired_locally: u64,
     /// Number of local sessions upgraded to global ones in order to create an ephemeral node.
@@ -63,13 +63,13 @@ pub struct Counts {
     /// Number of leadership transfers.
     pub transfers: u64,
     /// Number of client connections that were suspended during a leader change and then resumed.
-    pub went_on: u64,
+    pub connections_resumed: u64,
     /// Number of in-flight requests that were resubmitted after a leader change.
-    pub asked_again: u64,
+    pub requests_resubmitted: u64,
     /// Number of requests that were queued during a leader change and released afterwards.
-    pub held: u64,
+    pub requests_suspended: u64,
     /// Number of suspended client connections that were closed instead of resumed.
-    pub holds_ended: u64,
+    pub suspended_closed: u64,
     /// Number of committed transactions.
     pub committed: u64,
     /// Number of committed reconfigurations.
@@ -97,16 +97,16 @@ impl Counts {
             (&mut self.events, other.events),
             (&mut self.sessions, other.sessions),
             (&mut self.expired, other.expired),
-            (&mut self.resumed, other.resumed),
+            (&mut self.sessions_resumed, other.sessions_resumed),
             (&mut self.committed, other.committed),
             (&mut self.expired_locally, other.expired_locally),
             (&mut self.upgraded, other.upgraded),
             (&mut self.read_only, other.read_only),
             (&mut self.transfers, other.transfers),
-            (&mut self.went_on, other.went_on),
-            (&mut self.asked_again, other.asked_again),
-            (&mut self.held, other.held),
-            (&mut self.holds_ended, other.holds_ended),
+            (&mut self.connections_resumed, other.connections_resumed),
+            (&mut self.requests_resubmitted, other.requests_resubmitted),
+            (&mut self.requests_suspended, other.requests_suspended),
+            (&mut self.suspended_closed, other.suspended_closed),
             (&mut self.reconfigs, other.reconfigs),
             (&mut self.drills, other.drills),
             (&mut self.votes_moved, other.votes_moved),
@@ -147,12 +147,12 @@ pub(crate) struct Checks {
     pub transfers: Transfers,
     pub failover: Failover,
     pub total_order: TotalOrder,
-    pub once: ExactlyOnce,
+    pub exactly_once: ExactlyOnce,
     pub real_time: RealTime,
     pub expiry: SessionExpiry,
     pub liveness: Liveness,
     pub local: LocalSessions,
-    pub restored: Restored,
+    pub restored: RestoreChecker,
     pub locks: Locks,
     /// Servers whose disk was replaced by a restored backup or a stale copy, and that are not yet back in sync.
     pub replaced_disks: BTreeSet<u8>,
@@ -163,7 +163,7 @@ pub(crate) struct Checks {
     /// violation.
     effects_only: bool,
     /// Sessions for which a `closeSession` transaction has been proposed.
-    ending: BTreeSet<SessionId>,
+    close_proposed: BTreeSet<SessionId>,
 }
 
 impl Checks {
@@ -178,18 +178,18 @@ impl Checks {
             transfers: Transfers::default(),
             failover: Failover::default(),
             total_order: TotalOrder::default(),
-            once: ExactlyOnce::default(),
+            exactly_once: ExactlyOnce::default(),
             real_time: RealTime::default(),
             expiry: SessionExpiry::default(),
             liveness: Liveness::default(),
             local: LocalSessions::default(),
-            restored: Restored::default(),
+            restored: RestoreChecker::default(),
             locks: Locks::default(),
             replaced_disks: BTreeSet::new(),
             counts: Counts::default(),
             serving: BTreeMap::new(),
             effects_only,
-            ending: BTreeSet::new(),
+            close_proposed: BTreeSet::new(),
         }
     }
 
@@ -203,14 +203,14 @@ impl Checks {
             return Ok(());
         };
         if matches!(txn.body, TxnBody::CloseSession { .. }) {
-            self.ending.insert(txn.header.session);
+            self.close_proposed.insert(txn.header.session);
         }
         self.local.logged(txn)
     }
 
     /// Whether a `closeSession` transaction has been proposed for `session`.
-    pub(crate) fn is_ending(&self, session: SessionId) -> bool {
-        self.ending.contains(&session)
+    pub(crate) fn is_close_proposed(&self, session: SessionId) -> bool {
+        self.close_proposed.contains(&session)
     }
 
     /// Marks the history up to `zxid` as committed, because a server exposes that state, and checks the newly committed
@@ -220,7 +220,7 @@ impl Checks {
         if !self.history.commit(zxid, &mut self.oracle)? {
             return Ok(());
         }
-        let zxid = self.history.real(zxid);
+        let zxid = self.history.resolve(zxid);
         let mut at = zxid;
         let mut chain = Vec::new();
         while at > before {
@@ -242,10 +242,10 @@ impl Checks {
             if let Some(txn) = self.history.txn(zxid) {
                 let begins = matches!(txn.body, TxnBody::CreateSession { .. });
                 self.counts.upgraded += u64::from(begins && self.local.enabled);
-                self.once.committed(txn)?;
+                self.exactly_once.committed(txn)?;
                 self.local.committed(txn)?;
                 let before = self.history.before(zxid).unwrap_or(Zxid::ZERO);
-                cleanups::committed(txn, before, &self.oracle)?;
+                container_cleanup::committed(txn, before, &self.oracle)?;
                 self.locks.committed(txn, before, &self.oracle)?;
             }
         }
@@ -259,38 +259,39 @@ impl Checks {
             self.committed(zxid)?;
         }
         self.total_order.applied(sid, zxid, &self.history)?;
-        self.history.digest_is(sid, zxid, digest)
+        self.history.check_digest(sid, zxid, digest)
     }
 
     /// Checks a leader that enters the broadcast phase in `epoch`.
-    pub(crate) fn activates(&mut self, epoch: Epoch, sid: u8, now_ms: u64) -> CheckResult {
+    pub(crate) fn on_broadcast_start(&mut self, epoch: Epoch, sid: u8, now_ms: u64) -> CheckResult {
         self.counts.elections += 1;
-        self.restored.activates(epoch)?;
-        self.leadership.activates(epoch, sid, &self.history)?;
+        self.restored.on_broadcast_start(epoch)?;
+        self.leadership
+            .on_broadcast_start(epoch, sid, &self.history)?;
         self.committed(Zxid::new(epoch, 0))?;
         if !self.effects_only {
             let lost = self.durability.lost();
             self.epochs.established(epoch, lost, &self.configs)?;
         }
-        self.expiry.activates(sid, now_ms);
+        self.expiry.on_broadcast_start(sid, now_ms);
         Ok(())
     }
 
     /// Checks a leadership transfer from server `sid` to server `to`.
-    pub(crate) fn passes_on(&mut self, sid: u8, to: u8, epoch: Epoch) -> CheckResult {
+    pub(crate) fn on_transfer(&mut self, sid: u8, to: u8, epoch: Epoch) -> CheckResult {
         self.counts.transfers += 1;
         if self.effects_only {
             return Ok(());
         }
         let (history, disks) = (&self.history, &self.durability);
-        self.transfers.passed_on(sid, to, epoch, history, disks)
+        self.transfers.on_transfer(sid, to, epoch, history, disks)
     }
 
     /// Checks that a quorum still stores every committed transaction after a migration assigned the vote of `id` to a
     /// machine.
     pub(crate) fn vote_moved(&mut self, id: u8) -> CheckResult {
         self.counts.votes_moved += 1;
-        self.durability.found_again(id);
+        self.durability.resynced(id);
         if self.effects_only {
             return Ok(());
         }
@@ -313,11 +314,11 @@ impl Checks {
         self.restored = lost.restored;
         let first = txns.first().map_or(through, |txn| txn.header.zxid);
         self.restored
-            .begins(first, lost.history.highest(), sessions)?;
+            .on_restore(first, lost.history.highest(), sessions)?;
         self.history = lost.history.uncommitted();
         self.local = lost.local;
-        self.sessions_begin_locally(self.local.enabled);
-        self.clients_number_anew(lost.once.numbers_anew);
+        self.set_local_sessions(self.local.enabled);
+        self.set_resets_xids(lost.exactly_once.resets_xids);
         self.history.set_log_end(RESTORER, through);
         for txn in txns {
             self.history
@@ -333,73 +334,73 @@ impl Checks {
 
     /// Whether the empty-disk invariant applies to server `sid`. A server cannot detect that its disk was replaced by
     /// one with other data.
-    fn knows_its_loss(&self, sid: u8) -> bool {
+    fn can_detect_data_loss(&self, sid: u8) -> bool {
         !self.effects_only && !self.replaced_disks.contains(&sid)
     }
 
     /// Checks an election notification that server `sid` sends.
-    pub(crate) fn votes(&self, sid: u8, notification: &Notification) -> CheckResult {
-        if !self.knows_its_loss(sid) {
+    pub(crate) fn on_notification(&self, sid: u8, notification: &Notification) -> CheckResult {
+        if !self.can_detect_data_loss(sid) {
             return Ok(());
         }
-        empty_disk::votes(sid, notification, self.durability.lost())
+        empty_disk::check_vote(sid, notification, self.durability.lost())
     }
 
     /// Checks that server `sid` is allowed to start leading.
-    pub(crate) fn leads(&self, sid: u8) -> CheckResult {
-        if !self.knows_its_loss(sid) {
+    pub(crate) fn on_leading(&self, sid: u8) -> CheckResult {
+        if !self.can_detect_data_loss(sid) {
             return Ok(());
         }
-        empty_disk::leads(sid, self.durability.lost())
+        empty_disk::check_leader(sid, self.durability.lost())
     }
 
     /// Checks a quorum packet that server `sid` sends.
-    pub(crate) fn says(&self, sid: u8, packet: &Packet) -> CheckResult {
-        if !self.knows_its_loss(sid) {
+    pub(crate) fn on_packet_sent(&self, sid: u8, packet: &Packet) -> CheckResult {
+        if !self.can_detect_data_loss(sid) {
             return Ok(());
         }
-        empty_disk::says(sid, packet, self.durability.lost())
+        empty_disk::check_packet(sid, packet, self.durability.lost())
     }
 
     /// Checks that leader `sid` does not expire `session` before its timeout.
-    pub(crate) fn expires(&mut self, sid: u8, session: SessionId, now_ms: u64) -> CheckResult {
+    pub(crate) fn on_expiry(&mut self, sid: u8, session: SessionId, now_ms: u64) -> CheckResult {
         self.counts.expired += 1;
         let timeout = self.oracle.sessions().get(&session).copied();
         let timeout = timeout.and_then(|ms| u64::try_from(ms).ok());
         match timeout {
-            Some(timeout_ms) => self.expiry.expires(sid, session, timeout_ms, now_ms),
+            Some(timeout_ms) => self.expiry.on_expiry(sid, session, timeout_ms, now_ms),
             // The session has already been closed.
             None => Ok(()),
         }
     }
 
     /// Sets whether new sessions start as local sessions.
-    pub(crate) fn sessions_begin_locally(&mut self, enabled: bool) {
+    pub(crate) fn set_local_sessions(&mut self, enabled: bool) {
         self.local.enabled = enabled;
-        self.once.local_sessions = enabled;
+        self.exactly_once.local_sessions = enabled;
     }
 
     /// Sets whether clients restart their xids at 1 on each new connection.
-    pub(crate) fn clients_number_anew(&mut self, enabled: bool) {
-        self.once.numbers_anew = enabled;
+    pub(crate) fn set_resets_xids(&mut self, enabled: bool) {
+        self.exactly_once.resets_xids = enabled;
     }
 
     /// Checks that server `sid` does not expire a local session before its timeout.
-    pub(crate) fn expires_locally(
+    pub(crate) fn on_local_expiry(
         &mut self,
         sid: u8,
         session: SessionId,
         now_ms: u64,
     ) -> CheckResult {
         self.counts.expired_locally += 1;
-        let heard = self.expiry.heard(sid, session);
-        self.local.expires(sid, session, heard, now_ms)
+        let heard = self.expiry.last_touch_ms(sid, session);
+        self.local.on_expiry(sid, session, heard, now_ms)
     }
 
     /// Whether a server may legitimately report `session` as expired.
     pub(crate) fn may_be_gone(&self, session: SessionId) -> bool {
-        self.once.ended(session).is_some()
-            || self.is_ending(session)
+        self.exactly_once.ended(session).is_some()
+            || self.is_close_proposed(session)
             || self.restored.is_lost(session)
             || self.local.may_be_local(session)
     }

@@ -16,7 +16,7 @@ use zk_wire::{SessionId, Xid, Zxid};
 
 use crate::context::Context;
 use crate::invariants::local_sessions::check_read_only;
-use crate::invariants::mutual_exclusion::Heard;
+use crate::invariants::mutual_exclusion::ReceivedFrame;
 use crate::invariants::real_time::RealTime;
 use crate::invariants::replies::{Reply, check_read, check_write, is_write};
 use crate::invariants::session_order::SessionOrder;
@@ -33,7 +33,7 @@ const PING_XID: Xid = Xid(-2);
 const EPHEMERAL: i32 = 1;
 
 /// Timeout for the connect response. Also used as the read timeout of read-only connections.
-const CONNECT_PATIENCE_US: Us = 400_000;
+const CONNECT_TIMEOUT_US: Us = 400_000;
 
 /// Maximum number of requests that a client has in flight.
 const PIPELINE_MAX: usize = 4;
@@ -62,25 +62,25 @@ struct Connection {
     stream: StreamId,
     server: u8,
     /// Whether the server has accepted the session on this connection.
-    settled: bool,
+    established: bool,
     /// Whether the session may still have been a local session when this connection was opened.
     was_local: bool,
     /// The xid of the session's first request on this connection.
     first_xid: Xid,
     /// Subtracted from the session's request counter to get the xid. Nonzero if the client restarts its xids on each
     /// connection.
-    uncounted: i32,
+    xid_offset: i32,
     pending: VecDeque<Pending>,
-    last_heard: Us,
+    last_received: Us,
     last_sent: Us,
     /// Set if the server accepted this connection in read-only mode.
-    visit: Option<Visit>,
+    read_only: Option<ReadOnlyState>,
 }
 
 /// State of a connection to a server in read-only mode. It uses either the client's existing session or a temporary one
 /// that ends with the connection. Its replies are not checked against the history.
 #[derive(Debug)]
-struct Visit {
+struct ReadOnlyState {
     next_xid: i32,
     timeout_us: Us,
 }
@@ -125,14 +125,14 @@ impl Client {
 
     /// Returns the server to which the client has an established connection.
     pub(crate) fn server(&self) -> Option<u8> {
-        let connection = self.connection.as_ref().filter(|c| c.settled);
+        let connection = self.connection.as_ref().filter(|c| c.established);
         connection.map(|c| c.server)
     }
 
     /// Whether the workload is finished and the client is connected with nothing but pings in flight.
     pub(crate) fn idle(&self) -> bool {
         let only_pings = |c: &Connection| c.pending.iter().all(|p| p.xid == PING_XID);
-        let quiet = |c: &Connection| c.settled && c.visit.is_none() && only_pings(c);
+        let quiet = |c: &Connection| c.established && c.read_only.is_none() && only_pings(c);
         self.workload.is_done() && self.connection.as_ref().is_some_and(quiet)
     }
 
@@ -141,29 +141,34 @@ impl Client {
         self.has_written
     }
 
-    fn is_visiting(&self) -> bool {
-        self.connection.as_ref().is_some_and(|c| c.visit.is_some())
+    fn is_read_only(&self) -> bool {
+        self.connection
+            .as_ref()
+            .is_some_and(|c| c.read_only.is_some())
     }
 
     /// Describes the client's state for a violation report.
-    pub(crate) fn picture(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let connection = self.connection.as_ref().map(|c| {
             let waiting: Vec<&Request> = c.pending.iter().map(|p| &p.request).collect();
-            format!("at {} settled {} waiting {waiting:?}", c.server, c.settled)
+            format!(
+                "at {} settled {} waiting {waiting:?}",
+                c.server, c.established
+            )
         });
         format!("client {} {:?} {connection:?}", self.id, self.session())
     }
 
     /// Runs one client step (time out, connect, ping or send a request) and schedules the next one.
-    pub(crate) fn wakes(&mut self, cx: &mut Context) {
+    pub(crate) fn step(&mut self, cx: &mut Context) {
         let now = cx.q.now();
-        self.give_up_if_silent(cx, now);
+        self.disconnect_on_timeout(cx, now);
         if self.connection.is_none() {
             self.connect(cx, now);
-        } else if self.is_visiting() {
-            self.ask_read_only(cx, now);
+        } else if self.is_read_only() {
+            self.send_next_read_only(cx, now);
         } else {
-            self.ask(cx, now);
+            self.send_next(cx, now);
         }
         self.wake += 1;
         let pause = if self.workload.mode() == Mode::Script {
@@ -180,16 +185,16 @@ impl Client {
         );
     }
 
-    fn give_up_if_silent(&mut self, cx: &mut Context, now: Us) {
+    fn disconnect_on_timeout(&mut self, cx: &mut Context, now: Us) {
         let Some(connection) = &self.connection else {
             return;
         };
-        let patience = match &self.session {
-            _ if connection.visit.is_some() => CONNECT_PATIENCE_US,
-            Some(session) if connection.settled => session.timeout_us * 2 / 3,
-            _ => CONNECT_PATIENCE_US,
+        let timeout_us = match &self.session {
+            _ if connection.read_only.is_some() => CONNECT_TIMEOUT_US,
+            Some(session) if connection.established => session.timeout_us * 2 / 3,
+            _ => CONNECT_TIMEOUT_US,
         };
-        if now - connection.last_heard > patience {
+        if now - connection.last_received > timeout_us {
             self.disconnect(cx);
         }
     }
@@ -237,26 +242,26 @@ impl Client {
         self.connection = Some(Connection {
             stream,
             server,
-            settled: false,
+            established: false,
             was_local: self
                 .session()
                 .is_some_and(|id| cx.checks.local.may_be_local(id)),
             first_xid: Xid(0),
-            uncounted: 0,
+            xid_offset: 0,
             pending: VecDeque::new(),
-            last_heard: now,
+            last_received: now,
             last_sent: now,
-            visit: None,
+            read_only: None,
         });
     }
 
     /// Sends a request or ping to a read-only server. Occasionally disconnects instead, to search for a read-write
     /// server.
-    fn ask_read_only(&mut self, cx: &mut Context, now: Us) {
+    fn send_next_read_only(&mut self, cx: &mut Context, now: Us) {
         let Some(connection) = &mut self.connection else {
             return;
         };
-        let Some(visit) = &mut connection.visit else {
+        let Some(visit) = &mut connection.read_only else {
             return;
         };
         if cx.dice.percent(5) {
@@ -264,7 +269,9 @@ impl Client {
             return;
         }
         let xid = Xid(visit.next_xid);
-        let request = self.workload.visit(&mut cx.dice, self.id, xid.0);
+        let request = self
+            .workload
+            .next_for_read_only(&mut cx.dice, self.id, xid.0);
         if let Some(request) = request.filter(|_| connection.pending.len() < PIPELINE_MAX) {
             visit.next_xid += 1;
             send(cx, connection, xid, request);
@@ -273,11 +280,11 @@ impl Client {
         }
     }
 
-    fn ask(&mut self, cx: &mut Context, now: Us) {
+    fn send_next(&mut self, cx: &mut Context, now: Us) {
         let (Some(session), Some(connection)) = (&mut self.session, &mut self.connection) else {
             return;
         };
-        if !connection.settled || session.closing {
+        if !connection.established || session.closing {
             return;
         }
         if connection.pending.len() < PIPELINE_MAX
@@ -289,11 +296,11 @@ impl Client {
                 cx.q.now(),
             )
         {
-            let xid = Xid(session.next_xid - connection.uncounted);
+            let xid = Xid(session.next_xid - connection.xid_offset);
             session.next_xid += 1;
             session.closing = request == Request::CloseSession;
             if makes_ephemeral(&request) {
-                cx.checks.local.asks(session.id);
+                cx.checks.local.on_ephemeral_request(session.id);
             }
             send(cx, connection, xid, request);
         } else if now - connection.last_sent > session.timeout_us / 3 {
@@ -303,41 +310,46 @@ impl Client {
 
     /// Handles a frame from the server. `raw` starts with a simulator-only header: one byte for whether the sender
     /// serves in the newest epoch, and eight for the send time.
-    pub(crate) fn hears(&mut self, cx: &mut Context, stream: StreamId, raw: Bytes) -> CheckResult {
+    pub(crate) fn on_frame(
+        &mut self,
+        cx: &mut Context,
+        stream: StreamId,
+        raw: Bytes,
+    ) -> CheckResult {
         let Some(connection) = self.connection.as_mut().filter(|c| c.stream == stream) else {
             return Ok(());
         };
-        connection.last_heard = cx.q.now();
+        connection.last_received = cx.q.now();
         let Some([current, sent_at @ ..]) = raw.first_chunk::<9>().copied() else {
             return Ok(());
         };
         let (current, frame) = (current == 1, raw.slice(9..));
-        let was_settled = connection.settled;
-        if connection.visit.is_some() {
-            return self.replied_read_only(cx, frame);
+        let was_settled = connection.established;
+        if connection.read_only.is_some() {
+            return self.on_read_only_reply(cx, frame);
         } else if was_settled {
-            self.reply(cx, frame)?;
+            self.on_reply(cx, frame)?;
         } else {
-            self.settle(cx, frame, current)?;
+            self.on_connect_response(cx, frame, current)?;
         }
         let Some(session) = self
             .session
             .as_ref()
-            .filter(|_| self.server().is_some() && !self.is_visiting())
+            .filter(|_| self.server().is_some() && !self.is_read_only())
         else {
             return Ok(());
         };
-        let heard = Heard {
+        let heard = ReceivedFrame {
             session: session.id,
             timeout_us: session.timeout_us,
             sent_at: Us::from_le_bytes(sent_at),
         };
-        cx.checks.locks.heard(self.id, heard, !was_settled)
+        cx.checks.locks.on_frame(self.id, heard, !was_settled)
     }
 
     /// Checks a reply from a server in read-only mode. The data read is not checked, but writes and syncs must be
     /// rejected.
-    fn replied_read_only(&mut self, cx: &mut Context, frame: Bytes) -> CheckResult {
+    fn on_read_only_reply(&mut self, cx: &mut Context, frame: Bytes) -> CheckResult {
         let mut r = Reader::unlimited(frame);
         let header = ReplyHeader::decode(&mut r).map_err(|why| malformed(&why))?;
         let pending = self.connection.as_mut().and_then(|c| {
@@ -362,7 +374,12 @@ impl Client {
         Ok(())
     }
 
-    fn settle(&mut self, cx: &mut Context, frame: Bytes, current: bool) -> CheckResult {
+    fn on_connect_response(
+        &mut self,
+        cx: &mut Context,
+        frame: Bytes,
+        current: bool,
+    ) -> CheckResult {
         let response = ConnectResponse::decode(frame).map_err(|why| malformed(&why))?;
         let Some(connection) = &mut self.connection else {
             return Ok(());
@@ -373,8 +390,8 @@ impl Client {
             ensure(expected, "read-only mode", || {
                 format!("server {} gives {}", connection.server, response.session)
             })?;
-            connection.settled = true;
-            connection.visit = Some(Visit {
+            connection.established = true;
+            connection.read_only = Some(ReadOnlyState {
                 next_xid: 1,
                 timeout_us: u64::try_from(response.timeout_ms).unwrap_or(0) * 1_000,
             });
@@ -397,17 +414,17 @@ impl Client {
             self.disconnect(cx);
             return Ok(());
         }
-        connection.settled = true;
+        connection.established = true;
         let timeout_us = u64::try_from(response.timeout_ms).unwrap_or(0) * 1_000;
         if let Some(session) = &mut self.session {
-            cx.checks.counts.resumed += 1;
-            cx.checks.restored.resumes(session.id)?;
+            cx.checks.counts.sessions_resumed += 1;
+            cx.checks.restored.on_session_resumed(session.id)?;
             ensure(session.id == response.session, "session order", || {
                 format!("{} came back as {}", session.id, response.session)
             })?;
             session.timeout_us = timeout_us;
-            if cx.params.numbers_anew {
-                connection.uncounted = session.next_xid - 1;
+            if cx.params.resets_xids {
+                connection.xid_offset = session.next_xid - 1;
             }
             connection.first_xid = Xid(session.next_xid);
             if let Some(request) = session.watches.reconnect(session.order.last_seen()) {
@@ -415,8 +432,8 @@ impl Client {
             }
             // Allow requests again, since an unanswered `closeSession` did not end the session.
             session.closing = false;
-            self.workload.looks = if cx.faults {
-                cx.params.looks_after_reconnect
+            self.workload.forced_reads = if cx.faults_enabled {
+                cx.params.reads_after_reconnect
             } else {
                 0
             };
@@ -435,7 +452,7 @@ impl Client {
         Ok(())
     }
 
-    fn reply(&mut self, cx: &mut Context, frame: Bytes) -> CheckResult {
+    fn on_reply(&mut self, cx: &mut Context, frame: Bytes) -> CheckResult {
         let mut r = Reader::unlimited(frame);
         let header = ReplyHeader::decode(&mut r).map_err(|why| malformed(&why))?;
         let (Some(session), Some(connection)) = (&mut self.session, &mut self.connection) else {
@@ -475,13 +492,18 @@ impl Client {
             return Ok(());
         };
         if is_write(&pending.request) {
-            self.written(cx, &pending, &reply)
+            self.on_write_reply(cx, &pending, &reply)
         } else {
-            self.read(cx, &pending, &reply)
+            self.on_read_reply(cx, &pending, &reply)
         }
     }
 
-    fn written(&mut self, cx: &mut Context, pending: &Pending, reply: &Reply) -> CheckResult {
+    fn on_write_reply(
+        &mut self,
+        cx: &mut Context,
+        pending: &Pending,
+        reply: &Reply,
+    ) -> CheckResult {
         let Some(session) = &self.session else {
             return Ok(());
         };
@@ -496,7 +518,7 @@ impl Client {
             return Ok(());
         }
         check_write(
-            (session.id, checks.once.ended(session.id)),
+            (session.id, checks.exactly_once.ended(session.id)),
             pending.xid,
             &pending.request,
             reply,
@@ -525,7 +547,7 @@ impl Client {
         Ok(())
     }
 
-    fn read(&mut self, cx: &mut Context, pending: &Pending, reply: &Reply) -> CheckResult {
+    fn on_read_reply(&mut self, cx: &mut Context, pending: &Pending, reply: &Reply) -> CheckResult {
         let checks = &mut cx.checks;
         checks.counts.reads += 1;
         check_read(&pending.request, reply, &checks.history, &checks.oracle)?;
@@ -535,7 +557,9 @@ impl Client {
         if matches!(pending.request, Request::Sync { .. }) {
             RealTime::synced(zxid, pending.floor)?;
             if let (Some(session), Some(connection)) = (&self.session, &self.connection) {
-                checks.once.synced(session.id, connection.first_xid, zxid);
+                checks
+                    .exactly_once
+                    .synced(session.id, connection.first_xid, zxid);
             }
         }
         if let Some(session) = &mut self.session {

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::admin_mistakes::ClonedServer;
 use crate::checks::Checks;
-use crate::gray::{Port, PortLoss};
-use crate::mistakes::Cloned;
+use crate::gray_failures::{Port, PortLoss};
 use crate::net::{Host, Net, StreamId};
 use crate::queue::{Queue, Us};
 use crate::search::Coverage;
@@ -27,9 +27,9 @@ pub(crate) struct Context {
     /// Servers whose process exists, including paused ones.
     pub up: BTreeSet<u8>,
     /// Servers whose quorum port is open because they are leading.
-    pub ports: BTreeSet<u8>,
+    pub open_quorum_ports: BTreeSet<u8>,
     /// Followers that currently act as observer masters.
-    pub masters: BTreeSet<u8>,
+    pub observer_masters: BTreeSet<u8>,
     /// Servers whose core has reported that they can stop without disrupting the quorum.
     pub may_leave: BTreeSet<u8>,
     /// Latency multiplier for each server whose disk is currently slow.
@@ -38,11 +38,11 @@ pub(crate) struct Context {
     pub hung_disks: BTreeMap<u8, Us>,
     pub port_loss: Option<PortLoss>,
     /// Whether the run is still in its fault injection phase.
-    pub faults: bool,
+    pub faults_enabled: bool,
     /// If true, all machines lose power right after the next write is acknowledged.
     pub blackout_armed: bool,
     /// The machine that currently runs with another server's id, if any.
-    pub clone: Option<Cloned>,
+    pub clone: Option<ClonedServer>,
     /// The coverage recorded so far; `None` unless this run is part of a coverage-guided search.
     pub coverage: Option<Coverage>,
 }
@@ -95,7 +95,7 @@ impl Context {
     }
 
     /// Whether a one-way port fault currently drops traffic from server `from` to server `to` on `port`.
-    pub(crate) fn loses(&self, port: Port, from: u8, to: u8) -> bool {
+    pub(crate) fn drops_traffic(&self, port: Port, from: u8, to: u8) -> bool {
         self.port_loss
             .is_some_and(|loss| loss.drops(port, (from, to), self.q.now()))
     }

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use zk_core::db::{Entry, HistoryState, Recovery, RecoveryBuilder};
+use zk_core::db::{HistoryState, LogEntry, Recovery, RecoveryBuilder};
 use zk_core::{Configs, DiskOp, DiskSeq, Input, LinkId};
 use zk_storage::{Recovered, SnapshotJob, Storage, StorageConfig, StorageError, TruncOutcome};
 use zk_wire::{Epoch, Zxid};
@@ -48,7 +48,7 @@ impl DiskQueue {
     }
 
     /// Returns the zxid at which the history will end if a truncation or snapshot install is in progress.
-    pub(crate) fn cut_under_way(&self) -> Option<Zxid> {
+    pub(crate) fn truncation_in_progress(&self) -> Option<Zxid> {
         match self.running.first() {
             Some((_, DiskOp::Truncate { to })) => Some(*to),
             Some((_, DiskOp::InstallSnapshot(state))) => Some(state.last_applied()),
@@ -61,7 +61,7 @@ impl DiskQueue {
     }
 
     /// Moves the next batch from `waiting` to `running`.
-    fn take(&mut self) {
+    fn take_batch(&mut self) {
         while let Some((seq, op)) = self.waiting.pop_front() {
             let append = matches!(op, DiskOp::Append { .. });
             if !append && !self.running.is_empty() {
@@ -101,8 +101,8 @@ pub(crate) fn recover(storage: &mut Storage<SimFs>) -> Result<Recovery, StorageE
 }
 
 /// Recovers with an empty database, ignoring the damaged files in the data directory.
-pub(crate) fn recover_without(storage: &mut Storage<SimFs>) -> Result<Recovery, StorageError> {
-    let found = storage.go_on_without()?;
+pub(crate) fn recover_without_data(storage: &mut Storage<SimFs>) -> Result<Recovery, StorageError> {
+    let found = storage.continue_without_data()?;
     Ok(finish(
         RecoveryBuilder::new(),
         &found,
@@ -123,16 +123,16 @@ impl Process {
         if !self.disk.running.is_empty() {
             return Ok(());
         }
-        self.disk.take();
+        self.disk.take_batch();
         if !self.disk.running.is_empty() {
             let us = cx.disk_us(sid);
-            cx.q.after(us, Event::DiskEnd { sid, incarnation });
+            cx.q.after(us, Event::DiskBatchDone { sid, incarnation });
         }
         Ok(())
     }
 
     /// Executes and flushes a batch. Returns false if it contains a truncation that is impossible.
-    fn carry_out_batch(&mut self, batch: &[(DiskSeq, DiskOp)]) -> Result<bool, StorageError> {
+    fn execute_batch(&mut self, batch: &[(DiskSeq, DiskOp)]) -> Result<bool, StorageError> {
         let mut possible = true;
         for (_, op) in batch {
             match op {
@@ -153,7 +153,7 @@ impl Process {
                     self.disk.jobs.insert(self.disk.next_job, job);
                 }
                 DiskOp::Initialize => self.storage.initialize()?,
-                DiskOp::Distrust => self.storage.distrust()?,
+                DiskOp::MarkOutvoted => self.storage.mark_diverged()?,
                 DiskOp::ReadLog { .. } => {}
                 // Config files are replaced atomically, so the simulator keeps them outside `SimFs`.
                 DiskOp::Config(configs) => self.disk.configs = Some((**configs).clone()),
@@ -169,20 +169,20 @@ impl Process {
 }
 
 /// Occasionally sets a crash point within the next `calls_max` file system calls.
-fn arm(cx: &mut Context, fs: &SimFs, calls_max: u64) {
-    if cx.faults && !cx.params.drills && cx.dice.per_mille(4) {
-        fs.arm(cx.dice.between(0, calls_max));
+fn maybe_set_crash_point(cx: &mut Context, fs: &SimFs, calls_max: u64) {
+    if cx.faults_enabled && !cx.params.drills && cx.dice.per_mille(4) {
+        fs.set_crash_point(cx.dice.between(0, calls_max));
     }
 }
 
 /// Clears the crash point, and returns the kind of crash if it was hit. Any other storage error is a violation.
-fn blown<T>(
+fn check_crash_point<T>(
     cx: &mut Context,
     sid: u8,
     fs: &SimFs,
     result: &Result<T, StorageError>,
 ) -> Result<Option<Crash>, Violation> {
-    if fs.disarm() {
+    if fs.clear_crash_point() {
         let power = cx.dice.percent(70);
         return Ok(Some(if power { Crash::Power } else { Crash::Process }));
     }
@@ -197,7 +197,10 @@ fn blown<T>(
 
 impl Server {
     /// Executes the disk batch that is due. Returns the kind of crash if the server crashed partway through.
-    pub(crate) fn disk_end(&mut self, cx: &mut Context) -> Result<Option<Crash>, Violation> {
+    pub(crate) fn finish_disk_batch(
+        &mut self,
+        cx: &mut Context,
+    ) -> Result<Option<Crash>, Violation> {
         let sid = self.sid;
         let fs = self.fs.clone();
         let Some(process) = &mut self.process else {
@@ -208,9 +211,9 @@ impl Server {
             Some((_, DiskOp::Append { .. })) => 5,
             _ => 14,
         };
-        arm(cx, &fs, calls);
-        let result = process.carry_out_batch(&batch);
-        let crash = blown(cx, sid, &fs, &result)?;
+        maybe_set_crash_point(cx, &fs, calls);
+        let result = process.execute_batch(&batch);
+        let crash = check_crash_point(cx, sid, &fs, &result)?;
         if crash.is_some() {
             return Ok(crash);
         }
@@ -231,7 +234,7 @@ impl Server {
     /// Reports a completed disk batch, whose last operation is `op`, to the invariant checkers and the core.
     fn batch_done(&mut self, cx: &mut Context, seq: DiskSeq, op: &DiskOp) -> CheckResult {
         let (sid, incarnation) = (self.sid, self.incarnation);
-        cx.trace.note(
+        cx.trace.record(
             cx.q.now(),
             "durable",
             u64::from(sid),
@@ -242,12 +245,12 @@ impl Server {
         match op {
             DiskOp::Append { zxid, .. } => checks.durability.synced(sid, *zxid),
             DiskOp::InstallSnapshot(state) => {
-                let zxid = checks.history.real(state.last_applied());
+                let zxid = checks.history.resolve(state.last_applied());
                 checks.durability.synced(sid, zxid);
             }
             DiskOp::AcceptedEpoch(epoch) => checks.epochs.accepted(sid, *epoch)?,
             DiskOp::CurrentEpoch(epoch) => checks.epochs.current(sid, *epoch)?,
-            DiskOp::Initialize | DiskOp::Distrust => {}
+            DiskOp::Initialize | DiskOp::MarkOutvoted => {}
             DiskOp::SaveSnapshot(_) => {
                 let job = self.process.as_ref().map_or(0, |p| p.disk.next_job);
                 let us = cx.disk_us(sid) * 3;
@@ -286,7 +289,7 @@ impl Server {
             invariant: "storage",
             detail: format!("server {} cannot read its log: {why}", self.sid),
         })?;
-        let entry = |(txn, raw)| Entry { txn, raw };
+        let entry = |(txn, raw)| LogEntry { txn, raw };
         let found = found.map(|(common, behind)| (common, behind.into_iter().map(entry).collect()));
         self.run(cx, |peer, now, out| {
             peer.handle(now, Input::LogRead { seq, link, found }, out);
@@ -303,7 +306,7 @@ impl Server {
         })?;
         let end = recovery.database.last_applied();
         let checks = &mut cx.checks;
-        checks.durability.cutting(self.sid, to);
+        checks.durability.truncation_started(self.sid, to);
         checks
             .durability
             .recovered(self.sid, end, &checks.history)?;
@@ -334,8 +337,8 @@ impl Server {
         let Some(job) = process.disk.jobs.remove(&job) else {
             return Ok(None);
         };
-        arm(cx, &fs, 14);
+        maybe_set_crash_point(cx, &fs, 14);
         let result = job.run();
-        blown(cx, self.sid, &fs, &result)
+        check_crash_point(cx, self.sid, &fs, &result)
     }
 }

@@ -8,31 +8,31 @@ use zk_core::{ElectionCause, Input};
 use zk_wire::election::ServerState;
 
 use crate::disk::Crash;
-use crate::inflict::between;
+use crate::fault_injection::links_between;
 use crate::invariants::CheckResult;
-use crate::invariants::failover::Expected;
+use crate::invariants::failover::FailoverExpectation;
 use crate::queue::Us;
 use crate::workload::Mode;
 use crate::world::{Event, World};
 
 /// Polling interval while a drill waits for a condition.
-const LOOK_US: Us = 10_000;
+const POLL_US: Us = 10_000;
 
 /// Maximum time without a leader after the leader fails. Covers failure detection on all servers and an election.
-const LOSS_MAX_US: Us = 2_500_000;
+const FAILOVER_MAX_US: Us = 2_500_000;
 
 /// Maximum time without a leader during a planned restart, excluding network delay.
 const PLANNED_MAX_US: Us = 200_000;
 
 /// Number of sequential message delays from a leadership transfer request until the new leader serves its first client.
-const MESSAGES: Us = 12;
+const TRANSFER_HOPS: Us = 12;
 
 /// Timeout of the leadership transfer that precedes a planned restart of the leader.
-const PATIENCE_MS: u64 = 2_000;
+const TRANSFER_TIMEOUT_MS: u64 = 2_000;
 
 /// A scheduled step of a drill.
 #[derive(Debug, Clone)]
-pub(crate) enum Step {
+pub(crate) enum DrillStep {
     /// Starts the next drill as soon as all servers are serving.
     Next,
     /// Restarts the listed servers one after another.
@@ -40,11 +40,11 @@ pub(crate) enum Step {
     /// Stops the first listed server (the former leader) once it may leave safely, then restarts the others.
     Leave(Vec<u8>),
     /// Pauses random servers briefly, again and again, until the given time.
-    Busy { until: Us },
+    Starve { until: Us },
 }
 
 impl World {
-    fn next_step(&mut self, us: Us, step: Step) {
+    fn next_step(&mut self, us: Us, step: DrillStep) {
         self.cx.q.after(us, Event::Drill(step));
     }
 
@@ -63,23 +63,23 @@ impl World {
         self.partitions.is_empty() && self.servers.values().all(serves)
     }
 
-    pub(crate) fn drill(&mut self, step: Step) -> CheckResult {
-        if !self.cx.faults {
+    pub(crate) fn drill(&mut self, step: DrillStep) -> CheckResult {
+        if !self.cx.faults_enabled {
             return Ok(());
         }
         match step {
-            Step::Next if self.all_serve() => self.begin_drill(),
-            Step::Next => self.next_step(LOOK_US, Step::Next),
-            Step::Restart(left) => return self.restart(left),
-            Step::Leave(left) => return self.leave(left),
-            Step::Busy { until } => self.stay_busy(until),
+            DrillStep::Next if self.all_serve() => self.begin_drill(),
+            DrillStep::Next => self.next_step(POLL_US, DrillStep::Next),
+            DrillStep::Restart(left) => return self.restart(left),
+            DrillStep::Leave(left) => return self.leave(left),
+            DrillStep::Starve { until } => self.starve_cpu(until),
         }
         Ok(())
     }
 
     fn begin_drill(&mut self) {
         let Some(leader) = self.leader() else {
-            return self.next_step(LOOK_US, Step::Next);
+            return self.next_step(POLL_US, DrillStep::Next);
         };
         self.cx.checks.counts.drills += 1;
         if self.scenario_dice.percent(25) {
@@ -94,66 +94,66 @@ impl World {
         let which = self.scenario_dice.between(0, 10);
         self.cx
             .trace
-            .note(now, "drill", which, &[u8::from(quiet)], || {
+            .record(now, "drill", which, &[u8::from(quiet)], || {
                 format!("quiet: {quiet}")
             });
-        let away = self.scenario_dice.between(3_000_000, 5_000_000);
+        let duration_us = self.scenario_dice.between(3_000_000, 5_000_000);
         let failover = &mut self.cx.checks.failover;
         match which {
             0 => {
-                failover.expect(Expected::Within(LOSS_MAX_US));
-                self.crash(leader, Crash::Power, Some(away));
-                self.next_step(away, Step::Next);
+                failover.expect(FailoverExpectation::Within(FAILOVER_MAX_US));
+                self.crash(leader, Crash::Power, Some(duration_us));
+                self.next_step(duration_us, DrillStep::Next);
             }
             10 => {
                 // The leader reboots before the failure detector fires, and may have lost unsynced writes.
-                failover.expect(Expected::Within(LOSS_MAX_US));
-                let away = self.scenario_dice.between(100_000, 1_900_000);
-                self.crash(leader, Crash::Power, Some(away));
-                self.next_step(away + LOSS_MAX_US, Step::Next);
+                failover.expect(FailoverExpectation::Within(FAILOVER_MAX_US));
+                let downtime_us = self.scenario_dice.between(100_000, 1_900_000);
+                self.crash(leader, Crash::Power, Some(downtime_us));
+                self.next_step(downtime_us + FAILOVER_MAX_US, DrillStep::Next);
             }
             1 => {
-                failover.expect(Expected::Within(LOSS_MAX_US));
-                failover.goes(leader, now);
-                self.partition(between(&[leader], &sids), away);
-                self.next_step(away, Step::Next);
+                failover.expect(FailoverExpectation::Within(FAILOVER_MAX_US));
+                failover.on_server_lost(leader, now);
+                self.partition(links_between(&[leader], &sids), duration_us);
+                self.next_step(duration_us, DrillStep::Next);
             }
             2 | 3 => {
-                failover.expect(Expected::Steady);
+                failover.expect(FailoverExpectation::Steady);
                 let sid = self.scenario_dice.pick(&sids).unwrap_or(leader);
-                self.stand_still(sid, 1_500_000);
-                self.next_step(2_500_000, Step::Next);
+                self.pause_for(sid, 1_500_000);
+                self.next_step(2_500_000, DrillStep::Next);
             }
             4 => {
-                failover.expect(Expected::Steady);
+                failover.expect(FailoverExpectation::Steady);
                 for sid in sids {
-                    self.stand_still(sid, away);
+                    self.pause_for(sid, duration_us);
                 }
-                self.next_step(away + 1_000_000, Step::Next);
+                self.next_step(duration_us + 1_000_000, DrillStep::Next);
             }
             5 => {
-                failover.expect(Expected::Steady);
-                self.stay_busy(now + away);
+                failover.expect(FailoverExpectation::Steady);
+                self.starve_cpu(now + duration_us);
             }
             _ => {
                 let (_, delay_us) = self.cx.params.delay_us;
-                let max = PLANNED_MAX_US + MESSAGES * delay_us;
-                failover.expect(Expected::Within(max));
+                let max = PLANNED_MAX_US + TRANSFER_HOPS * delay_us;
+                failover.expect(FailoverExpectation::Within(max));
                 // Choose the restart order: usually the leader last, as the Kubernetes operator does, otherwise a
                 // random rotation.
-                let mut turns = sids;
-                let by = self.scenario_dice.below(turns.len());
-                turns.rotate_left(by);
+                let mut order = sids;
+                let by = self.scenario_dice.below(order.len());
+                order.rotate_left(by);
                 if self.scenario_dice.percent(60) {
-                    turns.retain(|sid| *sid != leader);
-                    turns.push(leader);
+                    order.retain(|sid| *sid != leader);
+                    order.push(leader);
                 }
-                self.next_step(0, Step::Restart(turns));
+                self.next_step(0, DrillStep::Restart(order));
             }
         }
     }
 
-    fn stand_still(&mut self, sid: u8, us: Us) {
+    fn pause_for(&mut self, sid: u8, us: Us) {
         if let Some(server) = self.servers.get_mut(&sid)
             && server.process.is_some()
             && !std::mem::replace(&mut server.paused, true)
@@ -163,27 +163,27 @@ impl World {
     }
 
     /// Simulates CPU starvation by pausing random servers briefly until `until`.
-    fn stay_busy(&mut self, until: Us) {
+    fn starve_cpu(&mut self, until: Us) {
         if self.cx.q.now() >= until {
-            return self.next_step(1_500_000, Step::Next);
+            return self.next_step(1_500_000, DrillStep::Next);
         }
         let sids = self.sids();
         if let Some(sid) = self.scenario_dice.pick(&sids) {
             let us = self.scenario_dice.between(10_000, 700_000);
-            self.stand_still(sid, us);
+            self.pause_for(sid, us);
         }
         let us = self.scenario_dice.between(10_000, 150_000);
-        self.next_step(us, Step::Busy { until });
+        self.next_step(us, DrillStep::Starve { until });
     }
 
     /// Restarts the first server in `left` once all servers are serving. A leader transfers its leadership first.
     fn restart(&mut self, left: Vec<u8>) -> CheckResult {
         let Some(sid) = left.first().copied() else {
-            self.next_step(500_000, Step::Next);
+            self.next_step(500_000, DrillStep::Next);
             return Ok(());
         };
         if !self.all_serve() {
-            self.next_step(LOOK_US, Step::Restart(left));
+            self.next_step(POLL_US, DrillStep::Restart(left));
             return Ok(());
         }
         if self
@@ -193,13 +193,13 @@ impl World {
             return self.stop(left);
         }
         let now = self.cx.q.now();
-        self.cx.checks.failover.goes(sid, now);
-        self.next_step(LOOK_US, Step::Leave(left));
-        self.tell(
+        self.cx.checks.failover.on_server_lost(sid, now);
+        self.next_step(POLL_US, DrillStep::Leave(left));
+        self.send_input(
             sid,
             Input::Transfer {
                 to: None,
-                patience_ms: PATIENCE_MS,
+                timeout_ms: TRANSFER_TIMEOUT_MS,
                 cause: ElectionCause::Transfer,
             },
         )
@@ -213,9 +213,9 @@ impl World {
         if self.cx.may_leave.remove(&sid) {
             return self.stop(left);
         }
-        self.next_step(LOOK_US, Step::Leave(left));
+        self.next_step(POLL_US, DrillStep::Leave(left));
         match self.role(sid) {
-            Some((ServerState::Following, true)) => self.tell(sid, Input::Leave),
+            Some((ServerState::Following, true)) => self.send_input(sid, Input::Leave),
             _ => Ok(()),
         }
     }
@@ -225,13 +225,13 @@ impl World {
             return Ok(());
         }
         let sid = left.remove(0);
-        let away = self.scenario_dice.between(100_000, 1_000_000);
-        self.crash(sid, Crash::Process, Some(away));
-        self.next_step(away + LOOK_US, Step::Restart(left));
+        let downtime_us = self.scenario_dice.between(100_000, 1_000_000);
+        self.crash(sid, Crash::Process, Some(downtime_us));
+        self.next_step(downtime_us + POLL_US, DrillStep::Restart(left));
         Ok(())
     }
 
-    fn tell(&mut self, sid: u8, input: Input) -> CheckResult {
+    fn send_input(&mut self, sid: u8, input: Input) -> CheckResult {
         match self.servers.get_mut(&sid) {
             Some(server) => server.run(&mut self.cx, |peer, now, out| peer.handle(now, input, out)),
             None => Ok(()),

@@ -99,7 +99,7 @@ impl Fault {
 }
 
 /// Draws the duration of a crash or pause: usually under a second, occasionally up to three.
-pub(crate) fn absence_us(dice: &mut Dice) -> Us {
+pub(crate) fn downtime_us(dice: &mut Dice) -> Us {
     match dice.between(0, 9) {
         0..=2 => dice.between(1_000, 40_000),
         3..=7 => dice.between(40_000, 800_000),

@@ -17,7 +17,7 @@ use zk_storage::{Fs, FsFile};
 use crate::seed::Dice;
 
 /// A log file with at least this many used bytes is assumed to hold several records.
-const LONG_LOG: usize = 1500;
+const MULTI_RECORD_LOG_BYTES: usize = 1500;
 
 /// Sector size in bytes. Each sector independently survives a power loss or not.
 const SECTOR: u64 = 512;
@@ -111,7 +111,7 @@ impl Content {
     }
 
     /// Copies the first `cut` bytes of a sector from another version of the file.
-    fn take_sector(&mut self, from: &Self, sector: u64, cut: u64) {
+    fn copy_sector(&mut self, from: &Self, sector: u64, cut: u64) {
         let offset = sector * SECTOR;
         let end = (offset + cut).min(from.len);
         if end <= offset {
@@ -126,28 +126,28 @@ impl Content {
 
 #[derive(Debug, Clone, Default)]
 struct Inode {
-    now: Content,
+    current: Content,
     durable: Content,
     dirty: BTreeSet<u64>,
 }
 
 impl Inode {
-    fn touch(&mut self, start: u64, end: u64) {
+    fn mark_dirty(&mut self, start: u64, end: u64) {
         if end > start {
             self.dirty.extend(start / SECTOR..=(end - 1) / SECTOR);
         }
     }
 
     fn sync(&mut self) {
-        self.durable.set_len(self.now.len.min(self.durable.len));
+        self.durable.set_len(self.current.len.min(self.durable.len));
         for sector in std::mem::take(&mut self.dirty) {
-            self.durable.take_sector(&self.now, sector, SECTOR);
+            self.durable.copy_sector(&self.current, sector, SECTOR);
         }
-        self.durable.set_len(self.now.len);
+        self.durable.set_len(self.current.len);
     }
 
     fn lose_power(&mut self, dice: &mut Dice) {
-        if self.dirty.is_empty() && self.durable.len == self.now.len {
+        if self.dirty.is_empty() && self.durable.len == self.current.len {
             return;
         }
         let dirty: Vec<u64> = std::mem::take(&mut self.dirty).into_iter().collect();
@@ -164,7 +164,7 @@ impl Inode {
             ),
         };
         let len = if new_len {
-            self.now.len
+            self.current.len
         } else {
             self.durable.len
         };
@@ -176,10 +176,10 @@ impl Inode {
             } else {
                 SECTOR
             };
-            self.durable.take_sector(&self.now, sector, cut);
+            self.durable.copy_sector(&self.current, sector, cut);
         }
         self.durable.set_len(len);
-        self.now = self.durable.clone();
+        self.current = self.durable.clone();
     }
 }
 
@@ -190,8 +190,8 @@ struct Disk {
     dirs: BTreeMap<PathBuf, Dir>,
     locked: BTreeSet<PathBuf>,
     /// Number of mutating calls that still succeed before the simulated crash; `None` if no crash point is set.
-    fuse: Option<u64>,
-    blown: bool,
+    calls_until_crash: Option<u64>,
+    crashed: bool,
 }
 
 fn not_found(path: &Path) -> io::Error {
@@ -204,15 +204,15 @@ fn stopped() -> io::Error {
 
 impl Disk {
     /// Counts a mutating call, and fails once the crash point has been reached. Every mutating call starts with this.
-    fn burn(&mut self) -> io::Result<()> {
-        if let Some(left) = &mut self.fuse {
+    fn count_mutation(&mut self) -> io::Result<()> {
+        if let Some(left) = &mut self.calls_until_crash {
             if *left == 0 {
-                self.blown = true;
+                self.crashed = true;
             } else {
                 *left -= 1;
             }
         }
-        if self.blown { Err(stopped()) } else { Ok(()) }
+        if self.crashed { Err(stopped()) } else { Ok(()) }
     }
 
     fn dir_of(&mut self, path: &Path) -> io::Result<(&mut Dir, String)> {
@@ -276,7 +276,7 @@ impl SimFs {
     /// Returns an independent copy of this disk, like a volume snapshot.
     pub(crate) fn copy(&self) -> Self {
         let mut disk = self.disk().clone();
-        (disk.locked, disk.fuse, disk.blown) = (BTreeSet::new(), None, false);
+        (disk.locked, disk.calls_until_crash, disk.crashed) = (BTreeSet::new(), None, false);
         Self(Arc::new(Mutex::new(disk)))
     }
 
@@ -291,15 +291,15 @@ impl SimFs {
     }
 
     /// Sets a crash point: `calls` more mutating calls succeed, and all later ones fail.
-    pub(crate) fn arm(&self, calls: u64) {
-        self.disk().fuse = Some(calls);
+    pub(crate) fn set_crash_point(&self, calls: u64) {
+        self.disk().calls_until_crash = Some(calls);
     }
 
     /// Clears the crash point and returns whether it was hit.
-    pub(crate) fn disarm(&self) -> bool {
+    pub(crate) fn clear_crash_point(&self) -> bool {
         let mut disk = self.disk();
-        disk.fuse = None;
-        std::mem::take(&mut disk.blown)
+        disk.calls_until_crash = None;
+        std::mem::take(&mut disk.crashed)
     }
 
     /// Erases all files, as if the disk had been replaced.
@@ -321,7 +321,7 @@ impl SimFs {
         disk.inodes.insert(
             inode,
             Inode {
-                now: content.clone(),
+                current: content.clone(),
                 durable: content,
                 dirty: BTreeSet::new(),
             },
@@ -363,10 +363,10 @@ impl SimFs {
             .collect();
         let (name, inode) = files.get(dice.below(files.len()))?.clone();
         let inode = disk.inodes.get_mut(&inode)?;
-        let used = inode.now.bytes.iter().rposition(|byte| *byte != 0)?;
+        let used = inode.current.bytes.iter().rposition(|byte| *byte != 0)?;
         // Avoid the tail of a log, where recovery would treat the damage as a torn write.
         let (from, to) = match name.starts_with("log.") {
-            true if used < LONG_LOG => return None,
+            true if used < MULTI_RECORD_LOG_BYTES => return None,
             true => (20, used / 4),
             false => (20, used),
         };
@@ -375,7 +375,7 @@ impl SimFs {
         }
         let at = from + dice.below(to - from);
         let bit = 1 << dice.below(8);
-        for content in [&mut inode.now, &mut inode.durable] {
+        for content in [&mut inode.current, &mut inode.durable] {
             if let Some(byte) = content.bytes.get_mut(at) {
                 *byte ^= bit;
             }
@@ -421,9 +421,13 @@ impl Read for SimReader {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
         let disk = self.fs.disk();
         let inode = disk.inodes.get(&self.inode).ok_or_else(stopped)?;
-        let left = inode.now.len.saturating_sub(self.at);
+        let left = inode.current.len.saturating_sub(self.at);
         let n = buf.len().min(index(left));
-        let known = inode.now.bytes.get(index(self.at)..).unwrap_or_default();
+        let known = inode
+            .current
+            .bytes
+            .get(index(self.at)..)
+            .unwrap_or_default();
         for (i, to) in buf.iter_mut().take(n).enumerate() {
             *to = known.get(i).copied().unwrap_or(0);
         }
@@ -435,7 +439,7 @@ impl Read for SimReader {
 impl SimFile {
     fn change(&mut self, edit: impl FnOnce(&mut Inode)) -> io::Result<()> {
         let mut disk = self.fs.disk();
-        disk.burn()?;
+        disk.count_mutation()?;
         let inode = disk.inodes.get_mut(&self.inode).ok_or_else(stopped)?;
         edit(inode);
         Ok(())
@@ -445,20 +449,20 @@ impl SimFile {
 impl FsFile for SimFile {
     fn write_all_at(&mut self, bytes: &[u8], offset: u64) -> io::Result<()> {
         self.change(|inode| {
-            let old = inode.now.len;
-            inode.touch(old.min(offset), offset + bytes.len() as u64);
-            inode.now.write(bytes, offset);
+            let old = inode.current.len;
+            inode.mark_dirty(old.min(offset), offset + bytes.len() as u64);
+            inode.current.write(bytes, offset);
         })
     }
 
     fn set_len(&mut self, len: u64) -> io::Result<()> {
         self.change(|inode| {
             // Only shrinking dirties sectors. Growing changes just the length, since the new range reads as zeros.
-            if len < inode.now.len {
-                let kept = inode.now.bytes.len() as u64;
-                inode.touch(len, kept.max(len));
+            if len < inode.current.len {
+                let kept = inode.current.bytes.len() as u64;
+                inode.mark_dirty(len, kept.max(len));
             }
-            inode.now.set_len(len);
+            inode.current.set_len(len);
         })
     }
 
@@ -474,13 +478,13 @@ impl Fs for SimFs {
 
     fn create(&self, path: &Path) -> io::Result<SimFile> {
         let mut disk = self.disk();
-        disk.burn()?;
+        disk.count_mutation()?;
         let inode = match disk.file(path)? {
             Some(inode) => {
                 if let Some(inode) = disk.inodes.get_mut(&inode) {
-                    let kept = inode.now.bytes.len() as u64;
-                    inode.touch(0, kept);
-                    inode.now.set_len(0);
+                    let kept = inode.current.bytes.len() as u64;
+                    inode.mark_dirty(0, kept);
+                    inode.current.set_len(0);
                 }
                 inode
             }
@@ -518,7 +522,7 @@ impl Fs for SimFs {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(e),
         };
-        Ok(disk.inodes.get(&inode).map(|inode| inode.now.len))
+        Ok(disk.inodes.get(&inode).map(|inode| inode.current.len))
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
@@ -533,7 +537,7 @@ impl Fs for SimFs {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut disk = self.disk();
-        disk.burn()?;
+        disk.count_mutation()?;
         let inode = disk.file(from)?.ok_or_else(|| not_found(from))?;
         let (other, target) = disk.dir_of(to)?;
         if from.parent() == to.parent() {
@@ -550,7 +554,7 @@ impl Fs for SimFs {
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         let mut disk = self.disk();
-        disk.burn()?;
+        disk.count_mutation()?;
         disk.file(path)?.ok_or_else(|| not_found(path))?;
         let (dir, name) = disk.dir_of(path)?;
         dir.change(DirOp::Remove(name));
@@ -563,7 +567,7 @@ impl Fs for SimFs {
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
         let mut disk = self.disk();
-        disk.burn()?;
+        disk.count_mutation()?;
         let (dir, name) = disk.dir_of(path)?;
         dir.change(DirOp::Put(name, Entry::Dir));
         disk.dirs.insert(path.to_path_buf(), Dir::default());
@@ -572,7 +576,7 @@ impl Fs for SimFs {
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let mut disk = self.disk();
-        disk.burn()?;
+        disk.count_mutation()?;
         disk.dirs.get_mut(dir).ok_or_else(|| not_found(dir))?.sync();
         Ok(())
     }

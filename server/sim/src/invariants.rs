@@ -8,23 +8,23 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 pub(crate) mod agreement;
-pub(crate) mod cleanups;
-pub(crate) mod conduct;
 pub(crate) mod configs;
+pub(crate) mod container_cleanup;
 pub(crate) mod convergence;
 pub(crate) mod durability;
 pub(crate) mod empty_disk;
 pub(crate) mod epochs;
 pub(crate) mod exactly_once;
 pub(crate) mod failover;
-pub(crate) mod lasting;
 pub(crate) mod leadership;
 pub(crate) mod liveness;
 pub(crate) mod local_sessions;
 pub(crate) mod mutual_exclusion;
+pub(crate) mod persistent_watches;
+pub(crate) mod protocol_errors;
 pub(crate) mod real_time;
 pub(crate) mod replies;
-pub(crate) mod restored;
+pub(crate) mod restore;
 pub(crate) mod session_expiry;
 pub(crate) mod session_order;
 pub(crate) mod total_order;
@@ -65,7 +65,7 @@ pub(crate) fn ensure(
 }
 
 /// Swaps the entries of servers `a` and `b` in a per-server map.
-fn exchange<T>(known: &mut BTreeMap<u8, T>, a: u8, b: u8) {
+fn swap_servers<T>(known: &mut BTreeMap<u8, T>, a: u8, b: u8) {
     let (of_a, of_b) = (known.remove(&a), known.remove(&b));
     known.extend(of_a.map(|value| (b, value)));
     known.extend(of_b.map(|value| (a, value)));

@@ -35,24 +35,24 @@
 //! Not simulated: I/O errors other than crashes and hangs, and real Apache servers in the ensemble. To approximate the
 //! latter, some servers run without Quorate's protocol extensions.
 
+mod admin_mistakes;
 mod checks;
 mod client;
 mod context;
-mod cost;
+mod cpu_cost;
 mod disk;
 mod drills;
+mod fault_injection;
 mod faults;
 mod fs;
-mod gray;
-mod inflict;
-mod intake;
+mod gray_failures;
 mod invariants;
+mod leader_stream;
 mod link_faults;
 mod migration;
-mod mistakes;
 mod net;
 mod oracle;
-mod ports;
+mod outputs;
 mod queue;
 mod restore;
 mod run;
@@ -60,8 +60,8 @@ mod scenario;
 mod search;
 mod seed;
 mod server;
-mod shell;
 mod snapshots;
+mod sockets;
 mod trace;
 mod workload;
 mod world;
@@ -69,5 +69,5 @@ mod world;
 pub use checks::Counts;
 pub use invariants::Violation;
 pub use run::{Report, run_many, run_seed};
-pub use search::{Branch, Path, Searched, search};
+pub use search::{Branch, RunPath, SearchOutcome, search};
 pub use seed::{Operation, RunConfig, STEPS_DEFAULT};

@@ -27,12 +27,12 @@ pub(crate) struct LinkFaults {
     /// Percentage of stalls during which the sender also resets the connection.
     pub reset_in_stall: u64,
     /// Number of election messages per thousand that get an extra delay.
-    pub mail_delay: u64,
+    pub election_delay: u64,
 }
 
 /// The connection fault, if any, that sending one packet triggers.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Mishap {
+pub(crate) struct PacketFault {
     /// Stall duration for this packet. Later packets in the same direction queue behind it.
     pub stall_us: Us,
     /// If the connection is reset, the delays until the sender and the receiver notice, both measured from now.
@@ -53,18 +53,18 @@ impl LinkFaults {
                 reset: pick(&[0, 0, 0, 5]),
             },
             reset_in_stall: pick(&[0, 20, 60]),
-            mail_delay: pick(&[0, 0, 100]),
+            election_delay: pick(&[0, 0, 100]),
         }
     }
 
     /// Draws the fault, if any, that one packet triggers. `has_client` selects the rates for client connections.
-    pub(crate) fn mishap(&self, dice: &mut Dice, has_client: bool) -> Mishap {
+    pub(crate) fn draw_packet_fault(&self, dice: &mut Dice, has_client: bool) -> PacketFault {
         let rates = match has_client {
             true => self.with_clients,
             false => self.between_servers,
         };
         let stall_us = match rates.stall > 0 && dice.per_mille(rates.stall) {
-            true => dice.any_scale(8_000, 2_000_000),
+            true => dice.log_uniform(8_000, 2_000_000),
             false => 0,
         };
         let resets = match stall_us {
@@ -73,15 +73,15 @@ impl LinkFaults {
         };
         let reset_us = resets.then(|| {
             let sender = dice.between(0, stall_us / 2);
-            (sender, stall_us + dice.any_scale(1_000, 1_000_000))
+            (sender, stall_us + dice.log_uniform(1_000, 1_000_000))
         });
-        Mishap { stall_us, reset_us }
+        PacketFault { stall_us, reset_us }
     }
 
     /// Draws the extra delay of an election message, which is usually zero.
-    pub(crate) fn mail_delay_us(&self, dice: &mut Dice) -> Us {
-        match self.mail_delay > 0 && dice.per_mille(self.mail_delay) {
-            true => dice.any_scale(8_000, 1_000_000),
+    pub(crate) fn election_delay_us(&self, dice: &mut Dice) -> Us {
+        match self.election_delay > 0 && dice.per_mille(self.election_delay) {
+            true => dice.log_uniform(8_000, 1_000_000),
             false => 0,
         }
     }

@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use zk_core::Bugs;
-use zk_sim::{Branch, Counts, Operation, Path, Report, RunConfig, STEPS_DEFAULT, run_many, search};
+use zk_sim::{
+    Branch, Counts, Operation, Report, RunConfig, RunPath, STEPS_DEFAULT, run_many, search,
+};
 
 /// Maximum number of seeds within which each known bug must be detected.
 const BUG_SEEDS_MAX: u64 = 4000;
@@ -164,7 +166,7 @@ fn main() -> Result<ExitCode> {
     let cli = Cli::parse();
     let ok = match (&cli.job, cli.seed) {
         (Some(Job::Bugs), _) => find_bugs(&cli.world)?,
-        (Some(Job::Search { runs, from }), _) => guided(&cli.world, *from, *runs)?,
+        (Some(Job::Search { runs, from }), _) => run_search(&cli.world, *from, *runs)?,
         (
             Some(Job::Run {
                 seeds,
@@ -172,8 +174,8 @@ fn main() -> Result<ExitCode> {
                 keep_going,
             }),
             _,
-        ) => many(&cli.world, *from, *seeds, *keep_going)?,
-        (None, Some(seed)) => one(&cli, seed)?,
+        ) => run_seeds(&cli.world, *from, *seeds, *keep_going)?,
+        (None, Some(seed)) => run_one(&cli, seed)?,
         (None, None) => bail!("nothing to do: give --seed N, or the command run, search or bugs"),
     };
     Ok(if ok {
@@ -183,20 +185,20 @@ fn main() -> Result<ExitCode> {
     })
 }
 
-fn one(cli: &Cli, seed: u64) -> Result<bool> {
+fn run_one(cli: &Cli, seed: u64) -> Result<bool> {
     let config = RunConfig {
         seed,
         ..cli.world.config(cli.trace)?
     };
     let branches = cli.branch.clone();
-    let report = Path { config, branches }.run();
+    let report = RunPath { config, branches }.run();
     println!("trace {:016x}", report.trace_hash);
     print_counts(&report.counts, report.virtual_us);
-    Ok(judge(&report, &cli.world, &cli.branch))
+    Ok(print_violation(&report, &cli.world, &cli.branch))
 }
 
 /// Prints the report's violation, if any, with the command that replays it. Returns true if the run passed.
-fn judge(report: &Report, world: &WorldArgs, branches: &[Branch]) -> bool {
+fn print_violation(report: &Report, world: &WorldArgs, branches: &[Branch]) -> bool {
     let Some(violation) = &report.violation else {
         return true;
     };
@@ -206,7 +208,7 @@ fn judge(report: &Report, world: &WorldArgs, branches: &[Branch]) -> bool {
     false
 }
 
-fn many(world: &WorldArgs, from: u64, seeds: u64, keep_going: bool) -> Result<bool> {
+fn run_seeds(world: &WorldArgs, from: u64, seeds: u64, keep_going: bool) -> Result<bool> {
     let config = world.config(false)?;
     let (mut done, mut bad) = (0_u64, 0_u64);
     let (mut counts, mut virtual_us) = (Counts::default(), 0);
@@ -218,7 +220,7 @@ fn many(world: &WorldArgs, from: u64, seeds: u64, keep_going: bool) -> Result<bo
         counts.add(&report.counts);
         virtual_us += report.virtual_us;
         slowest = slowest.max((report.took, report.seed));
-        if !judge(report, world, &[]) {
+        if !print_violation(report, world, &[]) {
             bad += 1;
             return keep_going;
         }
@@ -239,7 +241,7 @@ fn many(world: &WorldArgs, from: u64, seeds: u64, keep_going: bool) -> Result<bo
     Ok(bad == 0)
 }
 
-fn guided(world: &WorldArgs, seed: u64, runs: u64) -> Result<bool> {
+fn run_search(world: &WorldArgs, seed: u64, runs: u64) -> Result<bool> {
     let config = RunConfig {
         seed,
         ..world.config(false)?
@@ -258,7 +260,7 @@ fn guided(world: &WorldArgs, seed: u64, runs: u64) -> Result<bool> {
             drills: path.config.drills,
             ..world.clone()
         };
-        judge(&report, &world, &path.branches)
+        print_violation(&report, &world, &path.branches)
     }))
 }
 
@@ -317,7 +319,7 @@ fn print_counts(counts: &Counts, virtual_us: u64) {
         counts.reads,
         counts.events,
         counts.sessions,
-        counts.resumed,
+        counts.sessions_resumed,
         counts.expired,
         counts.upgraded,
         counts.expired_locally,
@@ -328,10 +330,10 @@ fn print_counts(counts: &Counts, virtual_us: u64) {
          suspended {}; suspended connections closed {}",
         counts.drills,
         counts.transfers,
-        counts.went_on,
-        counts.asked_again,
-        counts.held,
-        counts.holds_ended,
+        counts.connections_resumed,
+        counts.requests_resubmitted,
+        counts.requests_suspended,
+        counts.suspended_closed,
     );
     println!(
         "votes moved in migrations {}; restores {}; mistakes of operators {}",

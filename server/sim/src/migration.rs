@@ -24,16 +24,16 @@ use crate::world::{Event, World};
 const BARRIER_CLIENT: u8 = 90;
 
 /// Timeout after which the barrier write is retried.
-const BARRIER_MAX_US: Us = 1_000_000;
+const BARRIER_TIMEOUT_US: Us = 1_000_000;
 
 const POLL_US: Us = 10_000;
 
 /// A vote move in progress. No machine votes under `id` until the move completes.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Vacancy {
+pub(crate) struct VoteMove {
     id: u8,
     /// Whether the vote ends up on the old machine, as in a rollback or an aborted move.
-    goes_back: bool,
+    to_old_machine: bool,
     barrier: Option<Barrier>,
 }
 
@@ -49,11 +49,11 @@ struct Barrier {
 impl World {
     /// Advances the migration by one step and schedules the next.
     pub(crate) fn migrate(&mut self) -> CheckResult {
-        let vacancy = self.vacancy;
+        let vacancy = self.vote_move;
         match vacancy {
-            Some(vacancy) if self.may_fill(vacancy) => return self.fill(vacancy),
+            Some(vacancy) if self.poll_barrier(vacancy) => return self.finish_vote_move(vacancy),
             Some(_) => {}
-            None if self.cx.faults => self.vacate(),
+            None if self.cx.faults_enabled => self.start_vote_move(),
             None => return Ok(()),
         }
         self.cx.q.after(POLL_US, Event::Migrate);
@@ -65,7 +65,7 @@ impl World {
     }
 
     /// Starts a vote move by stopping the voter with a random id.
-    fn vacate(&mut self) {
+    fn start_vote_move(&mut self) {
         let ids: Vec<u8> = (1..=self.cx.params.servers).collect();
         let Some(id) = self.operation_dice.pick(&ids) else {
             return;
@@ -75,26 +75,26 @@ impl World {
         // Abort 20% of the moves, which leaves the vote where it was.
         let goes_back = was_moved != self.operation_dice.percent(20);
         let now = self.cx.q.now();
-        self.cx.trace.note(now, "vacate", u64::from(id), &[], || {
+        self.cx.trace.record(now, "vacate", u64::from(id), &[], || {
             format!("was moved: {was_moved}, goes back: {goes_back}")
         });
         self.shut_down(id);
         if was_moved {
-            self.exchange_machines(id);
+            self.swap_machines(id);
             // The transactions acknowledged under this id are now on the swapped-out disk, so treat the id as having
             // lost data.
             self.cx.checks.durability.disk_lost(id);
             self.power_up(self.non_voter(id));
         }
-        self.vacancy = Some(Vacancy {
+        self.vote_move = Some(VoteMove {
             id,
-            goes_back,
+            to_old_machine: goes_back,
             barrier: None,
         });
     }
 
     /// Submits or polls the barrier write. Returns true once the write is durable and the vote can move.
-    fn may_fill(&mut self, vacancy: Vacancy) -> bool {
+    fn poll_barrier(&mut self, vacancy: VoteMove) -> bool {
         let (sid, now) = (self.non_voter(vacancy.id), self.cx.q.now());
         let Some(server) = self.servers.get(&sid).filter(|server| !server.paused) else {
             return false;
@@ -102,7 +102,7 @@ impl World {
         let Some(peer) = server.process.as_ref().map(|process| &process.peer) else {
             return false;
         };
-        let skips = match vacancy.goes_back {
+        let skips = match vacancy.to_old_machine {
             true => self.bugs.vote_returns_without_barrier(),
             false => self.bugs.vote_moves_without_barrier(),
         };
@@ -124,12 +124,12 @@ impl World {
                 self.write_barrier(sid);
                 Barrier {
                     incarnation,
-                    until: now + BARRIER_MAX_US,
+                    until: now + BARRIER_TIMEOUT_US,
                     issued: None,
                 }
             }
         };
-        self.vacancy = Some(Vacancy {
+        self.vote_move = Some(VoteMove {
             barrier: Some(barrier),
             ..vacancy
         });
@@ -156,16 +156,23 @@ impl World {
     }
 
     /// Completes a vote move by starting the old or the new machine as voter `id`.
-    fn fill(&mut self, Vacancy { id, goes_back, .. }: Vacancy) -> CheckResult {
+    fn finish_vote_move(
+        &mut self,
+        VoteMove {
+            id,
+            to_old_machine: goes_back,
+            ..
+        }: VoteMove,
+    ) -> CheckResult {
         self.end_barrier();
-        self.vacancy = None;
+        self.vote_move = None;
         let now = self.cx.q.now();
         self.cx
             .trace
-            .note(now, "fill", u64::from(id), &[], String::new);
+            .record(now, "fill", u64::from(id), &[], String::new);
         if !goes_back {
             self.shut_down(self.non_voter(id));
-            self.exchange_machines(id);
+            self.swap_machines(id);
         }
         self.power_up(id);
         let pause = self.operation_dice.between(50_000, 1_200_000);
@@ -194,7 +201,7 @@ impl World {
     }
 
     /// Swaps the disks and settings of the old and the new machine for `id`. Both must be stopped.
-    fn exchange_machines(&mut self, id: u8) {
+    fn swap_machines(&mut self, id: u8) {
         let other = self.non_voter(id);
         let mut both = self.servers.values_mut();
         let voter = both.find(|server| server.sid == id);
@@ -202,11 +209,11 @@ impl World {
             mem::swap(&mut a.fs, &mut b.fs);
             mem::swap(&mut a.configs, &mut b.configs);
         }
-        let like_apache = &mut self.cx.params.without_transfer;
+        let like_apache = &mut self.cx.params.like_apache;
         if like_apache.contains(&id) != like_apache.contains(&other) {
             *like_apache = &*like_apache ^ &BTreeSet::from([id, other]);
         }
-        self.cx.checks.durability.exchange(id, other);
-        self.cx.checks.epochs.exchange(id, other);
+        self.cx.checks.durability.swap_disks(id, other);
+        self.cx.checks.epochs.swap_disks(id, other);
     }
 }

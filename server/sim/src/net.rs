@@ -45,7 +45,7 @@ impl End {
 
 /// A unit of delivery on a stream: data, or the end of the stream.
 #[derive(Debug, Clone)]
-pub(crate) enum Piece {
+pub(crate) enum Segment {
     Data(Bytes),
     Fin,
 }
@@ -59,7 +59,7 @@ struct Side {
     /// Arrival time of the last segment in flight to this side. Later segments must not overtake it.
     last_at: Us,
     /// Segments for this side that are buffered until a partition heals.
-    stalled: VecDeque<Piece>,
+    stalled: VecDeque<Segment>,
 }
 
 #[derive(Debug)]
@@ -88,9 +88,9 @@ pub(crate) struct Net {
     blocked: BTreeMap<(Host, Host), u32>,
     /// Machines that are currently powered off.
     off: BTreeSet<Host>,
-    mail: BTreeMap<(u8, u8), Bytes>,
-    mail_pumping: BTreeSet<(u8, u8)>,
-    mail_sent: BTreeMap<(u8, u8), Bytes>,
+    election_outbox: BTreeMap<(u8, u8), Bytes>,
+    election_send_scheduled: BTreeSet<(u8, u8)>,
+    election_last_sent: BTreeMap<(u8, u8), Bytes>,
 }
 
 impl Net {
@@ -102,9 +102,9 @@ impl Net {
             streams: BTreeMap::new(),
             blocked: BTreeMap::new(),
             off: BTreeSet::new(),
-            mail: BTreeMap::new(),
-            mail_pumping: BTreeSet::new(),
-            mail_sent: BTreeMap::new(),
+            election_outbox: BTreeMap::new(),
+            election_send_scheduled: BTreeSet::new(),
+            election_last_sent: BTreeMap::new(),
         }
     }
 
@@ -165,7 +165,7 @@ impl Net {
                 }
             }
         }
-        self.mail_reconnect(q, dice, from, to);
+        self.reconnect_election_port(q, dice, from, to);
     }
 
     /// Opens a stream. Both ends are open immediately, without a simulated handshake.
@@ -203,11 +203,11 @@ impl Net {
             return;
         }
         let has_client = matches!(stream.dialer.host, Host::Client(_));
-        let mishap = self.faults.mishap(dice, has_client);
+        let fault = self.faults.draw_packet_fault(dice, has_client);
         let receiver = stream.side(from.other());
-        receiver.last_at = receiver.last_at.max(q.now() + mishap.stall_us);
-        self.transmit(q, dice, id, from.other(), Piece::Data(data));
-        if let Some(after_us) = mishap.reset_us {
+        receiver.last_at = receiver.last_at.max(q.now() + fault.stall_us);
+        self.transmit(q, dice, id, from.other(), Segment::Data(data));
+        if let Some(after_us) = fault.reset_us {
             self.reset(q, id, from, after_us);
         }
     }
@@ -224,8 +224,15 @@ impl Net {
             stream.side(first).mute_until = q.now() + second_us;
         }
         for (to, after_us) in [(first, first_us), (first.other(), second_us)] {
-            let (stream, piece) = (id, Piece::Fin);
-            q.after(after_us, Event::Arrive { stream, to, piece });
+            let (stream, segment) = (id, Segment::Fin);
+            q.after(
+                after_us,
+                Event::Arrive {
+                    stream,
+                    to,
+                    segment,
+                },
+            );
         }
     }
 
@@ -259,7 +266,7 @@ impl Net {
             return;
         }
         if stream.side(from.other()).open {
-            self.transmit(q, dice, id, from.other(), Piece::Fin);
+            self.transmit(q, dice, id, from.other(), Segment::Fin);
         } else {
             self.streams.remove(&id);
         }
@@ -271,7 +278,7 @@ impl Net {
         dice: &mut Dice,
         id: StreamId,
         to: End,
-        piece: Piece,
+        segment: Segment,
     ) {
         let delay = self.delay(dice);
         let Some(stream) = self.streams.get_mut(&id) else {
@@ -284,7 +291,7 @@ impl Net {
             Event::Arrive {
                 stream: id,
                 to,
-                piece,
+                segment,
             },
         );
     }
@@ -297,8 +304,8 @@ impl Net {
         dice: &mut Dice,
         id: StreamId,
         to: End,
-        piece: Piece,
-    ) -> Option<(Host, Piece)> {
+        segment: Segment,
+    ) -> Option<(Host, Segment)> {
         let stream = self.streams.get_mut(&id)?;
         let from_host = stream.side(to.other()).host;
         let side = stream.side(to);
@@ -307,15 +314,15 @@ impl Net {
             return None;
         }
         if self.blocked.contains_key(&(from_host, host)) {
-            side.stalled.push_back(piece);
+            side.stalled.push_back(segment);
             return None;
         }
         if !side.stalled.is_empty() {
-            side.stalled.push_back(piece);
+            side.stalled.push_back(segment);
             q.after(2_000, Event::Release { stream: id, to });
             return None;
         }
-        self.deliver(q, dice, id, to, piece)
+        self.deliver(q, dice, id, to, segment)
     }
 
     /// Delivers the oldest segment that a partition buffered, unless the link is blocked again or the receiver is
@@ -326,15 +333,15 @@ impl Net {
         dice: &mut Dice,
         id: StreamId,
         to: End,
-    ) -> Option<(Host, Piece)> {
+    ) -> Option<(Host, Segment)> {
         let stream = self.streams.get_mut(&id)?;
         let from_host = stream.side(to.other()).host;
         let side = stream.side(to);
         if self.off.contains(&side.host) || self.blocked.contains_key(&(from_host, side.host)) {
             return None;
         }
-        let piece = side.stalled.pop_front()?;
-        self.deliver(q, dice, id, to, piece)
+        let segment = side.stalled.pop_front()?;
+        self.deliver(q, dice, id, to, segment)
     }
 
     fn deliver(
@@ -343,28 +350,28 @@ impl Net {
         dice: &mut Dice,
         id: StreamId,
         to: End,
-        piece: Piece,
-    ) -> Option<(Host, Piece)> {
+        segment: Segment,
+    ) -> Option<(Host, Segment)> {
         let stream = self.streams.get_mut(&id)?;
         let from_open = stream.side(to.other()).open;
         let side = stream.side(to);
         let host = side.host;
         if !side.open {
             // Answer data sent to a closed end with a reset, if the sender's end is still open.
-            if from_open && matches!(piece, Piece::Data(_)) && side.mute_until <= q.now() {
-                self.transmit(q, dice, id, to.other(), Piece::Fin);
+            if from_open && matches!(segment, Segment::Data(_)) && side.mute_until <= q.now() {
+                self.transmit(q, dice, id, to.other(), Segment::Fin);
             } else if !from_open {
                 self.streams.remove(&id);
             }
             return None;
         }
-        if matches!(piece, Piece::Fin) {
+        if matches!(segment, Segment::Fin) {
             side.open = false;
             if !from_open {
                 self.streams.remove(&id);
             }
         }
-        Some((host, piece))
+        Some((host, segment))
     }
 
     /// Closes all streams of `host` after its process died, and drops its queued election messages.
@@ -372,7 +379,7 @@ impl Net {
         for (id, end) in self.ends_of(host) {
             self.close(q, dice, id, end);
         }
-        self.forget_mail(host);
+        self.drop_election_messages(host);
     }
 
     /// Powers off `host`. Its streams close without notifying the remote ends.
@@ -387,7 +394,7 @@ impl Net {
             }
         }
         self.off.insert(host);
-        self.forget_mail(host);
+        self.drop_election_messages(host);
     }
 
     pub(crate) fn power_on(&mut self, host: Host) {
@@ -408,7 +415,7 @@ impl Net {
     }
 
     /// Resets a random stream. One end notices immediately, and the other up to 300 ms later.
-    pub(crate) fn cut_one(&mut self, q: &mut Queue<Event>, dice: &mut Dice) {
+    pub(crate) fn reset_random_stream(&mut self, q: &mut Queue<Event>, dice: &mut Dice) {
         let ids: Vec<StreamId> = self.streams.keys().copied().collect();
         let Some(id) = dice.pick(&ids) else { return };
         let first = dice
@@ -418,10 +425,9 @@ impl Net {
         self.reset(q, id, first, (0, later));
     }
 
-
     /// Puts an election message into the outbox for its receiver, replacing any unsent one, and schedules a send
     /// attempt.
-    pub(crate) fn post(
+    pub(crate) fn queue_election_message(
         &mut self,
         q: &mut Queue<Event>,
         dice: &mut Dice,
@@ -429,35 +435,35 @@ impl Net {
         to: u8,
         m: Bytes,
     ) {
-        self.mail.insert((from, to), m);
-        if self.mail_pumping.insert((from, to)) {
-            q.after(dice.between(10, 500), Event::MailPump { from, to });
+        self.election_outbox.insert((from, to), m);
+        if self.election_send_scheduled.insert((from, to)) {
+            q.after(dice.between(10, 500), Event::ElectionSend { from, to });
         }
     }
 
     /// Sends the election message in the outbox if the receiver is listening and reachable. Otherwise the message stays
     /// queued.
-    pub(crate) fn pump(
+    pub(crate) fn flush_election_outbox(
         &mut self,
         q: &mut Queue<Event>,
         dice: &mut Dice,
         (from, to): (u8, u8),
         listening: bool,
     ) {
-        self.mail_pumping.remove(&(from, to));
+        self.election_send_scheduled.remove(&(from, to));
         if !listening || !self.reachable(Host::Server(from), Host::Server(to)) {
             return;
         }
-        if let Some(message) = self.mail.remove(&(from, to)) {
-            self.mail_sent.insert((from, to), message.clone());
-            let delay = self.delay(dice) + self.faults.mail_delay_us(dice);
-            q.after(delay, Event::MailArrive { from, to, message });
+        if let Some(message) = self.election_outbox.remove(&(from, to)) {
+            self.election_last_sent.insert((from, to), message.clone());
+            let delay = self.delay(dice) + self.faults.election_delay_us(dice);
+            q.after(delay, Event::ElectionArrive { from, to, message });
         }
     }
 
     /// Simulates a reconnect of the election port after a restart or a healed partition: sends the queued message, or
     /// sometimes repeats the last one.
-    pub(crate) fn mail_reconnect(
+    pub(crate) fn reconnect_election_port(
         &mut self,
         q: &mut Queue<Event>,
         dice: &mut Dice,
@@ -467,22 +473,22 @@ impl Net {
         let (Host::Server(from), Host::Server(to)) = (from, to) else {
             return;
         };
-        if self.mail.contains_key(&(from, to)) {
-            if self.mail_pumping.insert((from, to)) {
-                q.after(dice.between(10, 2_000), Event::MailPump { from, to });
+        if self.election_outbox.contains_key(&(from, to)) {
+            if self.election_send_scheduled.insert((from, to)) {
+                q.after(dice.between(10, 2_000), Event::ElectionSend { from, to });
             }
-        } else if let Some(message) = self.mail_sent.get(&(from, to)).cloned()
+        } else if let Some(message) = self.election_last_sent.get(&(from, to)).cloned()
             && dice.percent(50)
         {
             let delay = self.delay(dice) + dice.between(0, 5_000);
-            q.after(delay, Event::MailArrive { from, to, message });
+            q.after(delay, Event::ElectionArrive { from, to, message });
         }
     }
 
-    fn forget_mail(&mut self, host: Host) {
+    fn drop_election_messages(&mut self, host: Host) {
         if let Host::Server(sid) = host {
-            self.mail.retain(|(from, _), _| *from != sid);
-            self.mail_sent.retain(|(from, _), _| *from != sid);
+            self.election_outbox.retain(|(from, _), _| *from != sid);
+            self.election_last_sent.retain(|(from, _), _| *from != sid);
         }
     }
 }

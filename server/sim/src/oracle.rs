@@ -106,7 +106,7 @@ impl Oracle {
     }
 
     /// Returns the latest version of the node at `path`, if it exists.
-    pub(crate) fn now(&self, path: &str) -> Option<&Node> {
+    pub(crate) fn latest(&self, path: &str) -> Option<&Node> {
         self.node(path, self.last)
     }
 
@@ -229,7 +229,7 @@ impl Oracle {
                 version,
                 ..
             } => {
-                if let Some(mut node) = self.now(path).cloned() {
+                if let Some(mut node) = self.latest(path).cloned() {
                     node.data.clone_from(data);
                     node.version = *version;
                     node.mzxid = zxid;
@@ -246,7 +246,7 @@ impl Oracle {
                 }
             }
             TxnBody::SetAcl { path, acl, version } => {
-                if let Some(mut node) = self.now(path).cloned() {
+                if let Some(mut node) = self.latest(path).cloned() {
                     node.acl.clone_from(acl);
                     node.aversion = *version;
                     self.put_version(path, zxid, Some(node));
@@ -257,7 +257,7 @@ impl Oracle {
     }
 
     fn delete(&mut self, path: &str, zxid: Zxid) {
-        if let Some(owner) = self.now(path).map(|node| node.owner)
+        if let Some(owner) = self.latest(path).map(|node| node.owner)
             && let Some(owned) = self.ephemerals.get_mut(&owner)
         {
             owned.remove(path);
@@ -273,7 +273,7 @@ impl Oracle {
             return;
         };
         // The root is not modelled, because the server creates children of its own there.
-        if let Some(mut node) = self.now(parent).cloned() {
+        if let Some(mut node) = self.latest(parent).cloned() {
             node.pzxid = zxid;
             edit(&mut node, name.to_owned());
             self.put(parent, zxid, Some(node), Change::Children);
@@ -347,8 +347,8 @@ pub(crate) mod tests {
         assert_eq!(oracle.node("/w", z(1)), None);
         assert_eq!(oracle.node("/w", z(3)).unwrap().stat().num_children, 1);
         assert_eq!(oracle.node("/w/e", z(3)).unwrap().owner, SessionId(1));
-        assert_eq!(oracle.now("/w/e"), None);
-        let parent = oracle.now("/w").unwrap();
+        assert_eq!(oracle.latest("/w/e"), None);
+        let parent = oracle.latest("/w").unwrap();
         assert_eq!((parent.stat().cversion, parent.pzxid), (2, z(4)));
         assert_eq!(
             oracle.first_change("/w", &[Change::Children], z(3), z(9)),

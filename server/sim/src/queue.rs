@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 pub(crate) type Us = u64;
 
 /// The initial sequence number of events. Normal events count up from it, and events pushed to the front count down.
-const MIDDLE: u64 = 1 << 62;
+const SERIAL_START: u64 = 1 << 62;
 
 /// A priority queue of events, ordered by virtual time. Events with the same time are FIFO.
 #[derive(Debug)]
@@ -14,7 +14,7 @@ pub(crate) struct Queue<E> {
     now: Us,
     serial: u64,
     /// Decreasing sequence number for events that must precede all others with the same time.
-    early: u64,
+    front_serial: u64,
     events: BTreeMap<(Us, u64), E>,
 }
 
@@ -22,8 +22,8 @@ impl<E> Queue<E> {
     pub(crate) fn new() -> Self {
         Self {
             now: 0,
-            serial: MIDDLE,
-            early: MIDDLE,
+            serial: SERIAL_START,
+            front_serial: SERIAL_START,
             events: BTreeMap::new(),
         }
     }
@@ -45,9 +45,9 @@ impl<E> Queue<E> {
 
     /// Schedules `events` now, in order and ahead of all other due events. Used for events that were deferred while a
     /// process was paused.
-    pub(crate) fn first(&mut self, events: impl ExactSizeIterator<Item = E>) {
-        self.early -= events.len() as u64;
-        for (serial, event) in (self.early..).zip(events) {
+    pub(crate) fn push_front(&mut self, events: impl ExactSizeIterator<Item = E>) {
+        self.front_serial -= events.len() as u64;
+        for (serial, event) in (self.front_serial..).zip(events) {
             self.events.insert((self.now, serial), event);
         }
     }
@@ -79,7 +79,7 @@ mod tests {
         q.at(0, 'x');
         assert_eq!((q.pop(), q.now()), (Some('x'), 1));
         q.at(1, 'z');
-        q.first(['w', 'y'].into_iter());
+        q.push_front(['w', 'y'].into_iter());
         assert_eq!(
             (q.pop(), q.pop(), q.pop()),
             (Some('w'), Some('y'), Some('z'))

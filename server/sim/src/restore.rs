@@ -23,7 +23,7 @@ const RETRY_US: u64 = 50_000;
 
 /// Amount by which wall clocks advance during a restore. A restored ensemble derives its first epoch from the clock,
 /// one per second, so this must be more seconds than an ensemble has elections.
-const RESTORE_TAKES_MS: i64 = 3_600_000;
+const RESTORE_DURATION_MS: i64 = 3_600_000;
 
 fn failed(detail: String) -> Violation {
     Violation {
@@ -75,14 +75,14 @@ impl World {
 
     /// Crashes all servers and gives at least a majority of them a new disk with the restored backup.
     pub(crate) fn restore(&mut self) -> CheckResult {
-        let Some(backup) = self.backup.take().filter(|_| self.cx.faults) else {
+        let Some(backup) = self.backup.take().filter(|_| self.cx.faults_enabled) else {
             return Ok(());
         };
         let through = backup.last_applied();
         let now = self.cx.q.now();
         self.cx
             .trace
-            .note(now, "restore", 0, &[], || format!("through {through}"));
+            .record(now, "restore", 0, &[], || format!("through {through}"));
         let (disk, txns) = self.restored_disk(&backup)?;
         let end = txns.last().map_or(through, |txn| txn.header.zxid);
         // A server may not keep a disk that holds exactly the previous restore's state, since it could not tell the two
@@ -97,7 +97,7 @@ impl World {
         // Drop in-flight election messages, because none would outlast a real restore.
         self.cx
             .q
-            .discard(|event| matches!(event, Event::MailArrive { .. }));
+            .discard(|event| matches!(event, Event::ElectionArrive { .. }));
         for client in self.clients.values_mut() {
             client.disconnect(&mut self.cx);
         }
@@ -113,7 +113,7 @@ impl World {
             sids.retain(|sid| *sid != keeps);
         }
         for server in self.servers.values_mut() {
-            server.wall_offset_ms += RESTORE_TAKES_MS;
+            server.wall_offset_ms += RESTORE_DURATION_MS;
             if sids.contains(&server.sid) {
                 server.fs = disk.copy();
                 server.configs = None;

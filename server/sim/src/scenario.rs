@@ -3,26 +3,26 @@
 //! They test what happens to in-flight requests when a server loses its leader.
 
 use crate::client::Client;
-use crate::inflict::between;
+use crate::fault_injection::links_between;
 use crate::net::Host;
 use crate::queue::Us;
 use crate::workload::Mode;
 use crate::world::{Event, World};
 
 /// Time for which clients keep syncing and reading after their delayed requests have reached the old server.
-const LOOK_US: Us = 300_000;
+const READ_PHASE_US: Us = 300_000;
 
 /// Time for which random faults are suspended after a scenario starts.
 const SCENARIO_US: Us = 1_400_000;
 
 impl World {
     pub(crate) fn scenario(&mut self) {
-        if !self.cx.faults {
+        if !self.cx.faults_enabled {
             return;
         }
         let gap = self.scenario_dice.between(700_000, 2_500_000);
         self.cx.q.after(gap, Event::Scenario);
-        if self.is_quiet {
+        if self.faults_suspended {
             return;
         }
         let sids = self.sids();
@@ -34,11 +34,11 @@ impl World {
         let Some(sid) = self.scenario_dice.pick(&others) else {
             return;
         };
-        self.calm_until = self.cx.q.now() + SCENARIO_US;
+        self.no_faults_until = self.cx.q.now() + SCENARIO_US;
         self.cx.checks.counts.faults += 1;
         let left_behind = self.scenario_dice.percent(60);
         let now = self.cx.q.now();
-        self.cx.trace.note(
+        self.cx.trace.record(
             now,
             "scenario",
             u64::from(sid),
@@ -48,7 +48,7 @@ impl World {
         if left_behind && self.scenario_dice.percent(35) {
             self.brief_outage(sid, leader, &sids);
         } else if left_behind {
-            self.left_behind(sid, &sids);
+            self.isolate_with_requests_in_flight(sid, &sids);
         } else {
             self.one_way_link(sid, leader);
         }
@@ -57,29 +57,33 @@ impl World {
     /// Partitions server `sid` from the other servers while it has requests in flight, and then from its clients. The
     /// clients continue on other servers, or only sync and read there. The leader is replaced just as `sid` rejoins,
     /// and the clients' delayed requests and connection closes reach `sid` afterwards.
-    fn left_behind(&mut self, sid: u8, sids: &[u8]) {
+    fn isolate_with_requests_in_flight(&mut self, sid: u8, sids: &[u8]) {
         let dice = &mut self.scenario_dice;
-        let looks = dice.percent(65);
+        let reads_only = dice.percent(65);
         // Keep the partition long enough for the clients to move to other servers first.
-        let away = dice.between(if looks { 750_000 } else { 400_000 }, 1_150_000);
+        let outage_us = dice.between(if reads_only { 750_000 } else { 400_000 }, 1_150_000);
         let lag = dice.between(2_000, 150_000);
-        let farewell = away + dice.between(50_000, 500_000);
-        let goes = away + dice.between(0, 40_000) - 10_000;
+        let clients_heal_us = outage_us + dice.between(50_000, 500_000);
+        let leader_change_us = outage_us + dice.between(0, 40_000) - 10_000;
         let dies = dice.percent(50);
-        self.partition(between(&[sid], sids), away);
+        self.partition(links_between(&[sid], sids), outage_us);
         let clients = self.clients.keys().map(|id| Host::Client(*id));
-        let ways = clients.flat_map(|client| {
+        let links = clients.flat_map(|client| {
             let server = Host::Server(sid);
             [(client, server), (server, client)]
         });
-        let ways = ways.collect();
-        let us = farewell - lag;
-        if looks {
-            self.cx.q.after(lag, Event::Look { at: sid });
-            self.cx.q.after(farewell + LOOK_US, Event::LookedEnough);
+        let links = links.collect();
+        let us = clients_heal_us - lag;
+        if reads_only {
+            self.cx.q.after(lag, Event::StartReadPhase { at: sid });
+            self.cx
+                .q
+                .after(clients_heal_us + READ_PHASE_US, Event::ResumeWorkload);
         }
-        self.cx.q.after(lag, Event::Partition { ways, us });
-        self.cx.q.after(goes, Event::LeaderGoes { dies });
+        self.cx.q.after(lag, Event::Partition { links, us });
+        self.cx
+            .q
+            .after(leader_change_us, Event::ReplaceLeader { dies });
     }
 
     /// Partitions server `sid` so briefly that its session leases stay valid. Its clients see connection resets that
@@ -87,18 +91,18 @@ impl World {
     /// replaced just as `sid` rejoins.
     fn brief_outage(&mut self, sid: u8, leader: u8, sids: &[u8]) {
         let dice = &mut self.scenario_dice;
-        let away = dice.between(40_000, 160_000);
-        let lag = dice.between(2_000, away / 3);
-        let late_us = away + dice.between(200_000, 600_000);
+        let outage_us = dice.between(40_000, 160_000);
+        let lag = dice.between(2_000, outage_us / 3);
+        let late_us = outage_us + dice.between(200_000, 600_000);
         let dies = dice.percent(30);
-        self.partition(between(&[sid], sids), away);
+        self.partition(links_between(&[sid], sids), outage_us);
         let cx = &mut self.cx;
         cx.net
             .reset_between(&mut cx.q, Host::Server(sid), Host::Server(leader), lag);
-        cx.q.after(lag, Event::Look { at: sid });
+        cx.q.after(lag, Event::StartReadPhase { at: sid });
         cx.q.after(lag + 1, Event::ResetClients { at: sid, late_us });
-        cx.q.after(late_us + LOOK_US, Event::LookedEnough);
-        cx.q.after(away - 5_000, Event::LeaderGoes { dies });
+        cx.q.after(late_us + READ_PHASE_US, Event::ResumeWorkload);
+        cx.q.after(outage_us - 5_000, Event::ReplaceLeader { dies });
     }
 
     pub(crate) fn reset_clients(&mut self, at: u8, late_us: Us) {
@@ -114,35 +118,37 @@ impl World {
     /// writes.
     fn one_way_link(&mut self, sid: u8, leader: u8) {
         let dice = &mut self.scenario_dice;
-        let goes = dice.between(350_000, 700_000);
-        let away = goes + dice.between(0, 200_000);
+        let leader_change_us = dice.between(350_000, 700_000);
+        let outage_us = leader_change_us + dice.between(0, 200_000);
         let dies = dice.percent(70);
-        let way = (Host::Server(leader), Host::Server(sid));
-        self.partition(vec![way], away);
-        self.cx.q.after(goes, Event::LeaderGoes { dies });
+        let link = (Host::Server(leader), Host::Server(sid));
+        self.partition(vec![link], outage_us);
+        self.cx
+            .q
+            .after(leader_change_us, Event::ReplaceLeader { dies });
     }
 
     /// Switches the clients connected to server `at` to sending only syncs and reads.
-    pub(crate) fn clients_only_look(&mut self, at: u8) {
+    pub(crate) fn start_read_phase(&mut self, at: u8) {
         for client in self.clients.values_mut() {
-            if client.server() == Some(at) && client.workload.is_free() {
-                client.workload.set_mode(Mode::Look);
+            if client.server() == Some(at) && client.workload.is_random_mix() {
+                client.workload.set_mode(Mode::ReadsOnly);
             }
         }
     }
 
     /// Switches all clients that were idle or only reading back to the random workload.
-    pub(crate) fn looked_enough(&mut self) {
+    pub(crate) fn resume_workload(&mut self) {
         for client in self.clients.values_mut() {
-            if matches!(client.workload.mode(), Mode::Look | Mode::Idle) {
+            if matches!(client.workload.mode(), Mode::ReadsOnly | Mode::Idle) {
                 client.workload.set_mode(Mode::Random);
             }
         }
     }
 
     /// Kills the current leader if `dies` is true, and otherwise asks it to transfer its leadership.
-    pub(crate) fn leader_goes(&mut self, dies: bool) {
-        let Some(sid) = self.leader().filter(|_| self.cx.faults) else {
+    pub(crate) fn replace_leader(&mut self, dies: bool) {
+        let Some(sid) = self.leader().filter(|_| self.cx.faults_enabled) else {
             return;
         };
         let event = if dies {
@@ -151,7 +157,7 @@ impl World {
             Event::Transfer {
                 sid,
                 to: None,
-                patience_ms: 100,
+                timeout_ms: 100,
             }
         };
         self.cx.q.after(0, event);

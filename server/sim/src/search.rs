@@ -97,8 +97,9 @@ pub(crate) struct Coverage {
 
 impl Server {
     /// Records coverage for a message arriving on `stream`, if this run is part of a search.
-    pub(crate) fn cover(&self, cx: &mut Context, stream: StreamId, arrival: Arrival) {
-        let (Some(coverage), Some(process), true) = (&mut cx.coverage, &self.process, cx.faults)
+    pub(crate) fn record_coverage(&self, cx: &mut Context, stream: StreamId, arrival: Arrival) {
+        let (Some(coverage), Some(process), true) =
+            (&mut cx.coverage, &self.process, cx.faults_enabled)
         else {
             return;
         };
@@ -126,7 +127,7 @@ impl World {
             return;
         };
         self.cx.dice = Dice::new(branch.seed);
-        if self.is_quiet {
+        if self.faults_suspended {
             return;
         }
         if self.cx.dice.percent(50) {
@@ -140,14 +141,14 @@ impl World {
 
 /// A reproducible run: a configuration with its seed, and the branch points that the run takes.
 #[derive(Debug, Clone)]
-pub struct Path {
+pub struct RunPath {
     /// The configuration of the run, including its initial seed.
     pub config: RunConfig,
     /// The branch points, ordered by step.
     pub branches: Vec<Branch>,
 }
 
-impl Path {
+impl RunPath {
     /// Runs the simulation along this path.
     #[must_use]
     pub fn run(&self) -> Report {
@@ -183,7 +184,7 @@ impl Path {
 /// A coverage point, with the shortest known path that reaches it.
 #[derive(Debug)]
 struct Situation {
-    path: Path,
+    path: RunPath,
     step: u64,
     /// Number of runs that reached this situation, plus the number of branches taken from it.
     visits: u64,
@@ -191,13 +192,13 @@ struct Situation {
 
 /// The result of a coverage-guided search.
 #[derive(Debug)]
-pub struct Searched {
+pub struct SearchOutcome {
     /// Number of runs performed, up to and including the first violation.
     pub runs: u64,
     /// Number of distinct situations (coverage points) reached.
     pub situations: usize,
     /// The first run that violated an invariant, if any.
-    pub found: Option<(Path, Report)>,
+    pub found: Option<(RunPath, Report)>,
 }
 
 #[derive(Debug)]
@@ -209,7 +210,7 @@ struct Search {
 }
 
 impl Search {
-    fn next_path(&mut self, run: u64) -> Path {
+    fn next_path(&mut self, run: u64) -> RunPath {
         let len = self.situations.len();
         let drawn: Vec<usize> = (0..TOURNAMENT).map(|_| self.dice.below(len)).collect();
         let visits = |at: &usize| self.situations.get(*at).map(|s| s.visits);
@@ -217,7 +218,7 @@ impl Search {
         let rarest = rarest.filter(|_| !run.is_multiple_of(FRESH_ONE_IN));
         let Some(situation) = rarest.and_then(|at| self.situations.get_mut(at)) else {
             let seed = self.config.seed + run;
-            return Path {
+            return RunPath {
                 config: RunConfig {
                     seed,
                     ..self.config
@@ -233,7 +234,7 @@ impl Search {
         situation.path.branch_off(step, seed)
     }
 
-    fn merge(&mut self, path: &Path, coverage: Coverage) {
+    fn merge(&mut self, path: &RunPath, coverage: Coverage) {
         // Skip situations reached before the last branch point, because that part only replays an earlier run.
         let new_from = path.branches.last().map_or(0, |branch| branch.step);
         for (hash, step) in coverage
@@ -260,9 +261,13 @@ impl Search {
 }
 
 /// Runs `paths` on `threads` threads and returns the results in the order of `paths`.
-fn run_all(paths: &[Path], threads: usize) -> Vec<(Report, Coverage)> {
+fn run_all(paths: &[RunPath], threads: usize) -> Vec<(Report, Coverage)> {
     thread::scope(|scope| {
-        let run = |part: &[Path]| part.iter().map(Path::run_with_coverage).collect::<Vec<_>>();
+        let run = |part: &[RunPath]| {
+            part.iter()
+                .map(RunPath::run_with_coverage)
+                .collect::<Vec<_>>()
+        };
         let parts = paths.chunks(paths.len().div_ceil(threads));
         let workers: Vec<_> = parts.map(|part| scope.spawn(move || run(part))).collect();
         let results = workers.into_iter().map(thread::ScopedJoinHandle::join);
@@ -275,7 +280,7 @@ fn run_all(paths: &[Path], threads: usize) -> Vec<(Report, Coverage)> {
 /// Runs a coverage-guided search of at most `runs` runs, starting from the seed in `config`. The result is
 /// deterministic and independent of `threads`.
 #[must_use]
-pub fn search(config: &RunConfig, runs: u64, threads: usize) -> Searched {
+pub fn search(config: &RunConfig, runs: u64, threads: usize) -> SearchOutcome {
     let mut search = Search {
         // Disable drills: their time limits assume that no other fault occurs, and branches inject faults.
         config: RunConfig {
@@ -289,7 +294,7 @@ pub fn search(config: &RunConfig, runs: u64, threads: usize) -> Searched {
     let (mut done, mut found) = (0, None);
     while done < runs && found.is_none() {
         let generation = done..runs.min(done + GENERATION);
-        let paths: Vec<Path> = generation.map(|run| search.next_path(run)).collect();
+        let paths: Vec<RunPath> = generation.map(|run| search.next_path(run)).collect();
         for (path, (report, coverage)) in paths.iter().zip(run_all(&paths, threads)) {
             done += 1;
             if report.violation.is_some() {
@@ -299,7 +304,7 @@ pub fn search(config: &RunConfig, runs: u64, threads: usize) -> Searched {
             search.merge(path, coverage);
         }
     }
-    Searched {
+    SearchOutcome {
         runs: done,
         situations: search.situations.len(),
         found,

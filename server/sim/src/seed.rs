@@ -27,7 +27,7 @@ impl Dice {
     }
 
     /// Returns an approximately log-uniform number in `low..=high`: each doubling is equally likely.
-    pub(crate) fn any_scale(&mut self, low: u64, high: u64) -> u64 {
+    pub(crate) fn log_uniform(&mut self, low: u64, high: u64) -> u64 {
         let from = low << self.between(0, u64::from((high / low).ilog2()));
         self.between(from, high.min(from * 2))
     }
@@ -97,28 +97,28 @@ pub struct RunConfig {
 pub const STEPS_DEFAULT: u64 = 15_000;
 
 /// Seed salt for the separate random stream that decides on session modes and reconfigurations.
-const SESSION_KINDS: u64 = 0x7365_7373_696f_6e73;
+const SESSIONS_SALT: u64 = 0x7365_7373_696f_6e73;
 
 /// Seed salt for the random stream that decides whether clients restart their xids on each connection.
-const NUMBERS: u64 = 0x6e75_6d62_6572_7321;
+const XID_RESET_SALT: u64 = 0x6e75_6d62_6572_7321;
 
 /// Seed salt for the random stream that decides on drills and the heartbeat timeout.
-const DRILLS: u64 = 0x6472_696c_6c73_2121;
+const DRILLS_SALT: u64 = 0x6472_696c_6c73_2121;
 
 /// Seed salt for the random stream of migrations, restores and administrator mistakes.
-const OPERATIONS: u64 = 0x6d69_6772_6174_6521;
+const OPERATIONS_SALT: u64 = 0x6d69_6772_6174_6521;
 
 /// Seed salt for the random stream that decides whether observer masters are enabled.
-const OBSERVER_MASTERS: u64 = 0x6d61_7374_6572_7321;
+const OBSERVER_MASTERS_SALT: u64 = 0x6d61_7374_6572_7321;
 
 /// Seed salt for the random stream of per-server differences, scenarios and drills.
-const SCENARIOS: u64 = 0x7374_6f72_6965_1ad0;
+const SCENARIOS_SALT: u64 = 0x7374_6f72_6965_1ad0;
 
 /// Seed salt for the random stream that decides on connection fault rates and client behavior.
-const LINK_FAULTS: u64 = 0x6c69_6e6b_7320_6c6f;
+const LINK_FAULTS_SALT: u64 = 0x6c69_6e6b_7320_6c6f;
 
 /// Seed salt for the random stream of disk loss and corruption.
-const DISK_FAULTS: u64 = 0x6469_736b_7320_6c6f;
+const DISK_FAULTS_SALT: u64 = 0x6469_736b_7320_6c6f;
 
 /// The parameters of one run, drawn from its seed. Each seed enables its own subset of the faults (swarm testing), so
 /// that frequent faults do not mask rare combinations.
@@ -141,9 +141,9 @@ pub(crate) struct Parameters {
     pub link_faults: LinkFaults,
     /// Number of requests after a reconnect that only sync or read, as a client does to learn the outcome of its
     /// writes.
-    pub looks_after_reconnect: u32,
+    pub reads_after_reconnect: u32,
     /// Percentage of requests that are forced to be a sync or read, on top of those in the normal mix.
-    pub look_percent: u64,
+    pub extra_read_percent: u64,
     /// Whether a client issues random reconfigurations.
     pub reconfigs: bool,
     /// Number of extra machines that are not members initially.
@@ -153,11 +153,11 @@ pub(crate) struct Parameters {
     /// Whether new sessions start as local sessions.
     pub local_sessions: bool,
     /// Whether clients restart their xids at 1 on each new connection.
-    pub numbers_anew: bool,
+    pub resets_xids: bool,
     /// The zxid counter at which the leader starts a new epoch.
     pub roll_over_at: u32,
     /// Maximum time for which client connections stay suspended while there is no leader. 0 disables suspension.
-    pub hold_ms: u64,
+    pub suspend_max_ms: u64,
     /// Whether read-only mode is enabled on servers and accepted by clients.
     pub read_only: bool,
     /// Number of applied transactions that a server keeps in memory for synchronizing learners.
@@ -172,7 +172,7 @@ pub(crate) struct Parameters {
     /// For each server with clock drift, the milliseconds that its clock advances per simulated second.
     pub clock_rates: BTreeMap<u8, u64>,
     /// Servers that run without Quorate's protocol extensions, to mimic Apache servers.
-    pub without_transfer: BTreeSet<u8>,
+    pub like_apache: BTreeSet<u8>,
     /// Whether the run includes the scripted multi-fault scenarios of `scenario.rs`.
     pub scenarios: bool,
     /// Whether clients also use ACLs, container nodes and persistent watches.
@@ -196,24 +196,24 @@ pub(crate) struct Parameters {
 impl Parameters {
     /// Creates the separate random number generator for disk loss and corruption.
     pub(crate) fn disk_dice(seed: u64) -> Dice {
-        Dice::new(seed ^ DISK_FAULTS)
+        Dice::new(seed ^ DISK_FAULTS_SALT)
     }
 
     /// Creates the separate random number generator for scenarios and drills.
     pub(crate) fn scenario_dice(seed: u64) -> Dice {
-        Dice::new(seed ^ SCENARIOS)
+        Dice::new(seed ^ SCENARIOS_SALT)
     }
 
     /// Creates the separate random number generator for migrations, restores and administrator mistakes.
     pub(crate) fn operation_dice(seed: u64) -> Dice {
-        Dice::new(seed ^ OPERATIONS)
+        Dice::new(seed ^ OPERATIONS_SALT)
     }
 
     /// Adjusts the parameters for drills or an administrative operation, if the caller or the seed selects one. Such
     /// runs have no reconfigurations.
     fn with_operation(self, config: &RunConfig) -> Self {
         if self.drills {
-            return self.calm();
+            return self.for_drills();
         }
         let mut dice = Self::operation_dice(!config.seed);
         let is_free = config.reconfigs != Some(true);
@@ -238,12 +238,12 @@ impl Parameters {
         let migrates = operation == Operation::Migration;
         let without_transfer = match migrates && dice.percent(50) {
             true => (1..=self.servers).collect(),
-            false => self.without_transfer,
+            false => self.like_apache,
         };
         Self {
             operation,
             spares: if migrates { self.servers } else { 0 },
-            without_transfer,
+            like_apache: without_transfer,
             reconfigs: false,
             first_version: false,
             observers: 0,
@@ -259,7 +259,7 @@ impl Parameters {
         Self {
             operation: Operation::Mistakes,
             spares: 1,
-            without_transfer: BTreeSet::new(),
+            like_apache: BTreeSet::new(),
             reconfigs: false,
             first_version: false,
             observers: 0,
@@ -281,18 +281,18 @@ impl Parameters {
     }
 
     /// Adjusts the parameters for drills: a healthy ensemble with production-like timeouts and heartbeats.
-    fn calm(self) -> Self {
+    fn for_drills(self) -> Self {
         Self {
             delay_us: (100, 3_000),
             disk_us: (200, 6_000),
             limits: (30, 100),
             heavy_workload: false,
-            looks_after_reconnect: 0,
+            reads_after_reconnect: 0,
             disk_backlog_bytes: u64::MAX,
             heartbeat_timeout_ms: zk_core::config::HEARTBEAT_TIMEOUT_MS,
             roll_over_at: u32::MAX,
             clock_rates: BTreeMap::new(),
-            without_transfer: BTreeSet::new(),
+            like_apache: BTreeSet::new(),
             // Disable local sessions, because they can expire even while the leader is unresponsive.
             local_sessions: false,
             reconfigs: false,
@@ -307,7 +307,7 @@ impl Parameters {
 
     /// Draws whether the run consists of drills, and the heartbeat timeout in milliseconds.
     fn draw_drills(config: &RunConfig) -> (bool, u64) {
-        let mut calm = Dice::new(config.seed ^ DRILLS);
+        let mut calm = Dice::new(config.seed ^ DRILLS_SALT);
         let is_free = config
             .operation
             .is_none_or(|asked| asked == Operation::None);
@@ -324,7 +324,7 @@ impl Parameters {
         let (slow_net, slow_disk) = (dice.percent(20), dice.percent(20));
         // Use a separate random stream, so that adding these parameters does not change the other draws of existing
         // seeds.
-        let mut kinds = Dice::new(config.seed ^ SESSION_KINDS);
+        let mut kinds = Dice::new(config.seed ^ SESSIONS_SALT);
         let (local_sessions, read_only) = (kinds.percent(40), kinds.percent(40));
         let history_len = kinds.pick(&[5, 40, 500]).unwrap_or(500);
         let reconfigs = config.reconfigs.unwrap_or(kinds.percent(40));
@@ -340,16 +340,16 @@ impl Parameters {
             true => Self::some_servers(&mut scenarios, 9, 40),
             false => BTreeSet::new(),
         };
-        let tells = config.scenarios.unwrap_or(scenarios.percent(40));
+        let has_scenarios = config.scenarios.unwrap_or(scenarios.percent(40));
         let wide_workload = scenarios.percent(60);
-        let log_diffs = !tells || scenarios.percent(50);
+        let log_diffs = !has_scenarios || scenarios.percent(50);
         // Without DIFFs from the log, keep the in-memory history short, so that lagging learners need a snapshot.
         let history_len = if log_diffs { history_len } else { 5 };
         let (drills, heartbeat_timeout_ms) = Self::draw_drills(config);
         let gap = dice
             .pick(&[150_000, 400_000, 1_000_000, 2_500_000])
             .unwrap_or(400_000);
-        let mut links = Dice::new(config.seed ^ LINK_FAULTS);
+        let mut links = Dice::new(config.seed ^ LINK_FAULTS_SALT);
         // The disk backlog limit must be high enough for a healthy disk to stay below it.
         let small_backlog = if slow_disk { 40_000 } else { 2_000 };
         Self {
@@ -374,10 +374,10 @@ impl Parameters {
                 .map(|_| dice.pick(&[0, 0, 0, 1, 2, 5]).unwrap_or(1))
                 .collect(),
             link_faults: LinkFaults::draw(&mut links),
-            looks_after_reconnect: links.pick(&[0, 0, 10, 40]).unwrap_or(0),
-            look_percent: links.pick(&[0, 0, 0, 0, 0, 90, 97]).unwrap_or(0),
+            reads_after_reconnect: links.pick(&[0, 0, 10, 40]).unwrap_or(0),
+            extra_read_percent: links.pick(&[0, 0, 0, 0, 0, 90, 97]).unwrap_or(0),
             local_sessions,
-            numbers_anew: Dice::new(config.seed ^ NUMBERS).percent(25),
+            resets_xids: Dice::new(config.seed ^ XID_RESET_SALT).percent(25),
             read_only,
             history_len,
             // No disk loss in runs with reconfigurations: it costs a vote, which a shrunken ensemble may be unable to
@@ -388,17 +388,17 @@ impl Parameters {
             first_version: reconfigs && kinds.percent(50),
             roll_over_at: kinds.pick(&[u32::MAX, 30, 200]).unwrap_or(u32::MAX),
             observers,
-            observer_masters: Dice::new(config.seed ^ OBSERVER_MASTERS).percent(50),
+            observer_masters: Dice::new(config.seed ^ OBSERVER_MASTERS_SALT).percent(50),
             clock_rates,
-            without_transfer,
-            scenarios: tells,
+            like_apache: without_transfer,
+            scenarios: has_scenarios,
             wide_workload,
             heavy_workload: links.percent(5),
             disk_backlog_bytes: links
                 .pick(&[u64::MAX, u64::MAX, small_backlog, 600_000])
                 .unwrap_or(u64::MAX),
             log_diffs,
-            hold_ms: kinds.pick(&[0, 300, 5_000, 5_000, 5_000]).unwrap_or(5_000),
+            suspend_max_ms: kinds.pick(&[0, 300, 5_000, 5_000, 5_000]).unwrap_or(5_000),
             limits: (10, 5),
             heartbeat_timeout_ms,
             drills,
@@ -415,7 +415,7 @@ mod tests {
     #[test]
     fn short_and_long_durations_are_both_common() {
         let mut dice = Dice::new(1);
-        let all: Vec<u64> = (0..1000).map(|_| dice.any_scale(10, 10_000)).collect();
+        let all: Vec<u64> = (0..1000).map(|_| dice.log_uniform(10, 10_000)).collect();
         assert!(all.iter().all(|n| (10..=10_000).contains(n)));
         assert!(all.iter().filter(|n| **n < 100).count() > 250);
         assert!(all.iter().filter(|n| **n > 1_000).count() > 250);

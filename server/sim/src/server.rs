@@ -9,24 +9,24 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use zk_core::config::ClientLimits;
 use zk_core::{
-    AuthSettings, Configs, HistoryLimits, HoldSettings, NodeKinds, Now, Peer, PeerConfig,
-    ReconfigSettings, SessionKinds,
+    AuthSettings, Configs, HistoryLimits, HoldSettings, NodeSettings, Now, Peer, PeerConfig,
+    ReconfigSettings, SessionModes,
 };
 use zk_storage::Storage;
 use zk_wire::membership::{Membership, Role, ServerSpec};
 use zk_wire::{Sid, Zxid};
 
 use crate::context::Context;
-use crate::cost::turn_us;
-use crate::disk::{Crash, DiskQueue, open_storage, recover, recover_without};
+use crate::cpu_cost::turn_us;
+use crate::disk::{Crash, DiskQueue, open_storage, recover, recover_without_data};
 use crate::fs::SimFs;
-use crate::gray::Port;
+use crate::gray_failures::Port;
 use crate::invariants::{CheckResult, Violation};
 use crate::net::Host;
-use crate::ports::Ports;
 use crate::queue::Us;
 use crate::seed::Operation;
 use crate::snapshots::Snapshots;
+use crate::sockets::Sockets;
 use crate::world::Event;
 
 /// The wall-clock time at the start of a run, in milliseconds since the Unix epoch.
@@ -41,7 +41,7 @@ pub(crate) struct Process {
     pub peer: Peer,
     pub storage: Storage<SimFs>,
     pub disk: DiskQueue,
-    pub ports: Ports,
+    pub sockets: Sockets,
     pub snapshots: Snapshots,
     /// Large reads that the core has handed off and that have not completed yet.
     pub reads: VecDeque<Box<zk_core::LargeRead>>,
@@ -60,7 +60,7 @@ pub(crate) struct Server {
     pub paused: bool,
     /// Whether the machine was shut down on purpose, as in a migration, and must not restart.
     pub is_stopped: bool,
-    held: VecDeque<Event>,
+    deferred: VecDeque<Event>,
     /// The membership configs stored on disk; `None` while the server still uses its initial config file.
     pub configs: Option<Configs>,
     /// Offset of this machine's monotonic clock from simulation time.
@@ -84,7 +84,7 @@ fn membership(cx: &Context, sid: u8) -> Membership {
         host: format!("s{sid}"),
         quorum_port: 2888,
         election_port: 3888,
-        more: Vec::new(),
+        extra_addresses: Vec::new(),
         role: if observes(sid) {
             Role::Observer
         } else {
@@ -118,7 +118,7 @@ fn settings(cx: &Context, server: &Server, bugs: zk_core::Bugs) -> PeerConfig {
         tick_ms,
         init_limit: cx.params.limits.0,
         sync_limit: cx.params.limits.1,
-        heartbeat_timeout_ms: match cx.params.without_transfer.contains(&sid) {
+        heartbeat_timeout_ms: match cx.params.like_apache.contains(&sid) {
             true => 0,
             false => cx.params.heartbeat_timeout_ms,
         },
@@ -136,22 +136,22 @@ fn settings(cx: &Context, server: &Server, bugs: zk_core::Bugs) -> PeerConfig {
             skip_acl: cx.params.reconfigs,
             ..AuthSettings::default()
         },
-        sessions: SessionKinds {
+        session_modes: SessionModes {
             local: cx.params.local_sessions,
             local_upgrading: cx.params.local_sessions,
             read_only_mode: cx.params.read_only,
         },
-        kinds: NodeKinds {
+        node_settings: NodeSettings {
             container_check_interval_ms: 700,
-            ..NodeKinds::default()
+            ..NodeSettings::default()
         },
         audit: false,
         roll_over_at: cx.params.roll_over_at,
         observer_masters: cx.params.observer_masters,
-        transfer: !cx.params.without_transfer.contains(&sid),
-        like_apache: cx.params.without_transfer.contains(&sid),
+        transfer: !cx.params.like_apache.contains(&sid),
+        like_apache: cx.params.like_apache.contains(&sid),
         hold: HoldSettings {
-            time_max_ms: cx.params.hold_ms,
+            time_max_ms: cx.params.suspend_max_ms,
             ..HoldSettings::default()
         },
         limits: ClientLimits {
@@ -160,7 +160,7 @@ fn settings(cx: &Context, server: &Server, bugs: zk_core::Bugs) -> PeerConfig {
             ..ClientLimits::default()
         },
         reconfig: ReconfigSettings {
-            first_version: cx.params.first_version,
+            versions_initial_config: cx.params.first_version,
             ..ReconfigSettings::default()
         },
         bugs,
@@ -176,7 +176,7 @@ impl Server {
             incarnation: 0,
             paused: false,
             is_stopped: false,
-            held: VecDeque::new(),
+            deferred: VecDeque::new(),
             configs: None,
             mono_offset_ms: cx.dice.between(0, 1_000_000),
             wall_offset_ms: i64::try_from(cx.dice.between(0, 4_000)).unwrap_or(0) - 2_000,
@@ -215,7 +215,7 @@ impl Server {
             {
                 cx.checks.durability.forget(self.sid);
                 cx.checks.epochs.forget_current(self.sid);
-                recover_without(&mut storage)
+                recover_without_data(&mut storage)
             }
             other => other,
         };
@@ -228,18 +228,18 @@ impl Server {
         // The transactions added by a mistaken single-member restore are not in the ensemble's history, so skip the
         // recovery checks.
         if checks.replaced_disks.contains(&self.sid)
-            && checks.history.txn(checks.history.real(end)).is_none()
+            && checks.history.txn(checks.history.resolve(end)).is_none()
         {
             checks.history.set_log_end(self.sid, Zxid::ZERO);
         } else {
             let history = &mut checks.history;
             checks.durability.recovered(self.sid, end, history)?;
             history.set_log_end(self.sid, end);
-            history.digest_is(self.sid, end, recovery.database.digest())?;
+            history.check_digest(self.sid, end, recovery.database.digest())?;
         }
         checks.total_order.starts_at(self.sid, end);
         let now = self.now(cx);
-        cx.trace.note(
+        cx.trace.record(
             cx.q.now(),
             "start",
             u64::from(self.sid),
@@ -253,7 +253,7 @@ impl Server {
             peer: Peer::new(config, recovery, now),
             storage,
             disk: DiskQueue::default(),
-            ports: Ports::default(),
+            sockets: Sockets::default(),
             snapshots: Snapshots::default(),
             reads: VecDeque::new(),
             bugs,
@@ -262,7 +262,8 @@ impl Server {
         cx.up.insert(self.sid);
         for other in 1..=cx.params.all_servers() {
             let (from, to) = (Host::Server(other), self.host());
-            cx.net.mail_reconnect(&mut cx.q, &mut cx.dice, from, to);
+            cx.net
+                .reconnect_election_port(&mut cx.q, &mut cx.dice, from, to);
         }
         self.run(cx, |peer, now, out| peer.start(now, out))
     }
@@ -278,23 +279,23 @@ impl Server {
             return;
         };
         cx.trace
-            .note(cx.q.now(), "crash", u64::from(self.sid), &[], || {
+            .record(cx.q.now(), "crash", u64::from(self.sid), &[], || {
                 format!("{crash:?}")
             });
-        if let Some(to) = process.disk.cut_under_way() {
-            cx.checks.durability.cutting(self.sid, to);
+        if let Some(to) = process.disk.truncation_in_progress() {
+            cx.checks.durability.truncation_started(self.sid, to);
         }
         drop(process);
-        cx.checks.failover.goes(self.sid, cx.q.now());
+        cx.checks.failover.on_server_lost(self.sid, cx.q.now());
         cx.may_leave.remove(&self.sid);
         cx.checks.counts.crashes += 1;
         cx.up.remove(&self.sid);
-        cx.ports.remove(&self.sid);
-        cx.masters.remove(&self.sid);
+        cx.open_quorum_ports.remove(&self.sid);
+        cx.observer_masters.remove(&self.sid);
         cx.checks.serving.remove(&self.sid);
-        self.held.clear();
+        self.deferred.clear();
         self.paused = false;
-        self.fs.disarm();
+        self.fs.clear_crash_point();
         match crash {
             Crash::Process => {
                 let host = self.host();
@@ -310,72 +311,70 @@ impl Server {
     /// Resumes a paused process and requeues the events that were deferred during the pause.
     pub(crate) fn resume(&mut self, cx: &mut Context) {
         if std::mem::take(&mut self.paused) {
-            cx.q.first(std::mem::take(&mut self.held).into_iter());
+            cx.q.push_front(std::mem::take(&mut self.deferred).into_iter());
         }
     }
 
     /// Defers `event` if the process is paused. Otherwise returns it for immediate handling.
-    pub(crate) fn hold(&mut self, event: Event) -> Option<Event> {
+    pub(crate) fn defer_if_paused(&mut self, event: Event) -> Option<Event> {
         if self.paused {
-            self.held.push_back(event);
+            self.deferred.push_back(event);
             return None;
         }
         Some(event)
     }
 
     /// Whether the process with the given incarnation number is still running.
-    pub(crate) fn is(&self, incarnation: u64) -> bool {
+    pub(crate) fn is_running(&self, incarnation: u64) -> bool {
         self.incarnation == incarnation && self.process.is_some()
     }
 
     /// Handles an event addressed to this server. Returns the kind of crash if the server hit a crash point.
-    pub(crate) fn happens(
+    pub(crate) fn handle_event(
         &mut self,
         cx: &mut Context,
         event: Event,
     ) -> Result<Option<Crash>, Violation> {
         match event {
-            Event::MailArrive { from, message, .. } => {
+            Event::ElectionArrive { from, message, .. } => {
                 let is_lost = cx.net.is_blocked(Host::Server(from), self.host())
-                    || cx.loses(Port::Election, from, self.sid);
+                    || cx.drops_traffic(Port::Election, from, self.sid);
                 if !is_lost && self.process.is_some() {
-                    self.mail(cx, from, message)?;
+                    self.on_election_message(cx, from, message)?;
                 }
             }
             Event::Dial(dial) => self.dial(cx, dial)?,
             Event::Dialed { link, stream, .. } => self.dialed(cx, link, stream)?,
             Event::Accepted { stream, from, .. } => self.accepted(cx, stream, from)?,
             Event::Tick { .. } => self.tick(cx)?,
-            Event::Transfer {
-                to, patience_ms, ..
-            } => {
+            Event::Transfer { to, timeout_ms, .. } => {
                 let input = zk_core::Input::Transfer {
                     to: to.map(|sid| Sid(i64::from(sid))),
-                    patience_ms,
+                    timeout_ms,
                     cause: zk_core::ElectionCause::Transfer,
                 };
                 self.run(cx, |peer, now, out| peer.handle(now, input, out))?;
             }
-            Event::ReadEnd { .. } => {
+            Event::LargeReadDone { .. } => {
                 if let Some(read) = self.process.as_mut().and_then(|p| p.reads.pop_front()) {
                     let input = zk_core::Input::ReadDone(read.run());
                     self.run(cx, |peer, now, out| peer.handle(now, input, out))?;
                 }
             }
-            Event::DiskEnd { .. } => return self.disk_end(cx),
+            Event::DiskBatchDone { .. } => return self.finish_disk_batch(cx),
             Event::SnapshotJob { job, .. } => return self.snapshot_job(cx, job),
-            Event::SnapshotPiece {
+            Event::SnapshotChunk {
                 sid,
                 incarnation,
                 link,
             } => {
                 if let Some(process) = &mut self.process {
-                    process.snapshot_piece(cx, sid, incarnation, link);
+                    process.send_snapshot_chunk(cx, sid, incarnation, link);
                 }
             }
             Event::Arrive { .. }
             | Event::Release { .. }
-            | Event::MailPump { .. }
+            | Event::ElectionSend { .. }
             | Event::ClientWake { .. }
             | Event::Start { .. }
             | Event::Resume { .. }
@@ -392,12 +391,12 @@ impl Server {
             | Event::Mistake(_)
             | Event::Cut { .. }
             | Event::Partition { .. }
-            | Event::Look { .. }
+            | Event::StartReadPhase { .. }
             | Event::ResetClients { .. }
-            | Event::LookedEnough
-            | Event::LeaderGoes { .. }
+            | Event::ResumeWorkload
+            | Event::ReplaceLeader { .. }
             | Event::Heal { .. }
-            | Event::QuickDisk { .. } => {}
+            | Event::SlowDiskEnd { .. } => {}
         }
         Ok(None)
     }
@@ -416,12 +415,12 @@ impl Server {
         let mut out = Vec::new();
         act(&mut process.peer, now, &mut out);
         let state = process.peer.database();
-        process.snapshots.state_is(state, process.bugs);
+        process.snapshots.inject_isolation_bugs(state, process.bugs);
         let writes = out
             .iter()
             .any(|o| matches!(o, zk_core::Output::Disk { .. }));
         if cx.checks.durability.lost().contains(&sid) && !writes && process.is_in_sync(cx, sid) {
-            cx.checks.durability.found_again(sid);
+            cx.checks.durability.resynced(sid);
             cx.checks.replaced_disks.remove(&sid);
         }
         if let Some(us) = turn_us(&out)
@@ -429,7 +428,7 @@ impl Server {
         {
             cx.q.after(us, Event::Resume { sid });
         }
-        process.carry_out(cx, sid, incarnation, out)?;
+        process.execute_outputs(cx, sid, incarnation, out)?;
         process.kick_disk(cx, sid, incarnation)?;
         process.schedule_tick(cx, sid, incarnation, self.mono_offset_ms);
         Ok(())
@@ -455,7 +454,12 @@ impl Server {
     }
 
     /// Decodes an election message and passes it to the core.
-    pub(crate) fn mail(&mut self, cx: &mut Context, from: u8, message: Bytes) -> CheckResult {
+    pub(crate) fn on_election_message(
+        &mut self,
+        cx: &mut Context,
+        from: u8,
+        message: Bytes,
+    ) -> CheckResult {
         let notification =
             zk_wire::election::Notification::decode(message).map_err(|why| Violation {
                 invariant: "wire",
@@ -473,7 +477,7 @@ impl Process {
     /// Whether a server that lost data has regained its vote and has the leader's history on disk.
     fn is_in_sync(&self, cx: &Context, sid: u8) -> bool {
         let status = self.peer.status();
-        let nothing = !cx.checks.history.is_there_before(status.epoch);
+        let nothing = !cx.checks.history.has_commits_before(status.epoch);
         let has_some = nothing || status.zxid_logged > zk_wire::Zxid::ZERO;
         // A server cannot detect that its disk was replaced by one with other data, so in that case require it to be
         // serving.

@@ -5,22 +5,22 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use bytes::Bytes;
-use zk_core::{Bugs, Database, LinkId, SnapshotPieces};
+use zk_core::{Bugs, Database, LinkId, SnapshotChunks};
 
 /// Chunk size in bytes. Small, so that even the simulator's tiny trees span several chunks.
-const PIECE: usize = 512;
+const CHUNK_LEN: usize = 512;
 
 /// An iterator over the remaining chunks of a point-in-time snapshot.
 #[derive(Debug, Clone)]
-pub(crate) struct Frozen(Arc<Mutex<Reading>>);
+pub(crate) struct FrozenSnapshot(Arc<Mutex<SnapshotReadState>>);
 
 #[derive(Debug)]
-struct Reading {
-    pieces: SnapshotPieces,
+struct SnapshotReadState {
+    pieces: SnapshotChunks,
     begun: bool,
 }
 
-impl Iterator for Frozen {
+impl Iterator for FrozenSnapshot {
     type Item = Bytes;
 
     fn next(&mut self) -> Option<Bytes> {
@@ -32,33 +32,33 @@ impl Iterator for Frozen {
 
 /// A snapshot being sent to a learner, and the bytes queued behind it.
 #[derive(Debug)]
-struct Stream {
-    pieces: Frozen,
-    behind: VecDeque<Vec<u8>>,
+struct SnapshotStream {
+    pieces: FrozenSnapshot,
+    queued: VecDeque<Vec<u8>>,
 }
 
 /// The snapshots that a server process is currently writing or sending.
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
-    streams: BTreeMap<LinkId, Stream>,
+    streams: BTreeMap<LinkId, SnapshotStream>,
     /// The live snapshots, each with a flag for whether the database has changed since it was taken. Used to inject
     /// snapshot isolation bugs.
-    taken: Vec<(Weak<Mutex<Reading>>, bool)>,
+    taken: Vec<(Weak<Mutex<SnapshotReadState>>, bool)>,
 }
 
 impl Snapshots {
     /// Takes a point-in-time snapshot of `state`.
-    pub(crate) fn freeze(&mut self, state: &Database) -> Frozen {
-        let pieces = state.snapshot().in_pieces_of(PIECE);
+    pub(crate) fn freeze(&mut self, state: &Database) -> FrozenSnapshot {
+        let pieces = state.snapshot().with_chunk_len(CHUNK_LEN);
         let begun = false;
-        let reading = Arc::new(Mutex::new(Reading { pieces, begun }));
+        let reading = Arc::new(Mutex::new(SnapshotReadState { pieces, begun }));
         self.taken.push((Arc::downgrade(&reading), false));
-        Frozen(reading)
+        FrozenSnapshot(reading)
     }
 
     /// Lets changes to `state` leak into the live snapshots if a snapshot isolation bug is turned on. Otherwise the
     /// snapshots are unaffected.
-    pub(crate) fn state_is(&mut self, state: &Database, bugs: Bugs) {
+    pub(crate) fn inject_isolation_bugs(&mut self, state: &Database, bugs: Bugs) {
         self.taken.retain_mut(|(reading, changed)| {
             let Some(reading) = reading.upgrade() else {
                 return false;
@@ -72,23 +72,29 @@ impl Snapshots {
                 || (bugs.page_copied_too_late() && first)
                 || (bugs.snapshot_mixes_two_moments() && reading.begun)
             {
-                reading.pieces.go_on_with(state);
+                reading.pieces.continue_with(state);
             }
             true
         });
     }
 
     /// Starts sending a snapshot on `link`.
-    pub(crate) fn send(&mut self, link: LinkId, pieces: Frozen) {
+    pub(crate) fn send(&mut self, link: LinkId, pieces: FrozenSnapshot) {
         let behind = VecDeque::new();
-        self.streams.insert(link, Stream { pieces, behind });
+        self.streams.insert(
+            link,
+            SnapshotStream {
+                pieces,
+                queued: behind,
+            },
+        );
     }
 
     /// Queues `bytes` if a snapshot is being sent on `link`. Otherwise returns them to be sent immediately.
     pub(crate) fn queue(&mut self, link: LinkId, bytes: Vec<u8>) -> Option<Vec<u8>> {
         match self.streams.get_mut(&link) {
             Some(stream) => {
-                stream.behind.push_back(bytes);
+                stream.queued.push_back(bytes);
                 None
             }
             None => Some(bytes),
@@ -103,7 +109,7 @@ impl Snapshots {
         if let Some(piece) = stream.pieces.next() {
             return (vec![piece.to_vec()], true);
         }
-        let behind = self.streams.remove(&link).map(|stream| stream.behind);
+        let behind = self.streams.remove(&link).map(|stream| stream.queued);
         (behind.unwrap_or_default().into(), false)
     }
 

@@ -18,7 +18,7 @@ impl Trace {
     }
 
     /// Adds an event to the trace hash, and prints it with `text` if printing is enabled.
-    pub(crate) fn note(
+    pub(crate) fn record(
         &mut self,
         now: Us,
         what: &'static str,
@@ -62,7 +62,7 @@ mod tests {
     fn the_hash_depends_on_every_part() {
         let hash = |now, who, payload: &[u8]| {
             let mut trace = Trace::new(false);
-            trace.note(now, "x", who, payload, String::new);
+            trace.record(now, "x", who, payload, String::new);
             trace.hash()
         };
         assert_eq!(hash(1, 2, b"a"), hash(1, 2, b"a"));

@@ -25,7 +25,7 @@ pub(crate) enum Mode {
     /// An endless random mix of reads and writes.
     Random,
     /// Only syncs and reads.
-    Look,
+    ReadsOnly,
     /// Only pings, during a temporary fault. The workload does not count as done.
     Idle,
     /// Only pings. The workload counts as done.
@@ -46,9 +46,9 @@ pub(crate) struct Workload {
     /// Whether the workload also uses ACLs, container nodes and persistent watches.
     wide: bool,
     /// Number of upcoming requests that must be a sync or read.
-    pub looks: u32,
+    pub forced_reads: u32,
     /// Percentage of requests that are forced to be a sync or read, on top of those in the normal mix.
-    pub look_percent: u64,
+    pub extra_read_percent: u64,
     /// Until this time, the workload includes large requests.
     pub heavy_until: Us,
 }
@@ -57,8 +57,8 @@ impl Workload {
     pub(crate) fn random(wide: bool) -> Self {
         Self {
             wide,
-            looks: 0,
-            look_percent: 0,
+            forced_reads: 0,
+            extra_read_percent: 0,
             heavy_until: 0,
             mode: Mode::Random,
             script: VecDeque::new(),
@@ -86,8 +86,8 @@ impl Workload {
             roots: VecDeque::new(),
             reconfigs: None,
             wide: false,
-            looks: 0,
-            look_percent: 0,
+            forced_reads: 0,
+            extra_read_percent: 0,
             heavy_until: 0,
         }
     }
@@ -102,7 +102,7 @@ impl Workload {
 
     pub(crate) fn is_done(&self) -> bool {
         match self.mode {
-            Mode::Random | Mode::Look | Mode::Idle => false,
+            Mode::Random | Mode::ReadsOnly | Mode::Idle => false,
             Mode::Quiet => true,
             Mode::Script => self.script.is_empty(),
         }
@@ -127,12 +127,14 @@ impl Workload {
     ) -> Option<Request> {
         match self.mode {
             Mode::Quiet | Mode::Idle => None,
-            Mode::Random if self.looks > 0 && self.is_free() => {
-                self.looks -= 1;
-                Some(look(dice))
+            Mode::Random if self.forced_reads > 0 && self.is_random_mix() => {
+                self.forced_reads -= 1;
+                Some(sync_or_read(dice))
             }
-            Mode::Random if self.is_free() && dice.percent(self.look_percent) => Some(look(dice)),
-            Mode::Look => Some(look(dice)),
+            Mode::Random if self.is_random_mix() && dice.percent(self.extra_read_percent) => {
+                Some(sync_or_read(dice))
+            }
+            Mode::ReadsOnly => Some(sync_or_read(dice)),
             Mode::Script => self.script.pop_front(),
             Mode::Random if self.reconfigs.is_some() => {
                 let servers = self.reconfigs.unwrap_or_default();
@@ -153,12 +155,17 @@ impl Workload {
 
     /// Whether the client is running the normal random mix, and is not reconfiguring or still creating the parent
     /// nodes.
-    pub(crate) fn is_free(&self) -> bool {
+    pub(crate) fn is_random_mix(&self) -> bool {
         self.mode == Mode::Random && self.reconfigs.is_none() && self.roots.is_empty()
     }
 
     /// Returns a random request without watches for a read-only server, which must reject it if it is a write.
-    pub(crate) fn visit(&self, dice: &mut Dice, client: u8, xid: i32) -> Option<Request> {
+    pub(crate) fn next_for_read_only(
+        &self,
+        dice: &mut Dice,
+        client: u8,
+        xid: i32,
+    ) -> Option<Request> {
         (self.mode == Mode::Random && self.reconfigs.is_none())
             .then(|| random(dice, client, xid, false))
     }
@@ -180,7 +187,7 @@ fn create(path: &str, flags: i32, data: &str, op: CreateOp) -> Request {
 }
 
 /// Picks `create` or `create2` at random. They differ only in their reply.
-fn either(dice: &mut Dice) -> CreateOp {
+fn random_create_op(dice: &mut Dice) -> CreateOp {
     if dice.percent(50) {
         CreateOp::Create2
     } else {
@@ -188,7 +195,7 @@ fn either(dice: &mut Dice) -> CreateOp {
     }
 }
 
-fn look(dice: &mut Dice) -> Request {
+fn sync_or_read(dice: &mut Dice) -> Request {
     if dice.percent(50) {
         let path = Some("/w".into());
         return Request::Sync { path };
@@ -204,7 +211,7 @@ fn random(dice: &mut Dice, client: u8, xid: i32, may_watch: bool) -> Request {
     let value = format!("{client}-{xid}");
     let watch = may_watch && dice.percent(30);
     match dice.between(0, 99) {
-        0..=9 => create(&path, 0, &value, either(dice)),
+        0..=9 => create(&path, 0, &value, random_create_op(dice)),
         10..=29 => Request::SetData {
             path,
             data: Some(Bytes::from(value.into_bytes())),
@@ -214,7 +221,12 @@ fn random(dice: &mut Dice, client: u8, xid: i32, may_watch: bool) -> Request {
             path,
             version: version(dice),
         },
-        35..=44 => create("/w/q/s-", 2 + one(dice), &value, either(dice)),
+        35..=44 => create(
+            "/w/q/s-",
+            2 + random_bit(dice),
+            &value,
+            random_create_op(dice),
+        ),
         45..=49 => {
             // Delete a sequential node. The range roughly matches the sequence numbers that a run reaches.
             let path = format!("/w/q/s-{:010}", dice.between(0, 120));
@@ -277,7 +289,7 @@ fn heavy(dice: &mut Dice, client: u8, xid: i32, may_watch: bool) -> Request {
 /// Returns a random request that uses ACLs, container nodes or persistent watches.
 fn wide(dice: &mut Dice, client: u8, xid: i32, may_watch: bool) -> Request {
     let path = format!("/w/k{}", dice.between(0, REGISTERS - 1));
-    let container = format!("/w/c{}", one(dice));
+    let container = format!("/w/c{}", random_bit(dice));
     match dice.between(0, 99) {
         0..=19 => {
             let mut acl = vec![Acl::world(31)];
@@ -297,7 +309,7 @@ fn wide(dice: &mut Dice, client: u8, xid: i32, may_watch: bool) -> Request {
             &format!("{container}/x"),
             0,
             &format!("{client}-{xid}"),
-            either(dice),
+            random_create_op(dice),
         ),
         65..=74 => Request::Delete {
             path: format!("{container}/x"),
@@ -361,7 +373,7 @@ fn reconfig(dice: &mut Dice, servers: u8) -> Request {
     Request::Reconfig(change)
 }
 
-fn one(dice: &mut Dice) -> i32 {
+fn random_bit(dice: &mut Dice) -> i32 {
     i32::from(dice.percent(50))
 }
 

@@ -14,23 +14,23 @@ use zk_core::{Bugs, Database, LinkId};
 use zk_wire::SessionId;
 use zk_wire::client::Request;
 
+use crate::admin_mistakes::MistakeStep;
 use crate::checks::Checks;
 use crate::client::Client;
 use crate::context::Context;
-use crate::drills::Step;
+use crate::drills::DrillStep;
 use crate::invariants::convergence::{self, AtRest};
-use crate::invariants::failover::Expected;
+use crate::invariants::failover::FailoverExpectation;
 use crate::invariants::liveness::RECOVERY_MAX_US;
 use crate::invariants::{CheckResult, Violation, ensure};
 use crate::link_faults::LinkFaults;
-use crate::migration::Vacancy;
-use crate::mistakes::Mistake;
-use crate::net::{End, Host, Net, Piece, StreamId};
-use crate::ports::Dial;
+use crate::migration::VoteMove;
+use crate::net::{End, Host, Net, Segment, StreamId};
 use crate::queue::{Queue, Us};
 use crate::search::Branch;
 use crate::seed::{Dice, Operation, Parameters, RunConfig};
 use crate::server::Server;
+use crate::sockets::Dial;
 use crate::trace::Trace;
 use crate::workload::{Mode, Workload};
 
@@ -38,14 +38,14 @@ use crate::workload::{Mode, Workload};
 const FAULTS_MAX_US: Us = 60_000_000;
 
 /// Time for which clients keep running their workload after the ensemble has recovered.
-const CALM_US: Us = 1_500_000;
+const POST_RECOVERY_US: Us = 1_500_000;
 
 /// Time allowed for abandoned sessions to expire: the longest session timeout, an election, and slack for failure
 /// detection.
-const REST_US: Us = 6_000_000;
+const QUIESCE_US: Us = 6_000_000;
 
 /// Time limit for the final read-back of the tree, in addition to one round trip per request.
-const LOOK_US: Us = 5_000_000;
+const READ_BACK_MAX_US: Us = 5_000_000;
 
 /// An event in the simulation's queue.
 #[derive(Debug, Clone)]
@@ -54,14 +54,14 @@ pub(crate) enum Event {
     Arrive {
         stream: StreamId,
         to: End,
-        piece: Piece,
+        segment: Segment,
     },
     /// The oldest segment that a partition buffered reaches one end of a stream.
     Release { stream: StreamId, to: End },
     /// Server `from` tries to send its queued election message to server `to`.
-    MailPump { from: u8, to: u8 },
+    ElectionSend { from: u8, to: u8 },
     /// An election message reaches server `to`.
-    MailArrive { from: u8, to: u8, message: Bytes },
+    ElectionArrive { from: u8, to: u8, message: Bytes },
     /// A learner tries to connect to its leader.
     Dial(Dial),
     /// A learner's connection to its leader is established.
@@ -80,13 +80,13 @@ pub(crate) enum Event {
     /// A server's timer fires.
     Tick { sid: u8, incarnation: u64 },
     /// A server's disk completes its current batch of operations.
-    DiskEnd { sid: u8, incarnation: u64 },
+    DiskBatchDone { sid: u8, incarnation: u64 },
     /// A large read that a server runs outside of the core completes.
-    ReadEnd { sid: u8, incarnation: u64 },
+    LargeReadDone { sid: u8, incarnation: u64 },
     /// A server writes a background snapshot to disk.
     SnapshotJob { sid: u8, incarnation: u64, job: u64 },
     /// A server sends the next chunk of a snapshot to a learner.
-    SnapshotPiece {
+    SnapshotChunk {
         sid: u8,
         incarnation: u64,
         link: LinkId,
@@ -114,35 +114,35 @@ pub(crate) enum Event {
     /// The whole ensemble is lost and restored from the backup.
     Restore,
     /// The next step of a drill is due.
-    Drill(Step),
+    Drill(DrillStep),
     /// The next step of an administrator mistake is due.
-    Mistake(Mistake),
+    Mistake(MistakeStep),
     /// A partition of `links` starts and lasts for `us`. If `resets` is true, the connections across it are reset
     /// first.
     Cut {
-        ways: Vec<(Host, Host)>,
+        links: Vec<(Host, Host)>,
         us: Us,
         resets: bool,
     },
     /// A partition of `links` starts and lasts for `us`.
-    Partition { ways: Vec<(Host, Host)>, us: Us },
+    Partition { links: Vec<(Host, Host)>, us: Us },
     /// The clients connected to server `at` switch to sending only syncs and reads.
-    Look { at: u8 },
+    StartReadPhase { at: u8 },
     /// The clients of server `at` see their connections reset. The server notices `late_us` later.
     ResetClients { at: u8, late_us: Us },
     /// Clients that were idle or only reading return to the random workload.
-    LookedEnough,
+    ResumeWorkload,
     /// The current leader is killed if `dies` is true, and otherwise asked to transfer its leadership.
-    LeaderGoes { dies: bool },
+    ReplaceLeader { dies: bool },
     /// The partition of `links` heals.
-    Heal { ways: Vec<(Host, Host)> },
+    Heal { links: Vec<(Host, Host)> },
     /// A slow disk returns to its normal speed.
-    QuickDisk { sid: u8 },
+    SlowDiskEnd { sid: u8 },
     /// Server `sid` is asked to transfer its leadership.
     Transfer {
         sid: u8,
         to: Option<u8>,
-        patience_ms: u64,
+        timeout_ms: u64,
     },
     /// The process of server `sid` is killed with `kill -9`.
     Kill { sid: u8 },
@@ -160,14 +160,14 @@ pub(crate) struct World {
     /// A separate random number generator for scenarios and drills.
     pub(crate) scenario_dice: Dice,
     /// Random faults are suspended until this time, so that they do not disturb a scenario or an administrator mistake.
-    pub(crate) calm_until: Us,
+    pub(crate) no_faults_until: Us,
     /// True while an administrator mistake needs a healthy ensemble. No fault or scenario starts in that time.
-    pub(crate) is_quiet: bool,
+    pub(crate) faults_suspended: bool,
     /// The remaining branch points of a search run, in reverse order.
     pub(crate) branches: Vec<Branch>,
     pub(crate) operation_dice: Dice,
     /// The migration's vote move that is in progress, if any.
-    pub(crate) vacancy: Option<Vacancy>,
+    pub(crate) vote_move: Option<VoteMove>,
     /// The backup for the next scheduled restore, if any.
     pub(crate) backup: Option<Database>,
 }
@@ -186,22 +186,22 @@ impl World {
             disk_dice: Parameters::disk_dice(config.seed),
             params,
             up: BTreeSet::new(),
-            ports: BTreeSet::new(),
-            masters: BTreeSet::new(),
+            open_quorum_ports: BTreeSet::new(),
+            observer_masters: BTreeSet::new(),
             may_leave: BTreeSet::new(),
             slow_disks: BTreeMap::new(),
             hung_disks: BTreeMap::new(),
             port_loss: None,
-            faults: true,
+            faults_enabled: true,
             blackout_armed: false,
             clone: None,
             coverage: None,
         };
         cx.net.faults = cx.params.link_faults;
         let local_sessions = cx.params.local_sessions;
-        cx.checks.sessions_begin_locally(local_sessions);
-        let numbers_anew = cx.params.numbers_anew;
-        cx.checks.clients_number_anew(numbers_anew);
+        cx.checks.set_local_sessions(local_sessions);
+        let numbers_anew = cx.params.resets_xids;
+        cx.checks.set_resets_xids(numbers_anew);
         let all = cx.params.all_servers();
         let servers = (1..=all)
             .map(|sid| (sid, Server::new(&mut cx, sid)))
@@ -211,9 +211,9 @@ impl World {
             .map(|id| {
                 // Let client 2 draw session timeouts down to the minimum that servers grant, which is two ticks.
                 let shortest = if id == 2 { 2 * cx.params.tick_ms } else { 400 };
-                let timeout = i32::try_from(cx.dice.any_scale(shortest, 1_600)).unwrap_or(400);
+                let timeout = i32::try_from(cx.dice.log_uniform(shortest, 1_600)).unwrap_or(400);
                 let mut workload = Workload::random(wide);
-                workload.look_percent = cx.params.look_percent;
+                workload.extra_read_percent = cx.params.extra_read_percent;
                 workload.heavy_until = if cx.params.heavy_workload { Us::MAX } else { 0 };
                 (id, Client::new(id, timeout, workload, None))
             })
@@ -231,11 +231,11 @@ impl World {
             steps: config.steps,
             partitions: Vec::new(),
             scenario_dice: Parameters::scenario_dice(config.seed),
-            calm_until: 0,
-            is_quiet: false,
+            no_faults_until: 0,
+            faults_suspended: false,
             branches: Vec::new(),
             operation_dice: Parameters::operation_dice(config.seed),
-            vacancy: None,
+            vote_move: None,
             backup: None,
         }
     }
@@ -252,7 +252,7 @@ impl World {
             self.cx.q.after(50_000, event);
         }
         if self.cx.params.drills {
-            self.cx.q.after(2_000_000, Event::Drill(Step::Next));
+            self.cx.q.after(2_000_000, Event::Drill(DrillStep::Next));
         } else {
             self.cx.q.after(400_000, Event::Fault);
         }
@@ -270,13 +270,13 @@ impl World {
             Operation::None => {}
             Operation::Migration => self.cx.q.after(first_us, Event::Migrate),
             Operation::Restore => self.cx.q.after(first_us, Event::BackUp),
-            Operation::Mistakes => self.plan_mistakes(first_us),
+            Operation::Mistakes => self.schedule_mistakes(first_us),
         }
         while self.cx.checks.counts.steps < self.steps && self.cx.q.now() < FAULTS_MAX_US {
             self.take_branch();
             self.step()?;
         }
-        while self.is_quiet {
+        while self.faults_suspended {
             self.step()?;
         }
         self.heal();
@@ -284,18 +284,18 @@ impl World {
             self.step()?;
         }
         let end = self.cx.q.now() + RECOVERY_MAX_US;
-        while self.vacancy.is_some() {
+        while self.vote_move.is_some() {
             self.step()?;
             ensure(self.cx.q.now() < end, "liveness", || {
                 format!(
                     "a vote does not move: {}",
-                    picture(&self.servers, &self.clients)
+                    describe_world(&self.servers, &self.clients)
                 )
             })?;
         }
-        self.pass(CALM_US)?;
-        self.rest()?;
-        self.look()
+        self.run_for(POST_RECOVERY_US)?;
+        self.converge()?;
+        self.read_back()
     }
 
     /// Returns the ids of the servers that are running or will restart.
@@ -304,7 +304,7 @@ impl World {
         servers.map(|server| server.sid).collect()
     }
 
-    fn pass(&mut self, us: Us) -> CheckResult {
+    fn run_for(&mut self, us: Us) -> CheckResult {
         let end = self.cx.q.now() + us;
         while self.cx.q.now() < end {
             self.step()?;
@@ -317,20 +317,26 @@ impl World {
         let now = self.cx.q.now();
         self.cx
             .trace
-            .note(now, "healed", 0, &[], || "the faults are over".into());
-        self.cx.faults = false;
-        self.cx.checks.failover.expect(Expected::Anything);
+            .record(now, "healed", 0, &[], || "the faults are over".into());
+        self.cx.faults_enabled = false;
+        self.cx
+            .checks
+            .failover
+            .expect(FailoverExpectation::Anything);
         self.cx.blackout_armed = false;
         for client in self.clients.values_mut() {
-            (client.workload.looks, client.workload.look_percent) = (0, 0);
+            (
+                client.workload.forced_reads,
+                client.workload.extra_read_percent,
+            ) = (0, 0);
             client.workload.heavy_until = 0;
         }
         self.cx.slow_disks.clear();
         self.cx.hung_disks.clear();
         self.cx.port_loss = None;
         self.cx.net.faults = LinkFaults::default();
-        for ways in std::mem::take(&mut self.partitions) {
-            self.unblock(&ways);
+        for links in std::mem::take(&mut self.partitions) {
+            self.unblock(&links);
         }
         for sid in self.sids() {
             if let Some(server) = self.servers.get_mut(&sid) {
@@ -350,11 +356,11 @@ impl World {
     }
 
     /// Stops the client workloads and checks that all servers converge to the same state.
-    fn rest(&mut self) -> CheckResult {
+    fn converge(&mut self) -> CheckResult {
         for client in self.clients.values_mut() {
             client.workload.set_mode(Mode::Quiet);
         }
-        self.pass(REST_US)?;
+        self.run_for(QUIESCE_US)?;
         // Wait for a stable moment: under an Apache-like leader even pings cause barrier transactions, and a client may
         // be creating a session.
         let end = self.cx.q.now() + RECOVERY_MAX_US;
@@ -404,12 +410,12 @@ impl World {
         let mut processes = self.servers.values().filter_map(|s| s.process.as_ref());
         processes.all(|p| {
             p.peer.status().serving
-                && history.real(p.peer.database().last_applied()) == history.last_committed()
+                && history.resolve(p.peer.database().last_applied()) == history.last_committed()
         })
     }
 
     /// Reads the whole tree back from each server, so that the reply checks compare it with the history.
-    fn look(&mut self) -> CheckResult {
+    fn read_back(&mut self) -> CheckResult {
         let mut script = vec![Request::Sync {
             path: Some("/w".into()),
         }];
@@ -424,23 +430,23 @@ impl World {
         for sid in self.sids() {
             let client = first + sid;
             let workload = Workload::script(script.clone());
-            let looker = Client::new(client, 1_000, workload, Some(sid));
-            self.clients.insert(client, looker);
+            let reader = Client::new(client, 1_000, workload, Some(sid));
+            self.clients.insert(client, reader);
             self.cx
                 .q
                 .after(1_000, Event::ClientWake { client, wake: 0 });
         }
         let round_trips_us = script.len() as u64 * 2 * self.cx.params.delay_us.1;
-        let end = self.cx.q.now() + LOOK_US + round_trips_us;
-        let looking = |clients: &BTreeMap<u8, Client>| {
+        let end = self.cx.q.now() + READ_BACK_MAX_US + round_trips_us;
+        let reading = |clients: &BTreeMap<u8, Client>| {
             clients.iter().any(|(id, c)| *id >= first && !c.idle())
         };
-        while looking(&self.clients) {
+        while reading(&self.clients) {
             self.step()?;
             ensure(self.cx.q.now() < end, "liveness", || {
                 format!(
                     "the last look does not end: {}",
-                    picture(&self.servers, &self.clients)
+                    describe_world(&self.servers, &self.clients)
                 )
             })?;
         }
@@ -462,21 +468,26 @@ impl World {
         checks.failover.check(now)?;
         checks
             .liveness
-            .check(now, || picture(&self.servers, &self.clients))?;
+            .check(now, || describe_world(&self.servers, &self.clients))?;
         match event {
-            Event::Arrive { stream, to, piece } => self.arrive(stream, to, Some(piece)),
+            Event::Arrive {
+                stream,
+                to,
+                segment,
+            } => self.arrive(stream, to, Some(segment)),
             Event::Release { stream, to } => self.arrive(stream, to, None),
-            Event::MailPump { from, to } => {
+            Event::ElectionSend { from, to } => {
                 let listening = self.cx.up.contains(&to);
                 let cx = &mut self.cx;
-                cx.net.pump(&mut cx.q, &mut cx.dice, (from, to), listening);
+                cx.net
+                    .flush_election_outbox(&mut cx.q, &mut cx.dice, (from, to), listening);
                 Ok(())
             }
             Event::ClientWake { client, wake } => {
                 if let Some(client) = self.clients.get_mut(&client)
                     && client.wake == wake
                 {
-                    client.wakes(&mut self.cx);
+                    client.step(&mut self.cx);
                 }
                 Ok(())
             }
@@ -521,13 +532,13 @@ impl World {
             Event::Restore => self.restore(),
             Event::Drill(step) => self.drill(step),
             Event::Mistake(step) => self.mistake(step),
-            Event::Cut { ways, us, resets } => {
-                self.cut(ways, us, resets);
+            Event::Cut { links, us, resets } => {
+                self.cut(links, us, resets);
                 Ok(())
             }
-            Event::Partition { ways, us } => {
-                if self.cx.faults {
-                    self.partition(ways, us);
+            Event::Partition { links, us } => {
+                if self.cx.faults_enabled {
+                    self.partition(links, us);
                 }
                 Ok(())
             }
@@ -535,68 +546,70 @@ impl World {
                 self.reset_clients(at, late_us);
                 Ok(())
             }
-            Event::Look { at } => {
-                self.clients_only_look(at);
+            Event::StartReadPhase { at } => {
+                self.start_read_phase(at);
                 Ok(())
             }
-            Event::LookedEnough => {
-                self.looked_enough();
+            Event::ResumeWorkload => {
+                self.resume_workload();
                 Ok(())
             }
-            Event::LeaderGoes { dies } => {
-                self.leader_goes(dies);
+            Event::ReplaceLeader { dies } => {
+                self.replace_leader(dies);
                 Ok(())
             }
-            Event::Heal { ways } => {
-                if let Some(at) = self.partitions.iter().position(|p| *p == ways) {
+            Event::Heal { links } => {
+                if let Some(at) = self.partitions.iter().position(|p| *p == links) {
                     self.partitions.remove(at);
-                    self.unblock(&ways);
+                    self.unblock(&links);
                 }
                 Ok(())
             }
-            Event::QuickDisk { sid } => {
+            Event::SlowDiskEnd { sid } => {
                 self.cx.slow_disks.remove(&sid);
                 Ok(())
             }
             Event::Kill { sid } => {
-                if self.cx.faults {
+                if self.cx.faults_enabled {
                     self.crash(sid, crate::disk::Crash::Process, None);
                 }
                 Ok(())
             }
-            Event::Transfer { sid, .. } => self.for_server(sid, None, event),
-            Event::MailArrive { from, to, message } => self.deliver_mail(from, to, &message),
-            Event::Accepted { sid, .. } => self.for_server(sid, None, event),
-            Event::Dial(dial) => self.for_server(dial.sid, Some(dial.incarnation), event),
+            Event::Transfer { sid, .. } => self.dispatch_to_server(sid, None, event),
+            Event::ElectionArrive { from, to, message } => {
+                self.deliver_election_message(from, to, &message)
+            }
+            Event::Accepted { sid, .. } => self.dispatch_to_server(sid, None, event),
+            Event::Dial(dial) => self.dispatch_to_server(dial.sid, Some(dial.incarnation), event),
             Event::Dialed {
                 sid, incarnation, ..
             }
             | Event::Tick { sid, incarnation }
-            | Event::DiskEnd { sid, incarnation }
-            | Event::ReadEnd { sid, incarnation }
+            | Event::DiskBatchDone { sid, incarnation }
+            | Event::LargeReadDone { sid, incarnation }
             | Event::SnapshotJob {
                 sid, incarnation, ..
             }
-            | Event::SnapshotPiece {
+            | Event::SnapshotChunk {
                 sid, incarnation, ..
-            } => self.for_server(sid, Some(incarnation), event),
+            } => self.dispatch_to_server(sid, Some(incarnation), event),
         }
     }
 
     /// Delivers an election message. A cloned server sends under the original's id, and messages to that id reach both
     /// machines.
-    fn deliver_mail(&mut self, from: u8, to: u8, message: &Bytes) -> CheckResult {
+    fn deliver_election_message(&mut self, from: u8, to: u8, message: &Bytes) -> CheckResult {
         let from = self.cx.server_id(from);
         let clone = self.cx.clone.filter(|clone| clone.id == to);
         for to in clone.map(|clone| clone.machine).into_iter().chain([to]) {
             let message = message.clone();
-            self.for_server(to, None, Event::MailArrive { from, to, message })?;
+            self.dispatch_to_server(to, None, Event::ElectionArrive { from, to, message })?;
         }
         Ok(())
     }
 
     /// Delivers `segment` to one end of a stream or, if it is `None`, the oldest segment that a partition buffered.
-    fn arrive(&mut self, stream: StreamId, to: End, piece: Option<Piece>) -> CheckResult {
+    fn arrive(&mut self, stream: StreamId, to: End, segment: Option<Segment>) -> CheckResult {
         let cx = &mut self.cx;
         // Data for a paused process waits in its kernel. Defer the whole event, so that partitions and closes are
         // evaluated on resume.
@@ -604,24 +617,28 @@ impl World {
             && let Some(server) = self.servers.get_mut(&sid)
             && server.paused
         {
-            server.hold(match piece {
-                Some(piece) => Event::Arrive { stream, to, piece },
+            server.defer_if_paused(match segment {
+                Some(segment) => Event::Arrive {
+                    stream,
+                    to,
+                    segment,
+                },
                 None => Event::Release { stream, to },
             });
             return Ok(());
         }
-        let arrived = match piece {
-            Some(piece) => cx.net.arrive(&mut cx.q, &mut cx.dice, stream, to, piece),
+        let arrived = match segment {
+            Some(segment) => cx.net.arrive(&mut cx.q, &mut cx.dice, stream, to, segment),
             None => cx.net.release(&mut cx.q, &mut cx.dice, stream, to),
         };
         match arrived {
-            Some((Host::Server(sid), piece)) => match self.servers.get_mut(&sid) {
-                Some(server) => server.arrive(cx, stream, piece),
+            Some((Host::Server(sid), segment)) => match self.servers.get_mut(&sid) {
+                Some(server) => server.arrive(cx, stream, segment),
                 None => Ok(()),
             },
-            Some((Host::Client(id), piece)) => match (self.clients.get_mut(&id), piece) {
-                (Some(client), Piece::Data(bytes)) => client.hears(cx, stream, bytes),
-                (Some(client), Piece::Fin) => {
+            Some((Host::Client(id), segment)) => match (self.clients.get_mut(&id), segment) {
+                (Some(client), Segment::Data(bytes)) => client.on_frame(cx, stream, bytes),
+                (Some(client), Segment::Fin) => {
                     client.closed(cx, stream);
                     Ok(())
                 }
@@ -633,24 +650,29 @@ impl World {
 
     /// Delivers `event` to server `sid`. The event is dropped if it was addressed to an earlier incarnation, and
     /// deferred if the process is paused.
-    fn for_server(&mut self, sid: u8, incarnation: Option<u64>, event: Event) -> CheckResult {
+    fn dispatch_to_server(
+        &mut self,
+        sid: u8,
+        incarnation: Option<u64>,
+        event: Event,
+    ) -> CheckResult {
         let Some(server) = self.servers.get_mut(&sid) else {
             return Ok(());
         };
-        if incarnation.is_some_and(|number| !server.is(number)) {
+        if incarnation.is_some_and(|number| !server.is_running(number)) {
             return Ok(());
         }
-        let Some(event) = server.hold(event) else {
+        let Some(event) = server.defer_if_paused(event) else {
             return Ok(());
         };
-        if let Some(crash) = server.happens(&mut self.cx, event)? {
+        if let Some(crash) = server.handle_event(&mut self.cx, event)? {
             self.crash(sid, crash, None);
         }
         Ok(())
     }
 }
 
-fn picture(servers: &BTreeMap<u8, Server>, clients: &BTreeMap<u8, Client>) -> String {
+fn describe_world(servers: &BTreeMap<u8, Server>, clients: &BTreeMap<u8, Client>) -> String {
     let mut text = String::new();
     for server in servers.values() {
         let state = server.process.as_ref().map(|process| {
@@ -669,7 +691,7 @@ fn picture(servers: &BTreeMap<u8, Server>, clients: &BTreeMap<u8, Client>) -> St
         text.push_str(&format!("\n  server {}: {state:?}", server.sid));
     }
     for client in clients.values() {
-        text.push_str(&format!("\n  {}", client.picture()));
+        text.push_str(&format!("\n  {}", client.describe()));
     }
     text
 }

@@ -30,7 +30,7 @@ pub struct StorageConfig {
     /// Allow recovery without a snapshot if the log starts at the first transaction (`zookeeper.snapshot.trust.empty`).
     pub trust_log_alone: bool,
     /// Whether no other server has a vote. If so, recovery tolerates invalid or inconsistent epoch files.
-    pub alone: bool,
+    pub sole_voter: bool,
     /// Treat an empty directory as a new server rather than as data loss, even without an `initialize` file
     /// (`zookeeper.db.autocreate`).
     pub db_autocreate: bool,
@@ -51,7 +51,7 @@ impl StorageConfig {
             autocreate: true,
             diff_factor: Some(DIFF_FACTOR),
             trust_log_alone: false,
-            alone: false,
+            sole_voter: false,
             db_autocreate: true,
         }
     }

@@ -13,22 +13,22 @@ use std::path::Path;
 use rustix::io::{pread, retry_on_intr};
 
 /// Alignment of file offsets, lengths and buffer addresses for direct I/O. Sufficient for all common disks.
-const UNIT: usize = 4096;
+const ALIGNMENT: usize = 4096;
 /// Bytes requested by each read from the disk.
-const CHUNK_LEN: usize = 256 * UNIT;
+const CHUNK_LEN: usize = 256 * ALIGNMENT;
 
 /// A sequential file reader that bypasses the page cache.
 #[derive(Debug)]
 pub struct DiskReader {
     file: File,
     /// The read buffer, oversized so that it contains an aligned chunk of `CHUNK_LEN` bytes.
-    room: Vec<u8>,
+    buffer: Vec<u8>,
     /// The index in `buffer` at which the aligned chunk starts.
     aligned: usize,
     /// The range of `buffer` that was read from disk but not yet returned to the caller.
     ready: Range<usize>,
     /// The file offset of the next disk read.
-    next: u64,
+    next_offset: u64,
     ended: bool,
 }
 
@@ -36,23 +36,23 @@ impl DiskReader {
     /// Opens a file for direct reads from `offset`. Returns `None` if the file system does not support direct I/O, as
     /// with in-memory file systems.
     pub(crate) fn open(path: &Path, offset: u64) -> io::Result<Option<Self>> {
-        match Self::begin(path, offset) {
-            Err(e) if has_none(&e) => Ok(None),
+        match Self::open_direct(path, offset) {
+            Err(e) if is_unsupported(&e) => Ok(None),
             other => other.map(Some),
         }
     }
 
-    fn begin(path: &Path, offset: u64) -> io::Result<Self> {
+    fn open_direct(path: &Path, offset: u64) -> io::Result<Self> {
         let file = open_uncached(path)?;
-        let room = vec![0; CHUNK_LEN + UNIT];
-        let aligned = room.as_ptr().align_offset(UNIT).min(UNIT);
-        let into_unit = offset % UNIT as u64;
+        let room = vec![0; CHUNK_LEN + ALIGNMENT];
+        let aligned = room.as_ptr().align_offset(ALIGNMENT).min(ALIGNMENT);
+        let into_unit = offset % ALIGNMENT as u64;
         let mut reader = Self {
             file,
-            room,
+            buffer: room,
             aligned,
             ready: aligned..aligned,
-            next: offset - into_unit,
+            next_offset: offset - into_unit,
             ended: false,
         };
         reader.fill()?;
@@ -63,11 +63,11 @@ impl DiskReader {
 
     fn fill(&mut self) -> io::Result<()> {
         let chunk = self.aligned..self.aligned + CHUNK_LEN;
-        let chunk = self.room.get_mut(chunk).unwrap_or_default();
-        let got = retry_on_intr(|| pread(&self.file, &mut *chunk, self.next))?;
+        let chunk = self.buffer.get_mut(chunk).unwrap_or_default();
+        let got = retry_on_intr(|| pread(&self.file, &mut *chunk, self.next_offset))?;
         // An empty or unaligned read happens only at the end of the file.
-        self.ended = got == 0 || got % UNIT != 0;
-        self.next += got as u64;
+        self.ended = got == 0 || got % ALIGNMENT != 0;
+        self.next_offset += got as u64;
         self.ready = self.aligned..self.aligned + got;
         Ok(())
     }
@@ -89,7 +89,7 @@ fn open_uncached(path: &Path) -> io::Result<File> {
 }
 
 /// Whether the error means that the file system does not support direct I/O.
-fn has_none(error: &io::Error) -> bool {
+fn is_unsupported(error: &io::Error) -> bool {
     let known = [rustix::io::Errno::INVAL, rustix::io::Errno::OPNOTSUPP];
     known
         .iter()
@@ -101,7 +101,7 @@ impl Read for DiskReader {
         if self.ready.is_empty() && !self.ended {
             self.fill()?;
         }
-        let ready = self.room.get(self.ready.clone()).unwrap_or_default();
+        let ready = self.buffer.get(self.ready.clone()).unwrap_or_default();
         let len = ready.len().min(out.len());
         for (to, from) in out.iter_mut().zip(ready) {
             *to = *from;
@@ -124,18 +124,27 @@ mod tests {
         for len in [
             0,
             1,
-            UNIT - 1,
-            UNIT,
-            UNIT + 1,
+            ALIGNMENT - 1,
+            ALIGNMENT,
+            ALIGNMENT + 1,
             CHUNK_LEN,
             2 * CHUNK_LEN + 77,
         ] {
             let content: Vec<u8> = (0..=250).cycle().take(len).collect();
             std::fs::write(&path, &content).unwrap();
-            for offset in [0, 1, 511, UNIT, UNIT + 9, CHUNK_LEN - 1, len, len + UNIT] {
+            for offset in [
+                0,
+                1,
+                511,
+                ALIGNMENT,
+                ALIGNMENT + 9,
+                CHUNK_LEN - 1,
+                len,
+                len + ALIGNMENT,
+            ] {
                 let mut reader = DiskReader::open(&path, offset as u64).unwrap().unwrap();
                 // The reader must stop after a short read: some file systems would reject a further, unaligned read.
-                assert!(reader.ended || len != UNIT + 1, "from {offset}");
+                assert!(reader.ended || len != ALIGNMENT + 1, "from {offset}");
                 let mut found = Vec::new();
                 reader.read_to_end(&mut found).unwrap();
                 let expected = content.get(offset..).unwrap_or_default();
@@ -150,7 +159,7 @@ mod tests {
         let open = |path: &str| DiskReader::open(Path::new(path), 0);
         assert!(open("/proc/self/status").unwrap().is_none());
         assert!(open("/proc/self/missing").is_err());
-        let is_none = |e: rustix::io::Errno| has_none(&e.into());
+        let is_none = |e: rustix::io::Errno| is_unsupported(&e.into());
         assert!(is_none(rustix::io::Errno::OPNOTSUPP));
         assert!(!is_none(rustix::io::Errno::IO), "a bad disk");
     }

@@ -32,16 +32,16 @@ pub(crate) fn sync_parent<F: Fs>(fs: &F, path: &Path) -> Result<(), StorageError
 
 /// Removes a file if it exists. The removal is not durable until the directory is synced.
 pub(crate) fn remove<F: Fs>(fs: &F, path: &Path) -> Result<(), StorageError> {
-    gone(fs.remove(path), path)
+    ignore_not_found(fs.remove(path), path)
 }
 
 /// Removes a possibly large file if it exists; its space may be freed later. Does not guarantee that the removal is
 /// durable.
 pub(crate) fn remove_large<F: Fs>(fs: &F, path: &Path) -> Result<(), StorageError> {
-    gone(fs.remove_large(path), path)
+    ignore_not_found(fs.remove_large(path), path)
 }
 
-fn gone(removed: io::Result<()>, path: &Path) -> Result<(), StorageError> {
+fn ignore_not_found(removed: io::Result<()>, path: &Path) -> Result<(), StorageError> {
     match removed {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other.on("remove", path),
@@ -83,7 +83,7 @@ pub(crate) fn read_bytes<F: Fs>(
 
 /// Reads a small text file, or returns `None` if it does not exist. Invalid UTF-8 or more than `max` bytes counts as
 /// corrupt.
-pub(crate) fn read_small<F: Fs>(
+pub(crate) fn read_text<F: Fs>(
     fs: &F,
     path: &Path,
     max: u64,

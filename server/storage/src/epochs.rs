@@ -41,7 +41,7 @@ pub(crate) fn load<F: Fs>(
         // any other file.
         return Err(StorageError::Missing {
             path: dir.join(ACCEPTED),
-            why: format!(
+            reason: format!(
                 "{CURRENT} exists, but without this file it is unknown which epoch this server \
                           accepted last"
             ),
@@ -51,7 +51,7 @@ pub(crate) fn load<F: Fs>(
     let mut current = current.or(from_data);
     let refuse = |name: &str, why: String| StorageError::Epochs {
         file: dir.join(name),
-        why,
+        reason: why,
     };
     if let (Some(now), Some(data)) = (current, from_data)
         && data > now
@@ -79,7 +79,7 @@ pub(crate) fn load<F: Fs>(
 
 /// Loads the accepted and the current epoch of the only voter. Damaged files are tolerated by using the highest known
 /// epochs, because no other server relies on this server's promises.
-pub(crate) fn load_alone<F: Fs>(
+pub(crate) fn load_as_sole_voter<F: Fs>(
     fs: &F,
     dir: &Path,
     last: Option<Zxid>,
@@ -101,13 +101,13 @@ pub(crate) fn load_alone<F: Fs>(
 /// Reads the epoch file `name`, or returns `None` if it does not exist.
 pub(crate) fn read<F: Fs>(fs: &F, dir: &Path, name: &str) -> Result<Option<Epoch>, StorageError> {
     let file = dir.join(name);
-    let Some(text) = durable::read_small(fs, &file, LEN_MAX)? else {
+    let Some(text) = durable::read_text(fs, &file, LEN_MAX)? else {
         return Ok(None);
     };
     match text.lines().next().unwrap_or("").trim().parse() {
         Ok(epoch) => Ok(Some(Epoch(epoch))),
         Err(_) => Err(StorageError::Epochs {
-            why: format!("{text:?} is not an epoch"),
+            reason: format!("{text:?} is not an epoch"),
             file,
         }),
     }

@@ -19,32 +19,32 @@ pub enum StorageError {
         source: io::Error,
     },
     /// A file is corrupt or incomplete. Nothing on disk was changed.
-    #[error("{} is damaged at offset {offset}: {why}", file.display())]
+    #[error("{} is damaged at offset {offset}: {reason}", file.display())]
     Corrupt {
         /// The corrupt file.
         file: PathBuf,
         /// The byte offset of the corruption in the file.
         offset: u64,
         /// A description of the corruption.
-        why: String,
+        reason: String,
     },
     /// A required file or directory is missing. Nothing on disk was changed.
-    #[error("{} is missing: {why}", path.display())]
+    #[error("{} is missing: {reason}", path.display())]
     Missing {
         /// The missing file or directory.
         path: PathBuf,
         /// An explanation of why the missing path is required, or how to fix the problem.
-        why: String,
+        reason: String,
     },
     /// A log file is in `dataDir`, or a snapshot is in `dataLogDir`. Nothing on disk was changed.
     #[error(
-        "{} is in the wrong directory: {why}", file.display()
+        "{} is in the wrong directory: {reason}", file.display()
     )]
     Misplaced {
         /// The misplaced file.
         file: PathBuf,
         /// A remedy that names the correct directory.
-        why: String,
+        reason: String,
     },
     /// The directory belongs to another ensemble or server. Nothing was changed.
     #[error(
@@ -69,12 +69,12 @@ pub enum StorageError {
         path: PathBuf,
     },
     /// An epoch file is unparsable, or inconsistent with the other epoch file or the log. Nothing on disk was changed.
-    #[error("{}: {why}", file.display())]
+    #[error("{}: {reason}", file.display())]
     Epochs {
         /// The invalid epoch file.
         file: PathBuf,
         /// A description of what is wrong with the epoch.
-        why: String,
+        reason: String,
     },
     /// The directory is marked as having diverged from the data of a quorum. Nothing on disk was changed.
     #[error(
@@ -140,13 +140,13 @@ impl StorageError {
     }
 
     /// Whether a file's content is corrupt while the disk works, so that falling back to an older file could help.
-    pub(crate) fn is_content(&self) -> bool {
+    pub(crate) fn is_corrupt(&self) -> bool {
         matches!(self, Self::Corrupt { .. })
     }
 
     /// Appends `reason` to the message of a `Corrupt` error. Other errors are returned unchanged.
-    pub(crate) fn because(mut self, reason: &str) -> Self {
-        if let Self::Corrupt { why, .. } = &mut self {
+    pub(crate) fn with_context(mut self, reason: &str) -> Self {
+        if let Self::Corrupt { reason: why, .. } = &mut self {
             why.push_str("; ");
             why.push_str(reason);
         }
@@ -157,7 +157,7 @@ impl StorageError {
         Self::Corrupt {
             file: file.to_owned(),
             offset,
-            why: why.into(),
+            reason: why.into(),
         }
     }
 }

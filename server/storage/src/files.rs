@@ -43,7 +43,7 @@ pub(crate) fn check_separate<F: Fs>(fs: &F, dirs: &Dirs) -> Result<(), StorageEr
         if log_format::parse_name(&name).is_some() {
             return Err(StorageError::Misplaced {
                 file: dirs.snap.join(name),
-                why: format!("move it to dataLogDir, {}", dirs.log.display()),
+                reason: format!("move it to dataLogDir, {}", dirs.log.display()),
             });
         }
     }
@@ -51,7 +51,7 @@ pub(crate) fn check_separate<F: Fs>(fs: &F, dirs: &Dirs) -> Result<(), StorageEr
         if snap_format::parse_name(&name).is_some() {
             return Err(StorageError::Misplaced {
                 file: dirs.log.join(name),
-                why: format!("move it to dataDir, {}", dirs.snap.display()),
+                reason: format!("move it to dataDir, {}", dirs.snap.display()),
             });
         }
     }

@@ -146,16 +146,16 @@ pub struct StdFs;
 #[derive(Debug)]
 pub enum StdReader {
     /// Reads through the page cache.
-    Memory(File),
+    Cached(File),
     /// Reads with direct I/O, bypassing the page cache.
-    Disk(DiskReader),
+    Direct(DiskReader),
 }
 
 impl Read for StdReader {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         match self {
-            Self::Memory(file) => file.read(out),
-            Self::Disk(reader) => reader.read(out),
+            Self::Cached(file) => file.read(out),
+            Self::Direct(reader) => reader.read(out),
         }
     }
 }
@@ -190,12 +190,12 @@ impl Fs for StdFs {
     fn open_read(&self, path: &Path, offset: u64) -> io::Result<StdReader> {
         let mut file = File::open(path)?;
         file.seek(SeekFrom::Start(offset))?;
-        Ok(StdReader::Memory(file))
+        Ok(StdReader::Cached(file))
     }
 
     fn open_read_disk(&self, path: &Path, offset: u64) -> io::Result<StdReader> {
         match DiskReader::open(path, offset)? {
-            Some(reader) => Ok(StdReader::Disk(reader)),
+            Some(reader) => Ok(StdReader::Direct(reader)),
             None => self.open_read(path, offset),
         }
     }

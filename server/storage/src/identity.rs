@@ -49,7 +49,7 @@ impl Identity {
     /// Read-only.
     pub(crate) fn check<F: Fs>(&self, fs: &F, data_dir: &Path) -> Result<bool, StorageError> {
         let file = path(data_dir);
-        let found = durable::read_small(fs, &file, LEN_MAX)
+        let found = durable::read_text(fs, &file, LEN_MAX)
             .and_then(|text| text.map(|text| Self::parse(&file, &text)).transpose())
             .map_err(with_remedy)?;
         let Some(found) = found else {
@@ -122,7 +122,7 @@ impl Identity {
 }
 
 fn with_remedy(mut error: StorageError) -> StorageError {
-    if let StorageError::Corrupt { why, .. } = &mut error {
+    if let StorageError::Corrupt { reason: why, .. } = &mut error {
         why.push_str("; ");
         why.push_str(REMEDY);
     }

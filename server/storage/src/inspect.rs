@@ -21,7 +21,7 @@ use crate::snapshot::compressed::Compression;
 use crate::snapshot::reader;
 
 pub use crate::txnlog::format::follows;
-pub use log::{LogEnd, RawLog, RawRecord, decode_log, encode_record, file_header, judge_log};
+pub use log::{LogEnd, RawLog, RawRecord, decode_log, encode_record, file_header, validate_log};
 pub use replay::{Replayed, has_data, replay, snapshots, transactions, version_dir, zxid_in_name};
 pub use survey::{LogFile, SnapshotFile, Survey, survey};
 
@@ -43,7 +43,7 @@ pub fn read_snapshot(
     path: &Path,
     item: &mut dyn FnMut(u64, SnapshotItem) -> Result<(), String>,
 ) -> Result<SnapshotEnd, StorageError> {
-    Ok(reader::read_at(&StdFs, path, compression_of(path), item)?.into())
+    Ok(reader::read_with_offsets(&StdFs, path, compression_of(path), item)?.into())
 }
 
 /// Like [`read_snapshot`], but reads a stream of `len` bytes. The file name in `path` determines the compression.

@@ -17,19 +17,19 @@ use crate::fs::Fs;
 use crate::outvoted;
 use crate::recovery::Dirs;
 use crate::snapshot::format as snap_format;
-use crate::snapshot::writer::{self, Sections};
+use crate::snapshot::writer::{self, TrailerSections};
 
 const MARKER: &str = "quorate.install";
 const TMP: &str = "quorate-install.tmp";
 const MARKER_LEN_MAX: u64 = 64;
 /// Name prefix of the directory that damaged files are moved to. The suffix is the zxid that the server continued from.
-const ASIDE: &str = "quorate-set-aside";
+const SET_ASIDE_PREFIX: &str = "quorate-set-aside";
 /// The keyword in the install marker that says to set the old files aside instead of removing them.
-const ASIDE_WORD: &str = "aside";
+const SET_ASIDE_KEYWORD: &str = "aside";
 
 /// Selects whether a snapshot installation removes or keeps the files that it replaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Old {
+pub(crate) enum OldFiles {
     /// Delete the replaced files.
     Remove,
     /// Move the replaced files to a subdirectory, because they are damaged and an administrator may want to inspect
@@ -39,9 +39,9 @@ pub(crate) enum Old {
 
 /// A snapshot installation that is committed but not finished.
 #[derive(Debug, Clone)]
-pub(crate) struct Pending {
+pub(crate) struct PendingInstall {
     pub(crate) zxid: Zxid,
-    pub(crate) old: Old,
+    pub(crate) old: OldFiles,
     /// The current path of the new snapshot: its temporary or its final name.
     pub(crate) file: PathBuf,
 }
@@ -51,8 +51,8 @@ pub(crate) fn install<F: Fs>(
     fs: &F,
     dirs: &Dirs,
     body: impl IntoIterator<Item = Bytes>,
-    sections: Sections,
-    old: Old,
+    sections: TrailerSections,
+    old: OldFiles,
 ) -> Result<(), StorageError> {
     let tmp = dirs.snap.join(TMP);
     writer::write(fs, &tmp, body, sections)?;
@@ -60,23 +60,26 @@ pub(crate) fn install<F: Fs>(
     durable::sync_parent(fs, &tmp)?;
     let zxid = sections.last_zxid;
     let text = match old {
-        Old::Remove => format!("{:x}\n", zxid.as_u64()),
-        Old::SetAside => format!("{:x} {ASIDE_WORD}\n", zxid.as_u64()),
+        OldFiles::Remove => format!("{:x}\n", zxid.as_u64()),
+        OldFiles::SetAside => format!("{:x} {SET_ASIDE_KEYWORD}\n", zxid.as_u64()),
     };
     durable::replace(fs, &dirs.snap.join(MARKER), text.as_bytes())?;
     let file = tmp;
-    finish(fs, dirs, &Pending { zxid, old, file })
+    finish(fs, dirs, &PendingInstall { zxid, old, file })
 }
 
 /// Returns the installation that a crash interrupted after its commit point, if any.
-pub(crate) fn pending<F: Fs>(fs: &F, snap_dir: &Path) -> Result<Option<Pending>, StorageError> {
+pub(crate) fn pending<F: Fs>(
+    fs: &F,
+    snap_dir: &Path,
+) -> Result<Option<PendingInstall>, StorageError> {
     let marker = snap_dir.join(MARKER);
-    let Some(text) = durable::read_small(fs, &marker, MARKER_LEN_MAX)? else {
+    let Some(text) = durable::read_text(fs, &marker, MARKER_LEN_MAX)? else {
         return Ok(None);
     };
     let (number, old) = match text.trim().split_once(' ') {
-        Some((number, ASIDE_WORD)) => (number, Old::SetAside),
-        _ => (text.trim(), Old::Remove),
+        Some((number, SET_ASIDE_KEYWORD)) => (number, OldFiles::SetAside),
+        _ => (text.trim(), OldFiles::Remove),
     };
     let zxid = u64::from_str_radix(number, 16)
         .map_err(|_| StorageError::corrupt(&marker, 0, format!("{text:?} is not a zxid")))?;
@@ -86,21 +89,25 @@ pub(crate) fn pending<F: Fs>(fs: &F, snap_dir: &Path) -> Result<Option<Pending>,
         Some(_) => tmp,
         None => snap_format::path(snap_dir, zxid),
     };
-    Ok(Some(Pending { zxid, old, file }))
+    Ok(Some(PendingInstall { zxid, old, file }))
 }
 
 /// Completes a committed installation: renames the snapshot, disposes of the old files and removes the marker. Can be
 /// repeated after a crash.
-pub(crate) fn finish<F: Fs>(fs: &F, dirs: &Dirs, pending: &Pending) -> Result<(), StorageError> {
+pub(crate) fn finish<F: Fs>(
+    fs: &F,
+    dirs: &Dirs,
+    pending: &PendingInstall,
+) -> Result<(), StorageError> {
     let path = snap_format::path(&dirs.snap, pending.zxid);
-    let aside = aside(pending.zxid);
+    let aside = set_aside_dir_name(pending.zxid);
     let put_away = |dir: &Path, file: &str| match pending.old {
-        Old::Remove => durable::remove(fs, &dir.join(file)),
-        Old::SetAside => set_aside(fs, dir, &aside, file),
+        OldFiles::Remove => durable::remove(fs, &dir.join(file)),
+        OldFiles::SetAside => set_aside(fs, dir, &aside, file),
     };
     if pending.file != path {
         // The rename would overwrite a damaged snapshot with the same zxid, so set that snapshot aside first.
-        if pending.old == Old::SetAside && fs.len(&path).on("access", &path)?.is_some() {
+        if pending.old == OldFiles::SetAside && fs.len(&path).on("access", &path)?.is_some() {
             let name = format!("snapshot.{:x}", pending.zxid.as_u64());
             put_away(&dirs.snap, &name)?;
         }
@@ -124,8 +131,8 @@ pub(crate) fn finish<F: Fs>(fs: &F, dirs: &Dirs, pending: &Pending) -> Result<()
 }
 
 /// Returns the name of the directory for files that are set aside when the server continues from `zxid`.
-pub(crate) fn aside(zxid: Zxid) -> String {
-    format!("{ASIDE}.{:x}", zxid.as_u64())
+pub(crate) fn set_aside_dir_name(zxid: Zxid) -> String {
+    format!("{SET_ASIDE_PREFIX}.{:x}", zxid.as_u64())
 }
 
 /// Moves `file` from `dir` into the subdirectory `aside`. The new name is durable on return; the caller must sync

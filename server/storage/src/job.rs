@@ -12,7 +12,7 @@ use crate::fs::Fs;
 use crate::recovery::Dirs;
 use crate::retention;
 use crate::snapshot::format;
-use crate::snapshot::writer::{self, Pieces, Sections};
+use crate::snapshot::writer::{self, BodyChunks, TrailerSections};
 
 /// A fencing counter for snapshot jobs, incremented by each truncation or snapshot installation. A job from an older
 /// generation must not publish its snapshot, which may contain discarded transactions.
@@ -49,9 +49,9 @@ pub struct SnapshotJob<F: Fs> {
     pub(crate) fs: F,
     pub(crate) dirs: Dirs,
     pub(crate) retain: usize,
-    pub(crate) body: Pieces,
-    pub(crate) sections: Sections,
-    pub(crate) made_at: u64,
+    pub(crate) body: BodyChunks,
+    pub(crate) sections: TrailerSections,
+    pub(crate) created_in_generation: u64,
     pub(crate) generation: Generation,
 }
 
@@ -82,7 +82,7 @@ impl<F: Fs> SnapshotJob<F> {
         let (tmp, zxid) = (self.tmp_path(), self.zxid());
         writer::write(&self.fs, &tmp, self.body, self.sections)?;
         let now = self.generation.lock();
-        if *now != self.made_at {
+        if *now != self.created_in_generation {
             durable::remove(&self.fs, &tmp)?;
             return Ok(SnapshotOutcome::Superseded);
         }

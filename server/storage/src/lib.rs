@@ -58,7 +58,7 @@ pub use job::{SnapshotJob, SnapshotOutcome};
 pub use reclaim::open_snapshot;
 pub use recovery::Recovered;
 pub use snapshot::writer::file as snapshot_file;
-pub use storage::{LogPart, Storage, TxnIter};
+pub use storage::{LogDiff, Storage, TxnIter};
 pub use truncate::TruncOutcome;
 pub use txnlog::format::BODY_LEN_MAX as TXN_LEN_MAX;
 pub use txnlog::recover::TornTail;

@@ -34,7 +34,7 @@ pub(crate) fn check<F: Fs>(fs: &F, dirs: &Dirs) -> Result<(), StorageError> {
     }
     Err(StorageError::Missing {
         path: dirs.log.join("log.*"),
-        why: format!(
+        reason: format!(
             "this server had a separate log directory; set dataLogDir and mount its volume. To start without the \
              transactions after the last snapshot, remove {}",
             marker.display()

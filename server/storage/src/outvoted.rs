@@ -24,8 +24,8 @@ pub(crate) fn mark<F: Fs>(fs: &F, snap_dir: &Path) -> Result<(), StorageError> {
 /// Fails if the directory is marked as diverged, unless a committed snapshot installation is replacing its data.
 pub(crate) fn check<F: Fs>(fs: &F, snap_dir: &Path) -> Result<(), StorageError> {
     let file = path(snap_dir);
-    let is_said = fs.len(&file).on("access", &file)?.is_some();
-    if is_said && install::pending(fs, snap_dir)?.is_none() {
+    let is_marked = fs.len(&file).on("access", &file)?.is_some();
+    if is_marked && install::pending(fs, snap_dir)?.is_none() {
         return Err(StorageError::Outvoted { file });
     }
     Ok(())

@@ -53,7 +53,7 @@ fn unlink(path: &Path) -> io::Result<Option<File>> {
     let (Some(file), Some(directory)) = (file, path.parent()) else {
         return Ok(None);
     };
-    let is_unused = |about: fs::Metadata| about.len() > STEP && about.nlink() == 0;
+    let is_unused = |metadata: fs::Metadata| metadata.len() > STEP && metadata.nlink() == 0;
     if !file.metadata().is_ok_and(is_unused) || file.try_lock().is_err() {
         return Ok(None);
     }

@@ -71,7 +71,7 @@ use zk_wire::{Epoch, Zxid};
 use crate::error::{IoContext, StorageError};
 use crate::files;
 use crate::fs::Fs;
-use crate::install::{self, Pending};
+use crate::install::{self, PendingInstall};
 use crate::snapshot::compressed::Compression;
 use crate::snapshot::format::SnapshotName;
 use crate::snapshot::pristine;
@@ -112,19 +112,19 @@ pub(crate) struct Scan {
     pub(crate) snapshot: Option<Zxid>,
     pub(crate) last: Zxid,
     pub(crate) end: ChainEnd,
-    pub(crate) pending: Option<Pending>,
+    pub(crate) pending: Option<PendingInstall>,
     /// File names of corrupt snapshots that were skipped without losing a transaction.
-    pub(crate) unread: Vec<String>,
+    pub(crate) skipped_snapshots: Vec<String>,
     /// Whether the log was replayed onto the initial tree because no snapshot was usable. `repair` must then write
     /// `snapshot.0`.
     pub(crate) log_alone: bool,
 }
 
 /// A corrupt snapshot that the scan skipped.
-struct Unread {
+struct CorruptSnapshot {
     file: String,
     /// The zxid of the last transaction that the snapshot contained.
-    held: Zxid,
+    last_zxid: Zxid,
     damage: StorageError,
     /// Whether this is a `snapshot.0` too short to hold more than the built-in znodes. A crash soon after the first
     /// start can leave that file incomplete.
@@ -135,7 +135,7 @@ struct Unread {
 
 /// Options for scanning a data directory.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Extent {
+pub(crate) struct ScanOptions {
     /// The highest zxid to include, or `None` for the entire history.
     pub(crate) limit: Option<Zxid>,
     /// Whether a log that starts at the first transaction may be replayed without a snapshot (`snapshot.trust.empty`).
@@ -146,7 +146,7 @@ pub(crate) struct Extent {
 pub(crate) fn scan<F: Fs>(
     fs: &F,
     dirs: &Dirs,
-    extent: Extent,
+    options: ScanOptions,
     sink: &mut dyn RecoverySink,
 ) -> Result<Scan, StorageError> {
     let pending = install::pending(fs, &dirs.snap)?;
@@ -159,39 +159,39 @@ pub(crate) fn scan<F: Fs>(
             ..Scan::default()
         });
     }
-    let (base, mut unread) = newest_snapshot(fs, dirs, extent.limit, sink)?;
+    let (base, mut skipped) = newest_snapshot(fs, dirs, options.limit, sink)?;
     let logs = files::logs(fs, &dirs.log)?;
     let start = base.unwrap_or(Zxid::ZERO);
     let chain = || {
         let chain = LogChain::new(fs, dirs.log.clone(), &logs, start).uncached();
-        chain.up_to(extent.limit.unwrap_or(Zxid::from_u64(u64::MAX)))
+        chain.up_to(options.limit.unwrap_or(Zxid::from_u64(u64::MAX)))
     };
     if base.is_none() {
         let mut any = chain().unanchored();
         let first = any.next()?.map(|record| record.txn.header.zxid);
-        if first.is_none() && unread.is_empty() {
+        if first.is_none() && skipped.is_empty() {
             return Ok(Scan {
                 end: any.into_end(),
                 ..Scan::default()
             });
         }
-        let began_empty = unread.first().is_some_and(|oldest| oldest.was_empty);
-        if let Some(why) = no_start(first, began_empty, extent.trusts_log_alone) {
-            return Err(match unread.pop() {
-                Some(newest) => newest.damage.because(&why),
+        let began_empty = skipped.first().is_some_and(|oldest| oldest.was_empty);
+        if let Some(why) = missing_base_reason(first, began_empty, options.trusts_log_alone) {
+            return Err(match skipped.pop() {
+                Some(newest) => newest.damage.with_context(&why),
                 None => StorageError::Missing {
                     path: dirs.snap.join("snapshot.*"),
-                    why,
+                    reason: why,
                 },
             });
         }
-        begin_with_nothing(dirs, sink)?;
+        load_initial_tree(dirs, sink)?;
     }
     let mut chain = chain();
     while let Some(record) = chain.next()? {
         let zxid = record.txn.header.zxid;
-        for snapshot in &mut unread {
-            snapshot.logged |= snapshot.held == zxid;
+        for snapshot in &mut skipped {
+            snapshot.logged |= snapshot.last_zxid == zxid;
         }
         sink.txn(record.txn, record.raw).map_err(|why| {
             let (name, end) = chain.position().unwrap_or_default();
@@ -200,26 +200,33 @@ pub(crate) fn scan<F: Fs>(
         })?;
     }
     let last = chain.last();
-    if let Some(lost) = unread.iter().rposition(|s| !s.logged && s.held > start) {
+    if let Some(lost) = skipped
+        .iter()
+        .rposition(|s| !s.logged && s.last_zxid > start)
+    {
         let why = format!(
             "the older snapshots and the log end with {last}, so the later transactions in this snapshot \
              would be lost"
         );
-        return Err(unread.swap_remove(lost).damage.because(&why));
+        return Err(skipped.swap_remove(lost).damage.with_context(&why));
     }
     Ok(Scan {
         snapshot: Some(start),
         last,
         end: chain.into_end(),
         pending: None,
-        unread: unread.into_iter().map(|snapshot| snapshot.file).collect(),
+        skipped_snapshots: skipped.into_iter().map(|snapshot| snapshot.file).collect(),
         log_alone: base.is_none(),
     })
 }
 
 /// Explains why a log that starts at `first` cannot be recovered without a readable snapshot. Returns `None` if
 /// recovery can start from the initial tree.
-fn no_start(first: Option<Zxid>, began_empty: bool, trusts_log_alone: bool) -> Option<String> {
+fn missing_base_reason(
+    first: Option<Zxid>,
+    began_empty: bool,
+    trusts_log_alone: bool,
+) -> Option<String> {
     match first {
         None if began_empty => None,
         None => Some("there is no log".to_owned()),
@@ -235,7 +242,7 @@ fn no_start(first: Option<Zxid>, began_empty: bool, trusts_log_alone: bool) -> O
 }
 
 /// Loads the initial tree, which has only the built-in znodes, into `sink`.
-fn begin_with_nothing(dirs: &Dirs, sink: &mut dyn RecoverySink) -> Result<(), StorageError> {
+fn load_initial_tree(dirs: &Dirs, sink: &mut dyn RecoverySink) -> Result<(), StorageError> {
     sink.begin(Zxid::ZERO);
     let taken = pristine::items(&mut |item| sink.item(item)).and_then(|()| sink.end_snapshot(None));
     taken.map_err(|why| StorageError::corrupt(&dirs.snap, 0, why))
@@ -248,8 +255,8 @@ fn newest_snapshot<F: Fs>(
     dirs: &Dirs,
     limit: Option<Zxid>,
     sink: &mut dyn RecoverySink,
-) -> Result<(Option<Zxid>, Vec<Unread>), StorageError> {
-    let mut unread = Vec::new();
+) -> Result<(Option<Zxid>, Vec<CorruptSnapshot>), StorageError> {
+    let mut skipped = Vec::new();
     let mut found = None;
     for SnapshotName {
         zxid,
@@ -262,17 +269,17 @@ fn newest_snapshot<F: Fs>(
         }
         let path = dirs.snap.join(&file);
         match load(fs, zxid, &path, compression, sink) {
-            Ok(trailer) if limit.is_some_and(|limit| trailer.holds_up_to(zxid) > limit) => {}
+            Ok(trailer) if limit.is_some_and(|limit| trailer.highest_zxid(zxid) > limit) => {}
             Ok(_) => {
                 found = Some(zxid);
                 break;
             }
-            Err(damage) if damage.is_content() => {
+            Err(damage) if damage.is_corrupt() => {
                 tracing::warn!(%damage, "cannot read a snapshot; trying an older one");
                 let len = fs.len(&path).on("access", &path)?.unwrap_or(0);
-                unread.push(Unread {
+                skipped.push(CorruptSnapshot {
                     was_empty: zxid == Zxid::ZERO && len <= pristine::FILE_LEN,
-                    held: held(fs, zxid, &path, compression)?,
+                    last_zxid: last_zxid_in_snapshot(fs, zxid, &path, compression)?,
                     file,
                     damage,
                     logged: false,
@@ -281,13 +288,13 @@ fn newest_snapshot<F: Fs>(
             Err(other) => return Err(other),
         }
     }
-    unread.reverse();
-    Ok((found, unread))
+    skipped.reverse();
+    Ok((found, skipped))
 }
 
 /// Returns the last transaction of a corrupt snapshot, normally the zxid in its name. A leader names its first snapshot
 /// after the start of its epoch (counter 0), which is not a transaction; the file's trailer is then used if readable.
-fn held<F: Fs>(
+fn last_zxid_in_snapshot<F: Fs>(
     fs: &F,
     zxid: Zxid,
     path: &Path,

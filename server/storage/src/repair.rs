@@ -15,15 +15,15 @@ pub(crate) fn repair<F: Fs>(fs: &F, dirs: &Dirs, scan: &Scan) -> Result<(), Stor
     if let Some(pending) = &scan.pending {
         install::finish(fs, dirs, pending)?;
     }
-    for file in &scan.unread {
-        install::set_aside(fs, snap, &install::aside(scan.last), file)?;
+    for file in &scan.skipped_snapshots {
+        install::set_aside(fs, snap, &install::set_aside_dir_name(scan.last), file)?;
     }
     if scan.log_alone {
         pristine::write(fs, snap)?;
     }
     if let Some(torn) = &scan.end.torn {
         let (file, offset) = (torn.file.display(), torn.offset);
-        tracing::warn!(%file, offset, why = torn.why, "removing an incomplete transaction that a crash left");
+        tracing::warn!(%file, offset, why = torn.reason, "removing an incomplete transaction that a crash left");
     }
     for name in scan.end.empty.iter().rev() {
         durable::remove(fs, &log_format::path(log, *name))?;

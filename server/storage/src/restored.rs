@@ -16,14 +16,14 @@ use crate::inspect::{has_data, snapshots};
 use crate::storage::SUBDIR;
 use crate::{durable, epochs};
 
-const WAITING: &str = "restored";
-const TAKEN: &str = "restored.taken";
-const PART: &str = "restored.part";
+const PENDING: &str = "restored";
+const COMMITTED: &str = "restored.taken";
+const PARTIAL: &str = "restored.part";
 
 /// Returns the directory that holds a pending restored state.
 #[must_use]
 pub fn path(data_dir: &Path) -> PathBuf {
-    data_dir.join(WAITING)
+    data_dir.join(PENDING)
 }
 
 /// Removes any partial restore and returns the temporary path to restore into. Call [`publish`] when done.
@@ -31,7 +31,7 @@ pub fn path(data_dir: &Path) -> PathBuf {
 /// # Errors
 /// Fails on an I/O error.
 pub fn begin(data_dir: &Path) -> Result<PathBuf, StorageError> {
-    let part = data_dir.join(PART);
+    let part = data_dir.join(PARTIAL);
     remove(&part)?;
     Ok(part)
 }
@@ -41,7 +41,7 @@ pub fn begin(data_dir: &Path) -> Result<PathBuf, StorageError> {
 /// # Errors
 /// Fails on an I/O error.
 pub fn publish(data_dir: &Path) -> Result<(), StorageError> {
-    rename(data_dir, PART, WAITING)
+    rename(data_dir, PARTIAL, PENDING)
 }
 
 fn rename(data_dir: &Path, from: &str, to: &str) -> Result<(), StorageError> {
@@ -56,16 +56,16 @@ fn rename(data_dir: &Path, from: &str, to: &str) -> Result<(), StorageError> {
 ///
 /// # Errors
 /// Fails on an I/O error.
-pub fn is_there(data_dir: &Path) -> Result<bool, StorageError> {
-    let taken = data_dir.join(TAKEN);
-    Ok(waiting(data_dir)?.is_some() || StdFs.is_dir(&taken).on("access", &taken)?)
+pub fn exists(data_dir: &Path) -> Result<bool, StorageError> {
+    let taken = data_dir.join(COMMITTED);
+    Ok(pending_zxid(data_dir)?.is_some() || StdFs.is_dir(&taken).on("access", &taken)?)
 }
 
 /// Returns the last zxid of the pending restored state, or `None` if there is no such state.
 ///
 /// # Errors
 /// Fails on an I/O error.
-pub fn waiting(data_dir: &Path) -> Result<Option<Zxid>, StorageError> {
+pub fn pending_zxid(data_dir: &Path) -> Result<Option<Zxid>, StorageError> {
     let dir = path(data_dir).join(SUBDIR);
     if !StdFs.is_dir(&dir).on("access", &dir)? {
         return Ok(None);
@@ -78,8 +78,8 @@ pub fn waiting(data_dir: &Path) -> Result<Option<Zxid>, StorageError> {
 ///
 /// # Errors
 /// Fails on an I/O error.
-pub fn take(data_dir: &Path) -> Result<(), StorageError> {
-    rename(data_dir, WAITING, TAKEN)
+pub fn commit(data_dir: &Path) -> Result<(), StorageError> {
+    rename(data_dir, PENDING, COMMITTED)
 }
 
 /// Moves a committed restored state into `version-2`, or deletes it if the server already has data. The caller must
@@ -87,8 +87,8 @@ pub fn take(data_dir: &Path) -> Result<(), StorageError> {
 ///
 /// # Errors
 /// Fails on an I/O error or an invalid epoch file.
-pub fn settle(data_dir: &Path, log_dir: &Path) -> Result<(), StorageError> {
-    let taken = data_dir.join(TAKEN);
+pub fn finish_commit(data_dir: &Path, log_dir: &Path) -> Result<(), StorageError> {
+    let taken = data_dir.join(COMMITTED);
     if !StdFs.is_dir(&taken).on("access", &taken)? {
         return Ok(());
     }
@@ -150,7 +150,7 @@ mod tests {
 
     fn start(dir: &Path) -> (Zxid, Option<Epoch>, Option<Epoch>) {
         let mut storage = Storage::open(StdFs, StorageConfig::new(dir)).unwrap();
-        settle(dir, dir).unwrap();
+        finish_commit(dir, dir).unwrap();
         let found = storage.recover(&mut crate::recovery::Discard).unwrap();
         (found.last_zxid, found.accepted_epoch, found.current_epoch)
     }
@@ -159,18 +159,18 @@ mod tests {
     fn what_is_taken_is_the_data_from_the_next_start_on() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path();
-        assert_eq!(waiting(dir).unwrap(), None);
+        assert_eq!(pending_zxid(dir).unwrap(), None);
         write(&begin(dir).unwrap(), z(9, 3));
-        assert!(!is_there(dir).unwrap(), "it may be incomplete");
+        assert!(!exists(dir).unwrap(), "it may be incomplete");
         publish(dir).unwrap();
-        assert_eq!(waiting(dir).unwrap(), Some(z(9, 3)));
+        assert_eq!(pending_zxid(dir).unwrap(), Some(z(9, 3)));
         assert_eq!(start(dir).0, Zxid::ZERO, "it only waits");
-        take(dir).unwrap();
-        assert_eq!(waiting(dir).unwrap(), None);
+        commit(dir).unwrap();
+        assert_eq!(pending_zxid(dir).unwrap(), None);
         let expected = (z(9, 3), Some(Epoch(9)), Some(Epoch(9)));
         assert_eq!(start(dir), expected);
         assert_eq!(start(dir), expected);
-        assert!(!dir.join(TAKEN).exists());
+        assert!(!dir.join(COMMITTED).exists());
     }
 
     #[test]
@@ -178,7 +178,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path();
         write(&path(dir), z(9, 3));
-        take(dir).unwrap();
+        commit(dir).unwrap();
         // Simulate a crash after only the epoch files were written.
         let to = dir.join(SUBDIR);
         fs::create_dir(&to).unwrap();
@@ -186,9 +186,9 @@ mod tests {
         epochs::write(&StdFs, &to, epochs::CURRENT, Epoch(9)).unwrap();
         assert_eq!(start(dir).0, z(9, 3));
         // Simulate a crash after the snapshot was moved, but before `restored.taken` was removed.
-        fs::create_dir_all(dir.join(TAKEN).join(SUBDIR)).unwrap();
+        fs::create_dir_all(dir.join(COMMITTED).join(SUBDIR)).unwrap();
         assert_eq!(start(dir).0, z(9, 3));
-        assert!(!dir.join(TAKEN).exists());
+        assert!(!dir.join(COMMITTED).exists());
     }
 
     #[test]
@@ -196,10 +196,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path();
         write(&path(dir), z(9, 3));
-        take(dir).unwrap();
+        commit(dir).unwrap();
         write(dir, z(2, 7));
         assert_eq!(start(dir).0, z(2, 7));
-        assert!(!dir.join(TAKEN).exists());
+        assert!(!dir.join(COMMITTED).exists());
     }
 
     #[test]
@@ -207,12 +207,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path();
         write(&path(dir), z(9, 3));
-        assert!(is_there(dir).unwrap());
+        assert!(exists(dir).unwrap());
         discard(dir).unwrap();
-        assert!(!is_there(dir).unwrap());
+        assert!(!exists(dir).unwrap());
         write(&path(dir), z(9, 3));
-        take(dir).unwrap();
-        assert!(is_there(dir).unwrap());
+        commit(dir).unwrap();
+        assert!(exists(dir).unwrap());
         fs::write(path(dir), "no directory").unwrap();
         assert!(discard(dir).is_err());
     }
@@ -222,10 +222,10 @@ mod tests {
         let [dir, log_dir] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let (dir, log_dir) = (dir.path(), log_dir.path());
         write(&path(dir), z(9, 3));
-        take(dir).unwrap();
+        commit(dir).unwrap();
         fs::create_dir(log_dir.join(SUBDIR)).unwrap();
         fs::write(log_dir.join(SUBDIR).join("log.1"), "records").unwrap();
-        settle(dir, log_dir).unwrap();
+        finish_commit(dir, log_dir).unwrap();
         assert!(!has_data(&dir.join(SUBDIR)).unwrap());
     }
 }

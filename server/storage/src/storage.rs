@@ -18,10 +18,10 @@ use crate::install;
 use crate::job::{Generation, SnapshotJob};
 use crate::log_dir;
 use crate::outvoted;
-use crate::recovery::{self, Dirs, Extent, Recovered};
+use crate::recovery::{self, Dirs, Recovered, ScanOptions};
 use crate::repair;
 use crate::snapshot::pristine;
-use crate::snapshot::writer::Sections;
+use crate::snapshot::writer::TrailerSections;
 use crate::truncate::{self, TruncOutcome};
 use crate::txnlog::format as log_format;
 use crate::txnlog::recover::LogChain;
@@ -31,10 +31,10 @@ pub(crate) const SUBDIR: &str = "version-2";
 const INITIALIZE: &str = "initialize";
 
 /// Maximum bytes of transactions read from the log for a learner's DIFF. They stay in memory until they are sent.
-const LOG_PART_MAX: u64 = 128 << 20;
+const LOG_DIFF_LEN_MAX: u64 = 128 << 20;
 
 /// A DIFF for a learner: the last zxid that it shares with this log, and the logged transactions after that zxid.
-pub type LogPart = (Zxid, Vec<(Txn, Bytes)>);
+pub type LogDiff = (Zxid, Vec<(Txn, Bytes)>);
 
 /// An open and locked data directory. The crate documentation describes the durability guarantees.
 pub struct Storage<F: Fs> {
@@ -48,7 +48,7 @@ pub struct Storage<F: Fs> {
     /// The zxid of the snapshot that was last recovered or installed. The log has no gap after this zxid.
     base: Zxid,
     /// Whether an `initialize` file exists that must be removed once the server has data.
-    initialize: bool,
+    has_initialize_file: bool,
     poisoned: bool,
     /// Whether the files are damaged or diverged. They are left untouched until a snapshot is installed.
     damaged: bool,
@@ -80,7 +80,7 @@ impl<F: Fs> Storage<F> {
             } else if !config.autocreate {
                 return Err(StorageError::Missing {
                     path: (*dir).clone(),
-                    why: "mount the volume that has it; for a new server, create it, or set \
+                    reason: "mount the volume that has it; for a new server, create it, or set \
                           zookeeper.datadir.autocreate=true"
                         .to_owned(),
                 });
@@ -106,7 +106,7 @@ impl<F: Fs> Storage<F> {
             last: None,
             has_snapshot: false,
             base: Zxid::ZERO,
-            initialize: false,
+            has_initialize_file: false,
             poisoned: false,
             damaged: false,
             generation: Generation::default(),
@@ -120,8 +120,10 @@ impl<F: Fs> Storage<F> {
     /// # Errors
     /// Fails on an I/O error, or if the data is damaged. Damage leaves the directory unchanged.
     pub fn recover(&mut self, sink: &mut dyn RecoverySink) -> Result<Recovered, StorageError> {
-        let result = self.usable().and_then(|()| self.try_recover(sink));
-        self.noted(result)
+        let result = self
+            .check_not_poisoned()
+            .and_then(|()| self.try_recover(sink));
+        self.poison_on_io_error(result)
     }
 
     /// Continues with an empty history after [`Storage::recover`] rejected the directory as damaged or diverged.
@@ -131,8 +133,8 @@ impl<F: Fs> Storage<F> {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn go_on_without(&mut self) -> Result<Recovered, StorageError> {
-        self.usable()?;
+    pub fn continue_without_data(&mut self) -> Result<Recovered, StorageError> {
+        self.check_not_poisoned()?;
         let read = |name| match epochs::read(&self.fs, &self.dirs.snap, name) {
             Err(io @ StorageError::Io { .. }) => Err(io),
             // Treat a corrupt epoch file as absent: its promise is lost along with the rest of the data.
@@ -156,22 +158,22 @@ impl<F: Fs> Storage<F> {
     fn try_recover(&mut self, sink: &mut dyn RecoverySink) -> Result<Recovered, StorageError> {
         outvoted::check(&self.fs, &self.dirs.snap)?;
         log_dir::check(&self.fs, &self.dirs)?;
-        let extent = Extent {
+        let extent = ScanOptions {
             limit: None,
             trusts_log_alone: self.config.trust_log_alone,
         };
         let scan = recovery::scan(&self.fs, &self.dirs, extent, sink)?;
         let empty = scan.snapshot.is_none();
         let history = (!empty).then_some(scan.last);
-        let load = match self.config.alone {
-            true => epochs::load_alone,
+        let load = match self.config.sole_voter {
+            true => epochs::load_as_sole_voter,
             false => epochs::load,
         };
         let (accepted_epoch, current_epoch) = load(&self.fs, &self.dirs.snap, history)?;
         let flags = self.initialize_files()?;
         repair::repair(&self.fs, &self.dirs, &scan)?;
         log_dir::record(&self.fs, &self.dirs)?;
-        self.initialize = !flags.is_empty();
+        self.has_initialize_file = !flags.is_empty();
         if !empty {
             self.remove_initialize()?;
         }
@@ -210,7 +212,7 @@ impl<F: Fs> Storage<F> {
     /// Fails on an I/O error, if the directory is unrecovered or damaged, or if `zxid` is neither the successor of the
     /// last zxid nor the first of a later epoch.
     pub fn append(&mut self, zxid: Zxid, raw: &[u8]) -> Result<(), StorageError> {
-        self.usable()?;
+        self.check_not_poisoned()?;
         if self.damaged {
             return Err(StorageError::NotRecovered);
         }
@@ -222,7 +224,7 @@ impl<F: Fs> Storage<F> {
         let result = self
             .ensure_snapshot()
             .and_then(|()| self.writer.append(zxid, raw));
-        self.noted(result)?;
+        self.poison_on_io_error(result)?;
         self.last = Some(zxid);
         Ok(())
     }
@@ -232,12 +234,12 @@ impl<F: Fs> Storage<F> {
     /// # Errors
     /// Fails on an I/O error. Any transaction appended since the last flush may then be lost.
     pub fn flush(&mut self) -> Result<(), StorageError> {
-        self.usable()?;
+        self.check_not_poisoned()?;
         let result = match self.writer.flush() {
             Ok(true) => self.remove_initialize(),
             other => other.map(|_| ()),
         };
-        self.noted(result)
+        self.poison_on_io_error(result)
     }
 
     /// Makes all appended transactions durable and closes the current log file. The next append starts a new file.
@@ -245,9 +247,9 @@ impl<F: Fs> Storage<F> {
     /// # Errors
     /// Fails on an I/O error, like [`Storage::flush`].
     pub fn roll(&mut self) -> Result<(), StorageError> {
-        self.usable()?;
+        self.check_not_poisoned()?;
         let result = self.writer.roll();
-        self.noted(result)
+        self.poison_on_io_error(result)
     }
 
     /// Durably writes the `acceptedEpoch` file.
@@ -272,7 +274,7 @@ impl<F: Fs> Storage<F> {
     /// # Errors
     /// Fails on an I/O error, or with [`StorageError::NotRecovered`] if the directory is damaged.
     pub fn initialize(&mut self) -> Result<(), StorageError> {
-        self.usable()?;
+        self.check_not_poisoned()?;
         if self.damaged {
             return Err(StorageError::NotRecovered);
         }
@@ -281,8 +283,8 @@ impl<F: Fs> Storage<F> {
         }
         let file = self.config.data_dir.join(INITIALIZE);
         let result = durable::replace(&self.fs, &file, b"");
-        self.noted(result)?;
-        self.initialize = true;
+        self.poison_on_io_error(result)?;
+        self.has_initialize_file = true;
         Ok(())
     }
 
@@ -291,18 +293,18 @@ impl<F: Fs> Storage<F> {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn distrust(&mut self) -> Result<(), StorageError> {
-        self.usable()?;
+    pub fn mark_diverged(&mut self) -> Result<(), StorageError> {
+        self.check_not_poisoned()?;
         let result = outvoted::mark(&self.fs, &self.dirs.snap);
-        self.noted(result)?;
+        self.poison_on_io_error(result)?;
         self.damaged = true;
         Ok(())
     }
 
     fn write_epoch(&mut self, name: &str, epoch: Epoch) -> Result<(), StorageError> {
-        self.usable()?;
+        self.check_not_poisoned()?;
         let result = epochs::write(&self.fs, &self.dirs.snap, name, epoch);
-        self.noted(result)
+        self.poison_on_io_error(result)
     }
 
     /// Prepares a snapshot of the state at `zxid`, which [`SnapshotJob::run`] can write on any thread.
@@ -318,17 +320,17 @@ impl<F: Fs> Storage<F> {
         body: impl IntoIterator<Item = Bytes, IntoIter: Send + 'static>,
         digest: (Zxid, u64),
     ) -> Result<SnapshotJob<F>, StorageError> {
-        self.usable()?;
+        self.check_not_poisoned()?;
         Ok(SnapshotJob {
             fs: self.fs.clone(),
             dirs: self.dirs.clone(),
             retain: self.config.snap_retain,
             body: Box::new(body.into_iter()),
-            sections: Sections {
+            sections: TrailerSections {
                 digest,
                 last_zxid: zxid,
             },
-            made_at: *self.generation.lock(),
+            created_in_generation: *self.generation.lock(),
             generation: self.generation.clone(),
         })
     }
@@ -343,9 +345,9 @@ impl<F: Fs> Storage<F> {
         body: impl IntoIterator<Item = Bytes>,
         digest: (Zxid, u64),
     ) -> Result<(), StorageError> {
-        self.usable()?;
+        self.check_not_poisoned()?;
         self.last_zxid()?;
-        let sections = Sections {
+        let sections = TrailerSections {
             digest,
             last_zxid: zxid,
         };
@@ -353,19 +355,19 @@ impl<F: Fs> Storage<F> {
         let result = {
             let _jobs_ended = self.generation.advance();
             let old = match self.damaged {
-                true => install::Old::SetAside,
-                false => install::Old::Remove,
+                true => install::OldFiles::SetAside,
+                false => install::OldFiles::Remove,
             };
             install::install(&self.fs, &self.dirs, body, sections, old)
                 .and_then(|()| log_dir::record(&self.fs, &self.dirs))
         };
-        self.noted(result)?;
+        self.poison_on_io_error(result)?;
         self.damaged = false;
         self.last = Some(zxid);
         self.has_snapshot = true;
         self.base = zxid;
         let result = self.remove_initialize();
-        self.noted(result)
+        self.poison_on_io_error(result)
     }
 
     /// Durably truncates the history after `zxid` (TRUNC). Call [`Storage::recover`] afterwards, unless the outcome is
@@ -374,18 +376,18 @@ impl<F: Fs> Storage<F> {
     /// # Errors
     /// Fails on an I/O error, or if the directory has not been recovered.
     pub fn truncate_log(&mut self, zxid: Zxid) -> Result<TruncOutcome, StorageError> {
-        self.usable()?;
+        self.check_not_poisoned()?;
         self.last_zxid()?;
         if self.damaged {
             let why = "the data directory is damaged".to_owned();
-            return Ok(TruncOutcome::NeedSnapshot { why });
+            return Ok(TruncOutcome::NeedSnapshot { reason: why });
         }
         // Flush first: buffered transactions may precede the truncation point and must be kept.
         let result = self.writer.roll().and_then(|()| {
             let _jobs_ended = self.generation.advance();
             truncate::truncate(&self.fs, &self.dirs, zxid)
         });
-        let outcome = self.noted(result)?;
+        let outcome = self.poison_on_io_error(result)?;
         if matches!(outcome, TruncOutcome::Truncated { .. }) {
             self.last = None;
         }
@@ -400,7 +402,7 @@ impl<F: Fs> Storage<F> {
         let logs = files::logs(&self.fs, &self.dirs.log)?;
         let base = Zxid::from_u64(zxid.as_u64().saturating_sub(1));
         let chain = LogChain::new(&self.fs, self.dirs.log.clone(), &logs, base).unanchored();
-        Ok(TxnIter::over(chain))
+        Ok(TxnIter::new(chain))
     }
 
     /// Reads a DIFF from the log for a learner whose last transaction is `zxid`, like `LearnerHandler.syncFollower`.
@@ -415,7 +417,7 @@ impl<F: Fs> Storage<F> {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn log_after(&mut self, zxid: Zxid) -> Result<Option<LogPart>, StorageError> {
+    pub fn log_after(&mut self, zxid: Zxid) -> Result<Option<LogDiff>, StorageError> {
         self.flush()?;
         let Some(factor) = self.config.diff_factor else {
             return Ok(None);
@@ -436,7 +438,7 @@ impl<F: Fs> Storage<F> {
             clippy::cast_sign_loss,
             reason = "a rule of thumb needs no precision"
         )]
-        let limit = ((newest as f64 * factor) as u64).min(LOG_PART_MAX);
+        let limit = ((newest as f64 * factor) as u64).min(LOG_DIFF_LEN_MAX);
         // A zxid with counter 0 marks the start of an epoch and has no log record, so the log must reach back before
         // it.
         let at_start = zxid.counter() == 0;
@@ -482,7 +484,7 @@ impl<F: Fs> Storage<F> {
         LogWriter::new(self.fs.clone(), dir, self.config.prealloc_bytes)
     }
 
-    fn usable(&self) -> Result<(), StorageError> {
+    fn check_not_poisoned(&self) -> Result<(), StorageError> {
         if self.poisoned {
             return Err(StorageError::Poisoned);
         }
@@ -490,7 +492,10 @@ impl<F: Fs> Storage<F> {
     }
 
     /// Passes `result` through, and poisons the storage if it is an I/O error.
-    fn noted<T>(&mut self, result: Result<T, StorageError>) -> Result<T, StorageError> {
+    fn poison_on_io_error<T>(
+        &mut self,
+        result: Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
         self.poisoned |= matches!(result, Err(StorageError::Io { .. }));
         result
     }
@@ -521,14 +526,14 @@ impl<F: Fs> Storage<F> {
     /// Removes the `initialize` files once the server has data, so that a later data loss is not mistaken for a new
     /// server.
     fn remove_initialize(&mut self) -> Result<(), StorageError> {
-        if !self.initialize {
+        if !self.has_initialize_file {
             return Ok(());
         }
         for file in self.initialize_files()? {
             durable::remove(&self.fs, &file)?;
             durable::sync_parent(&self.fs, &file)?;
         }
-        self.initialize = false;
+        self.has_initialize_file = false;
         Ok(())
     }
 }
@@ -539,7 +544,7 @@ pub struct TxnIter<F: Fs> {
 }
 
 impl<F: Fs> TxnIter<F> {
-    pub(crate) fn over(chain: LogChain<F>) -> Self {
+    pub(crate) fn new(chain: LogChain<F>) -> Self {
         Self { chain: Some(chain) }
     }
 }

@@ -1,17 +1,17 @@
 //! Tests of the whole storage crate, and their shared helpers. The state under test is just the list of applied zxids.
 
-mod bounds;
 mod crash;
 mod damage;
-mod enough;
+mod edge_cases;
 mod inspect;
 mod learners;
 mod log_dir;
 mod mem_fs;
 mod purge;
+mod read_errors;
 mod scenarios;
-mod system;
-mod unreadable;
+mod std_fs;
+mod tolerated_damage;
 
 use bytes::Bytes;
 use zk_wire::snapshot::{ACL_OPEN_UNSAFE, BodyWriter, SnapshotItem};
@@ -119,9 +119,9 @@ fn log<F: Fs>(storage: &mut Storage<F>, zxids: &[Zxid]) {
 
 /// A SplitMix64 pseudo-random number generator.
 #[derive(Debug, Clone)]
-struct Choices(u64);
+struct SeededRng(u64);
 
-impl Choices {
+impl SeededRng {
     fn below(&mut self, n: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut x = self.0;

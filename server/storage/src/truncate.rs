@@ -10,7 +10,7 @@ use crate::durable;
 use crate::error::{IoContext, StorageError};
 use crate::files;
 use crate::fs::{Fs, FsFile};
-use crate::recovery::{self, Dirs, Discard, Extent, Scan};
+use crate::recovery::{self, Dirs, Discard, Scan, ScanOptions};
 use crate::txnlog::format as log_format;
 
 /// The result of truncating the history.
@@ -24,27 +24,27 @@ pub enum TruncOutcome {
     /// The local files cannot rebuild the state at the requested zxid. Nothing was truncated.
     NeedSnapshot {
         /// A description of the missing or damaged data.
-        why: String,
+        reason: String,
     },
 }
 
 /// Durably removes all transactions and snapshots after the zxid `to`.
 pub(crate) fn truncate<F: Fs>(fs: &F, dirs: &Dirs, to: Zxid) -> Result<TruncOutcome, StorageError> {
-    let extent = Extent {
+    let options = ScanOptions {
         limit: Some(to),
-        ..Extent::default()
+        ..ScanOptions::default()
     };
-    let scan = match recovery::scan(fs, dirs, extent, &mut Discard) {
+    let scan = match recovery::scan(fs, dirs, options, &mut Discard) {
         Ok(scan) => scan,
         Err(io @ StorageError::Io { .. }) => return Err(io),
         Err(damage) => {
             let why = damage.to_string();
-            return Ok(TruncOutcome::NeedSnapshot { why });
+            return Ok(TruncOutcome::NeedSnapshot { reason: why });
         }
     };
     let Some(base) = scan.snapshot else {
         let why = format!("there is no snapshot from {to} or before");
-        return Ok(TruncOutcome::NeedSnapshot { why });
+        return Ok(TruncOutcome::NeedSnapshot { reason: why });
     };
     remove_newer(fs, dirs, to, base, &scan)?;
     if let Some((name, end)) = scan.end.last {
@@ -67,21 +67,21 @@ fn remove_newer<F: Fs>(
     scan: &Scan,
 ) -> Result<(), StorageError> {
     let keep_log = scan.end.last.map_or(to, |(name, _)| name);
-    let mut doomed = Vec::new();
+    let mut to_remove = Vec::new();
     for first in files::logs(fs, &dirs.log)? {
         if first > keep_log {
             // Rank 1 removes a log file before a snapshot with the same zxid, because the log extends past that
             // snapshot.
-            doomed.push((first, 1, &dirs.log, log_format::path(&dirs.log, first)));
+            to_remove.push((first, 1, &dirs.log, log_format::path(&dirs.log, first)));
         }
     }
     for snapshot in files::snapshots(fs, &dirs.snap)? {
         if snapshot.zxid > base {
-            doomed.push((snapshot.zxid, 0, &dirs.snap, dirs.snap.join(snapshot.file)));
+            to_remove.push((snapshot.zxid, 0, &dirs.snap, dirs.snap.join(snapshot.file)));
         }
     }
-    doomed.sort_unstable_by(|a, b| b.cmp(a));
-    for (_, _, dir, path) in doomed {
+    to_remove.sort_unstable_by(|a, b| b.cmp(a));
+    for (_, _, dir, path) in to_remove {
         durable::remove(fs, &path)?;
         fs.sync_dir(dir).on("sync", dir)?;
     }

@@ -15,5 +15,5 @@ pub use event::{EventKind, WatcherEvent};
 pub use multi::{MultiOp, MultiResult};
 pub use multi_read::{ReadOp, ReadResult};
 pub use opcode::OpCode;
-pub use request::{CarriedWatches, CreateOp, CreateRequest, Request, RequestHeader};
+pub use request::{CreateOp, CreateRequest, Request, RequestHeader, SetWatchesRequest};
 pub use response::{ClientInfo, ReplyHeader, Response};

@@ -88,13 +88,13 @@ pub struct Epoch(pub u32);
 impl Epoch {
     /// Number of epochs skipped by a restore or by a forced recovery from quorum loss. The abandoned servers may
     /// already have used some of the skipped epochs, and no epoch may be used twice.
-    pub const LEAP: u32 = 1 << 16;
+    pub const RECOVERY_GAP: u32 = 1 << 16;
 
     /// Whether this epoch is at least [`Epoch::RECOVERY_GAP`] above `before`, which indicates a restore or a forced
     /// recovery in between.
     #[must_use]
-    pub const fn leaps_from(self, before: Self) -> bool {
-        self.0.saturating_sub(before.0) >= Self::LEAP
+    pub const fn has_recovery_gap_since(self, before: Self) -> bool {
+        self.0.saturating_sub(before.0) >= Self::RECOVERY_GAP
     }
 }
 
@@ -111,7 +111,7 @@ pub struct Sid(pub i64);
 impl Sid {
     /// Returns the low byte of the server id, which becomes the high byte of the session ids that the server creates.
     #[must_use]
-    pub const fn in_sessions(self) -> i64 {
+    pub const fn session_prefix(self) -> i64 {
         self.0 & 0xff
     }
 

@@ -50,7 +50,7 @@ impl Membership {
                     return Err(bad("the server id occurs twice"));
                 }
             } else if out
-                .hierarchy_line(key.trim(), value)
+                .parse_hierarchy_line(key.trim(), value)
                 .map_err(|e| bad(&e.to_string()))?
             {
                 continue;
@@ -72,7 +72,7 @@ impl Membership {
     ///
     /// # Errors
     /// Fails if an id or a weight is not a number.
-    pub fn hierarchy_line(&mut self, key: &str, value: &str) -> Result<bool, DecodeError> {
+    pub fn parse_hierarchy_line(&mut self, key: &str, value: &str) -> Result<bool, DecodeError> {
         let number = |text: &str| {
             let number = text.trim().parse::<i64>();
             number.map_err(|_| DecodeError::Invalid(format!("{text:?} is not a number")))
@@ -132,7 +132,7 @@ impl Membership {
             if !sid.is_usable() {
                 return bad(sid, "an id is not negative".into());
             }
-            if let Some(other) = bytes.insert(sid.in_sessions(), sid) {
+            if let Some(other) = bytes.insert(sid.session_prefix(), sid) {
                 let why = format!("its sessions would get the same ids as those of server {other}");
                 return bad(sid, why);
             }
@@ -142,9 +142,9 @@ impl Membership {
 
     /// Returns the id of the first server that has several addresses (`multiAddress.enabled`), if any.
     #[must_use]
-    pub fn with_several_addresses(&self) -> Option<Sid> {
+    pub fn first_multi_address_server(&self) -> Option<Sid> {
         let mut servers = self.servers.iter();
-        let (sid, _) = servers.find(|(_, spec)| !spec.more.is_empty())?;
+        let (sid, _) = servers.find(|(_, spec)| !spec.extra_addresses.is_empty())?;
         Some(*sid)
     }
 

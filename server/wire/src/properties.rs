@@ -15,7 +15,7 @@ pub struct Property {
 }
 
 /// U+FFFD, which replaces an invalid `\uXXXX` escape.
-const NO_CHARACTER: u16 = 0xfffd;
+const REPLACEMENT_CHARACTER: u16 = 0xfffd;
 
 /// Whether `c` is trimmed from keys and values. Includes control characters such as the DOS end-of-file marker, which
 /// Java's `String.trim` also removes, and zero-width spaces pasted from web pages.
@@ -26,12 +26,15 @@ fn is_blank(c: char) -> bool {
 /// Parses all properties in file order. Duplicate keys are kept; callers should let the last one win.
 #[must_use]
 pub fn parse(text: &str) -> Vec<Property> {
-    spans(text).into_iter().map(|(p, _)| p).collect()
+    parse_with_end_lines(text)
+        .into_iter()
+        .map(|(p, _)| p)
+        .collect()
 }
 
 /// Parses all properties in file order, each with the number of the line on which it ends.
 #[must_use]
-pub fn spans(text: &str) -> Vec<(Property, usize)> {
+pub fn parse_with_end_lines(text: &str) -> Vec<(Property, usize)> {
     logical_lines(text)
         .into_iter()
         .map(|(line, content, last)| {
@@ -104,7 +107,7 @@ fn unescape(raw: &str) -> String {
             Some(Some('f')) => '\u{c}',
             Some(Some('u')) => {
                 let digits: String = chars.by_ref().take(4).collect();
-                units.push(u16::from_str_radix(&digits, 16).unwrap_or(NO_CHARACTER));
+                units.push(u16::from_str_radix(&digits, 16).unwrap_or(REPLACEMENT_CHARACTER));
                 continue;
             }
             Some(Some(other)) => other,

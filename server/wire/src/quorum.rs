@@ -14,9 +14,9 @@ use crate::data::Id;
 use crate::error::DecodeError;
 use crate::ids::{Epoch, SessionId, Sid, Zxid};
 use crate::jute::{Reader, Writer};
-pub use comparison::Comparison;
+pub use comparison::ComparisonPacket;
 pub use heartbeat::Heartbeat;
-pub use records::{ForwardedRequest, Instance, LearnerInfo, PROTOCOL_VERSION, Transfer};
+pub use records::{ForwardedRequest, Instance, LearnerInfo, PROTOCOL_VERSION, TransferPacket};
 pub use sessions::{MoveId, SESSIONS_PER_PACKET, SessionPacket};
 
 /// Packet type of [`Packet::Transfer`]. Apache's packet types end at 19.
@@ -119,9 +119,9 @@ pub enum Packet {
         current_epoch: Option<Epoch>,
     },
     /// A step of a leadership transfer (type 1101, a Quorate extension).
-    Transfer(Transfer),
+    Transfer(TransferPacket),
     /// A step of the digest comparison that finds diverged servers (type 1102, a Quorate extension).
-    Comparison(Comparison),
+    Comparison(ComparisonPacket),
     /// A heartbeat (type 1103, a Quorate extension), sent only to servers that announced support for it.
     Heartbeat(Heartbeat),
     /// A packet about session leases or session moves (type 1104, a Quorate extension).
@@ -151,14 +151,14 @@ pub enum Packet {
 /// The sender of the packets being decoded. Needed because PING and REVALIDATE have a different layout in each
 /// direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum From {
+pub enum PacketSource {
     /// The packets come from the leader.
     Leader,
     /// The packets come from a follower or observer.
     Learner,
 }
 
-fn epoch_of(raw: i32) -> Option<Epoch> {
+fn epoch_from_wire(raw: i32) -> Option<Epoch> {
     u32::try_from(raw).ok().map(Epoch)
 }
 
@@ -192,7 +192,7 @@ impl Packet {
     pub fn encode_into(&self, to: &mut Vec<u8>) {
         let (kind, zxid, data, auth) = self.parts();
         to.reserve(20 + data.as_ref().map_or(0, Bytes::len));
-        let mut w = Writer::behind(std::mem::take(to));
+        let mut w = Writer::appending_to(std::mem::take(to));
         w.i32(kind);
         w.i64(zxid);
         w.buffer(data.as_deref());
@@ -299,7 +299,7 @@ impl Packet {
     /// connection.
     pub fn take(
         buf: &mut BytesMut,
-        side: From,
+        side: PacketSource,
         field_len_max: usize,
     ) -> Result<Option<Self>, DecodeError> {
         let Some(len) = packet_len(buf, field_len_max)? else {
@@ -316,7 +316,7 @@ impl Packet {
 
     #[expect(clippy::too_many_lines, reason = "one arm per packet")]
     fn from_parts(
-        side: From,
+        side: PacketSource,
         kind: i32,
         zxid: Zxid,
         data: Option<Bytes>,
@@ -332,19 +332,19 @@ impl Packet {
             },
             (3, _) => Self::Ack(zxid),
             (4, _) => Self::Commit(zxid),
-            (5, From::Leader) => Self::Ping { zxid },
-            (5, From::Learner) => Self::PingReply {
+            (5, PacketSource::Leader) => Self::Ping { zxid },
+            (5, PacketSource::Learner) => Self::PingReply {
                 zxid,
                 touched: decode_touched(data)?,
             },
-            (6, From::Learner) => {
+            (6, PacketSource::Learner) => {
                 let mut r = reader()?;
                 Self::Revalidate {
                     session: SessionId(r.i64()?),
                     timeout_ms: r.i32()?,
                 }
             }
-            (6, From::Leader) => {
+            (6, PacketSource::Leader) => {
                 let mut r = reader()?;
                 Self::Revalidated {
                     session: SessionId(r.i64()?),
@@ -356,7 +356,7 @@ impl Packet {
                 zxid,
                 txn: required()?,
             },
-            (9, From::Leader) => Self::CommitAndActivate {
+            (9, PacketSource::Leader) => Self::CommitAndActivate {
                 zxid,
                 leader: Sid(reader()?.i64()?),
             },
@@ -373,13 +373,13 @@ impl Packet {
             }
             (18, _) => Self::AckEpoch {
                 last_zxid: zxid,
-                current_epoch: epoch_of(reader()?.i32()?),
+                current_epoch: epoch_from_wire(reader()?.i32()?),
             },
-            (TRANSFER, _) => match Transfer::decode(zxid, reader()?)? {
+            (TRANSFER, _) => match TransferPacket::decode(zxid, reader()?)? {
                 Some(step) => Self::Transfer(step),
                 None => Self::Unknown { kind },
             },
-            (COMPARISON, _) => match Comparison::decode(zxid, reader()?)? {
+            (COMPARISON, _) => match ComparisonPacket::decode(zxid, reader()?)? {
                 Some(step) => Self::Comparison(step),
                 None => Self::Unknown { kind },
             },
@@ -387,9 +387,9 @@ impl Packet {
             (SESSIONS, _) => {
                 SessionPacket::decode(reader()?)?.map_or(Self::Unknown { kind }, Self::Sessions)
             }
-            (DUPLICATE_ID, From::Leader) => Self::DuplicateId,
-            (FOREIGN_HISTORY, From::Leader) => Self::ForeignHistory,
-            (19, From::Leader) => {
+            (DUPLICATE_ID, PacketSource::Leader) => Self::DuplicateId,
+            (FOREIGN_HISTORY, PacketSource::Leader) => Self::ForeignHistory,
+            (19, PacketSource::Leader) => {
                 let mut r = reader()?;
                 Self::InformAndActivate {
                     zxid,
@@ -467,7 +467,7 @@ mod tests {
     use super::*;
     use crate::ids::Xid;
 
-    fn round_trip(packet: Packet, side: From) {
+    fn round_trip(packet: Packet, side: PacketSource) {
         let raw = packet.encode();
         let mut buf = BytesMut::new();
         for (i, byte) in raw.iter().enumerate() {
@@ -490,7 +490,7 @@ mod tests {
             sid: Sid(1),
             config_version: 0x1_0000_0000,
             supports_transfer: false,
-            heartbeats: false,
+            supports_heartbeats: false,
             instance: None,
         };
         let request = ForwardedRequest {
@@ -532,7 +532,7 @@ mod tests {
                 current_epoch: None,
             },
         ] {
-            round_trip(packet, From::Learner);
+            round_trip(packet, PacketSource::Learner);
         }
         for packet in [
             Packet::Ping { zxid: z },
@@ -552,7 +552,7 @@ mod tests {
             Packet::Snap(z),
             Packet::LeaderInfo(Epoch(1)),
         ] {
-            round_trip(packet, From::Leader);
+            round_trip(packet, PacketSource::Leader);
         }
     }
 
@@ -563,7 +563,7 @@ mod tests {
             sid: Sid(1),
             config_version: 7,
             supports_transfer,
-            heartbeats,
+            supports_heartbeats: heartbeats,
             instance: None,
         };
         let [short, long] = [false, true].map(|ours| info(ours, ours).encode());
@@ -571,16 +571,16 @@ mod tests {
         assert!(long.starts_with(&short));
         for (supports_transfer, heartbeats) in [(true, true), (true, false), (false, true)] {
             let info = info(supports_transfer, heartbeats);
-            round_trip(Packet::FollowerInfo(info.clone()), From::Learner);
-            round_trip(Packet::ObserverInfo(info), From::Learner);
+            round_trip(Packet::FollowerInfo(info.clone()), PacketSource::Learner);
+            round_trip(Packet::ObserverInfo(info), PacketSource::Learner);
         }
         let beat = Heartbeat {
             stamp: 7,
             interval_ms: 200,
             timeout_ms: 2000,
         };
-        round_trip(Packet::Heartbeat(beat), From::Learner);
-        round_trip(Packet::Heartbeat(beat), From::Leader);
+        round_trip(Packet::Heartbeat(beat), PacketSource::Learner);
+        round_trip(Packet::Heartbeat(beat), PacketSource::Leader);
     }
 
     #[test]
@@ -590,7 +590,7 @@ mod tests {
             sid: Sid(1),
             config_version: 7,
             supports_transfer: true,
-            heartbeats: true,
+            supports_heartbeats: true,
             instance: None,
         };
         for current_epoch in [None, Some(Epoch(2))] {
@@ -604,7 +604,7 @@ mod tests {
             };
             assert!(info.encode().starts_with(&earlier.encode()));
             assert_eq!(info.encode().len(), 40);
-            round_trip(Packet::FollowerInfo(info), From::Learner);
+            round_trip(Packet::FollowerInfo(info), PacketSource::Learner);
         }
     }
 
@@ -621,10 +621,10 @@ mod tests {
             SessionPacket::Renew(vec![(SessionId(1), 4000)]),
             SessionPacket::Renewed { all_alive: true },
         ] {
-            round_trip(Packet::Sessions(packet), From::Leader);
+            round_trip(Packet::Sessions(packet), PacketSource::Leader);
         }
-        round_trip(Packet::DuplicateId, From::Leader);
-        round_trip(Packet::ForeignHistory, From::Leader);
+        round_trip(Packet::DuplicateId, PacketSource::Leader);
+        round_trip(Packet::ForeignHistory, PacketSource::Leader);
     }
 
     #[test]
@@ -656,7 +656,10 @@ mod tests {
             w.i64(1);
             w.i32(len);
             let mut buf = BytesMut::from(w.into_bytes().as_ref());
-            assert!(Packet::take(&mut buf, From::Leader, 4096).is_err(), "{len}");
+            assert!(
+                Packet::take(&mut buf, PacketSource::Leader, 4096).is_err(),
+                "{len}"
+            );
         }
         let mut w = Writer::new();
         w.i32(2);
@@ -664,6 +667,6 @@ mod tests {
         w.i32(-1);
         w.i32(i32::MAX);
         let mut buf = BytesMut::from(w.into_bytes().as_ref());
-        assert!(Packet::take(&mut buf, From::Leader, 4096).is_err());
+        assert!(Packet::take(&mut buf, PacketSource::Leader, 4096).is_err());
     }
 }

@@ -98,9 +98,9 @@ impl BodyParser {
     pub fn next(&mut self, buf: &mut BytesMut) -> Result<Progress, DecodeError> {
         loop {
             let attempt = if self.stage == Stage::Nodes {
-                self.node(buf)
+                self.take_node(buf)
             } else {
-                self.attempt(buf)
+                self.parse_from_copy(buf)
             };
             match attempt {
                 Err(DecodeError::UnexpectedEnd) => return Ok(Progress::NeedMore),
@@ -121,7 +121,7 @@ impl BodyParser {
 
     /// Decodes and removes a znode from the front of `buf`. Znodes make up most of a snapshot, so their data is not
     /// copied.
-    fn node(
+    fn take_node(
         &self,
         buf: &mut BytesMut,
     ) -> Result<(usize, Stage, Option<SnapshotItem>), DecodeError> {
@@ -147,7 +147,10 @@ impl BodyParser {
 
     /// Parses one item from a copy of the start of `buf`, enlarging the copy until the item fits. Most items are small,
     /// and copying the whole buffer for each would cost more than the parsing.
-    fn attempt(&self, buf: &BytesMut) -> Result<(usize, Stage, Option<SnapshotItem>), DecodeError> {
+    fn parse_from_copy(
+        &self,
+        buf: &BytesMut,
+    ) -> Result<(usize, Stage, Option<SnapshotItem>), DecodeError> {
         let mut window = 256;
         loop {
             let front = Bytes::copy_from_slice(buf.get(..window).unwrap_or(buf));
@@ -275,7 +278,7 @@ impl BodyWriter {
 
     /// Returns the bytes written so far without the end marker, as one chunk of a body that another writer continues.
     #[must_use]
-    pub fn into_piece(self) -> Bytes {
+    pub fn into_chunk(self) -> Bytes {
         self.out.into_bytes()
     }
 
@@ -322,11 +325,11 @@ mod tests {
         w.finish()
     }
 
-    fn parse_in_pieces(raw: &[u8], piece: usize) -> (Vec<SnapshotItem>, BytesMut) {
+    fn parse_in_chunks(raw: &[u8], chunk_len: usize) -> (Vec<SnapshotItem>, BytesMut) {
         let mut parser = BodyParser::new(4096);
         let mut buf = BytesMut::new();
         let mut items = Vec::new();
-        for chunk in raw.chunks(piece) {
+        for chunk in raw.chunks(chunk_len) {
             buf.extend_from_slice(chunk);
             loop {
                 match parser.next(&mut buf).unwrap() {
@@ -342,13 +345,13 @@ mod tests {
     #[test]
     fn pieces_of_any_size_give_the_same_items() {
         let mut raw = body().to_vec();
-        let (whole, rest) = parse_in_pieces(&raw, raw.len());
+        let (whole, rest) = parse_in_chunks(&raw, raw.len());
         assert_eq!((whole.len(), rest.len()), (5, 0));
         for piece in [1, 3, 7, 64, 500] {
-            assert_eq!(parse_in_pieces(&raw, piece).0, whole, "{piece}");
+            assert_eq!(parse_in_chunks(&raw, piece).0, whole, "{piece}");
         }
         raw.extend_from_slice(b"tail");
-        assert_eq!(parse_in_pieces(&raw, raw.len()).1.as_ref(), b"tail");
+        assert_eq!(parse_in_chunks(&raw, raw.len()).1.as_ref(), b"tail");
     }
 
     #[test]

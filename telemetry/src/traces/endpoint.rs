@@ -27,7 +27,7 @@ pub struct Endpoint {
 #[error(
     "{0:?} is not the address of a collector; write http://HOST:4318, or https://HOST:4318 with a CA file"
 )]
-pub struct BadEndpoint(String);
+pub struct ParseEndpointError(String);
 
 impl Endpoint {
     /// Returns the full URL to which export requests are sent.
@@ -50,10 +50,10 @@ impl fmt::Display for Endpoint {
 }
 
 impl FromStr for Endpoint {
-    type Err = BadEndpoint;
+    type Err = ParseEndpointError;
 
-    fn from_str(text: &str) -> Result<Self, BadEndpoint> {
-        let bad = || BadEndpoint(text.chars().take(LEN_MAX).collect());
+    fn from_str(text: &str) -> Result<Self, ParseEndpointError> {
+        let bad = || ParseEndpointError(text.chars().take(LEN_MAX).collect());
         if text.len() > LEN_MAX {
             return Err(bad());
         }
@@ -82,22 +82,22 @@ impl FromStr for Endpoint {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Collector {
     endpoint: Endpoint,
-    authority: Option<PathBuf>,
+    ca_file: Option<PathBuf>,
 }
 
 /// The collector's URL scheme and CA file setting do not match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub enum BadCollector {
+pub enum CollectorConfigError {
     /// The URL uses `https`, but no CA file is given.
     #[error(
         "the address begins with https, but no CA file is given; name the file with the CA of the collector"
     )]
-    NoAuthority,
+    MissingCaFile,
     /// A CA file is given, but the URL uses plain `http`.
     #[error(
         "a CA file is only used with an address that begins with https; remove the file, or use https"
     )]
-    Plain,
+    UnexpectedCaFile,
 }
 
 impl Collector {
@@ -105,14 +105,11 @@ impl Collector {
     ///
     /// # Errors
     /// Fails if an `https` endpoint has no CA file, or an `http` endpoint has one.
-    pub fn new(endpoint: Endpoint, authority: Option<PathBuf>) -> Result<Self, BadCollector> {
-        match (endpoint.is_encrypted(), &authority) {
-            (true, None) => Err(BadCollector::NoAuthority),
-            (false, Some(_)) => Err(BadCollector::Plain),
-            _ => Ok(Self {
-                endpoint,
-                authority,
-            }),
+    pub fn new(endpoint: Endpoint, ca_file: Option<PathBuf>) -> Result<Self, CollectorConfigError> {
+        match (endpoint.is_encrypted(), &ca_file) {
+            (true, None) => Err(CollectorConfigError::MissingCaFile),
+            (false, Some(_)) => Err(CollectorConfigError::UnexpectedCaFile),
+            _ => Ok(Self { endpoint, ca_file }),
         }
     }
 
@@ -124,8 +121,8 @@ impl Collector {
 
     /// Returns the PEM file of the CAs that may sign the collector's certificate.
     #[must_use]
-    pub fn authority(&self) -> Option<&PathBuf> {
-        self.authority.as_ref()
+    pub fn ca_file(&self) -> Option<&PathBuf> {
+        self.ca_file.as_ref()
     }
 }
 
@@ -172,8 +169,14 @@ mod tests {
             Collector::new(endpoint.clone(), file.clone()).map(drop)
         };
         assert_eq!(new(&plain, &None), Ok(()));
-        assert_eq!(new(&plain, &file), Err(BadCollector::Plain));
-        assert_eq!(new(&encrypted, &None), Err(BadCollector::NoAuthority));
+        assert_eq!(
+            new(&plain, &file),
+            Err(CollectorConfigError::UnexpectedCaFile)
+        );
+        assert_eq!(
+            new(&encrypted, &None),
+            Err(CollectorConfigError::MissingCaFile)
+        );
         assert_eq!(new(&encrypted, &file), Ok(()));
     }
 }

@@ -24,17 +24,17 @@ use tokio::runtime::Handle;
 use tracing::{info, warn};
 
 /// Timeout for one request to the collector.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum size of a response body from the collector, in bytes.
-const ANSWER_MAX: usize = 64 * 1024;
+const RESPONSE_LEN_MAX: usize = 64 * 1024;
 
 /// The HTTP client for the trace collector could not be set up.
 #[derive(Debug, Error)]
 pub enum ConnectorError {
     /// The CA file could not be read or contains no valid certificate.
     #[error("{file}: {why}; it must contain certificates in PEM")]
-    Authority {
+    CaFile {
         /// Path of the CA file.
         file: String,
         /// The reason why the CA file could not be loaded.
@@ -45,12 +45,12 @@ pub enum ConnectorError {
     Tls(#[from] rustls::Error),
 }
 
-type Way = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
+type HyperClient = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
 /// An HTTP client that can be called from any thread and runs its requests on the process's Tokio runtime. Logs once
 /// when the collector starts failing and once when it recovers.
 pub(super) struct Sender {
-    way: Way,
+    client: HyperClient,
     runtime: Handle,
     failing: AtomicBool,
 }
@@ -66,8 +66,8 @@ impl Sender {
     ///
     /// # Errors
     /// Fails if the CA file cannot be read.
-    pub(super) fn new(authority: Option<&Path>, runtime: Handle) -> Result<Self, ConnectorError> {
-        let roots = authority.map_or_else(|| Ok(RootCertStore::empty()), read)?;
+    pub(super) fn new(ca_file: Option<&Path>, runtime: Handle) -> Result<Self, ConnectorError> {
+        let roots = ca_file.map_or_else(|| Ok(RootCertStore::empty()), read_ca_file)?;
         let tls = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
@@ -78,13 +78,13 @@ impl Sender {
             .enable_http1()
             .build();
         Ok(Self {
-            way: Client::builder(TokioExecutor::new()).build(connector),
+            client: Client::builder(TokioExecutor::new()).build(connector),
             runtime,
             failing: AtomicBool::new(false),
         })
     }
 
-    fn note(&self, failure: Option<String>) {
+    fn log_status_change(&self, failure: Option<String>) {
         let failed = self.failing.swap(failure.is_some(), Ordering::Relaxed);
         match failure {
             Some(why) if !failed => warn!("cannot send traces to the collector: {why}"),
@@ -94,8 +94,8 @@ impl Sender {
     }
 }
 
-fn read(file: &Path) -> Result<RootCertStore, ConnectorError> {
-    let bad = |why: String| ConnectorError::Authority {
+fn read_ca_file(file: &Path) -> Result<RootCertStore, ConnectorError> {
+    let bad = |why: String| ConnectorError::CaFile {
         file: file.display().to_string(),
         why,
     };
@@ -111,15 +111,15 @@ fn read(file: &Path) -> Result<RootCertStore, ConnectorError> {
     Ok(roots)
 }
 
-async fn send(way: Way, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-    let response = way.request(request.map(Full::new)).await?;
+async fn send(client: HyperClient, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
+    let response = client.request(request.map(Full::new)).await?;
     let (head, body) = response.into_parts();
-    let body = Limited::new(body, ANSWER_MAX).collect().await?;
+    let body = Limited::new(body, RESPONSE_LEN_MAX).collect().await?;
     Ok(Response::from_parts(head, body.to_bytes()))
 }
 
 /// Formats an error with its whole source chain, because the outermost error alone has little detail.
-fn whole(error: &HttpError) -> String {
+fn error_chain(error: &HttpError) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(inner) = source {
@@ -133,19 +133,19 @@ fn whole(error: &HttpError) -> String {
 impl HttpClient for Sender {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         // The batch exporter calls this from a thread without a Tokio runtime, so spawn the request on `self.runtime`.
-        let way = self.way.clone();
-        let sent = self
-            .runtime
-            .spawn(async move { tokio::time::timeout(PATIENCE, send(way, request)).await });
+        let client = self.client.clone();
+        let sent = self.runtime.spawn(async move {
+            tokio::time::timeout(REQUEST_TIMEOUT, send(client, request)).await
+        });
         let answer: Result<Response<Bytes>, HttpError> = match sent.await {
             Ok(Ok(answer)) => answer,
-            Ok(Err(_)) => Err(format!("no answer within {} s", PATIENCE.as_secs()).into()),
+            Ok(Err(_)) => Err(format!("no answer within {} s", REQUEST_TIMEOUT.as_secs()).into()),
             Err(e) => Err(e.into()),
         };
-        self.note(match &answer {
+        self.log_status_change(match &answer {
             Ok(answer) if answer.status().is_success() => None,
             Ok(answer) => Some(format!("it answered {}", answer.status())),
-            Err(e) => Some(whole(e)),
+            Err(e) => Some(error_chain(e)),
         });
         answer
     }

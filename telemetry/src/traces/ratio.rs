@@ -21,7 +21,7 @@ impl Eq for Ratio {}
 #[error(
     "{0:?} is not a ratio; write a number from 0 to 1, for example 0.01 to trace one request in a hundred"
 )]
-pub struct BadRatio(String);
+pub struct ParseRatioError(String);
 
 impl Ratio {
     /// Trace every operation.
@@ -38,13 +38,13 @@ impl fmt::Display for Ratio {
 }
 
 impl FromStr for Ratio {
-    type Err = BadRatio;
+    type Err = ParseRatioError;
 
-    fn from_str(text: &str) -> Result<Self, BadRatio> {
+    fn from_str(text: &str) -> Result<Self, ParseRatioError> {
         let part: Option<f64> = text.parse().ok();
         part.filter(|part| (0.0..=1.0).contains(part))
             .map(Self)
-            .ok_or_else(|| BadRatio(text.chars().take(64).collect()))
+            .ok_or_else(|| ParseRatioError(text.chars().take(64).collect()))
     }
 }
 
@@ -52,8 +52,8 @@ impl FromStr for Ratio {
 #[derive(Debug)]
 pub struct Sampler {
     /// An operation is sampled if the next sequence value is below this threshold. `None` samples every operation.
-    below: Option<u64>,
-    at: AtomicU64,
+    threshold: Option<u64>,
+    sequence: AtomicU64,
 }
 
 impl Sampler {
@@ -68,15 +68,15 @@ impl Sampler {
         )]
         let below = (ratio.0 < 1.0).then_some((ratio.0 * u64::MAX as f64) as u64);
         Self {
-            below,
-            at: AtomicU64::new(0),
+            threshold: below,
+            sequence: AtomicU64::new(0),
         }
     }
 
     /// Advances the sampler and returns whether the next operation should be traced.
-    pub fn chooses(&self) -> bool {
-        self.below
-            .is_none_or(|below| self.at.fetch_add(STRIDE, Ordering::Relaxed) < below)
+    pub fn should_sample(&self) -> bool {
+        self.threshold
+            .is_none_or(|below| self.sequence.fetch_add(STRIDE, Ordering::Relaxed) < below)
     }
 }
 
@@ -86,7 +86,7 @@ mod tests {
 
     fn chosen(ratio: &str, of: usize) -> usize {
         let sampler = Sampler::new(ratio.parse().unwrap());
-        (0..of).filter(|_| sampler.chooses()).count()
+        (0..of).filter(|_| sampler.should_sample()).count()
     }
 
     #[test]
@@ -104,7 +104,7 @@ mod tests {
         let sampler = Sampler::new("0.1".parse().unwrap());
         let mut counts = [0_usize; 2];
         for turn in 0..20_000 {
-            if sampler.chooses() {
+            if sampler.should_sample() {
                 counts[turn % 2] += 1;
             }
         }

@@ -28,7 +28,7 @@ async fn spans_come_to_the_collector_with_what_is_true_of_the_program() {
     let taker = TestCollector::start().await.unwrap();
     let traces = start(&collector(&format!("http://{}", taker.address()), None));
     traces.tracer().start("getData").end();
-    traces.end().await;
+    traces.shutdown().await;
     let spans = taker.spans();
     let [span] = spans.as_slice() else {
         panic!("one span: {spans:?}");
@@ -49,8 +49,8 @@ async fn a_collector_that_refuses_and_is_back_takes_what_comes_then() {
     assert!(flushed.await.unwrap().is_err());
     taker.refuse(false);
     traces.tracer().start("second").end();
-    let come = async { taker.until(SOON, |spans| !spans.is_empty()).await };
-    let (spans, ()) = tokio::join!(come, traces.end());
+    let come = async { taker.wait_until(SOON, |spans| !spans.is_empty()).await };
+    let (spans, ()) = tokio::join!(come, traces.shutdown());
     assert_eq!(spans.unwrap()[0].name, "second");
 }
 
@@ -65,9 +65,9 @@ async fn the_end_does_not_wait_for_a_collector_that_is_not_there() {
         let traces = start(&collector(&format!("http://{to}"), None));
         traces.tracer().start("lost").end();
         let began = std::time::Instant::now();
-        traces.end().await;
+        traces.shutdown().await;
         let took = began.elapsed();
-        assert!(took < LAST_WORDS * 3, "{to}: {took:?}");
+        assert!(took < SHUTDOWN_TIMEOUT * 3, "{to}: {took:?}");
     }
 }
 
@@ -102,14 +102,14 @@ async fn an_encrypted_collector_must_prove_who_it_is() {
     let to = format!("https://{}", taker.address());
     let traces = start(&collector(&to, Some(file.path().to_owned())));
     traces.tracer().start("for its eyes only").end();
-    traces.end().await;
+    traces.shutdown().await;
     assert_eq!(taker.spans().len(), 1);
 
     let (file, taker) = encrypted("another.example.com").await;
     let to = format!("https://{}", taker.address());
     let traces = start(&collector(&to, Some(file.path().to_owned())));
     traces.tracer().start("for nobody else").end();
-    traces.end().await;
+    traces.shutdown().await;
     assert_eq!(taker.spans(), []);
 }
 

@@ -19,7 +19,7 @@ const SUMMARY: &str = "SUMMARY.md";
 ///
 /// # Errors
 /// Fails if mdBook fails, a page is missing from `SUMMARY.md`, or a link or image is broken.
-pub fn build(source: &Path, out: &Path) -> Result<Built> {
+pub fn build(source: &Path, out: &Path) -> Result<BookStats> {
     // mdBook deletes the contents of `out`, so refuse a directory that holds anything but a book.
     let is_free =
         out.join("index.html").is_file() || !out.exists() || out.read_dir()?.next().is_none();
@@ -41,7 +41,7 @@ pub fn build(source: &Path, out: &Path) -> Result<Built> {
     mdbook.arg("build").arg(source).arg("--dest-dir");
     shell::run(mdbook.arg(std::path::absolute(out)?)).context("cannot build the book")?;
     let links = links::check(out, "**/*.html")?;
-    Ok(Built {
+    Ok(BookStats {
         pages: pages.len(),
         links,
     })
@@ -49,7 +49,7 @@ pub fn build(source: &Path, out: &Path) -> Result<Built> {
 
 /// Statistics of a book build.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Built {
+pub struct BookStats {
     /// Number of pages in the book.
     pub pages: usize,
     /// Number of links and images that were checked.

@@ -79,10 +79,10 @@ struct Cargo {
 }
 
 /// Options of `quorate cli` that take a value.
-const OPTIONS_OF_CLI: [&str; 5] = ["server", "timeout", "tls-ca", "tls-cert", "tls-key"];
+const CLI_VALUE_OPTIONS: [&str; 5] = ["server", "timeout", "tls-ca", "tls-cert", "tls-key"];
 
 /// The Cargo subcommands whose arguments are checked.
-const JOBS: [&str; 4] = ["build", "install", "run", "test"];
+const CARGO_SUBCOMMANDS: [&str; 4] = ["build", "install", "run", "test"];
 
 /// The relevant part of the output of `cargo metadata`.
 #[derive(Debug, Deserialize)]
@@ -106,12 +106,12 @@ struct Target {
 
 /// Validates documented commands against the workspace's binaries, packages and recipes.
 #[derive(Debug)]
-pub struct Commands {
+pub struct CommandChecker {
     programs: Programs,
     packages: Vec<Package>,
 }
 
-impl Commands {
+impl CommandChecker {
     /// Creates a checker, loading the workspace's packages from `cargo metadata`.
     ///
     /// # Errors
@@ -158,18 +158,18 @@ impl Commands {
         match (program.as_str(), name, rest) {
             ("./run", _, _) => self.recipe(rest)?,
             ("cargo", _, _) => self.cargo(words)?,
-            (_, Some("quorate-e2e"), _) => help(&self.programs.harness, rest)?,
-            (_, Some("quorate-bench"), _) => help(&self.programs.bench, rest)?,
-            (_, Some("xtask"), _) => help(&self.programs.xtask, rest)?,
+            (_, Some("quorate-e2e"), _) => check_with_help(&self.programs.harness, rest)?,
+            (_, Some("quorate-bench"), _) => check_with_help(&self.programs.bench, rest)?,
+            (_, Some("xtask"), _) => check_with_help(&self.programs.xtask, rest)?,
             // Check the recipe inside a command substitution, as in `eval "$(./run env)"`.
             ("eval", _, [inner]) if inner.starts_with("$(./run ") => {
                 self.check(inner.trim_start_matches("$(").trim_end_matches(')'))?;
             }
             ("quorate", _, [job, rest @ ..]) if job == "cli" => cli(&self.programs.server, rest)?,
-            ("quorate", _, _) => help(&self.programs.server, rest)?,
-            ("quorate-operator", _, _) => help(&self.programs.operator, rest)?,
+            ("quorate", _, _) => check_with_help(&self.programs.server, rest)?,
+            ("quorate-operator", _, _) => check_with_help(&self.programs.operator, rest)?,
             ("kubectl", _, [plugin, rest @ ..]) if plugin == "quorate" => {
-                help(&self.programs.plugin, rest)?;
+                check_with_help(&self.programs.plugin, rest)?;
             }
             _ => return Ok(false),
         }
@@ -193,7 +193,10 @@ impl Commands {
     }
 
     fn cargo(&self, words: &[String]) -> Result<()> {
-        if !words.get(1).is_some_and(|job| JOBS.contains(&job.as_str())) {
+        if !words
+            .get(1)
+            .is_some_and(|job| CARGO_SUBCOMMANDS.contains(&job.as_str()))
+        {
             return Ok(());
         }
         let cargo = Cargo::try_parse_from(words)?;
@@ -215,8 +218,10 @@ impl Commands {
             let package = self.package(name)?;
             package.check(&cargo)?;
             match (cargo.job.as_str(), name.as_str()) {
-                ("run", "quorate-server") => help(&self.programs.server, &cargo.words)?,
-                ("run", "quorate-operator") => help(&self.programs.operator, &cargo.words)?,
+                ("run", "quorate-server") => check_with_help(&self.programs.server, &cargo.words)?,
+                ("run", "quorate-operator") => {
+                    check_with_help(&self.programs.operator, &cargo.words)?
+                }
                 _ => {}
             }
         }
@@ -284,7 +289,7 @@ fn has_test(directory: &Path, word: &str) -> Result<bool> {
 }
 
 /// Checks that `program` accepts the arguments, by appending `--help` and expecting a usage message.
-fn help(program: &Path, words: &[String]) -> Result<()> {
+fn check_with_help(program: &Path, words: &[String]) -> Result<()> {
     let mut command = Command::new(program);
     let own = words.iter().take_while(|word| *word != "--");
     match shell::run(command.args(own).arg("--help")) {
@@ -307,11 +312,11 @@ fn cli(server: &Path, words: &[String]) -> Result<()> {
             break;
         }
         options.push(word.clone());
-        if OPTIONS_OF_CLI.contains(&word.trim_start_matches('-')) {
+        if CLI_VALUE_OPTIONS.contains(&word.trim_start_matches('-')) {
             options.extend(left.next().cloned());
         }
     }
-    help(server, &options)
+    check_with_help(server, &options)
 }
 
 /// Splits a code block into command lines, joining backslash continuations and dropping blank lines and comments.

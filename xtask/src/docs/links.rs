@@ -14,11 +14,11 @@ use quorate_e2e::tools::conda;
 struct Report {
     successful: usize,
     /// Broken links, keyed by the page that contains them.
-    error_map: BTreeMap<String, Vec<Dead>>,
+    error_map: BTreeMap<String, Vec<BrokenLink>>,
 }
 
 #[derive(Deserialize)]
-struct Dead {
+struct BrokenLink {
     url: String,
 }
 

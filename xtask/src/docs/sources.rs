@@ -11,10 +11,10 @@ use syn::visit::{self, Visit};
 use syn::{Attribute, Expr, ExprLit, Lit, LitStr, Meta};
 
 /// Derive macros that expose doc comments to users.
-const SHOWING: [&str; 5] = ["Args", "JsonSchema", "Parser", "Subcommand", "ValueEnum"];
+const USER_FACING_DERIVES: [&str; 5] = ["Args", "JsonSchema", "Parser", "Subcommand", "ValueEnum"];
 
 /// Attributes whose string arguments are never shown to users.
-const FOR_READERS: [&str; 4] = ["allow", "cfg", "cfg_attr", "expect"];
+const INTERNAL_ATTRIBUTES: [&str; 4] = ["allow", "cfg", "cfg_attr", "expect"];
 
 /// A user-visible string found in a source file.
 #[derive(Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct Text {
 ///
 /// # Errors
 /// Fails if a file cannot be read or parsed.
-pub fn of_crate(directory: &Path) -> Result<Vec<(PathBuf, Vec<Text>)>> {
+pub fn crate_texts(directory: &Path) -> Result<Vec<(PathBuf, Vec<Text>)>> {
     let source = directory.join("src");
     let mut left: Vec<(PathBuf, PathBuf)> = ["lib.rs", "main.rs"]
         .iter()
@@ -43,7 +43,7 @@ pub fn of_crate(directory: &Path) -> Result<Vec<(PathBuf, Vec<Text>)>> {
         }
         let text =
             fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
-        let Strings { texts, modules, .. } =
+        let StringCollector { texts, modules, .. } =
             read(&text).with_context(|| format!("cannot parse {}", file.display()))?;
         for module in modules {
             let inside = children.join(module);
@@ -62,29 +62,29 @@ pub fn texts(source: &str) -> Result<Vec<Text>> {
     Ok(read(source)?.texts)
 }
 
-fn read(source: &str) -> Result<Strings> {
-    let mut strings = Strings::default();
+fn read(source: &str) -> Result<StringCollector> {
+    let mut strings = StringCollector::default();
     strings.visit_file(&syn::parse_file(source)?);
     Ok(strings)
 }
 
 /// A syntax tree visitor that collects the user-visible strings and the submodules of one file.
 #[derive(Default)]
-struct Strings {
+struct StringCollector {
     texts: Vec<Text>,
     /// Submodules declared as `mod name;`, as paths relative to this module's directory.
     modules: Vec<PathBuf>,
     /// Path of the inline modules that enclose the item being visited.
-    around: PathBuf,
+    module_path: PathBuf,
     /// Whether the type being visited exposes its doc comments to users.
     shows_docs: bool,
 }
 
-fn names(attribute: &Attribute, wanted: &[&str]) -> bool {
+fn is_named(attribute: &Attribute, wanted: &[&str]) -> bool {
     wanted.iter().any(|name| attribute.path().is_ident(name))
 }
 
-fn has(attribute: &Attribute, idents: &[&str]) -> bool {
+fn has_argument(attribute: &Attribute, idents: &[&str]) -> bool {
     let Meta::List(list) = &attribute.meta else {
         return false;
     };
@@ -96,16 +96,16 @@ fn has(attribute: &Attribute, idents: &[&str]) -> bool {
 fn is_test(attributes: &[Attribute]) -> bool {
     attributes
         .iter()
-        .any(|attribute| names(attribute, &["cfg"]) && has(attribute, &["test"]))
+        .any(|attribute| is_named(attribute, &["cfg"]) && has_argument(attribute, &["test"]))
 }
 
 fn shows_docs(attributes: &[Attribute]) -> bool {
-    attributes
-        .iter()
-        .any(|attribute| names(attribute, &["derive"]) && has(attribute, &SHOWING))
+    attributes.iter().any(|attribute| {
+        is_named(attribute, &["derive"]) && has_argument(attribute, &USER_FACING_DERIVES)
+    })
 }
 
-impl Strings {
+impl StringCollector {
     /// Collects the string literals in a macro's tokens, skipping doc comments, which users do not see.
     fn tokens(&mut self, tokens: TokenStream) {
         let mut is_doc = false;
@@ -149,14 +149,14 @@ impl Strings {
         }
     }
 
-    fn of_type(&mut self, attributes: &[Attribute], visit: impl FnOnce(&mut Self)) {
+    fn within_type(&mut self, attributes: &[Attribute], visit: impl FnOnce(&mut Self)) {
         let around = std::mem::replace(&mut self.shows_docs, shows_docs(attributes));
         visit(self);
         self.shows_docs = around;
     }
 }
 
-impl<'ast> Visit<'ast> for Strings {
+impl<'ast> Visit<'ast> for StringCollector {
     fn visit_lit_str(&mut self, text: &'ast LitStr) {
         self.texts.push(Text {
             line: text.span().start().line,
@@ -169,12 +169,12 @@ impl<'ast> Visit<'ast> for Strings {
     }
 
     fn visit_attribute(&mut self, attribute: &'ast Attribute) {
-        if names(attribute, &["doc"]) {
+        if is_named(attribute, &["doc"]) {
             if self.shows_docs {
                 self.doc(attribute);
             }
         } else if let Meta::List(list) = &attribute.meta
-            && !names(attribute, &FOR_READERS)
+            && !is_named(attribute, &INTERNAL_ATTRIBUTES)
         {
             self.tokens(list.tokens.clone());
         }
@@ -186,12 +186,12 @@ impl<'ast> Visit<'ast> for Strings {
         }
         let name = module.ident.to_string();
         if module.content.is_none() {
-            self.modules.push(self.around.join(name));
+            self.modules.push(self.module_path.join(name));
             return;
         }
-        self.around.push(name);
+        self.module_path.push(name);
         visit::visit_item_mod(self, module);
-        self.around.pop();
+        self.module_path.pop();
     }
 
     fn visit_item_fn(&mut self, function: &'ast syn::ItemFn) {
@@ -207,12 +207,12 @@ impl<'ast> Visit<'ast> for Strings {
     }
 
     fn visit_item_struct(&mut self, item: &'ast syn::ItemStruct) {
-        self.of_type(&item.attrs, |strings| {
+        self.within_type(&item.attrs, |strings| {
             visit::visit_item_struct(strings, item);
         });
     }
 
     fn visit_item_enum(&mut self, item: &'ast syn::ItemEnum) {
-        self.of_type(&item.attrs, |strings| visit::visit_item_enum(strings, item));
+        self.within_type(&item.attrs, |strings| visit::visit_item_enum(strings, item));
     }
 }

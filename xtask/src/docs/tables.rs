@@ -10,7 +10,7 @@ pub struct Cell {
     /// The cell's inline code spans.
     pub code: Vec<String>,
     /// The cell's text without its code spans.
-    pub beside: String,
+    pub prose: String,
 }
 
 /// Returns the body rows of the first table in a Markdown fragment.
@@ -30,7 +30,7 @@ pub fn rows(part: &str) -> Vec<Vec<Cell>> {
                 cell.code.push(word.to_string());
             } else if let Event::Text(words) = &event {
                 cell.text.push_str(words);
-                cell.beside.push_str(words);
+                cell.prose.push_str(words);
             }
         }
     }

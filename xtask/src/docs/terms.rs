@@ -33,7 +33,7 @@ const TEXTS: [&str; 10] = [
 ];
 
 /// Extensions of the files that are checked for banned phrases.
-const ENDINGS: [&str; 7] = ["html", "js", "json", "md", "tpl", "txt", "yaml"];
+const EXTENSIONS: [&str; 7] = ["html", "js", "json", "md", "tpl", "txt", "yaml"];
 
 /// Regex for the gap between two words of a phrase. Also matches a line break with a comment marker or a string
 /// continuation.
@@ -148,7 +148,7 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
         fs::read_to_string(root.join(PAGE)).with_context(|| format!("cannot read {PAGE}"))?;
     let phrases = phrases(&page)?;
     let mut found = Vec::new();
-    let mut tell = |file: &Path, findings: Vec<Finding>| {
+    let mut report = |file: &Path, findings: Vec<Finding>| {
         let file = file.strip_prefix(root).unwrap_or(file).display();
         found.extend(findings.iter().map(|finding| format!("{file}:{finding}")));
     };
@@ -163,26 +163,26 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
                     "\n".repeat(terms.matches('\n').count())
                 );
             }
-            tell(&file, find(&phrases, &text));
+            report(&file, find(&phrases, &text));
         }
     }
     for directory in crates(root)? {
-        for (file, texts) in sources::of_crate(&directory)? {
-            tell(&file, find_in_strings(&phrases, &texts));
+        for (file, texts) in sources::crate_texts(&directory)? {
+            report(&file, find_in_strings(&phrases, &texts));
         }
     }
     Ok(found)
 }
 
 /// Lists the text files under a directory recursively, in sorted order. If `path` is a file, returns only that file.
-fn files(place: &Path) -> Result<Vec<PathBuf>> {
-    if !place.is_dir() {
-        return Ok(vec![place.to_owned()]);
+fn files(path: &Path) -> Result<Vec<PathBuf>> {
+    if !path.is_dir() {
+        return Ok(vec![path.to_owned()]);
     }
     let mut found = Vec::new();
-    for entry in entries(place)? {
+    for entry in entries(path)? {
         let ending = entry.extension().and_then(|ending| ending.to_str());
-        if entry.is_dir() || ending.is_some_and(|ending| ENDINGS.contains(&ending)) {
+        if entry.is_dir() || ending.is_some_and(|ending| EXTENSIONS.contains(&ending)) {
             found.extend(files(&entry)?);
         }
     }

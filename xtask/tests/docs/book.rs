@@ -13,7 +13,7 @@ fn book_is_complete_and_its_links_lead_somewhere() {
 }
 
 /// Builds a book of two pages, of which the first is in the table of contents.
-fn small(first: &str, contents: &str) -> anyhow::Result<book::Built> {
+fn small(first: &str, contents: &str) -> anyhow::Result<book::BookStats> {
     let (source, out) = (tempfile::tempdir()?, tempfile::tempdir()?);
     let write = |name: &str, text: &str| fs::write(source.path().join(name), text);
     write(

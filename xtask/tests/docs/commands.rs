@@ -1,15 +1,15 @@
 //! Checks the commands in the documentation: each is either executed or validated against the programs of this
 //! checkout.
 
-use quorate_e2e::docs::blocks::{self, Block, Place, Treatment};
-use quorate_e2e::docs::place::Workplace;
+use quorate_e2e::docs::blocks::{self, Block, RunEnvironment, Treatment};
+use quorate_e2e::docs::runner::BlockRunner;
 use quorate_e2e::progress::Progress;
 use quorate_e2e::tools::clients;
-use xtask::docs::commands::{Commands, Programs};
+use xtask::docs::commands::{CommandChecker, Programs};
 
 use crate::built;
 
-fn commands() -> anyhow::Result<Commands> {
+fn commands() -> anyhow::Result<CommandChecker> {
     let xtask = std::path::Path::new(env!("CARGO_BIN_EXE_xtask"));
     let programs = Programs {
         harness: xtask.with_file_name("quorate-e2e"),
@@ -19,7 +19,7 @@ fn commands() -> anyhow::Result<Commands> {
         operator: built("QUORATE_OPERATOR_BIN"),
         plugin: built("QUORATE_PLUGIN_BIN"),
     };
-    Commands::new(programs)
+    CommandChecker::new(programs)
 }
 
 /// The programs of others may stand in blocks that are run, and nowhere else.
@@ -76,7 +76,7 @@ fn commands_for_a_checkout_work_there() {
         matches!(
             block.treatment,
             Treatment::Run {
-                place: Place::Here,
+                place: RunEnvironment::Here,
                 ..
             }
         )
@@ -84,7 +84,7 @@ fn commands_for_a_checkout_work_there() {
     let blocks: Vec<_> = blocks::all().unwrap().into_iter().filter(here).collect();
     assert!(!blocks.is_empty());
     let helm = clients::helm(&Progress::default()).unwrap();
-    let place = Workplace::new(&[("helm", &helm)]).unwrap();
+    let place = BlockRunner::new(&[("helm", &helm)]).unwrap();
     for block in blocks {
         place.run(&block, &[]).unwrap();
     }
@@ -93,13 +93,13 @@ fn commands_for_a_checkout_work_there() {
 /// A block that fails, or does not print what it is stopped for, is an error.
 #[test]
 fn blocks_that_do_not_work_are_errors() {
-    let place = Workplace::new(&[]).unwrap();
+    let place = BlockRunner::new(&[]).unwrap();
     let block = |text: &str, until: Option<&str>| Block {
         page: "a.md".into(),
         line: 1,
         text: text.to_owned(),
         treatment: Treatment::Run {
-            place: Place::Here,
+            place: RunEnvironment::Here,
             until: until.map(str::to_owned),
         },
     };

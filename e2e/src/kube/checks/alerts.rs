@@ -11,10 +11,10 @@ pub(super) mod dashboards;
 pub(super) mod disk;
 /// The alerts for members that lag because of a slow network.
 pub(super) mod lag;
+/// Planned maintenance, which must not fire any alert.
+pub(super) mod maintenance;
 /// The alert for an absent operator.
 pub(super) mod operator;
-/// Planned maintenance, which must not fire any alert.
-pub(super) mod quiet;
 /// The alert for a failing backup object store.
 pub(super) mod store;
 /// The alerts for a partitioned zone.
@@ -29,7 +29,7 @@ use serde_json::Value;
 use super::clients::equal_digests;
 use super::faults::check_all_there;
 use super::restarts::is_ready;
-use super::{Bench, READY_LIMIT};
+use super::{CheckContext, READY_LIMIT};
 use crate::cluster::{self, Node};
 use crate::kube::OPERATOR_NAMESPACE;
 use crate::kube::load::Load;
@@ -49,21 +49,21 @@ const LOOK_PAUSE: Duration = Duration::from_secs(2);
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// A Prometheus that monitors the ensemble under test.
-struct Watch<'a> {
-    bench: &'a Bench<'a>,
+struct AlertMonitor<'a> {
+    bench: &'a CheckContext<'a>,
     prometheus: Prometheus,
     began: Instant,
 }
 
 /// The name, severity and labels of an alert that a check expects.
 #[derive(Debug)]
-struct Expected {
+struct ExpectedAlert {
     name: &'static str,
     severity: &'static str,
     labels: BTreeMap<String, String>,
 }
 
-impl Expected {
+impl ExpectedAlert {
     /// One about the cluster as a whole.
     fn of_all(name: &'static str, severity: &'static str) -> Self {
         Self {
@@ -88,9 +88,9 @@ impl Expected {
     }
 }
 
-impl<'a> Watch<'a> {
+impl<'a> AlertMonitor<'a> {
     /// Starts a Prometheus, and waits until it has seen every server and an operator that works.
-    fn start(bench: &'a Bench<'a>) -> Result<Self> {
+    fn start(bench: &'a CheckContext<'a>) -> Result<Self> {
         let prometheus = Prometheus::start(bench.progress, bench.zke.kubectl)?;
         let watch = Self {
             bench,
@@ -129,13 +129,13 @@ impl<'a> Watch<'a> {
         name: &'static str,
         severity: &'static str,
         labels: &[(&str, &str)],
-    ) -> Expected {
+    ) -> ExpectedAlert {
         let of = [
             ("namespace", self.bench.zke.namespace),
             ("ensemble", self.bench.zke.name),
         ];
         let labels = of.iter().chain(labels);
-        Expected {
+        ExpectedAlert {
             name,
             severity,
             labels: labels
@@ -145,18 +145,23 @@ impl<'a> Watch<'a> {
     }
 
     /// Waits until an alert fires that has been due for `wait` since `from`; how long that took.
-    fn fires(&self, expected: &Expected, from: Instant, wait: Duration) -> Result<Duration> {
+    fn fires(&self, expected: &ExpectedAlert, from: Instant, wait: Duration) -> Result<Duration> {
         self.until(expected, from, wait, true)
     }
 
     /// Waits until it fires no more, for so long as it looks back.
-    fn ends(&self, expected: &Expected, from: Instant, looks_back: Duration) -> Result<Duration> {
+    fn ends(
+        &self,
+        expected: &ExpectedAlert,
+        from: Instant,
+        looks_back: Duration,
+    ) -> Result<Duration> {
         self.until(expected, from, looks_back, false)
     }
 
     fn until(
         &self,
-        expected: &Expected,
+        expected: &ExpectedAlert,
         from: Instant,
         wait: Duration,
         fires: bool,
@@ -226,7 +231,7 @@ fn shown(alerts: &[Alert]) -> String {
 }
 
 /// Ends a load when the ensemble is as wished, and sees that nothing acknowledged is lost.
-fn nothing_lost(bench: &Bench<'_>, load: Load) -> Result<String> {
+fn nothing_lost(bench: &CheckContext<'_>, load: Load) -> Result<String> {
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     let acknowledged = load.finish()?;
     let digest = equal_digests(bench)?;
@@ -238,7 +243,7 @@ fn nothing_lost(bench: &Bench<'_>, load: Load) -> Result<String> {
 }
 
 /// The node of a pod.
-fn node(bench: &Bench<'_>, pod: &Value) -> Result<Node> {
+fn node(bench: &CheckContext<'_>, pod: &Value) -> Result<Node> {
     let name = pod.pointer("/spec/nodeName").and_then(Value::as_str);
     let nodes = bench.layout.nodes().into_iter();
     let mut of_pod = nodes.filter(|node| name == Some(&node.name));
@@ -247,7 +252,7 @@ fn node(bench: &Bench<'_>, pod: &Value) -> Result<Node> {
 
 /// Kills the server in a pod, and waits until its container runs and serves again. A pod that is deleted, even
 /// by force, has the time to transfer the leadership.
-fn kill_server(bench: &Bench<'_>, name: &str) -> Result<()> {
+fn kill_server(bench: &CheckContext<'_>, name: &str) -> Result<()> {
     let before = pod(bench, name)?;
     let id = |pod: &Value| -> Option<String> {
         let id = pod.pointer("/status/containerStatuses/0/containerID")?;
@@ -264,7 +269,7 @@ fn kill_server(bench: &Bench<'_>, name: &str) -> Result<()> {
 }
 
 /// The pod of this name.
-fn pod(bench: &Bench<'_>, name: &str) -> Result<Value> {
+fn pod(bench: &CheckContext<'_>, name: &str) -> Result<Value> {
     let pods = bench.zke.pods()?.into_iter();
     let mut named = pods.filter(|pod| pod_name(pod) == name);
     named.next().with_context(|| format!("no pod {name}"))

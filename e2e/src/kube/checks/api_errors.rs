@@ -7,9 +7,9 @@ use anyhow::{Result, ensure};
 
 use super::faults::delete_by_force;
 use super::operators::operator_pods;
-use super::{Bench, READY_LIMIT, wishes};
-use crate::cluster::bad_api::BadApi;
+use super::{CheckContext, READY_LIMIT, spec_changes};
 use crate::cluster::control_plane::restart_api_server;
+use crate::cluster::faulty_api::FaultyApiProxy;
 use crate::kube::OPERATOR_NAMESPACE;
 use crate::lab::random::Random;
 
@@ -20,10 +20,10 @@ const PAUSE_MAX_MS: usize = 6000;
 const DEALT_MIN: u64 = 3;
 
 /// The API server is killed in the middle of each wish.
-pub(super) fn api_server_is_restarted(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn api_server_is_restarted(bench: &CheckContext<'_>) -> Result<String> {
     let mut random = Random::new(1);
     let mut restarts = 0;
-    let figures = wishes::under_load(bench, "/restarted-api", || {
+    let figures = spec_changes::under_load(bench, "/restarted-api", || {
         let restart = || {
             let mut pause = || Duration::from_millis(random.below(PAUSE_MAX_MS) as u64);
             // The operator is in the middle of something then, each time of something else.
@@ -31,17 +31,17 @@ pub(super) fn api_server_is_restarted(bench: &Bench<'_>) -> Result<String> {
             restarts += 1;
             restart_api_server(bench.progress, bench.layout, pause())
         };
-        wishes::come_true(bench, restart, || Ok(()))
+        spec_changes::apply_all(bench, restart, || Ok(()))
     })?;
     Ok(format!("{restarts} restarts of the API server, {figures}"))
 }
 
 /// Between the operators and the API server stands a proxy that answers with errors.
-pub(super) fn api_server_returns_errors(bench: &Bench<'_>) -> Result<String> {
-    let bad = BadApi::start(bench.layout, 1)?;
+pub(super) fn api_server_returns_errors(bench: &CheckContext<'_>) -> Result<String> {
+    let bad = FaultyApiProxy::start(bench.layout, 1)?;
     reconnect_operators(bench)?;
-    let figures = wishes::under_load(bench, "/api-errors", || {
-        wishes::come_true(bench, || Ok(()), || Ok(()))
+    let figures = spec_changes::under_load(bench, "/api-errors", || {
+        spec_changes::apply_all(bench, || Ok(()), || Ok(()))
     })?;
     let dealt = bad.dealt().to_string();
     ensure!(
@@ -55,7 +55,7 @@ pub(super) fn api_server_returns_errors(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// Connections that are open stay what they are: operators begin anew.
-fn reconnect_operators(bench: &Bench<'_>) -> Result<()> {
+fn reconnect_operators(bench: &CheckContext<'_>) -> Result<()> {
     let kubectl = bench.zke.kubectl;
     delete_by_force(kubectl, OPERATOR_NAMESPACE, &operator_pods(kubectl)?)
 }

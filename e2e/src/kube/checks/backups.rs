@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use super::broken_pods::{Said, wait_said};
+use super::broken_pods::{ExpectedCondition, wait_said};
 use super::observers::role;
 use super::plugin::plugin;
-use super::refusals::set;
-use super::{Bench, CLIENT_PORT, READY_LIMIT, manifest};
+use super::validation::set;
+use super::{CLIENT_PORT, CheckContext, READY_LIMIT, manifest};
 use crate::kube::connect;
 use crate::kube::object_store::RefusingStore;
 use crate::kube::s3::{BUCKET, S3};
@@ -38,7 +38,10 @@ pub(super) const CLAIM: &str = "backups";
 const NODES: usize = 50;
 
 /// Provides a volume for backups while `work` runs.
-pub(super) fn with_volume<T>(bench: &Bench<'_>, work: impl FnOnce() -> Result<T>) -> Result<T> {
+pub(super) fn with_volume<T>(
+    bench: &CheckContext<'_>,
+    work: impl FnOnce() -> Result<T>,
+) -> Result<T> {
     let claim = json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
@@ -59,7 +62,7 @@ pub(super) fn on_volume(path: &str) -> Value {
 }
 
 /// Deletes an ensemble with all volumes and has it back, with one voter and with three.
-pub(super) fn ensembles_come_back(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn ensembles_come_back(bench: &CheckContext<'_>) -> Result<String> {
     with_volume(bench, || {
         let three = comes_back(bench, 3, &on_volume("of/three"))?;
         let one = comes_back(bench, 1, &on_volume("one"))?;
@@ -68,7 +71,7 @@ pub(super) fn ensembles_come_back(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// Wrong credentials of a backup and of a restore.
-pub(super) fn wrong_credentials_are_named(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn wrong_credentials_are_named(bench: &CheckContext<'_>) -> Result<String> {
     // The checks run on this node.
     let store = RefusingStore::start(bench.layout.node(1)?.address().parse()?)?;
     let place = in_bucket(bench, "wrong", &store.credentials())?;
@@ -78,7 +81,7 @@ pub(super) fn wrong_credentials_are_named(bench: &Bench<'_>) -> Result<String> {
     bench.zke.kubectl.apply(bench.zke.namespace, &backed_up)?;
     let backup = format!("{}-backup-0", bench.zke.name);
     let began = runs(bench, &backup, "/status/containerStatuses")?;
-    let said = Said {
+    let said = ExpectedCondition {
         kind: "BackupHealthy",
         reason: "BackupFailed",
         words: &["s3://backups/wrong"],
@@ -104,7 +107,7 @@ pub(super) fn wrong_credentials_are_named(bench: &Bench<'_>) -> Result<String> {
     begin(&restored, 1, &place)?;
     let first = format!("{}-voter-0", restored.name);
     let began = runs(bench, &first, "/status/initContainerStatuses")?;
-    let said = Said {
+    let said = ExpectedCondition {
         kind: "Degraded",
         reason: "RestoreFailed",
         words: &["wrong-voter-0", "container restore"],
@@ -115,12 +118,12 @@ pub(super) fn wrong_credentials_are_named(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// The spec of a backup in a folder of this store.
-pub(super) fn in_s3(bench: &Bench<'_>, folder: &str, store: &S3) -> Result<Value> {
+pub(super) fn in_s3(bench: &CheckContext<'_>, folder: &str, store: &S3) -> Result<Value> {
     in_bucket(bench, folder, &store.credentials())
 }
 
 /// Creates a Secret with the credentials, and returns the spec of a backup with it.
-fn in_bucket(bench: &Bench<'_>, folder: &str, credentials: &Value) -> Result<Value> {
+fn in_bucket(bench: &CheckContext<'_>, folder: &str, credentials: &Value) -> Result<Value> {
     let name = format!("{folder}-quorate-backup");
     let secret = json!({
         "apiVersion": "v1",
@@ -133,7 +136,7 @@ fn in_bucket(bench: &Bench<'_>, folder: &str, credentials: &Value) -> Result<Val
 }
 
 /// Waits until a container of a pod has been started, and gives the moment.
-fn runs(bench: &Bench<'_>, pod: &str, containers: &str) -> Result<Instant> {
+fn runs(bench: &CheckContext<'_>, pod: &str, containers: &str) -> Result<Instant> {
     wait_for(&format!("the containers of {pod}"), RUNS_LIMIT, || {
         let found = bench.zke.kubectl.get(bench.zke.namespace, &["pod", pod]);
         let found = found.map_err(|error| error.to_string())?;
@@ -151,7 +154,7 @@ fn runs(bench: &Bench<'_>, pod: &str, containers: &str) -> Result<Instant> {
 
 /// An ensemble with a backup in this place is lost, and a new one of the same name begins with it and
 /// continues it.
-pub(super) fn comes_back(bench: &Bench<'_>, voters: i32, place: &Value) -> Result<String> {
+pub(super) fn comes_back(bench: &CheckContext<'_>, voters: i32, place: &Value) -> Result<String> {
     let zke = Zke {
         name: "lost",
         ..bench.zke.clone()

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use super::recovered::lose;
-use super::refusals::set;
-use super::{Bench, READY_LIMIT, as_before, manifest};
+use super::data_recovery::lose;
+use super::validation::set;
+use super::{CheckContext, READY_LIMIT, as_before, manifest};
 use crate::kube::zke::{Zke, condition, pod_name, uid, uids};
 use crate::peers::wait_for;
 
@@ -26,20 +26,20 @@ const LOST_LIMIT: Duration = Duration::from_secs(180);
 const ZONE: &str = "topology.kubernetes.io/zone";
 
 /// An expected status condition: its type, its reason, and substrings of its message.
-pub(super) struct Said {
+pub(super) struct ExpectedCondition {
     pub(super) kind: &'static str,
     pub(super) reason: &'static str,
     pub(super) words: &'static [&'static str],
 }
 
 /// Breaks pods in five ways.
-pub(super) fn named_with_a_remedy(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn named_with_a_remedy(bench: &CheckContext<'_>) -> Result<String> {
     let mut reported = Vec::new();
     for (field, value, said) in [
         (
             "/spec/image",
             json!("registry.invalid/none:1"),
-            Said {
+            ExpectedCondition {
                 kind: "Degraded",
                 reason: "ImageNotPulled",
                 words: &["e2e-voter-", "Image", "voters.template.imagePullSecrets"],
@@ -48,7 +48,7 @@ pub(super) fn named_with_a_remedy(bench: &Bench<'_>) -> Result<String> {
         (
             "/spec/config",
             json!({ "tickTime": "soon" }),
-            Said {
+            ExpectedCondition {
                 kind: "Degraded",
                 reason: "VoterCrashing",
                 words: &["e2e-voter-", "tickTime", "revert the spec"],
@@ -57,7 +57,7 @@ pub(super) fn named_with_a_remedy(bench: &Bench<'_>) -> Result<String> {
         (
             "/spec/voters/template",
             json!({ "nodeSelector": { "nowhere": "true" } }),
-            Said {
+            ExpectedCondition {
                 kind: "Degraded",
                 reason: "NoNodeFits",
                 words: &["e2e-voter-", "nodes are available", "voters.template"],
@@ -80,7 +80,7 @@ pub(super) fn named_with_a_remedy(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// The moment from which a pod can be broken: the operator first waits until it is safe to restart one.
-fn new_pod_exists(bench: &Bench<'_>, before: &BTreeSet<String>) -> Result<Instant> {
+fn new_pod_exists(bench: &CheckContext<'_>, before: &BTreeSet<String>) -> Result<Instant> {
     wait_for("a new pod", SAID_LIMIT, || {
         let pods = bench.zke.pods().map_err(|error| error.to_string())?;
         let is_new = !uids(&pods).is_subset(before);
@@ -90,7 +90,7 @@ fn new_pod_exists(bench: &Bench<'_>, before: &BTreeSet<String>) -> Result<Instan
 
 /// A voter that follows and is never ready: it does not stay so when what made it so is taken back, and no other one
 /// is restarted.
-pub(super) fn never_ready_is_healed(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn never_ready_is_healed(bench: &CheckContext<'_>) -> Result<String> {
     let before = uids(&bench.zke.pods()?);
     let probe = "/spec/template/spec/containers/0/readinessProbe/httpGet/path";
     let nowhere = json!([{ "op": "replace", "path": probe, "value": "/nowhere" }]);
@@ -119,7 +119,7 @@ pub(super) fn never_ready_is_healed(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// A container that stands before the server's in the list ends again and again: the server is not taken for it.
-pub(super) fn container_before_the_server(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn container_before_the_server(bench: &CheckContext<'_>) -> Result<String> {
     let before = uids(&bench.zke.pods()?);
     let pods = bench.zke.pods()?;
     let image = pods
@@ -138,7 +138,7 @@ pub(super) fn container_before_the_server(bench: &Bench<'_>) -> Result<String> {
     let add = json!([{ "op": "add", "path": first, "value": beside }]);
     let began = Instant::now();
     let victim = break_one(bench, &add)?;
-    let said = Said {
+    let said = ExpectedCondition {
         kind: "Degraded",
         reason: "ContainerCrashing",
         words: &["container beside"],
@@ -151,7 +151,7 @@ pub(super) fn container_before_the_server(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// Two of three voters of an ensemble of its own lose their volumes at once.
-pub(super) fn lost_data_is_named(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn lost_data_is_named(bench: &CheckContext<'_>) -> Result<String> {
     let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
     let zke = Zke {
         name: "wiped",
@@ -169,7 +169,7 @@ pub(super) fn lost_data_is_named(bench: &Bench<'_>) -> Result<String> {
     let began = Instant::now();
     let lost = [0, 1].map(|number| format!("{}-voter-{number}", zke.name));
     lose(&zke, &lost)?;
-    let said = Said {
+    let said = ExpectedCondition {
         kind: "QuorumAvailable",
         reason: "QuorumDataLost",
         words: &[
@@ -185,14 +185,14 @@ pub(super) fn lost_data_is_named(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// A container that asks for a Secret that is not there.
-fn a_secret_is_missing(bench: &Bench<'_>) -> Result<String> {
+fn a_secret_is_missing(bench: &CheckContext<'_>) -> Result<String> {
     let before = uids(&bench.zke.pods()?);
     let field = "/spec/template/spec/containers/0/envFrom";
     let asks = json!([{ "secretRef": { "name": "nowhere" } }]);
     let add = json!([{ "op": "add", "path": field, "value": asks }]);
     let began = Instant::now();
     break_one(bench, &add)?;
-    let said = Said {
+    let said = ExpectedCondition {
         kind: "Degraded",
         reason: "ContainerNotCreated",
         words: &["e2e-voter-", "CreateContainerConfigError", "nowhere"],
@@ -205,10 +205,10 @@ fn a_secret_is_missing(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// A voter has to leave its zone with an empty volume, and comes back by what the condition says.
-fn two_voters_share_a_zone(bench: &Bench<'_>) -> Result<String> {
+fn two_voters_share_a_zone(bench: &CheckContext<'_>) -> Result<String> {
     let (victim, node) = follower(bench)?;
     bench.zke.kubectl.run(&["cordon", &node])?;
-    let said = Said {
+    let said = ExpectedCondition {
         kind: "ZoneFaultTolerant",
         reason: "ZoneHoldsQuorum",
         words: &["e2e-voter-", "kubectl delete pod"],
@@ -235,7 +235,7 @@ fn two_voters_share_a_zone(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// Deletes the volume of a voter, and the voter, and waits for another pod in its place.
-fn move_away(bench: &Bench<'_>, victim: &str) -> Result<()> {
+fn move_away(bench: &CheckContext<'_>, victim: &str) -> Result<()> {
     let claim = format!("data-{victim}");
     let namespace = bench.zke.namespace;
     let words = [
@@ -251,7 +251,7 @@ fn move_away(bench: &Bench<'_>, victim: &str) -> Result<()> {
 }
 
 /// Deletes a pod, and waits until there is another one of its name.
-fn replace(bench: &Bench<'_>, victim: &str) -> Result<()> {
+fn replace(bench: &CheckContext<'_>, victim: &str) -> Result<()> {
     let before = uids(&bench.zke.pods()?);
     bench
         .zke
@@ -267,11 +267,11 @@ fn replace(bench: &Bench<'_>, victim: &str) -> Result<()> {
 }
 
 /// Suspends the operator, changes the template of the voters by hand, and lets a follower come back from that.
-fn break_one(bench: &Bench<'_>, patch: &Value) -> Result<String> {
+fn break_one(bench: &CheckContext<'_>, patch: &Value) -> Result<String> {
     let mut suspended = manifest();
     set(&mut suspended, "/spec/suspend", json!(true))?;
     bench.zke.kubectl.apply(bench.zke.namespace, &suspended)?;
-    let said = Said {
+    let said = ExpectedCondition {
         kind: "Ready",
         reason: "Suspended",
         words: &["spec.suspend"],
@@ -284,7 +284,7 @@ fn break_one(bench: &Bench<'_>, patch: &Value) -> Result<String> {
 }
 
 /// Changes the StatefulSet of the voters.
-fn patch_set(bench: &Bench<'_>, patch: &Value) -> Result<()> {
+fn patch_set(bench: &CheckContext<'_>, patch: &Value) -> Result<()> {
     let name = format!("{}-voter", bench.zke.name);
     let (namespace, patch) = (bench.zke.namespace, patch.to_string());
     let words = ["patch", "statefulset", &name, "--namespace", namespace];
@@ -294,7 +294,7 @@ fn patch_set(bench: &Bench<'_>, patch: &Value) -> Result<()> {
 }
 
 /// A voter that does not lead, and its node.
-fn follower(bench: &Bench<'_>) -> Result<(String, String)> {
+fn follower(bench: &CheckContext<'_>) -> Result<(String, String)> {
     let leader = bench.zke.leader_pod()?;
     let pods = bench.zke.pods()?;
     let pod = pods.iter().find(|pod| pod_name(pod) != leader);
@@ -309,7 +309,7 @@ fn follower(bench: &Bench<'_>) -> Result<(String, String)> {
 /// Waits until a condition has this reason and these words; returns both with the time that it took.
 pub(super) fn wait_said(
     zke: &Zke<'_>,
-    said: &Said,
+    said: &ExpectedCondition,
     limit: Duration,
     began: Instant,
 ) -> Result<String> {
@@ -336,7 +336,7 @@ pub(super) fn wait_said(
 }
 
 /// Only one pod is another one than before.
-fn same_but_one(bench: &Bench<'_>, before: &BTreeSet<String>) -> Result<()> {
+fn same_but_one(bench: &CheckContext<'_>, before: &BTreeSet<String>) -> Result<()> {
     let after = uids(&bench.zke.pods()?);
     let kept = after.intersection(before).count();
     ensure!(

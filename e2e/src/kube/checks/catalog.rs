@@ -3,11 +3,12 @@
 use anyhow::Result;
 
 use super::{
-    Bench, alerts, api_errors, backups, broken, broken_pods, chart, clients, credentials,
-    default_images, deletion, disasters, disks, docs, failpoints, faults, hardened, idle, issuers,
-    listeners, losses, migration, network, observers, operators, platforms, plugin, random_scaling,
-    recovered, refusals, refused_objects, releases, replaced, rest, restarts, rolls, rule_costs,
-    scaling, settings, subtree, tls, traces, volumes,
+    CheckContext, alerts, api_errors, backups, broken_pods, chart, chart_upgrades, clients,
+    credentials, data_recovery, default_images, deletion, disaster_recovery, docs, failed_rollouts,
+    failpoints, faults, hardened, idle, issuers, listeners, migration, network, node_loss,
+    observers, operators, platforms, plugin, random_scaling, refused_objects, repeated_restarts,
+    restarts, rule_costs, scaling, settings, steady_state, subtree, tls, traces, validation,
+    volume_loss, volumes, voter_replacement,
 };
 
 /// Determines which test runs include a check.
@@ -27,7 +28,7 @@ pub(super) struct Check {
     pub(super) name: &'static str,
     pub(super) description: &'static str,
     pub(super) tier: Tier,
-    pub(super) run: fn(&Bench<'_>) -> Result<String>,
+    pub(super) run: fn(&CheckContext<'_>) -> Result<String>,
 }
 
 macro_rules! checks {
@@ -45,7 +46,7 @@ macro_rules! checks {
 pub(super) const CHECKS: &[Check] = checks! {
     Quick clients::work_through_the_service "clients work through the Service";
     Quick clients::same_data_on_every_pod "the same data on every pod";
-    Quick refusals::refused_with_a_remedy "what must be refused is refused";
+    Quick validation::refused_with_a_remedy "what must be refused is refused";
     Short rule_costs::oldest_kubernetes_takes_the_rules "the oldest Kubernetes takes the rules of the API";
     Short refused_objects::refused_objects_are_reported "objects that the API server refuses are reported";
     Quick faults::leader_pod_dies "the leader's pod dies";
@@ -63,19 +64,19 @@ pub(super) const CHECKS: &[Check] = checks! {
     Short subtree::comes_back "a subtree is restored under writes";
     Short backups::wrong_credentials_are_named "wrong credentials of backups are named";
     Short settings::settings_come_without_a_restart "a setting that needs no restart";
-    Short broken::broken_specs_stop_at_one_pod "a spec that does not run stops at one pod";
+    Short failed_rollouts::broken_specs_stop_at_one_pod "a spec that does not run stops at one pod";
     Short broken_pods::named_with_a_remedy "broken pods are named with a remedy";
     Short broken_pods::never_ready_is_healed "a voter that is never ready is healed by a revert";
     Short broken_pods::container_before_the_server "a container before the server's is not taken for it";
     Short broken_pods::lost_data_is_named "the lost data of a quorum is named";
-    Short recovered::recreated_ensemble_has_its_data "an ensemble that is deleted and applied again has its data";
-    Short recovered::continues_from_one_voter "one voter is left, and the ensemble continues with its data";
+    Short data_recovery::recreated_ensemble_has_its_data "an ensemble that is deleted and applied again has its data";
+    Short data_recovery::continues_from_one_voter "one voter is left, and the ensemble continues with its data";
     Quick default_images::are_never_pulled "images under the chart's default names are never pulled";
 };
 
 /// Checks that affect every ensemble or have tight deadlines. They run after the others, one at a time.
 pub(super) const CLUSTER_CHECKS: &[Check] = checks! {
-    Short rest::nothing_is_written_at_rest "nothing is written at rest";
+    Short steady_state::nothing_is_written_at_rest "nothing is written at rest";
     Short credentials::operators_key_is_rotated "the operator's key is rotated";
     Quick docs::commands_in_the_pages "commands in the pages";
     Short operators::operator_pod_dies "the operator's pod dies";
@@ -94,24 +95,24 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long alerts::certificate::certificate_expires "alerts about a certificate";
     Long alerts::lag::networks_are_slow "alerts about slow networks";
     Long alerts::disk::disk_fills "alerts about a full disk";
-    Long alerts::quiet::planned_work_is_quiet "no alerts in half an hour of work";
+    Long alerts::maintenance::planned_work_is_quiet "no alerts in half an hour of work";
     Long alerts::store::stores_fail "alerts about the store of a backup";
-    Long disasters::large_tree_in_s3 "a large backup in S3 is restored";
-    Long disasters::large_tree_on_a_volume "a large backup on a volume is restored";
-    Long disasters::restore_is_exact_or_refused "a backup is restored exactly, or refused";
+    Long disaster_recovery::large_tree_in_s3 "a large backup in S3 is restored";
+    Long disaster_recovery::large_tree_on_a_volume "a large backup on a volume is restored";
+    Long disaster_recovery::restore_is_exact_or_refused "a backup is restored exactly, or refused";
     Long subtree::comes_back_beside_locks "a subtree of a backup is restored beside locks";
-    Long losses::node_is_lost "a node fails and returns";
+    Long node_loss::node_is_lost "a node fails and returns";
     Long idle::node_is_lost "a node fails without clients";
-    Long losses::zone_with_observers_is_lost "a zone with observers fails and returns";
-    Long replaced::lost_voter_is_replaced "an unavailable voter is replaced until it returns";
-    Long disks::each_voter_loses_its_volume "each voter loses its volume";
+    Long node_loss::zone_with_observers_is_lost "a zone with observers fails and returns";
+    Long voter_replacement::lost_voter_is_replaced "an unavailable voter is replaced until it returns";
+    Long volume_loss::each_voter_loses_its_volume "each voter loses its volume";
     Long operators::all_pods_and_operators_die "all pods and all operators die";
     Long tls::certificates_are_renewed "certificates are renewed while clients are connected";
     Long hardened::peer_tls_is_turned_on "TLS between servers is turned on under load";
     Long issuers::issuer_signs "an issuer signs the certificate";
     Long traces::traces_come "traces come from every server and the operator";
-    Long releases::chart_is_upgraded "the operator's chart is upgraded and uninstalled";
-    Long releases::released_operator_is_upgraded "the released operator is upgraded without a restart of servers";
+    Long chart_upgrades::chart_is_upgraded "the operator's chart is upgraded and uninstalled";
+    Long chart_upgrades::released_operator_is_upgraded "the released operator is upgraded without a restart of servers";
     Long failpoints::operators_end_at_failpoints "operators end at failpoints";
     Long api_errors::api_server_is_restarted "the API server is restarted";
     Long api_errors::api_server_returns_errors "the API server returns errors";
@@ -121,9 +122,9 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long migration::with_tls "migration there and back, with TLS as Stackable has it";
     Long migration::old_release "migration from an old release";
     Long migration::under_faults "migration while operators and leaders are killed";
-    Long rolls::three_voters "many rolling restarts of three voters";
-    Long rolls::five_voters "many rolling restarts of five voters";
+    Long repeated_restarts::three_voters "many rolling restarts of three voters";
+    Long repeated_restarts::five_voters "many rolling restarts of five voters";
     Long random_scaling::number_of_voters_changes "random changes of the number of voters";
     Long docs::long_commands_in_the_pages "commands in the pages that take long";
-    Long rest::nothing_in_ten_minutes "nothing is written in ten minutes";
+    Long steady_state::nothing_in_ten_minutes "nothing is written in ten minutes";
 };

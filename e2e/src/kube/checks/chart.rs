@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::{Bench, READY_LIMIT};
+use super::{CheckContext, READY_LIMIT};
 use crate::kube::install::helm;
 use crate::kube::zke::{Zke, pod_name};
 use crate::kube::{connect, repository_file};
@@ -23,7 +23,7 @@ const RELEASE: &str = "by-chart";
 const GONE_LIMIT: Duration = Duration::from_secs(60);
 
 /// One voter is enough to see the chart work.
-pub(super) fn ensemble_by_helm(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn ensemble_by_helm(bench: &CheckContext<'_>) -> Result<String> {
     let kubectl = bench.zke.kubectl;
     kubectl.ensure_namespace(NAMESPACE)?;
     let pods = bench.zke.pods()?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::{ADMIN_PORT, Bench, CLIENT_PORT};
+use super::{ADMIN_PORT, CLIENT_PORT, CheckContext};
 use crate::kube::{connect, zke};
 use crate::peers::client::flags;
 use crate::peers::{admin, programs, tree, wait_for};
@@ -14,7 +14,7 @@ use crate::peers::{admin, programs, tree, wait_for};
 /// Timeout for followers to catch up after writes have stopped.
 const SYNC_LIMIT: Duration = Duration::from_secs(10);
 
-impl Bench<'_> {
+impl CheckContext<'_> {
     /// The client Service.
     pub(super) fn service(&self) -> Result<SocketAddr> {
         self.zke.client_address()
@@ -35,7 +35,7 @@ impl Bench<'_> {
 }
 
 /// kazoo, Apache's Java client and the crate zookeeper-client.
-pub(super) fn work_through_the_service(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn work_through_the_service(bench: &CheckContext<'_>) -> Result<String> {
     let connect = bench.service()?.to_string();
     let own = env::current_exe()?;
     let beside = own.parent().context("this program is in no directory")?;
@@ -45,7 +45,7 @@ pub(super) fn work_through_the_service(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// What was written through the Service is read from each pod, and the digests are equal.
-pub(super) fn same_data_on_every_pod(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn same_data_on_every_pod(bench: &CheckContext<'_>) -> Result<String> {
     let mut client = connect::client(bench.service()?)?;
     match client.create("/level", b"", flags::PERSISTENT) {
         Ok(_) => {}
@@ -79,7 +79,7 @@ pub(super) fn same_data_on_every_pod(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// Waits until all pods are at the same zxid, and gives the digest that all have there.
-pub(super) fn equal_digests(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn equal_digests(bench: &CheckContext<'_>) -> Result<String> {
     let pods = bench.pods()?;
     let all = wait_for("pods at one zxid", SYNC_LIMIT, || {
         let mut all = Vec::new();

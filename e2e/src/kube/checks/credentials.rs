@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::clients::equal_digests;
 use super::faults::check_all_there;
 use super::settings::BROUGHT_LIMIT;
-use super::{ADMIN_PORT, Bench, READY_LIMIT};
+use super::{ADMIN_PORT, CheckContext, READY_LIMIT};
 use crate::kube::load::Load;
 use crate::kube::zke::pod_name;
 use crate::kube::{Kubectl, OPERATOR_NAMESPACE, connect};
@@ -35,7 +35,7 @@ const STATUS_LEN_MAX: u64 = 1 << 20;
 const KEY_LEN: usize = 32;
 
 /// Writes another key beside the one that there is, and waits until the servers have what follows from it.
-pub(super) fn operators_key_is_rotated(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn operators_key_is_rotated(bench: &CheckContext<'_>) -> Result<String> {
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     let instances = bench.zke.instances()?;
     let before = setting(bench, "quorate.operatorDigest")?;
@@ -113,7 +113,7 @@ fn rotate(kubectl: &Kubectl) -> Result<()> {
 }
 
 /// What the `zoo.cfg` of the ensemble has for a key.
-fn setting(bench: &Bench<'_>, key: &str) -> Result<String> {
+fn setting(bench: &CheckContext<'_>, key: &str) -> Result<String> {
     let name = format!("{}-config", bench.zke.name);
     let config = bench
         .zke

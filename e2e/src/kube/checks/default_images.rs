@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 
-use super::Bench;
+use super::CheckContext;
 use crate::image::{self, Image};
 use crate::kube::install::{CHART, helm};
 use crate::kube::{binary, repository_file};
-use crate::progress::Look;
+use crate::progress::PollResult;
 
 /// Timeout for a kubelet to report an imported image.
 const LIMIT: Duration = Duration::from_secs(90);
 
 /// An installation fails at once without the images. With the images on the nodes it is accepted, and never pulls.
-pub(super) fn are_never_pulled(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn are_never_pulled(bench: &CheckContext<'_>) -> Result<String> {
     // Not on the nodes yet, even if this check has run on the cluster before.
     let tag = format!("check-{}", jiff::Timestamp::now().as_second());
     let install = || {
@@ -45,7 +45,10 @@ pub(super) fn are_never_pulled(bench: &Bench<'_>) -> Result<String> {
         image::load(bench.progress, bench.layout, &archive)?;
     }
     let manifest = bench.progress.wait("the images on the nodes", LIMIT, || {
-        Ok(install().map_or_else(|_| Look::Waiting("not reported yet".to_owned()), Look::Done))
+        Ok(install().map_or_else(
+            |_| PollResult::Waiting("not reported yet".to_owned()),
+            PollResult::Done,
+        ))
     })?;
     let policies = manifest.matches("imagePullPolicy: ").count();
     let never = manifest.matches("imagePullPolicy: Never").count();

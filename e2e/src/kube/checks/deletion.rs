@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::observers::{with_observers, zones};
-use super::{Bench, READY_LIMIT};
+use super::{CheckContext, READY_LIMIT};
 use crate::kube::zke::{Zke, pod_name};
 use crate::peers::wait_for;
 
@@ -21,7 +21,7 @@ const NAMESPACE: &str = "quorate-e2e-gone";
 const KINDS: &str = "statefulsets,services,configmaps,poddisruptionbudgets,pods";
 
 /// Deletes the ensemble, makes it again on its volumes, and deletes the namespace.
-pub(super) fn deleted_ensembles_go(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn deleted_ensembles_go(bench: &CheckContext<'_>) -> Result<String> {
     let zones = zones(bench)?;
     let kubectl = bench.zke.kubectl;
     kubectl.ensure_namespace(NAMESPACE)?;

@@ -9,9 +9,9 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use super::{Bench, READY_LIMIT};
-use crate::docs::blocks::{self, Block, Place, Treatment};
-use crate::docs::place::Workplace;
+use super::{CheckContext, READY_LIMIT};
+use crate::docs::blocks::{self, Block, RunEnvironment, Treatment};
+use crate::docs::runner::BlockRunner;
 use crate::kube::zke::Zke;
 use crate::kube::{OPERATOR_NAMESPACE, binary, install, repository_file};
 use crate::shell;
@@ -34,16 +34,16 @@ const IMAGES: &str = "images.yaml";
 const ENSEMBLE: &str = "orders";
 
 /// Commands that look, and those that change little.
-pub(super) fn commands_in_the_pages(bench: &Bench<'_>) -> Result<String> {
-    run(bench, Place::Cluster)
+pub(super) fn commands_in_the_pages(bench: &CheckContext<'_>) -> Result<String> {
+    run(bench, RunEnvironment::Cluster)
 }
 
 /// Commands that restart, scale and install.
-pub(super) fn long_commands_in_the_pages(bench: &Bench<'_>) -> Result<String> {
-    run(bench, Place::ClusterLong)
+pub(super) fn long_commands_in_the_pages(bench: &CheckContext<'_>) -> Result<String> {
+    run(bench, RunEnvironment::ClusterLong)
 }
 
-fn run(bench: &Bench<'_>, wanted: Place) -> Result<String> {
+fn run(bench: &CheckContext<'_>, wanted: RunEnvironment) -> Result<String> {
     let is_wanted =
         |block: &Block| matches!(block.treatment, Treatment::Run { place, .. } if place == wanted);
     let blocks: Vec<Block> = blocks::all()?.into_iter().filter(is_wanted).collect();
@@ -68,7 +68,7 @@ fn run(bench: &Bench<'_>, wanted: Place) -> Result<String> {
         ("ZONE", zone.as_str()),
         ("OPERATOR-NAMESPACE", OPERATOR_NAMESPACE),
     ];
-    if wanted == Place::Cluster {
+    if wanted == RunEnvironment::Cluster {
         run_all(bench, &place, &blocks, &placeholders)?;
     } else {
         for name in NAMED {
@@ -93,8 +93,8 @@ fn run(bench: &Bench<'_>, wanted: Place) -> Result<String> {
 }
 
 fn run_all(
-    bench: &Bench<'_>,
-    place: &Workplace,
+    bench: &CheckContext<'_>,
+    place: &BlockRunner,
     blocks: &[Block],
     placeholders: &[(&str, &str)],
 ) -> Result<()> {
@@ -104,7 +104,7 @@ fn run_all(
             install::remove(bench.zke.kubectl)?;
         }
         place.run(block, placeholders)?;
-        if matches!(&block.treatment, Treatment::Run { place, .. } if *place == Place::ClusterLong)
+        if matches!(&block.treatment, Treatment::Run { place, .. } if *place == RunEnvironment::ClusterLong)
         {
             operator_as_installed(bench, place).with_context(|| block.at())?;
         }
@@ -114,7 +114,7 @@ fn run_all(
 
 /// Takes back settings of the operator that a block has changed, such as its namespaces: the next one expects an
 /// operator that looks after all ensembles.
-fn operator_as_installed(bench: &Bench<'_>, place: &Workplace) -> Result<()> {
+fn operator_as_installed(bench: &CheckContext<'_>, place: &BlockRunner) -> Result<()> {
     let kubectl = bench.zke.kubectl;
     let images = place.directory().join(IMAGES);
     let installed: Value = serde_json::from_slice(&fs::read(&images)?)?;
@@ -157,11 +157,11 @@ fn a_zone(zke: &Zke<'_>) -> Result<String> {
 }
 
 /// A place with the programs of the pages, whose kubectl has the namespace as its own.
-fn workplace(bench: &Bench<'_>) -> Result<Workplace> {
+fn workplace(bench: &CheckContext<'_>) -> Result<BlockRunner> {
     let kubectl = crate::tools::kubectl()?;
     let plugin = binary("QUORATE_PLUGIN_BIN")?;
     let server = binary("QUORATE_BIN")?;
-    let mut place = Workplace::new(&[
+    let mut place = BlockRunner::new(&[
         ("kubectl", &kubectl),
         ("kubectl-quorate", &plugin),
         ("quorate", &server),
@@ -183,7 +183,7 @@ fn workplace(bench: &Bench<'_>) -> Result<Workplace> {
 }
 
 /// Helm, whose releases of the operator take the images that are on the cluster, since no registry has them.
-fn helm(bench: &Bench<'_>, place: &Workplace) -> Result<()> {
+fn helm(bench: &CheckContext<'_>, place: &BlockRunner) -> Result<()> {
     let values = place.directory().join(IMAGES);
     fs::write(&values, install::values(bench.zke.kubectl)?.to_string())?;
     let program = clients::locate("helm").ok().or_else(|| shell::find("helm"));

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::faults::delete_by_force;
-use super::{Bench, wishes};
+use super::{CheckContext, spec_changes};
 use crate::kube::zke::{pod_name, uid};
 use crate::kube::{Kubectl, OPERATOR_NAMESPACE};
 
@@ -23,14 +23,14 @@ const VARIABLE: &str = "QUORATE_FAILPOINT_EXITS";
 
 /// The failpoint of each operator exit, keyed by pod uid and restart count.
 #[derive(Default)]
-struct Ends(BTreeMap<(String, u64), String>);
+struct FailpointExits(BTreeMap<(String, u64), String>);
 
-pub(super) fn operators_end_at_failpoints(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn operators_end_at_failpoints(bench: &CheckContext<'_>) -> Result<String> {
     let kubectl = bench.zke.kubectl;
-    let mut ends = Ends::default();
-    let figures = wishes::under_load(bench, "/failpoints", || {
+    let mut ends = FailpointExits::default();
+    let figures = spec_changes::under_load(bench, "/failpoints", || {
         set_variable(kubectl, &format!("{VARIABLE}={EXITS_PER_MILLE}"))?;
-        let outcome = wishes::come_true(bench, || Ok(()), || ends.note(kubectl));
+        let outcome = spec_changes::apply_all(bench, || Ok(()), || ends.note(kubectl));
         end_no_more(kubectl)?;
         outcome
     })?;
@@ -48,7 +48,7 @@ pub(super) fn operators_end_at_failpoints(bench: &Bench<'_>) -> Result<String> {
     ))
 }
 
-impl Ends {
+impl FailpointExits {
     /// Notes where operators ended, and deletes pods whose kubelet would wait before it starts them again.
     fn note(&mut self, kubectl: &Kubectl) -> Result<()> {
         let list = kubectl.get(OPERATOR_NAMESPACE, &["pods"])?;

@@ -9,7 +9,7 @@ use zk_wire::client::Request;
 
 use super::clients::equal_digests;
 use super::restarts::is_ready;
-use super::{Bench, READY_LIMIT};
+use super::{CheckContext, READY_LIMIT};
 use crate::kube::Kubectl;
 use crate::kube::load::Load;
 use crate::kube::zke;
@@ -27,19 +27,19 @@ pub(super) const ALL_LIMIT: Duration = Duration::from_secs(30);
 const READS_AT_ONCE: usize = 100;
 
 /// The leader's pod is deleted by force.
-pub(super) fn leader_pod_dies(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn leader_pod_dies(bench: &CheckContext<'_>) -> Result<String> {
     let leader = bench.zke.leader_pod()?;
     under_load(bench, "/leader-dies", &[leader], LEADER_LIMIT)
 }
 
 /// All pods are deleted by force at once.
-pub(super) fn all_pods_die(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn all_pods_die(bench: &CheckContext<'_>) -> Result<String> {
     let pods: Vec<String> = bench.zke.pods()?.iter().map(zke::pod_name).collect();
     under_load(bench, "/all-die", &pods, ALL_LIMIT)
 }
 
 fn under_load(
-    bench: &Bench<'_>,
+    bench: &CheckContext<'_>,
     base: &str,
     victims: &[String],
     limit: Duration,
@@ -49,7 +49,7 @@ fn under_load(
 
 /// Deletes pods of the ensemble by force, and waits until others run in their place: a kubelet may let a
 /// process live on for a while, with which nothing would have been tested.
-pub(super) fn replace_by_force(bench: &Bench<'_>, victims: &[String]) -> Result<()> {
+pub(super) fn replace_by_force(bench: &CheckContext<'_>, victims: &[String]) -> Result<()> {
     let before = zke::uids(&bench.zke.pods()?);
     delete_by_force(bench.zke.kubectl, bench.zke.namespace, victims)?;
     wait_replaced(bench, victims, &before)
@@ -57,7 +57,7 @@ pub(super) fn replace_by_force(bench: &Bench<'_>, victims: &[String]) -> Result<
 
 /// Waits until pods of these names are ready that are none of those of before.
 pub(super) fn wait_replaced(
-    bench: &Bench<'_>,
+    bench: &CheckContext<'_>,
     victims: &[String],
     before: &BTreeSet<String>,
 ) -> Result<()> {
@@ -83,7 +83,7 @@ pub(super) fn delete_by_force(kubectl: &Kubectl, namespace: &str, pods: &[String
 /// Lets something happen under load, and sees that writes go on within `limit` and that all voters come
 /// back with everything that was acknowledged.
 pub(super) fn under_load_when(
-    bench: &Bench<'_>,
+    bench: &CheckContext<'_>,
     base: &str,
     limit: Duration,
     happens: impl Fn() -> Result<()>,
@@ -117,7 +117,7 @@ pub(super) fn under_load_when(
 
 /// Reads everything that was acknowledged from each pod.
 pub(super) fn check_all_there(
-    bench: &Bench<'_>,
+    bench: &CheckContext<'_>,
     acknowledged: &BTreeMap<String, Vec<u8>>,
 ) -> Result<()> {
     for (name, address, _) in bench.pods()? {

@@ -9,10 +9,10 @@ use zk_wire::client::Request;
 
 use super::backups::delete;
 use super::faults::check_all_there;
-use super::refusals::set;
-use super::{Bench, READY_LIMIT, connect, disks};
+use super::validation::set;
+use super::{CheckContext, READY_LIMIT, connect, volume_loss};
 use crate::kube::load::Load;
-use crate::kube::lock::Lock;
+use crate::kube::lock_clients::LockClients;
 use crate::kube::repository_file;
 use crate::kube::zke::Zke;
 use crate::peers::wait_for;
@@ -27,9 +27,9 @@ const GAP_LIMIT: Duration = Duration::from_secs(5);
 
 /// Applies the example with this change, and runs `work` on the ready ensemble.
 fn with_example(
-    bench: &Bench<'_>,
+    bench: &CheckContext<'_>,
     (field, value): (&str, Value),
-    work: impl FnOnce(&Bench<'_>, &Value) -> Result<String>,
+    work: impl FnOnce(&CheckContext<'_>, &Value) -> Result<String>,
 ) -> Result<String> {
     let zke = Zke {
         name: "hardened",
@@ -46,7 +46,7 @@ fn with_example(
     let mut first = example.clone();
     set(&mut first, field, value)?;
     zke.kubectl.apply(zke.namespace, &first)?;
-    let bench = Bench { zke, ..*bench };
+    let bench = CheckContext { zke, ..*bench };
     let ready = bench.zke.wait_ready(bench.progress, READY_LIMIT);
     let said = ready.and_then(|()| work(&bench, &example))?;
     delete(&bench.zke)?;
@@ -54,11 +54,11 @@ fn with_example(
 }
 
 /// No session and no write is lost in the three phases.
-pub(super) fn peer_tls_is_turned_on(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn peer_tls_is_turned_on(bench: &CheckContext<'_>) -> Result<String> {
     with_example(bench, ("/spec/tls", json!({})), |bench, example| {
         let zke = &bench.zke;
         let load = Load::start(bench.service()?, "/peer-tls", WRITERS)?;
-        let lock = Lock::start(bench.service()?)?;
+        let lock = LockClients::start(bench.service()?)?;
         let began = Instant::now();
         zke.kubectl.apply(zke.namespace, example)?;
         let mut phases: Vec<String> = Vec::new();
@@ -90,7 +90,7 @@ pub(super) fn peer_tls_is_turned_on(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// The servers have the passwords, and a voter that loses only its log volume is synchronized again.
-pub(super) fn passwords_and_log_volumes(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn passwords_and_log_volumes(bench: &CheckContext<'_>) -> Result<String> {
     with_example(bench, ("/spec/tls", json!({})), |bench, _| {
         let mut client = connect::client(bench.service()?)?;
         client.call(&Request::Auth {
@@ -103,7 +103,7 @@ pub(super) fn passwords_and_log_volumes(bench: &Bench<'_>) -> Result<String> {
         client.close()?;
         let load = Load::start(bench.service()?, "/log-volume", WRITERS)?;
         let leader = bench.zke.leader_pod()?;
-        let said = disks::lose_volume(bench, &load, &leader, "txlog")?;
+        let said = volume_loss::lose_volume(bench, &load, &leader, "txlog")?;
         let log = ["logs", "--namespace", bench.zke.namespace, &leader];
         let log = bench.zke.kubectl.run(&log)?;
         ensure!(log.contains("had a separate log directory"), "{log}");

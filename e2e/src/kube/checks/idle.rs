@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::json;
 
-use super::leaderless::Watch;
-use super::losses::victim;
+use super::leaderless::ElectionMonitor;
+use super::node_loss::victim;
 use super::plugin::plugin;
-use super::refusals::set;
 use super::restarts::is_ready;
-use super::{ADMIN_PORT, Bench, READY_LIMIT, as_before, manifest};
-use crate::cluster::{foreign_kubeconfig, lost};
+use super::validation::set;
+use super::{ADMIN_PORT, CheckContext, READY_LIMIT, as_before, manifest};
+use crate::cluster::{foreign_kubeconfig, node_outage};
 use crate::kube::connect;
 use crate::kube::zke::{condition, pod_name, uids};
 use crate::peers::{admin, wait_for};
@@ -26,7 +26,7 @@ const LOST_LIMIT: Duration = Duration::from_secs(5);
 const DONE_LIMIT: Duration = Duration::from_secs(240);
 
 /// Restart, more voters, a leadership transfer, and the leader among those that leave.
-pub(super) fn planned_work(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn planned_work(bench: &CheckContext<'_>) -> Result<String> {
     let (namespace, name) = (bench.zke.namespace, bench.zke.name);
     let restart = || {
         let words = [
@@ -73,7 +73,7 @@ pub(super) fn planned_work(bench: &Bench<'_>) -> Result<String> {
 /// Does one thing, and gives for how long there was no leader. It may cost so many changes of the leader, all of
 /// them planned.
 fn step(
-    bench: &Bench<'_>,
+    bench: &CheckContext<'_>,
     what: &str,
     leaders: u64,
     voters: usize,
@@ -81,7 +81,7 @@ fn step(
     act: impl Fn() -> Result<()>,
 ) -> Result<String> {
     let before = uids(&bench.zke.pods()?);
-    let mut watch = Watch::begin(bench)?;
+    let mut watch = ElectionMonitor::begin(bench)?;
     let epoch = watch.epoch;
     act().with_context(|| what.to_owned())?;
     wait_for(what, DONE_LIMIT, || {
@@ -114,7 +114,7 @@ fn step(
 }
 
 /// The leader's node goes and comes back, and then a follower's.
-pub(super) fn node_is_lost(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn node_is_lost(bench: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(bench.layout).is_some() {
         bail!("the nodes of a cluster of somebody else are not taken away");
     }
@@ -130,7 +130,7 @@ pub(super) fn node_is_lost(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// Takes a node away until the ensemble says so, and gives how long it took until a server led that is elsewhere.
-fn lose(bench: &Bench<'_>, of_leader: bool) -> Result<Duration> {
+fn lose(bench: &CheckContext<'_>, of_leader: bool) -> Result<Duration> {
     let node = victim(bench, of_leader)?;
     let pods = bench.zke.pods()?;
     let stays = |pod: &serde_json::Value| {
@@ -143,10 +143,10 @@ fn lose(bench: &Bench<'_>, of_leader: bool) -> Result<Duration> {
         .iter()
         .map(|pod| Ok((pod_name(pod), connect::pod(pod, ADMIN_PORT)?)));
     let addresses = addresses.collect::<Result<Vec<_>>>()?;
-    let mut watch = Watch::begin(bench)?;
+    let mut watch = ElectionMonitor::begin(bench)?;
     let epoch = watch.epoch;
     let began = Instant::now();
-    let gone = lost::Lost::new(bench.layout, &node)?;
+    let gone = node_outage::NodeOutage::new(bench.layout, &node)?;
     wait_for("a leader elsewhere", LOST_LIMIT * 4, || {
         for (name, address) in &addresses {
             let status = admin::status(*address).map_err(|error| format!("{name}: {error:#}"))?;

@@ -7,9 +7,9 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use super::refusals::set;
 use super::tls::{SECURE_PORT, SESSION, client_trusting};
-use super::{Bench, READY_LIMIT, manifest};
+use super::validation::set;
+use super::{CheckContext, READY_LIMIT, manifest};
 use crate::kube::authority::Authority;
 use crate::kube::connect;
 use crate::kube::zke::{Zke, condition};
@@ -31,7 +31,7 @@ const LIFETIME: Duration = Duration::from_secs(90 * 86_400);
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// The operator says what is missing, asks for the certificate when it can, and starts the servers with it.
-pub(super) fn issuer_signs(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn issuer_signs(bench: &CheckContext<'_>) -> Result<String> {
     let zke = Zke {
         name: ENSEMBLE,
         ..bench.zke.clone()

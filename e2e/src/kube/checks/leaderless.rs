@@ -7,14 +7,14 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::{ADMIN_PORT, Bench};
+use super::{ADMIN_PORT, CheckContext};
 use crate::kube::connect;
 use crate::kube::zke::uid;
 use crate::peers::admin;
 
 /// The metrics of one server, accumulated since it started.
 #[derive(Debug, Clone, Copy, Default)]
-struct Counted {
+struct ElectionMetrics {
     /// Number of completed periods without a leader, including the one at startup.
     absences: u64,
     /// Total time without a leader, in milliseconds.
@@ -25,7 +25,7 @@ struct Counted {
     connections: u64,
 }
 
-impl Counted {
+impl ElectionMetrics {
     fn of(pod: &Value) -> Result<Self> {
         let metrics = admin::metrics(connect::pod(pod, ADMIN_PORT)?)?;
         let value = |name: &str| {
@@ -50,9 +50,9 @@ impl Counted {
 
 /// Aggregates the election metrics of an ensemble's servers since monitoring began.
 #[derive(Debug, Default)]
-pub(super) struct Watch {
+pub(super) struct ElectionMonitor {
     /// The latest metrics of each server, keyed by pod uid.
-    servers: BTreeMap<String, Counted>,
+    servers: BTreeMap<String, ElectionMetrics>,
     /// The longest time for which a server was without a leader.
     pub(super) longest: Duration,
     /// Number of unplanned elections, counted once for each participating server.
@@ -61,12 +61,12 @@ pub(super) struct Watch {
     pub(super) epoch: u64,
 }
 
-impl Watch {
+impl ElectionMonitor {
     /// Begins with the servers of now, all of which have to answer.
-    pub(super) fn begin(bench: &Bench<'_>) -> Result<Self> {
+    pub(super) fn begin(bench: &CheckContext<'_>) -> Result<Self> {
         let mut watch = Self::default();
         for pod in bench.zke.pods()? {
-            let counted = Counted::of(&pod)?;
+            let counted = ElectionMetrics::of(&pod)?;
             watch.epoch = watch.epoch.max(counted.epoch);
             let uid = uid(&pod).context("a pod without uid")?;
             watch.servers.insert(uid.to_owned(), counted);
@@ -81,7 +81,7 @@ impl Watch {
     }
 
     fn look_at(&mut self, pod: &Value) -> Result<()> {
-        let now = Counted::of(pod)?;
+        let now = ElectionMetrics::of(pod)?;
         ensure!(
             now.connections == 0,
             "a client is connected, and nobody should be"

@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use super::refusals::set;
-use super::{Bench, READY_LIMIT, manifest};
+use super::validation::set;
+use super::{CheckContext, READY_LIMIT, manifest};
 use crate::kube::zke::uids;
 use crate::peers::{Client, wait_for};
 
@@ -22,7 +22,7 @@ const SESSION: Duration = Duration::from_secs(10);
 const BALANCED: &str = "192.0.2.7";
 
 /// One by a port of the nodes, by which a client reads, and one for a load balancer, which is played here.
-pub(super) fn listeners_come_and_go(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn listeners_come_and_go(bench: &CheckContext<'_>) -> Result<String> {
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     let before = uids(&bench.zke.pods()?);
     let mut wanted = manifest();
@@ -74,12 +74,12 @@ pub(super) fn listeners_come_and_go(bench: &Bench<'_>) -> Result<String> {
     ))
 }
 
-fn service(bench: &Bench<'_>, listener: &str) -> String {
+fn service(bench: &CheckContext<'_>, listener: &str) -> String {
     format!("{}-listener-{listener}", bench.zke.name)
 }
 
 /// What the status says about a Service; null while it says nothing.
-fn endpoint(bench: &Bench<'_>, service: &str) -> Result<Value, String> {
+fn endpoint(bench: &CheckContext<'_>, service: &str) -> Result<Value, String> {
     let object = bench.zke.get().map_err(|error| error.to_string())?;
     let all = object
         .pointer("/status/endpoints")
@@ -90,7 +90,7 @@ fn endpoint(bench: &Bench<'_>, service: &str) -> Result<Value, String> {
 }
 
 /// A client connects by the address of each node that has a server.
-fn read_by_every_node(bench: &Bench<'_>, port: u16) -> Result<()> {
+fn read_by_every_node(bench: &CheckContext<'_>, port: u16) -> Result<()> {
     for pod in bench.zke.pods()? {
         let node = pod.pointer("/status/hostIP").and_then(Value::as_str);
         let node: IpAddr = node.context("a pod without a node")?.parse()?;
@@ -106,7 +106,7 @@ fn read_by_every_node(bench: &Bench<'_>, port: u16) -> Result<()> {
 }
 
 /// What a load balancer's controller writes.
-fn give_an_address(bench: &Bench<'_>, service: &str) -> Result<()> {
+fn give_an_address(bench: &CheckContext<'_>, service: &str) -> Result<()> {
     let status = json!({ "status": { "loadBalancer": { "ingress": [{ "ip": BALANCED }] } } });
     let status = status.to_string();
     let namespace = bench.zke.namespace;

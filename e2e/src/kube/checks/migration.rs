@@ -13,18 +13,18 @@ use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use super::plugin::{plugin, refused};
-use super::refusals::set;
-use super::{Bench, CLIENT_PORT, READY_LIMIT};
+use super::validation::set;
+use super::{CLIENT_PORT, CheckContext, READY_LIMIT};
 use crate::kube::authority::Authority;
 use crate::kube::connect;
+use crate::kube::library_clients::LibraryClients;
 use crate::kube::load::Load;
-use crate::kube::lock::Lock;
-use crate::kube::locks::Locks;
+use crate::kube::lock_clients::LockClients;
 use crate::kube::old_ensemble::owner::Owner;
 use crate::kube::old_ensemble::{OldEnsemble, Origin, SERVERS, stackable};
 use crate::kube::zke::Zke;
 use crate::peers::{Client, apache, tree, wait_for};
-use crate::progress::Look;
+use crate::progress::PollResult;
 
 const SESSION: Duration = Duration::from_secs(10);
 
@@ -36,62 +36,72 @@ const FAULTS_MIN: usize = 10;
 
 /// The migration scenario to run.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Course {
+enum MigrationScenario {
     ThereAndBack,
     WithFaults,
     SlowPod,
 }
 
-pub(super) fn there_and_back(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn there_and_back(bench: &CheckContext<'_>) -> Result<String> {
     run(
         bench,
         &apache::jars()?,
         Origin::Bitnami,
-        Course::ThereAndBack,
+        MigrationScenario::ThereAndBack,
     )
 }
 
-pub(super) fn dynamic_members(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn dynamic_members(bench: &CheckContext<'_>) -> Result<String> {
     run(
         bench,
         &apache::jars()?,
         Origin::Pravega,
-        Course::ThereAndBack,
+        MigrationScenario::ThereAndBack,
     )
 }
 
 /// The old leader's pod is unschedulable for a while, in the middle of the switch.
-pub(super) fn slow_old_leader(bench: &Bench<'_>) -> Result<String> {
-    run(bench, &apache::jars()?, Origin::Pravega, Course::SlowPod)
+pub(super) fn slow_old_leader(bench: &CheckContext<'_>) -> Result<String> {
+    run(
+        bench,
+        &apache::jars()?,
+        Origin::Pravega,
+        MigrationScenario::SlowPod,
+    )
 }
 
-pub(super) fn with_tls(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn with_tls(bench: &CheckContext<'_>) -> Result<String> {
     run(
         bench,
         &apache::jars()?,
         Origin::Stackable,
-        Course::ThereAndBack,
+        MigrationScenario::ThereAndBack,
     )
 }
 
-pub(super) fn old_release(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn old_release(bench: &CheckContext<'_>) -> Result<String> {
     run(
         bench,
         &apache::old_jars()?,
         Origin::Bitnami,
-        Course::ThereAndBack,
+        MigrationScenario::ThereAndBack,
     )
 }
 
-pub(super) fn under_faults(bench: &Bench<'_>) -> Result<String> {
-    run(bench, &apache::jars()?, Origin::Bitnami, Course::WithFaults)
+pub(super) fn under_faults(bench: &CheckContext<'_>) -> Result<String> {
+    run(
+        bench,
+        &apache::jars()?,
+        Origin::Bitnami,
+        MigrationScenario::WithFaults,
+    )
 }
 
 fn run(
-    bench: &Bench<'_>,
+    bench: &CheckContext<'_>,
     jars: &std::path::Path,
     origin: Origin,
-    course: Course,
+    course: MigrationScenario,
 ) -> Result<String> {
     let pods = bench.zke.pods()?;
     let image = pods
@@ -105,7 +115,7 @@ fn run(
         namespace,
         name: "orders",
     };
-    let bench = &Bench { zke, ..*bench };
+    let bench = &CheckContext { zke, ..*bench };
     let authority = OldEnsemble { jars, origin }.create(kubectl, namespace, image)?;
     let work = || migrate(bench, origin, authority.as_ref(), course);
     let outcome = match origin {
@@ -121,10 +131,10 @@ fn run(
 }
 
 fn migrate(
-    bench: &Bench<'_>,
+    bench: &CheckContext<'_>,
     origin: Origin,
     authority: Option<&Authority>,
-    course: Course,
+    course: MigrationScenario,
 ) -> Result<String> {
     let Zke {
         kubectl,
@@ -138,21 +148,21 @@ fn migrate(
             .map_err(|error| error.to_string())
     })?;
     bench.progress.say("the old servers serve");
-    if course == Course::SlowPod {
+    if course == MigrationScenario::SlowPod {
         follow(bench, origin, authority)?;
         return slow_pod::switch(bench, origin);
     }
     let owner = Owner::of(kubectl, namespace, origin)?;
     let service = connect::service(kubectl, namespace, origin.service(), origin.client_port())?;
-    let lock = Lock::start(service)?;
+    let lock = LockClients::start(service)?;
     let ca_file = NamedTempFile::new()?;
     let ca = authority.map(|ca| fs::write(&ca_file, &ca.pem).map(|()| ca_file.path()));
-    let locks = Locks::start_trusting(bench.progress, service, ca.transpose()?)?;
+    let locks = LibraryClients::start_trusting(bench.progress, service, ca.transpose()?)?;
     let load = Load::start(service, "/load", 3)?;
     let began = Instant::now();
     let moved = follow(bench, origin, authority).and_then(|()| match course {
-        Course::WithFaults => kills::during(bench, || switch(bench, origin, &owner)),
-        Course::ThereAndBack | Course::SlowPod => {
+        MigrationScenario::WithFaults => kills::during(bench, || switch(bench, origin, &owner)),
+        MigrationScenario::ThereAndBack | MigrationScenario::SlowPod => {
             switch(bench, origin, &owner).map(|()| Vec::new())
         }
     });
@@ -166,7 +176,7 @@ fn migrate(
     let others = locks.finish();
     let others = others.with_context(|| format!("writes were {apart}"))?;
     ensure!(
-        course != Course::WithFaults || faults >= FAULTS_MIN,
+        course != MigrationScenario::WithFaults || faults >= FAULTS_MIN,
         "only {faults} faults"
     );
 
@@ -184,7 +194,7 @@ fn migrate(
 }
 
 /// Where the old servers take clients.
-fn old_servers(bench: &Bench<'_>, origin: Origin) -> Result<Vec<SocketAddr>> {
+fn old_servers(bench: &CheckContext<'_>, origin: Origin) -> Result<Vec<SocketAddr>> {
     let pod = |ordinal| {
         bench.zke.kubectl.get(
             bench.zke.namespace,
@@ -209,7 +219,7 @@ fn equal_trees(servers: &[SocketAddr]) -> Result<Vec<tree::Tree>> {
 }
 
 /// Creates the ensemble, which follows the old one and changes nothing of it.
-fn follow(bench: &Bench<'_>, origin: Origin, authority: Option<&Authority>) -> Result<()> {
+fn follow(bench: &CheckContext<'_>, origin: Origin, authority: Option<&Authority>) -> Result<()> {
     let Zke {
         kubectl,
         namespace,
@@ -257,7 +267,7 @@ fn follow(bench: &Bench<'_>, origin: Origin, authority: Option<&Authority>) -> R
 
 /// Creates the ensemble with a certificate of the old CA. The preview names what the certificate lacks.
 fn follow_with_tls(
-    bench: &Bench<'_>,
+    bench: &CheckContext<'_>,
     origin: Origin,
     authority: &Authority,
     mut manifest: Value,
@@ -322,7 +332,7 @@ fn follow_with_tls(
 }
 
 /// There, back, and there again.
-fn switch(bench: &Bench<'_>, origin: Origin, owner: &Owner<'_>) -> Result<()> {
+fn switch(bench: &CheckContext<'_>, origin: Origin, owner: &Owner<'_>) -> Result<()> {
     let go = |options: &[&str]| {
         let words = ["migrate", bench.zke.name, "--yes", "--timeout-s", "900"];
         let said = plugin(bench, &[&words[..], options].concat())?;
@@ -360,7 +370,11 @@ fn switch(bench: &Bench<'_>, origin: Origin, owner: &Owner<'_>) -> Result<()> {
 }
 
 /// The old client Service has three endpoints, all pods of this prefix. Only those of Kubernetes name their pod.
-fn kubernetes_keeps_the_endpoints(bench: &Bench<'_>, origin: Origin, prefix: &str) -> Result<()> {
+fn kubernetes_keeps_the_endpoints(
+    bench: &CheckContext<'_>,
+    origin: Origin,
+    prefix: &str,
+) -> Result<()> {
     // The new pods do not have its target port, so the operator keeps the endpoints.
     if origin == Origin::Stackable {
         return Ok(());
@@ -387,7 +401,7 @@ fn kubernetes_keeps_the_endpoints(bench: &Bench<'_>, origin: Origin, prefix: &st
 }
 
 /// Asks for each old pod as its StatefulSet would.
-fn old_pods_are_refused(bench: &Bench<'_>, origin: Origin) -> Result<()> {
+fn old_pods_are_refused(bench: &CheckContext<'_>, origin: Origin) -> Result<()> {
     let Zke {
         kubectl, namespace, ..
     } = bench.zke;
@@ -413,7 +427,7 @@ fn old_pods_are_refused(bench: &Bench<'_>, origin: Origin) -> Result<()> {
 }
 
 /// Waits until the operator has scaled the old StatefulSet down again, and checks that no old pod exists meanwhile.
-fn stays_stopped(bench: &Bench<'_>, origin: Origin) -> Result<()> {
+fn stays_stopped(bench: &CheckContext<'_>, origin: Origin) -> Result<()> {
     let Zke {
         kubectl, namespace, ..
     } = bench.zke;
@@ -432,15 +446,15 @@ fn stays_stopped(bench: &Bench<'_>, origin: Origin) -> Result<()> {
             ])?;
             ensure!(pods.trim().is_empty(), "old pods were created: {pods}");
             Ok(match set.pointer("/spec/replicas") == Some(&json!(0)) {
-                true => Look::Done(()),
-                false => Look::Waiting("it has replicas".to_owned()),
+                true => PollResult::Done(()),
+                false => PollResult::Waiting("it has replicas".to_owned()),
             })
         })
 }
 
 /// Ends the migration. The owner recreates the old StatefulSet, and is then retired by the printed commands. The old
 /// Service goes on.
-fn finish(bench: &Bench<'_>, origin: Origin, owner: &Owner<'_>, load: &Load) -> Result<()> {
+fn finish(bench: &CheckContext<'_>, origin: Origin, owner: &Owner<'_>, load: &Load) -> Result<()> {
     let Zke {
         kubectl,
         namespace,

@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use super::refusals::set;
-use super::{Bench, READY_LIMIT, manifest};
+use super::validation::set;
+use super::{CheckContext, READY_LIMIT, manifest};
 use crate::kube::OPERATOR_NAMESPACE;
 use crate::kube::zke::uids;
 use crate::peers::wait_for;
@@ -16,7 +16,7 @@ use crate::peers::wait_for;
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Switches it on and off again; no pod is restarted for it.
-pub(super) fn policy_comes_and_goes(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn policy_comes_and_goes(bench: &CheckContext<'_>) -> Result<String> {
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     let before = uids(&bench.zke.pods()?);
     let monitoring = json!({
@@ -75,7 +75,7 @@ pub(super) fn policy_comes_and_goes(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// The policies of the ensemble.
-fn policies(bench: &Bench<'_>) -> Result<Vec<Value>> {
+fn policies(bench: &CheckContext<'_>) -> Result<Vec<Value>> {
     let selector = format!("quorate.dev/ensemble={}", bench.zke.name);
     let words = ["networkpolicies", "--selector", &selector];
     let list = bench.zke.kubectl.get(bench.zke.namespace, &words)?;

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 
 use super::clients::equal_digests;
 use super::faults::check_all_there;
-use super::refusals::set;
 use super::settings::BROUGHT_LIMIT;
-use super::{ADMIN_PORT, Bench, CLIENT_PORT, READY_LIMIT, manifest};
+use super::validation::set;
+use super::{ADMIN_PORT, CLIENT_PORT, CheckContext, READY_LIMIT, manifest};
 use crate::kube::connect;
 use crate::kube::load::Load;
 use crate::kube::zke::{condition, pod_name, uid};
@@ -33,7 +33,7 @@ const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 /// Six over three zones, 9 and 3 by `kubectl scale`, 5 by an autoscaler, a zone without and with them
 /// again, and none.
-pub(super) fn observers_come_and_go(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn observers_come_and_go(bench: &CheckContext<'_>) -> Result<String> {
     let zones = zones(bench)?;
     let voters = voters(bench)?;
     let load = Load::start(bench.service()?, "/observed", WRITERS)?;
@@ -93,7 +93,7 @@ pub(super) fn observers_come_and_go(bench: &Bench<'_>) -> Result<String> {
 pub(super) type Zones = BTreeMap<String, String>;
 
 /// Finds them.
-pub(super) fn zones(bench: &Bench<'_>) -> Result<Zones> {
+pub(super) fn zones(bench: &CheckContext<'_>) -> Result<Zones> {
     let nodes = bench.zke.kubectl.get(bench.zke.namespace, &["nodes"])?;
     let nodes = nodes.pointer("/items").and_then(Value::as_array);
     let zones: Zones = nodes
@@ -109,7 +109,7 @@ pub(super) fn zones(bench: &Bench<'_>) -> Result<Zones> {
 }
 
 /// Uids of the voters' pods.
-fn voters(bench: &Bench<'_>) -> Result<BTreeSet<String>> {
+fn voters(bench: &CheckContext<'_>) -> Result<BTreeSet<String>> {
     let pods = bench.zke.pods()?;
     let voters = pods.iter().filter(|pod| role(pod) == Some("voter"));
     Ok(voters.filter_map(uid).map(str::to_owned).collect())
@@ -128,7 +128,7 @@ pub(super) fn with_observers(zones: &Zones, replicas: usize) -> Result<Value> {
     Ok(wanted)
 }
 
-fn scale(bench: &Bench<'_>, replicas: u8) -> Result<()> {
+fn scale(bench: &CheckContext<'_>, replicas: u8) -> Result<()> {
     let words = ["scale", "zke", bench.zke.name, "--replicas"];
     let (replicas, namespace) = (replicas.to_string(), bench.zke.namespace);
     let words = [&words[..], &[&replicas, "--namespace", namespace]].concat();
@@ -137,7 +137,7 @@ fn scale(bench: &Bench<'_>, replicas: u8) -> Result<()> {
 }
 
 /// Waits until so many serve in each zone, and checks that they are there and have ids of their own.
-fn spread(bench: &Bench<'_>, zones: &Zones, counts: [usize; 3]) -> Result<()> {
+fn spread(bench: &CheckContext<'_>, zones: &Zones, counts: [usize; 3]) -> Result<()> {
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     let pods = wait_for("observers as wanted", GONE_LIMIT, || {
         let pods = bench.zke.pods().map_err(|error| error.to_string())?;
@@ -176,7 +176,7 @@ fn on(pod: &Value, node: &str) -> bool {
 
 /// The page of the leader, which knows all members, shows each in the zone of its node, and so do those of the
 /// others, as far as they know members.
-fn zones_are_shown(bench: &Bench<'_>, zones: &Zones) -> Result<()> {
+fn zones_are_shown(bench: &CheckContext<'_>, zones: &Zones) -> Result<()> {
     let pods = bench.zke.pods()?;
     let mut wanted = BTreeMap::new();
     for pod in &pods {
@@ -206,7 +206,7 @@ fn zones_are_shown(bench: &Bench<'_>, zones: &Zones) -> Result<()> {
 
 /// The Service of a zone leads to so many observers on its nodes only, which serve reads and writes.
 fn stay_in_zone<'a>(
-    bench: &Bench<'_>,
+    bench: &CheckContext<'_>,
     zones: impl Iterator<Item = ((&'a String, &'a String), usize)>,
 ) -> Result<()> {
     let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
@@ -246,7 +246,7 @@ fn stay_in_zone<'a>(
 }
 
 /// An autoscaler that wants at least that many; it needs no figures for that.
-fn autoscale(bench: &Bench<'_>, replicas: u8) -> Result<()> {
+fn autoscale(bench: &CheckContext<'_>, replicas: u8) -> Result<()> {
     let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
     let autoscaler = json!({
         "apiVersion": "autoscaling/v2",
@@ -288,7 +288,7 @@ fn autoscale(bench: &Bench<'_>, replicas: u8) -> Result<()> {
 }
 
 /// No new pod comes to the first zone, and its observers go; then the zone is back.
-fn empty_a_zone(bench: &Bench<'_>, zones: &Zones) -> Result<()> {
+fn empty_a_zone(bench: &CheckContext<'_>, zones: &Zones) -> Result<()> {
     let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
     let (zone, node) = zones.first_key_value().context("a zone")?;
     kubectl.run(&["cordon", node])?;
@@ -302,7 +302,7 @@ fn empty_a_zone(bench: &Bench<'_>, zones: &Zones) -> Result<()> {
     spread(bench, zones, [2, 2, 1])
 }
 
-fn emptied(bench: &Bench<'_>, zone: &str) -> Result<()> {
+fn emptied(bench: &CheckContext<'_>, zone: &str) -> Result<()> {
     let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
     let selector = format!("quorate.dev/role=observer,quorate.dev/zone={zone}");
     kubectl.delete_pods(namespace, &["--selector", &selector])?;
@@ -324,7 +324,7 @@ fn emptied(bench: &Bench<'_>, zone: &str) -> Result<()> {
 }
 
 /// Without observers in the spec everything of theirs goes.
-fn no_observers(bench: &Bench<'_>) -> Result<()> {
+fn no_observers(bench: &CheckContext<'_>) -> Result<()> {
     let (kubectl, namespace) = (bench.zke.kubectl, bench.zke.namespace);
     kubectl.apply(namespace, &manifest())?;
     let selector = format!("quorate.dev/ensemble={}", bench.zke.name);

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
 use super::faults::{ALL_LIMIT, delete_by_force, replace_by_force, under_load_when};
-use super::{Bench, READY_LIMIT};
+use super::{CheckContext, READY_LIMIT};
 use crate::kube::zke::pod_name;
 use crate::kube::{Kubectl, OPERATOR_NAMESPACE};
 use crate::peers::wait_for;
@@ -35,7 +35,7 @@ pub(super) fn operator_pods(kubectl: &Kubectl) -> Result<Vec<String>> {
 }
 
 /// Names of the ConfigMaps that the operator made.
-fn config_maps(bench: &Bench<'_>) -> Result<Vec<String>> {
+fn config_maps(bench: &CheckContext<'_>) -> Result<Vec<String>> {
     let list = bench
         .zke
         .kubectl
@@ -49,7 +49,7 @@ fn config_maps(bench: &Bench<'_>) -> Result<Vec<String>> {
 }
 
 /// The pod of the operator that works is deleted by force; the other one works on.
-pub(super) fn operator_pod_dies(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn operator_pod_dies(bench: &CheckContext<'_>) -> Result<String> {
     let kubectl = bench.zke.kubectl;
     let before = holder(kubectl)?;
     let (pod, _) = before.rsplit_once('_').context("no pod's name")?;
@@ -87,7 +87,7 @@ pub(super) fn operator_pod_dies(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// All servers and all operators are deleted by force at once, and one of the operators works again.
-pub(super) fn all_pods_and_operators_die(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn all_pods_and_operators_die(bench: &CheckContext<'_>) -> Result<String> {
     let kubectl = bench.zke.kubectl;
     let before = holder(kubectl)?;
     let operators = operator_pods(kubectl)?;

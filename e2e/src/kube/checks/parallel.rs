@@ -12,7 +12,7 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result, ensure};
 
-use super::{Choice, fetch_programs};
+use super::{CheckSelection, fetch_programs};
 use crate::cluster::{self, Layout};
 use crate::progress::Progress;
 use crate::tools::Tools;
@@ -20,9 +20,9 @@ use crate::tools::Tools;
 const PASSED: &str = "passed";
 
 /// A work queue shared between processes. A worker claims a check by creating its file in this directory.
-pub(super) struct Claims<'a>(pub(super) &'a Path);
+pub(super) struct CheckQueue<'a>(pub(super) &'a Path);
 
-impl Claims<'_> {
+impl CheckQueue<'_> {
     /// Takes a check; false if another process has it.
     pub(super) fn take(&self, check: &str) -> Result<bool> {
         match File::create_new(self.file(check)) {
@@ -53,7 +53,7 @@ impl Claims<'_> {
 pub fn run_on_clusters(
     progress: &Progress,
     layout: &Layout,
-    choice: &Choice,
+    choice: &CheckSelection,
     clusters: u8,
 ) -> Result<ExitCode> {
     ensure!(
@@ -81,7 +81,7 @@ pub fn run_on_clusters(
         .collect();
     let ends = ends.into_iter().collect::<Result<Vec<_>>>()?;
 
-    let claims = Claims(directory.path());
+    let claims = CheckQueue(directory.path());
     let (passed, others): (Vec<_>, Vec<_>) = choice
         .among(super::LONG_CHECKS)
         .into_iter()
@@ -103,7 +103,7 @@ pub fn run_on_clusters(
     })
 }
 
-fn worker(layout: &Layout, choice: &Choice, claims: &Path) -> Result<Command> {
+fn worker(layout: &Layout, choice: &CheckSelection, claims: &Path) -> Result<Command> {
     let mut choice = choice.clone();
     choice.claims = Some(claims.to_owned());
     // Each worker writes its own report.
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn a_check_is_taken_once_and_has_passed_only_when_marked() -> Result<()> {
         let directory = tempfile::tempdir()?;
-        let (one, other) = (Claims(directory.path()), Claims(directory.path()));
+        let (one, other) = (CheckQueue(directory.path()), CheckQueue(directory.path()));
         assert!(!one.has_passed("a/b"));
         assert!(one.take("a/b")?);
         assert!(!other.take("a/b")?);

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use serde_json::Value;
 
-use super::{Bench, CLIENT_PORT};
+use super::{CLIENT_PORT, CheckContext};
 use crate::kube::connect;
 use crate::kube::zke::{pod_name, uid};
 use crate::peers::client::flags;
@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// The pod, time and cause of a lost connection.
 #[derive(Debug, Clone)]
-struct Broken {
+struct Disconnection {
     pod: String,
     at: Instant,
     why: String,
@@ -34,7 +34,7 @@ struct Broken {
 #[derive(Debug, Default)]
 struct Record {
     /// Lost connections, keyed by pod uid.
-    broken: BTreeMap<String, Broken>,
+    broken: BTreeMap<String, Disconnection>,
     /// Sessions that could not be resumed on another server.
     expired: Vec<String>,
     operations: u64,
@@ -64,7 +64,7 @@ impl PinnedClients {
     }
 
     /// Lists the pods: connects to those that are ready and new, and notes those that still run.
-    pub(super) fn look(&mut self, bench: &Bench<'_>) -> Result<Vec<Value>> {
+    pub(super) fn look(&mut self, bench: &CheckContext<'_>) -> Result<Vec<Value>> {
         // Taken before the request: the answer is at least this new, however long it takes.
         let asked = Instant::now();
         let pods = bench.zke.pods()?;
@@ -131,7 +131,7 @@ fn work(
     let lock = || record.lock().unwrap_or_else(PoisonError::into_inner);
     let broke = |why: String| {
         let (pod, at) = (pod.to_owned(), Instant::now());
-        let broken = Broken { pod, at, why };
+        let broken = Disconnection { pod, at, why };
         lock().broken.insert(uid.to_owned(), broken);
     };
     let mut client = match Client::connect(address, TIMEOUT) {

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use super::backups::{comes_back, delete, on_volume, with_volume};
-use super::broken_pods::{Said, wait_said};
-use super::refusals::set;
-use super::{Bench, READY_LIMIT, connect};
+use super::broken_pods::{ExpectedCondition, wait_said};
+use super::validation::set;
+use super::{CheckContext, READY_LIMIT, connect};
 use crate::kube::install::{CHART, again, test, values};
 use crate::kube::zke::Zke;
 use crate::kube::{OPERATOR_NAMESPACE, repository_file};
@@ -20,7 +20,11 @@ const ASSIGNED: i64 = 1_000_680_000;
 const POLICY: &str = "assigned-ids";
 
 /// Runs `work` while the operator's chart has these further values.
-fn with_values<T>(bench: &Bench<'_>, more: &Value, work: impl FnOnce() -> Result<T>) -> Result<T> {
+fn with_values<T>(
+    bench: &CheckContext<'_>,
+    more: &Value,
+    work: impl FnOnce() -> Result<T>,
+) -> Result<T> {
     let (kubectl, chart, file) = (
         bench.zke.kubectl,
         repository_file(CHART),
@@ -69,7 +73,7 @@ fn policies(namespaces: &[&str]) -> Value {
 }
 
 /// Runs `work` under those policies.
-fn with_policies<T>(bench: &Bench<'_>, work: impl FnOnce() -> Result<T>) -> Result<T> {
+fn with_policies<T>(bench: &CheckContext<'_>, work: impl FnOnce() -> Result<T>) -> Result<T> {
     let Zke {
         kubectl, namespace, ..
     } = bench.zke;
@@ -103,7 +107,7 @@ fn with_policies<T>(bench: &Bench<'_>, work: impl FnOnce() -> Result<T>) -> Resu
 }
 
 /// The operator, an ensemble, its backup and its restore run with assigned ids. An earlier ensemble is not touched.
-pub(super) fn ids_are_assigned(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn ids_are_assigned(bench: &CheckContext<'_>) -> Result<String> {
     let kubectl = bench.zke.kubectl;
     let template = || {
         let name = format!("{}-voter", bench.zke.name);
@@ -129,7 +133,7 @@ pub(super) fn ids_are_assigned(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// `examples/platform.yaml` is refused by default, and runs once the chart allows its fields.
-pub(super) fn additions_need_permission(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn additions_need_permission(bench: &CheckContext<'_>) -> Result<String> {
     let zke = Zke {
         name: "orders",
         ..bench.zke.clone()
@@ -158,7 +162,7 @@ pub(super) fn additions_need_permission(bench: &Bench<'_>) -> Result<String> {
         &json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "orders"}}),
     )?;
     kubectl.apply(namespace, &example)?;
-    let refused = Said {
+    let refused = ExpectedCondition {
         kind: "Degraded",
         reason: "InvalidSpec",
         words: &["add containers to pods.allow"],

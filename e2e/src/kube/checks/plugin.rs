@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 
 use super::faults::{delete_by_force, wait_replaced};
-use super::{Bench, READY_LIMIT};
+use super::{CheckContext, READY_LIMIT};
 use crate::kube::binary;
 use crate::kube::zke::{pod_name, uids};
 use crate::peers::{Client, Process, ports, wait_for};
@@ -22,7 +22,7 @@ const SESSION: Duration = Duration::from_secs(20);
 const AWAY_LIMIT: Duration = Duration::from_secs(20);
 
 /// Runs the plugin on the ensemble's namespace.
-pub(super) fn plugin(bench: &Bench<'_>, words: &[&str]) -> Result<String> {
+pub(super) fn plugin(bench: &CheckContext<'_>, words: &[&str]) -> Result<String> {
     let mut command = Command::new(binary("QUORATE_PLUGIN_BIN")?);
     command
         .arg("--kubeconfig")
@@ -33,7 +33,7 @@ pub(super) fn plugin(bench: &Bench<'_>, words: &[&str]) -> Result<String> {
 }
 
 /// What it says where it has to fail.
-pub(super) fn refused(bench: &Bench<'_>, words: &[&str], says: &str) -> Result<()> {
+pub(super) fn refused(bench: &CheckContext<'_>, words: &[&str], says: &str) -> Result<()> {
     match plugin(bench, words) {
         Ok(printed) => bail!("{words:?} was done: {printed}"),
         Err(error) => {
@@ -48,7 +48,7 @@ pub(super) fn refused(bench: &Bench<'_>, words: &[&str], says: &str) -> Result<(
 }
 
 /// The commands one after the other.
-pub(super) fn plugin_does_what_it_says(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn plugin_does_what_it_says(bench: &CheckContext<'_>) -> Result<String> {
     let name = bench.zke.name;
     let leader = bench.zke.leader_pod()?;
     let away = shows_who_is_away(bench, &leader)?;
@@ -79,7 +79,7 @@ pub(super) fn plugin_does_what_it_says(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// Deletes a follower's pod and looks until the plugin shows it as away; returns that pod.
-fn shows_who_is_away(bench: &Bench<'_>, leader: &str) -> Result<String> {
+fn shows_who_is_away(bench: &CheckContext<'_>, leader: &str) -> Result<String> {
     let found = bench.zke.pods()?;
     let pods: Vec<String> = found.iter().map(pod_name).collect();
     let away = pods.iter().find(|pod| *pod != leader);
@@ -119,7 +119,7 @@ fn shows_who_is_away(bench: &Bench<'_>, leader: &str) -> Result<String> {
 }
 
 /// A port-forward is a proxy that connects from the pod's loopback address, as the sidecar of a mesh does.
-fn a_local_proxy_changes_nothing(bench: &Bench<'_>, pod: &str) -> Result<()> {
+fn a_local_proxy_changes_nothing(bench: &CheckContext<'_>, pod: &str) -> Result<()> {
     let port = ports::free()?;
     let mut command = bench.zke.kubectl.command(&[
         "port-forward",
@@ -155,7 +155,7 @@ fn a_local_proxy_changes_nothing(bench: &Bench<'_>, pod: &str) -> Result<()> {
 }
 
 /// Transfers the leadership to the server in this pod while a session is open on each server.
-fn lead_moves(bench: &Bench<'_>, to: &str) -> Result<()> {
+fn lead_moves(bench: &CheckContext<'_>, to: &str) -> Result<()> {
     let open = |(_, client, _): (String, _, _)| Client::connect(client, SESSION);
     let mut held = bench
         .pods()?
@@ -182,7 +182,7 @@ fn lead_moves(bench: &Bench<'_>, to: &str) -> Result<()> {
 }
 
 /// The pod that went and came again is among the events, and these are in the order of time.
-fn events_are_in_order(bench: &Bench<'_>, pod: &str) -> Result<()> {
+fn events_are_in_order(bench: &CheckContext<'_>, pod: &str) -> Result<()> {
     let events = plugin(bench, &["events", bench.zke.name])?;
     let times: Vec<&str> = events
         .lines()

@@ -8,9 +8,9 @@ use serde_json::json;
 
 use super::clients::equal_digests;
 use super::faults::check_all_there;
-use super::refusals::set;
 use super::scaling::delete_volumes_from;
-use super::{Bench, READY_LIMIT, manifest};
+use super::validation::set;
+use super::{CheckContext, READY_LIMIT, manifest};
 use crate::kube::load::Load;
 use crate::lab::random::Random;
 
@@ -27,7 +27,7 @@ const PATIENCE_MAX_S: usize = 25;
 const END_LIMIT: Duration = Duration::from_secs(300);
 
 /// Ten runs, from three voters to three.
-pub(super) fn number_of_voters_changes(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn number_of_voters_changes(bench: &CheckContext<'_>) -> Result<String> {
     let load = Load::start(bench.service()?, "/scaled", WRITERS)?;
     let began = Instant::now();
     let mut said = Vec::new();
@@ -51,7 +51,7 @@ pub(super) fn number_of_voters_changes(bench: &Bench<'_>) -> Result<String> {
     ))
 }
 
-fn one_run(bench: &Bench<'_>, random: &mut Random) -> Result<String> {
+fn one_run(bench: &CheckContext<'_>, random: &mut Random) -> Result<String> {
     let mut steps = Vec::new();
     for _ in 0..CHANGES {
         let voters = random.choose(&[1, 3, 5]).copied().unwrap_or(3);
@@ -74,7 +74,7 @@ fn one_run(bench: &Bench<'_>, random: &mut Random) -> Result<String> {
     Ok(steps.join(", "))
 }
 
-fn ask(bench: &Bench<'_>, voters: u8) -> Result<()> {
+fn ask(bench: &CheckContext<'_>, voters: u8) -> Result<()> {
     let mut wanted = manifest();
     set(&mut wanted, "/spec/voters/replicas", json!(voters))?;
     bench.zke.kubectl.apply(bench.zke.namespace, &wanted)?;

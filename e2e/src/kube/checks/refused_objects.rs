@@ -7,8 +7,8 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::observers::zones;
-use super::refusals::set;
-use super::{Bench, READY_LIMIT};
+use super::validation::set;
+use super::{CheckContext, READY_LIMIT};
 use crate::kube::zke::{Zke, condition, uids};
 use crate::peers::wait_for;
 
@@ -35,7 +35,7 @@ struct Case {
 }
 
 /// Lets one after the other be refused.
-pub(super) fn refused_objects_are_reported(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn refused_objects_are_reported(bench: &CheckContext<'_>) -> Result<String> {
     let zones = zones(bench)?;
     let zone = zones.keys().next().context("the nodes have no zone")?;
     let kubectl = bench.zke.kubectl;

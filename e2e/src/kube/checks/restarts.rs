@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::clients::equal_digests;
 use super::faults::check_all_there;
-use super::{Bench, READY_LIMIT};
+use super::{CheckContext, READY_LIMIT};
 use crate::kube::load::Load;
 use crate::kube::zke::{is_true, uid, uids};
 use crate::peers::wait_for;
@@ -22,7 +22,7 @@ const ROLLED_LIMIT: Duration = Duration::from_secs(240);
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
 /// What a person does to have every server started again.
-pub(super) fn annotation_restarts_all(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn annotation_restarts_all(bench: &CheckContext<'_>) -> Result<String> {
     let before = uids(&bench.zke.pods()?);
     let load = Load::start(bench.service()?, "/restarts", WRITERS)?;
     let began = Instant::now();

@@ -4,7 +4,7 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use super::Bench;
+use super::CheckContext;
 
 /// Name of the installed CRD.
 const KIND: &str = "zkensembles.quorate.dev";
@@ -13,7 +13,7 @@ const KIND: &str = "zkensembles.quorate.dev";
 const GROUP: &str = "costs.quorate.dev";
 
 /// Offers the API server the kind without the lengths that the oldest Kubernetes does not see. Nothing is stored.
-pub(super) fn oldest_kubernetes_takes_the_rules(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn oldest_kubernetes_takes_the_rules(bench: &CheckContext<'_>) -> Result<String> {
     let kubectl = bench.zke.kubectl;
     let installed = kubectl.get(bench.zke.namespace, &["crd", KIND])?;
     let mut spec = installed.get("spec").cloned().context("a kind's spec")?;

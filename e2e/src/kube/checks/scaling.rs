@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::clients::equal_digests;
 use super::faults::check_all_there;
-use super::{Bench, READY_LIMIT, manifest};
+use super::{CheckContext, READY_LIMIT, manifest};
 use crate::kube::load::Load;
 use crate::peers::{admin, wait_for};
 
@@ -25,7 +25,7 @@ const GAP_LIMIT: Duration = Duration::from_secs(5);
 const GONE_LIMIT: Duration = Duration::from_secs(90);
 
 /// 3, 5, 3, 1, 3 voters on volumes that stay; 1 and 3 again on volumes that were deleted.
-pub(super) fn number_of_voters_changes(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn number_of_voters_changes(bench: &CheckContext<'_>) -> Result<String> {
     let load = Load::start(bench.service()?, "/scales", WRITERS)?;
     let mut said = Vec::new();
     for (voters, fresh) in [
@@ -67,7 +67,7 @@ pub(super) fn number_of_voters_changes(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// Asks for that many voters and waits until they are the members, and nobody else has a pod.
-fn scale(bench: &Bench<'_>, voters: u8) -> Result<()> {
+fn scale(bench: &CheckContext<'_>, voters: u8) -> Result<()> {
     let mut wanted = manifest();
     *wanted
         .pointer_mut("/spec/voters/replicas")
@@ -95,7 +95,7 @@ fn scale(bench: &Bench<'_>, voters: u8) -> Result<()> {
 }
 
 /// Deletes the volumes of all servers but the first `kept`.
-pub(super) fn delete_volumes_from(bench: &Bench<'_>, kept: usize) -> Result<()> {
+pub(super) fn delete_volumes_from(bench: &CheckContext<'_>, kept: usize) -> Result<()> {
     let kubectl = bench.zke.kubectl;
     let list = kubectl.get(bench.zke.namespace, &["persistentvolumeclaims"])?;
     let items = list.pointer("/items").and_then(Value::as_array);

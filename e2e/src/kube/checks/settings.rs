@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 use super::clients::equal_digests;
 use super::faults::check_all_there;
-use super::refusals::set;
-use super::{Bench, CLIENT_PORT, READY_LIMIT, manifest};
+use super::validation::set;
+use super::{CLIENT_PORT, CheckContext, READY_LIMIT, manifest};
 use crate::kube::connect;
 use crate::kube::load::Load;
 use crate::kube::zke::{condition, pod_name};
@@ -29,7 +29,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
 /// Changes two of them under load, then to a value that servers refuse, and back.
-pub(super) fn settings_come_without_a_restart(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn settings_come_without_a_restart(bench: &CheckContext<'_>) -> Result<String> {
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     let before = bench.zke.instances()?;
     let load = Load::start(bench.service()?, "/settings", WRITERS)?;
@@ -80,7 +80,7 @@ pub(super) fn settings_come_without_a_restart(bench: &Bench<'_>) -> Result<Strin
     ))
 }
 
-fn apply(bench: &Bench<'_>, config: Value) -> Result<()> {
+fn apply(bench: &CheckContext<'_>, config: Value) -> Result<()> {
     let mut changed = manifest();
     set(&mut changed, "/spec/config", config)?;
     bench.zke.kubectl.apply(bench.zke.namespace, &changed)?;
@@ -88,7 +88,7 @@ fn apply(bench: &Bench<'_>, config: Value) -> Result<()> {
 }
 
 /// Waits until every server answers a four-letter word with this in it.
-fn all_answer(bench: &Bench<'_>, word: &str, expected: &str) -> Result<()> {
+fn all_answer(bench: &CheckContext<'_>, word: &str, expected: &str) -> Result<()> {
     for pod in bench.zke.pods()? {
         let what = format!("{word} of {} to say {expected:?}", pod_name(&pod));
         let address = connect::pod(&pod, CLIENT_PORT)?;
@@ -110,7 +110,7 @@ fn ask(address: SocketAddr, word: &str) -> Result<String> {
 }
 
 /// Waits until the conditions name a server, the setting and what to write instead.
-fn refused(bench: &Bench<'_>) -> Result<String> {
+fn refused(bench: &CheckContext<'_>) -> Result<String> {
     wait_for("the refusal to be said", BROUGHT_LIMIT, || {
         let object = bench.zke.get().map_err(|error| error.to_string())?;
         let degraded = condition(&object, "Degraded").context("no condition");

@@ -8,11 +8,11 @@ use zk_wire::client::{MultiOp, MultiResult};
 
 use super::backups::{UPLOADED_LIMIT, delete, on_volume, with_name, with_volume};
 use super::plugin::{plugin, refused};
-use super::refusals::set;
-use super::{Bench, READY_LIMIT};
+use super::validation::set;
+use super::{CheckContext, READY_LIMIT};
 use crate::kube::connect;
+use crate::kube::library_clients::LibraryClients;
 use crate::kube::load::Load;
-use crate::kube::locks::Locks;
 use crate::kube::zke::Zke;
 use crate::peers::client::{create_op, flags};
 use crate::peers::{tree, wait_for};
@@ -28,20 +28,20 @@ const SEQUENTIAL: i32 = 2;
 /// Maximum allowed time without an acknowledged write for the other clients.
 const GAP_LIMIT: Duration = Duration::from_secs(5);
 
-pub(super) fn comes_back(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn comes_back(bench: &CheckContext<'_>) -> Result<String> {
     on_an_ensemble(bench, |service| lose_and_restore(bench, service))
 }
 
-pub(super) fn comes_back_beside_locks(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn comes_back_beside_locks(bench: &CheckContext<'_>) -> Result<String> {
     on_an_ensemble(bench, |service| {
-        let locks = Locks::start(bench.progress, service)?;
+        let locks = LibraryClients::start(bench.progress, service)?;
         let restored = lose_and_restore(bench, service)?;
         Ok(format!("{restored}; {}", locks.finish()?))
     })
 }
 
 fn on_an_ensemble(
-    bench: &Bench<'_>,
+    bench: &CheckContext<'_>,
     work: impl FnOnce(SocketAddr) -> Result<String>,
 ) -> Result<String> {
     with_volume(bench, || {
@@ -62,7 +62,7 @@ fn on_an_ensemble(
     })
 }
 
-fn lose_and_restore(bench: &Bench<'_>, service: SocketAddr) -> Result<String> {
+fn lose_and_restore(bench: &CheckContext<'_>, service: SocketAddr) -> Result<String> {
     let at = fill(service)?;
     let before = tree::read(service)?;
     for_all(service, |path| MultiOp::Delete { path, version: -1 })?;

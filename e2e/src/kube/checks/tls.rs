@@ -11,8 +11,8 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore};
 use serde_json::{Value, json};
 
-use super::refusals::set;
-use super::{Bench, CLIENT_PORT, READY_LIMIT, manifest};
+use super::validation::set;
+use super::{CLIENT_PORT, CheckContext, READY_LIMIT, manifest};
 use crate::kube::connect;
 use crate::kube::zke::{Zke, condition, pod_name};
 use crate::peers::client::flags;
@@ -45,7 +45,7 @@ const RENEWED_LIMIT: Duration = Duration::from_secs(240);
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
 
 /// A session stays open on each server while the certificate is replaced.
-pub(super) fn certificates_are_renewed(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn certificates_are_renewed(bench: &CheckContext<'_>) -> Result<String> {
     let zke = Zke {
         name: ENSEMBLE,
         ..bench.zke.clone()

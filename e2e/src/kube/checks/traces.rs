@@ -9,9 +9,9 @@ use serde_json::json;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
-use super::refusals::set;
-use super::wishes::under_load;
-use super::{Bench, CLIENT_PORT, READY_LIMIT, manifest};
+use super::spec_changes::under_load;
+use super::validation::set;
+use super::{CLIENT_PORT, CheckContext, READY_LIMIT, manifest};
 use crate::kube::install::{CHART, again, values};
 use crate::kube::zke::pod_name;
 use crate::kube::{connect, repository_file};
@@ -21,7 +21,7 @@ use crate::peers::Client;
 const COME_LIMIT: Duration = Duration::from_secs(60);
 
 /// Names the collector to both, and takes it away again.
-pub(super) fn traces_come(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn traces_come(bench: &CheckContext<'_>) -> Result<String> {
     let kubectl = bench.zke.kubectl;
     let runtime = Runtime::new()?;
     // The checks run on this node.
@@ -45,7 +45,7 @@ pub(super) fn traces_come(bench: &Bench<'_>) -> Result<String> {
     let figures = under_load(bench, "/traces", || {
         let wanted = wanted(bench)?;
         ask_each(bench)?;
-        let come = collector.until(COME_LIMIT, |spans| wanted.is_subset(&reported(spans)));
+        let come = collector.wait_until(COME_LIMIT, |spans| wanted.is_subset(&reported(spans)));
         let come = runtime.block_on(come).map_err(|spans| reported(&spans));
         spans = come.map_err(|reported| anyhow!("{reported:?} came, not {wanted:?}"))?;
         Ok(())
@@ -63,7 +63,7 @@ pub(super) fn traces_come(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// A server traces the requests of its own clients: those that write may all be on others.
-fn ask_each(bench: &Bench<'_>) -> Result<()> {
+fn ask_each(bench: &CheckContext<'_>) -> Result<()> {
     for pod in bench.zke.pods()? {
         let mut client = Client::connect(connect::pod(&pod, CLIENT_PORT)?, COME_LIMIT)?;
         client.children("/")?;
@@ -73,7 +73,7 @@ fn ask_each(bench: &Bench<'_>) -> Result<()> {
 }
 
 /// Each pod with its zone, and the operator.
-fn wanted(bench: &Bench<'_>) -> Result<BTreeSet<String>> {
+fn wanted(bench: &CheckContext<'_>) -> Result<BTreeSet<String>> {
     let object = bench.zke.get()?;
     let members = object.pointer("/status/members").and_then(|m| m.as_array());
     let zone_of = |pod: &str| {

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use super::clients::equal_digests;
 use super::faults::check_all_there;
-use super::refusals::set;
-use super::{Bench, READY_LIMIT, manifest};
+use super::validation::set;
+use super::{CheckContext, READY_LIMIT, manifest};
 use crate::kube::Kubectl;
 use crate::kube::load::Load;
 use crate::kube::zke::{Zke, condition, pod_name};
@@ -40,13 +40,13 @@ const GROWN_LIMIT: Duration = Duration::from_secs(300);
 const GAP_LIMIT: Duration = Duration::from_secs(2);
 
 /// From 1Gi to 2Gi.
-pub(super) fn volumes_grow(bench: &Bench<'_>) -> Result<String> {
+pub(super) fn volumes_grow(bench: &CheckContext<'_>) -> Result<String> {
     let kubectl = bench.zke.kubectl;
     // What a run that failed has left is larger already.
     kubectl.run(&["delete", "namespace", NAMESPACE, "--ignore-not-found"])?;
     kubectl.ensure_namespace(NAMESPACE)?;
     make_class(kubectl)?;
-    let bench = Bench {
+    let bench = CheckContext {
         progress: bench.progress,
         layout: bench.layout,
         zke: Zke {
@@ -129,7 +129,7 @@ fn make_class(kubectl: &Kubectl) -> Result<()> {
 }
 
 /// Asks for volumes of this size.
-fn apply(bench: &Bench<'_>, size: &str) -> Result<()> {
+fn apply(bench: &CheckContext<'_>, size: &str) -> Result<()> {
     let mut wanted = manifest();
     set(&mut wanted, "/spec/voters/storage/size", json!(size))?;
     let class = "/spec/voters/storage/storageClassName";
@@ -139,7 +139,7 @@ fn apply(bench: &Bench<'_>, size: &str) -> Result<()> {
 }
 
 /// Waits until the operator says why it cannot, and looks that it did not try.
-fn refused(bench: &Bench<'_>) -> Result<()> {
+fn refused(bench: &CheckContext<'_>) -> Result<()> {
     let message = wait_for("a refusal", REFUSED_LIMIT, || {
         let object = bench.zke.get().map_err(|error| error.to_string())?;
         let degraded = condition(&object, "Degraded").cloned().unwrap_or_default();
@@ -164,7 +164,7 @@ fn refused(bench: &Bench<'_>) -> Result<()> {
 }
 
 /// Waits until all volumes have the size, and gives how many were seen on their way at a time.
-fn grown(bench: &Bench<'_>) -> Result<usize> {
+fn grown(bench: &CheckContext<'_>) -> Result<usize> {
     let mut most = 0;
     wait_for("three larger volumes", GROWN_LIMIT, || {
         let claims = claims(bench).map_err(|error| error.to_string())?;
@@ -179,7 +179,7 @@ fn grown(bench: &Bench<'_>) -> Result<usize> {
 }
 
 /// What each claim asks for and has.
-fn claims(bench: &Bench<'_>) -> Result<BTreeMap<String, (String, String)>> {
+fn claims(bench: &CheckContext<'_>) -> Result<BTreeMap<String, (String, String)>> {
     let list = bench
         .zke
         .kubectl
@@ -198,7 +198,7 @@ fn claims(bench: &Bench<'_>) -> Result<BTreeMap<String, (String, String)>> {
 }
 
 /// The uid of the StatefulSet of the voters, and the size of the volumes that it makes.
-fn voter_set(bench: &Bench<'_>) -> Result<(String, String)> {
+fn voter_set(bench: &CheckContext<'_>) -> Result<(String, String)> {
     let name = format!("{}-voter", bench.zke.name);
     let found = bench.zke.kubectl.get(NAMESPACE, &["statefulset", &name])?;
     let text = |pointer: &str| {
@@ -212,7 +212,7 @@ fn voter_set(bench: &Bench<'_>) -> Result<(String, String)> {
 }
 
 /// Whether every pod belongs to this StatefulSet.
-fn adopted(bench: &Bench<'_>, set: &str) -> Result<()> {
+fn adopted(bench: &CheckContext<'_>, set: &str) -> Result<()> {
     for pod in bench.zke.pods()? {
         let owner = pod.pointer("/metadata/ownerReferences/0/uid");
         ensure!(

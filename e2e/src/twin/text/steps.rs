@@ -7,12 +7,14 @@ use anyhow::{Context, Result, bail, ensure};
 use super::arguments::{Arguments, Value, print, print_hex};
 use super::requests;
 use crate::twin::request::Request;
-use crate::twin::script::{Differs, Hello, Line, Login, Place, Session, Step};
+use crate::twin::script::{
+    ConnectParams, ConnectTarget, ExpectedDifference, Line, Login, Session, Step,
+};
 
-const PLACES: [(&str, Place); 3] = [
-    ("leader", Place::Leader),
-    ("follower", Place::Follower),
-    ("other-follower", Place::OtherFollower),
+const PLACES: [(&str, ConnectTarget); 3] = [
+    ("leader", ConnectTarget::Leader),
+    ("follower", ConnectTarget::Follower),
+    ("other-follower", ConnectTarget::OtherFollower),
 ];
 
 /// Reads the lines of a script, which have no comments and no empty lines among them.
@@ -37,7 +39,7 @@ pub fn parse(text: &[&str]) -> Result<Vec<Line>> {
 fn differs(rest: &str, line: Option<&mut Line>) -> Result<()> {
     let mut arguments = Arguments::parse(rest)?;
     let mut text = |name| arguments.text(name)?.context("write apache= and quorate=");
-    line.context("there is no step before it")?.differs = Some(Differs {
+    line.context("there is no step before it")?.differs = Some(ExpectedDifference {
         apache: text("apache")?,
         quorate: text("quorate")?,
     });
@@ -94,9 +96,9 @@ fn burst(lines: &[&str]) -> Result<Vec<Request>> {
     blocks.filter_map(<[_]>::split_first).map(request).collect()
 }
 
-fn place(arguments: &mut Arguments) -> Result<Place> {
+fn place(arguments: &mut Arguments) -> Result<ConnectTarget> {
     let Some(at) = arguments.named("at") else {
-        return Ok(Place::Leader);
+        return Ok(ConnectTarget::Leader);
     };
     let found = PLACES.into_iter().find(|(name, _)| at.is(name));
     Ok(found
@@ -104,8 +106,8 @@ fn place(arguments: &mut Arguments) -> Result<Place> {
         .1)
 }
 
-fn hello(arguments: &mut Arguments) -> Result<Hello> {
-    let mut hello = Hello::default();
+fn hello(arguments: &mut Arguments) -> Result<ConnectParams> {
+    let mut hello = ConnectParams::default();
     if let Some(of) = arguments.number("session")? {
         hello.session = Session::Of(of);
     } else if let Some(of) = arguments.number("forged")? {
@@ -147,13 +149,13 @@ fn text(text: &str) -> String {
     print(text.as_bytes())
 }
 
-fn at(place: Place) -> String {
+fn at(place: ConnectTarget) -> String {
     let found = PLACES.into_iter().find(|(_, known)| *known == place);
-    let found = found.filter(|_| place != Place::Leader);
+    let found = found.filter(|_| place != ConnectTarget::Leader);
     option("at", found.map(|(name, _)| name))
 }
 
-impl fmt::Display for Hello {
+impl fmt::Display for ConnectParams {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let plain = Self::default();
         let password = self.password.map_or("null".to_owned(), |n| n.to_string());

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_e2e::faults::snapshot_of;
+use quorate_e2e::faults::directory_digest;
 use quorate_e2e::peers::{Ensemble, Kind, Server, Settings};
 
 use crate::interop::write_some;
@@ -16,7 +16,7 @@ const LIMIT: Duration = Duration::from_secs(10);
 /// Starts the server and expects it to give up, naming each of `words`.
 fn refuses(server: &mut Server, words: &[&str]) -> Result<()> {
     let directory = server.data_directory();
-    let before = snapshot_of::directory(&directory)?;
+    let before = directory_digest::directory(&directory)?;
     fs::write(server.log_path(), "")?;
     server.start()?;
     let status = server.process()?.wait(LIMIT)?;
@@ -28,7 +28,7 @@ fn refuses(server: &mut Server, words: &[&str]) -> Result<()> {
             "{word:?} is not in what it said: {said}"
         );
     }
-    let after = snapshot_of::directory(&directory)?;
+    let after = directory_digest::directory(&directory)?;
     ensure!(
         before == after,
         "it changed the directory: {before:?}, then {after:?}"

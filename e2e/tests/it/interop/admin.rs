@@ -51,10 +51,10 @@ const COMMANDS: [&str; 24] = [
 ];
 
 /// A server's responses, keyed by command.
-type Answers = BTreeMap<String, String>;
+type Responses = BTreeMap<String, String>;
 
 /// Asks a server alone everything, while a client with an ephemeral and two watches is connected.
-fn ask_all(kind: Kind) -> Result<(Answers, Answers)> {
+fn ask_all(kind: Kind) -> Result<(Responses, Responses)> {
     let settings = Settings {
         extra: vec!["admin.enableServer=true".to_owned()],
         ..Settings::default()
@@ -67,7 +67,7 @@ fn ask_all(kind: Kind) -> Result<(Answers, Answers)> {
     client.create("/mine", b"", EPHEMERAL)?;
     client.get("/here", true)?;
     client.get("/mine", true)?;
-    let mut http = Answers::new();
+    let mut http = Responses::new();
     for name in COMMANDS.iter().chain(&["monitor", "environment"]) {
         http.insert(
             (*name).to_owned(),
@@ -75,7 +75,7 @@ fn ask_all(kind: Kind) -> Result<(Answers, Answers)> {
         );
     }
     http.insert("index".to_owned(), get(admin, "/commands")?);
-    let mut words = Answers::new();
+    let mut words = Responses::new();
     for word in WORDS.iter().chain(&["mntr", "envi"]) {
         words.insert((*word).to_owned(), four_letter::ask(address, word)?);
     }

@@ -166,10 +166,10 @@ deleteall /a
 "#;
 
 /// The result of running the script: the output of each command, and the exit code.
-type Typed = (Vec<(String, Vec<String>)>, Option<i32>);
+type ScriptOutput = (Vec<(String, Vec<String>)>, Option<i32>);
 
 /// Runs `command` with the script typed into it.
-fn type_script(mut command: Command, log: &Path) -> Result<Typed> {
+fn type_script(mut command: Command, log: &Path) -> Result<ScriptOutput> {
     let lines: Vec<&str> = SCRIPT.lines().filter(|line| !line.is_empty()).collect();
     let file = fs::File::create(log)?;
     let mut child = command

@@ -158,12 +158,12 @@ impl Pod {
 }
 
 /// The test fixture: servers 1 to 4, indexed by id minus one.
-struct Place {
+struct PodFixture {
     pods: Vec<Pod>,
     directory: tempfile::TempDir,
 }
 
-impl Place {
+impl PodFixture {
     fn new() -> Result<Self> {
         let directory = tempfile::tempdir()?;
         let ports = Ports {
@@ -326,7 +326,7 @@ fn field<'a>(object: &'a Value, name: &str) -> &'a Value {
 
 #[test]
 fn servers_form_join_leave_and_lose_their_disks() -> Result<()> {
-    let mut place = Place::new()?;
+    let mut place = PodFixture::new()?;
     place.formed()?;
     place.write(1, "/formed")?;
 
@@ -400,7 +400,7 @@ fn servers_form_join_leave_and_lose_their_disks() -> Result<()> {
 
 #[test]
 fn a_retired_majority_does_not_come_back() -> Result<()> {
-    let mut place = Place::new()?;
+    let mut place = PodFixture::new()?;
     place.formed()?;
     place.write(1, "/of-three")?;
     place.kill(&[1, 2, 3])?;

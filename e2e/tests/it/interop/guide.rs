@@ -1,9 +1,9 @@
 //! Tests that Quorate treats the example configurations from Apache's guides and sample files the same way as Apache
 //! does.
 
-mod doors;
-mod forms;
-mod here;
+mod examples;
+mod localize;
+mod probe;
 mod shared;
 
 use std::fs;
@@ -16,10 +16,10 @@ use anyhow::{Context, Result, ensure};
 use quorate_e2e::peers::{Kind, Process, apache, ports, quorate, wait_for};
 use zk_wire::properties;
 
-use self::doors::Doors;
-use self::forms::{Form, Outcome};
-use self::here::Here;
-use self::shared::Shared;
+use self::examples::{ConfigExample, Outcome};
+use self::localize::Localizer;
+use self::probe::ServerProbe;
+use self::shared::SharedFixtures;
 
 /// Timeout for a server to start serving, start an election, or exit.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -31,9 +31,14 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(20);
 const AT_ONCE: usize = 4;
 
 /// Starts a server with a form, in `home`.
-fn start(kind: Kind, form: &Form, home: &Path, shared: &Shared) -> Result<(Process, Doors)> {
+fn start(
+    kind: Kind,
+    form: &ConfigExample,
+    home: &Path,
+    shared: &SharedFixtures,
+) -> Result<(Process, ServerProbe)> {
     shared.lay_stores(home)?;
-    let mut here = Here::new(home);
+    let mut here = Localizer::new(home);
     let mut text = here.text(form.text)?;
     text.push_str(&format!("admin.serverPort={}\n", ports::free()?));
     if !text.contains("admin.enableServer") {
@@ -64,12 +69,12 @@ fn start(kind: Kind, form: &Form, home: &Path, shared: &Shared) -> Result<(Proce
     let (name, options) = shared.java_options();
     command.env(name, options).current_dir(home);
     let log = home.join("log");
-    let doors = Doors::of(&text, &members, form.id.unwrap_or_default(), &log)?;
+    let doors = ServerProbe::of(&text, &members, form.id.unwrap_or_default(), &log)?;
     Ok((Process::start(&mut command, &log)?, doors))
 }
 
 /// Waits until a server shows what becomes of it.
-fn outcome(process: &mut Process, doors: &Doors) -> Result<Outcome> {
+fn outcome(process: &mut Process, doors: &ServerProbe) -> Result<Outcome> {
     let outcome = wait_for("a server", PATIENCE, || match process.ended() {
         Ok(Some(status)) => Ok(Outcome::Ends(status.code())),
         Ok(None) => doors.shows(),
@@ -78,7 +83,7 @@ fn outcome(process: &mut Process, doors: &Doors) -> Result<Outcome> {
     outcome.with_context(|| process.log_tail())
 }
 
-fn check(kind: Kind, form: &Form, shared: &Shared) -> Result<()> {
+fn check(kind: Kind, form: &ConfigExample, shared: &SharedFixtures) -> Result<()> {
     let home = tempfile::tempdir()?;
     let (mut process, doors) = start(kind, form, home.path(), shared)?;
     let outcome = outcome(&mut process, &doors)?;
@@ -116,8 +121,8 @@ fn check(kind: Kind, form: &Form, shared: &Shared) -> Result<()> {
 
 #[test]
 fn what_the_guides_write_comes_to_the_same() -> Result<()> {
-    let shared = Shared::prepare()?;
-    let tries: Vec<(Kind, &Form)> = forms::all()
+    let shared = SharedFixtures::prepare()?;
+    let tries: Vec<(Kind, &ConfigExample)> = examples::all()
         .flat_map(|form| [(Kind::Apache, form), (Kind::Quorate, form)])
         .collect();
     let next = AtomicUsize::new(0);

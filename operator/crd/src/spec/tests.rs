@@ -7,7 +7,7 @@ use kube::core::cel::{validate_cel, validate_cel_update};
 
 use super::*;
 use crate::fixtures::ensemble;
-use crate::{GIVEN_PREFIXES, OWNED_KEYS, OWNED_PREFIXES};
+use crate::{ALLOWED_PREFIXES, OWNED_KEYS, OWNED_PREFIXES};
 
 #[track_caller]
 fn check_create(change: impl FnOnce(&mut ZkEnsemble), expected: Option<&str>) {
@@ -130,7 +130,7 @@ fn settings_of_the_operator_are_refused() {
         for key in OWNED_KEYS {
             check_create(with(&format!("{before}{key}"), "x"), Some("remove"));
         }
-        for prefix in GIVEN_PREFIXES {
+        for prefix in ALLOWED_PREFIXES {
             check_create(with(&format!("{before}{prefix}x"), "x"), None);
         }
         for prefix in OWNED_PREFIXES {

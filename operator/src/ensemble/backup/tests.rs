@@ -57,8 +57,8 @@ fn an_agent_that_does_not_answer_has_time_to_start() {
     let (status, reason, message) = said(|backup| {
         backup.report = None;
         let pod = backup.pod.as_mut().unwrap();
-        pod.trouble = Some("container backup: secret not found".to_owned());
-        pod.fault = Some(Fault::Container);
+        pod.problem = Some("container backup: secret not found".to_owned());
+        pod.fault = Some(Fault::ContainerCreation);
     });
     assert_eq!(
         (status, reason),
@@ -86,7 +86,7 @@ fn an_agent_that_asks_a_server_that_starts_does_not_fail() {
 fn an_agent_that_ends_again_and_again_fails_while_it_runs_too() {
     let ended = |archived: Option<Timestamp>| {
         said(|backup| {
-            backup.end = Some("ended with code 1: of another ensemble".to_owned());
+            backup.agent_exit = Some("ended with code 1: of another ensemble".to_owned());
             backup.report.as_mut().unwrap().archived_at = archived;
         })
     };
@@ -104,7 +104,7 @@ fn the_record_goes_on_in_steps_and_at_once_when_the_backup_fails() {
         let report = observed.backup.report.as_mut().unwrap();
         report.archived_at = Some(seconds_ago(archived));
         report.error = error.map(str::to_owned);
-        on_record(before, &ensemble, &observed).unwrap()
+        backup_status(before, &ensemble, &observed).unwrap()
     };
     let first = record(None, 1000, None);
     assert_eq!(first.archived_until, Some(Time(seconds_ago(1000))));
@@ -118,7 +118,7 @@ fn the_record_goes_on_in_steps_and_at_once_when_the_backup_fails() {
     assert_eq!(still, fails);
     let mut silent = healthy(&ensemble, 1);
     silent.backup = BackupPod::default();
-    let kept = on_record(Some(&next), &ensemble, &silent);
+    let kept = backup_status(Some(&next), &ensemble, &silent);
     assert_eq!(kept, Some(next));
-    assert_eq!(on_record(Some(&fails), &valid(3), &silent), None);
+    assert_eq!(backup_status(Some(&fails), &valid(3), &silent), None);
 }

@@ -7,7 +7,7 @@ use super::statefulset::mount;
 
 /// The volume, mount directory and `zoo.cfg` setting for one password Secret. It is mounted as a directory because the
 /// kubelet does not update `subPath` mounts.
-struct Source {
+struct SecretMount {
     volume: &'static str,
     directory: &'static str,
     /// The only key of the Secret that is mounted; `None` for all.
@@ -15,21 +15,21 @@ struct Source {
     setting: (&'static str, &'static str),
 }
 
-const USERS: Source = Source {
+const USERS: SecretMount = SecretMount {
     volume: "quorate-users",
     directory: "/quorate-auth/users",
     key: None,
     setting: ("quorate.sasl.usersDir", "/quorate-auth/users"),
 };
 
-const SUPER_USER: Source = Source {
+const SUPER_USER: SecretMount = SecretMount {
     volume: "quorate-super-user",
     directory: "/quorate-auth/super",
     key: Some("password"),
     setting: ("quorate.superPasswordFile", "/quorate-auth/super/password"),
 };
 
-fn sources(auth: &Auth) -> impl Iterator<Item = (&String, &'static Source)> {
+fn sources(auth: &Auth) -> impl Iterator<Item = (&String, &'static SecretMount)> {
     let users = auth.users_secret_name.iter().zip([&USERS]);
     users.chain(auth.super_user_secret_name.iter().zip([&SUPER_USER]))
 }

@@ -10,10 +10,14 @@ use k8s_openapi::api::core::v1::{
 use quorate_admin::{ADMIN_PORT, BACKUP_PORT};
 
 use super::files;
-use super::servers::Servers;
-use super::statefulset::{DATA_DIR, LOG_DIR, data_mounts, mount, pod_name, probe, restricted};
+use super::servers::ServerGroup;
+use super::statefulset::{
+    DATA_DIR, LOG_DIR, data_mounts, mount, pod_name_env, probe, restricted_security_context,
+};
 use crate::ensemble::validate::ValidatedEnsemble;
-use crate::ensemble::validate::backup::{BackupSpec, Origin, Place, Store, Until};
+use crate::ensemble::validate::backup::{
+    BackupLocation, BackupSpec, BackupStore, RestorePoint, RestoreSource,
+};
 
 /// Name of the sidecar container that runs the backup agent.
 pub(in crate::ensemble) const BACKUP_CONTAINER: &str = "backup";
@@ -41,9 +45,9 @@ const AZURE_LABEL: &str = "azure.workload.identity/use";
 
 /// Additions to a server pod for backup or restore.
 #[derive(Default)]
-pub(super) struct Parts {
-    pub(super) before: Vec<Container>,
-    pub(super) beside: Vec<Container>,
+pub(super) struct BackupPodParts {
+    pub(super) init_containers: Vec<Container>,
+    pub(super) sidecars: Vec<Container>,
     /// Volumes that the backup or restore container mounts.
     pub(super) volumes: Vec<Volume>,
     /// Service account whose cloud identity grants access to the backup store.
@@ -54,25 +58,25 @@ pub(super) struct Parts {
 
 /// Returns the pod additions for a server group: the agent for the backup observer, and the restore container for
 /// voters while a restore is pending.
-pub(super) fn parts(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Parts {
-    match (servers, &ensemble.backup, ensemble.restores()) {
-        (Servers::Backup, Some(backup), _) => Parts {
-            beside: vec![agent(ensemble, backup)],
-            ..parts_of(&backup.store, false)
+pub(super) fn parts(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> BackupPodParts {
+    match (servers, &ensemble.backup, ensemble.pending_restore()) {
+        (ServerGroup::Backup, Some(backup), _) => BackupPodParts {
+            sidecars: vec![agent(ensemble, backup)],
+            ..store_access(&backup.store, false)
         },
-        (Servers::Voters, _, Some(origin)) => {
-            let mut parts = parts_of(&origin.store, true);
-            let mut restorer = restorer(ensemble, origin);
-            if let Some(Place::Volume { claim, path }) = &origin.log {
+        (ServerGroup::Voters, _, Some(origin)) => {
+            let mut parts = store_access(&origin.store, true);
+            let mut restorer = restore_container(ensemble, origin);
+            if let Some(BackupLocation::Volume { claim, path }) = &origin.log {
                 // A pod cannot list the same claim twice, so reuse the backup volume if the log is on the same claim.
-                let is_shared = matches!(&origin.store.place, Place::Volume { claim: data, .. } if data == claim);
+                let is_shared = matches!(&origin.store.location, BackupLocation::Volume { claim: data, .. } if data == claim);
                 let (name, root) = if is_shared {
                     STORE_VOLUME
                 } else {
                     OLD_LOG_VOLUME
                 };
                 if !is_shared {
-                    parts.volumes.push(claimed(name, claim, true));
+                    parts.volumes.push(claim_volume(name, claim, true));
                     restorer.volume_mounts.get_or_insert_default().push(mount(
                         name,
                         root,
@@ -82,14 +86,14 @@ pub(super) fn parts(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Parts
                 let words = ["--data-log-dir".to_owned(), format!("{root}/{path}")];
                 restorer.args.get_or_insert_default().extend(words);
             }
-            parts.before.push(restorer);
+            parts.init_containers.push(restorer);
             parts
         }
-        _ => Parts::default(),
+        _ => BackupPodParts::default(),
     }
 }
 
-fn claimed(name: &str, claim: &str, read_only: bool) -> Volume {
+fn claim_volume(name: &str, claim: &str, read_only: bool) -> Volume {
     Volume {
         name: name.to_owned(),
         persistent_volume_claim: Some(PersistentVolumeClaimVolumeSource {
@@ -101,10 +105,12 @@ fn claimed(name: &str, claim: &str, read_only: bool) -> Volume {
     }
 }
 
-fn parts_of(store: &Store, read_only: bool) -> Parts {
-    let claimed = match &store.place {
-        Place::Url(_) => None,
-        Place::Volume { claim, .. } => Some(claimed(STORE_VOLUME.0, claim, read_only)),
+fn store_access(store: &BackupStore, read_only: bool) -> BackupPodParts {
+    let claimed = match &store.location {
+        BackupLocation::Url(_) => None,
+        BackupLocation::Volume { claim, .. } => {
+            Some(claim_volume(STORE_VOLUME.0, claim, read_only))
+        }
     };
     let key = store.key.as_ref().map(|secret| Volume {
         name: KEY_VOLUME.0.to_owned(),
@@ -120,7 +126,7 @@ fn parts_of(store: &Store, read_only: bool) -> Parts {
         }),
         ..Volume::default()
     });
-    Parts {
+    BackupPodParts {
         volumes: claimed.into_iter().chain(key).collect(),
         service_account: store.service_account.clone(),
         labels: store
@@ -128,7 +134,7 @@ fn parts_of(store: &Store, read_only: bool) -> Parts {
             .iter()
             .map(|_| (AZURE_LABEL.to_owned(), "true".to_owned()))
             .collect(),
-        ..Parts::default()
+        ..BackupPodParts::default()
     }
 }
 
@@ -136,9 +142,9 @@ fn parts_of(store: &Store, read_only: bool) -> Parts {
 fn agent(ensemble: &ValidatedEnsemble, backup: &BackupSpec) -> Container {
     let admin = format!("http://127.0.0.1:{ADMIN_PORT}");
     let listen = format!("0.0.0.0:{BACKUP_PORT}");
-    let place = match &backup.store.place {
-        Place::Url(url) => url.clone(),
-        Place::Volume { path, .. } => format!("file://{}", directory(path)),
+    let place = match &backup.store.location {
+        BackupLocation::Url(url) => url.clone(),
+        BackupLocation::Volume { path, .. } => format!("file://{}", directory(path)),
     };
     let mut words = vec![
         "backup",
@@ -158,8 +164,11 @@ fn agent(ensemble: &ValidatedEnsemble, backup: &BackupSpec) -> Container {
     if ensemble.log_storage.is_some() {
         words.extend(["--data-log-dir", LOG_DIR]);
     }
-    let restored_from = ensemble.origin.as_ref().map(|origin| &origin.store.place);
-    words.extend((restored_from == Some(&backup.store.place)).then_some("--after-restore"));
+    let restored_from = ensemble
+        .restore_source
+        .as_ref()
+        .map(|origin| &origin.store.location);
+    words.extend((restored_from == Some(&backup.store.location)).then_some("--after-restore"));
     Container {
         name: BACKUP_CONTAINER.to_owned(),
         ports: Some(vec![ContainerPort {
@@ -175,22 +184,22 @@ fn agent(ensemble: &ValidatedEnsemble, backup: &BackupSpec) -> Container {
 
 /// Builds the init container that restores the backup onto the first voter's volume. It does nothing on other voters,
 /// or if the volume already has data.
-fn restorer(ensemble: &ValidatedEnsemble, origin: &Origin) -> Container {
-    let place = match &origin.store.place {
-        Place::Url(url) => url.clone(),
+fn restore_container(ensemble: &ValidatedEnsemble, origin: &RestoreSource) -> Container {
+    let place = match &origin.store.location {
+        BackupLocation::Url(url) => url.clone(),
         // Pass a plain path, not a `file://` URL: the volume may also hold a ZooKeeper data directory.
-        Place::Volume { path, .. } => directory(path),
+        BackupLocation::Volume { path, .. } => directory(path),
     };
     let mut words = vec!["restore", &place, "--bootstrap", "--to", DATA_DIR];
     let at = match &origin.until {
-        Some(Until::At(time)) => Some(["--at".to_owned(), time.to_string()]),
-        Some(Until::Zxid(zxid)) => Some(["--zxid".to_owned(), zxid.clone()]),
+        Some(RestorePoint::At(time)) => Some(["--at".to_owned(), time.to_string()]),
+        Some(RestorePoint::Zxid(zxid)) => Some(["--zxid".to_owned(), zxid.clone()]),
         None => None,
     };
     words.extend(at.iter().flatten().map(String::as_str));
     let mut container = container(ensemble, &origin.store, &words, true);
     RESTORE_CONTAINER.clone_into(&mut container.name);
-    (container.env.get_or_insert_default()).push(pod_name("QUORATE_POD_NAME"));
+    (container.env.get_or_insert_default()).push(pod_name_env("QUORATE_POD_NAME"));
     container
 }
 
@@ -198,11 +207,11 @@ fn restorer(ensemble: &ValidatedEnsemble, origin: &Origin) -> Container {
 /// it loads the whole data tree.
 fn container(
     ensemble: &ValidatedEnsemble,
-    store: &Store,
-    words: &[&str],
+    store: &BackupStore,
+    arguments: &[&str],
     read_only: bool,
 ) -> Container {
-    let mut args: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
+    let mut args: Vec<String> = arguments.iter().map(|word| (*word).to_owned()).collect();
     if store.key.is_some() {
         let file = format!("{}/{KEY_FILE}", KEY_VOLUME.1);
         args.extend(["--key-file".to_owned(), file]);
@@ -229,7 +238,7 @@ fn container(
             }]
         }),
         resources: ensemble.resources.clone(),
-        security_context: Some(restricted()),
+        security_context: Some(restricted_security_context()),
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         volume_mounts: Some(mounts(ensemble, store, read_only)),
         ..Container::default()
@@ -238,12 +247,12 @@ fn container(
 
 /// Returns the mounts of a backup or restore container. They include the user's template mounts, which may provide the
 /// CA certificate of the object store.
-fn mounts(ensemble: &ValidatedEnsemble, store: &Store, read_only: bool) -> Vec<VolumeMount> {
-    let claimed = matches!(store.place, Place::Volume { .. });
+fn mounts(ensemble: &ValidatedEnsemble, store: &BackupStore, read_only: bool) -> Vec<VolumeMount> {
+    let claimed = matches!(store.location, BackupLocation::Volume { .. });
     let claimed = claimed.then(|| mount(STORE_VOLUME.0, STORE_VOLUME.1, read_only.then_some(true)));
     let key = store.key.as_ref();
     let key = key.map(|_| mount(KEY_VOLUME.0, KEY_VOLUME.1, Some(true)));
-    let data = data_mounts(ensemble, Servers::Voters);
+    let data = data_mounts(ensemble, ServerGroup::Voters);
     let files = files::mounts(&ensemble.template);
     let ours = data.into_iter().chain(claimed).chain(key);
     ours.chain(files).collect()

@@ -10,7 +10,7 @@ use std::fmt::Write as _;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use quorate_admin::{ADMIN_PORT, RUNTIME_KEYS};
-use quorate_crd::{PeerTlsPhase, bare, setting};
+use quorate_crd::{PeerTlsPhase, normalize_key, setting};
 use sha2::{Digest, Sha256};
 
 use super::{Zones, auth, labels, properties, tls};
@@ -24,19 +24,19 @@ pub(super) const FILE_NAME: &str = "zoo.cfg";
 const MEMBERS_FILE: &str = "/data/members";
 
 /// Runtime settings that older operator versions treated as requiring a restart.
-const EARLIER_RESTART_KEYS: [&str; 2] = [
+const LEGACY_RESTART_KEYS: [&str; 2] = [
     "DigestAuthenticationProvider.superDigest",
     "quorate.operatorDigest",
 ];
 
 /// Length of the config hashes that older operator versions wrote, in hex digits.
-const EARLIER_REVISION_LEN: usize = 16;
+const LEGACY_REVISION_LEN: usize = 16;
 
 /// Number of leading SHA-256 bytes that form a settings revision.
 const REVISION_BYTES: usize = 16;
 
 /// Prefix of the keys `quorate.zone.<id>`, which give the zone of each server.
-const ZONE_OF: &str = "quorate.zone.";
+const ZONE_KEY_PREFIX: &str = "quorate.zone.";
 
 /// Default settings, which `spec.config` may override. The numbers come from Apache's sample configuration.
 pub(super) const DEFAULTS: [(&str, &str); 6] = [
@@ -53,7 +53,8 @@ pub(super) fn config_map(
     members: &Membership,
     zones: &Zones,
 ) -> ConfigMap {
-    let text = text(ensemble) + &zone_list(ensemble, zones) + &server_list(ensemble, members);
+    let text =
+        render_settings(ensemble) + &zone_list(ensemble, zones) + &server_list(ensemble, members);
     ConfigMap {
         metadata: labels::metadata(ensemble, ensemble.config_name()),
         data: Some(BTreeMap::from([(FILE_NAME.to_owned(), text)])),
@@ -62,8 +63,8 @@ pub(super) fn config_map(
 }
 
 /// Whether an older operator version wrote this config hash. Its pod template is kept until something else changes it.
-pub(super) fn is_earlier(config_hash: &str) -> bool {
-    config_hash.len() == EARLIER_REVISION_LEN
+pub(super) fn is_legacy_hash(config_hash: &str) -> bool {
+    config_hash.len() == LEGACY_REVISION_LEN
 }
 
 /// Renders the `zoo.cfg` settings that take effect only on restart; their fingerprint goes into the pod template.
@@ -71,8 +72,8 @@ pub(super) fn is_earlier(config_hash: &str) -> bool {
 /// For a legacy `config_hash` the result also includes the password digests, as it did in older operator versions. An
 /// operator upgrade therefore restarts no pod, and the legacy template is replaced when a digest changes.
 pub(super) fn restart_settings(ensemble: &ValidatedEnsemble, config_hash: &str) -> String {
-    let is_earlier = is_earlier(config_hash);
-    let stays = |key: &str| is_earlier && EARLIER_RESTART_KEYS.contains(&bare(key));
+    let is_earlier = is_legacy_hash(config_hash);
+    let stays = |key: &str| is_earlier && LEGACY_RESTART_KEYS.contains(&normalize_key(key));
     let settings = settings(ensemble).into_iter();
     lines(settings.filter(|(key, _)| !is_runtime(key) || stays(key)))
 }
@@ -95,12 +96,12 @@ pub fn revision(ensemble: &ValidatedEnsemble) -> String {
 }
 
 fn is_runtime(key: &str) -> bool {
-    let key = bare(key);
-    RUNTIME_KEYS.contains(&key) || key.starts_with(ZONE_OF)
+    let key = normalize_key(key);
+    RUNTIME_KEYS.contains(&key) || key.starts_with(ZONE_KEY_PREFIX)
 }
 
 /// Renders the header and all settings of `zoo.cfg`, including the settings revision.
-fn text(ensemble: &ValidatedEnsemble) -> String {
+fn render_settings(ensemble: &ValidatedEnsemble) -> String {
     let mut settings = settings(ensemble);
     settings.insert("quorate.settings.revision".to_owned(), revision(ensemble));
     let head = "# Written by the Quorate operator; changes here are undone.\n";
@@ -157,7 +158,7 @@ fn settings(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
 fn zone_list(ensemble: &ValidatedEnsemble, zones: &Zones) -> String {
     let mut text = String::new();
     for (id, zone) in zones.iter() {
-        let key = format!("{ZONE_OF}{id}");
+        let key = format!("{ZONE_KEY_PREFIX}{id}");
         if setting(&ensemble.config, &key).is_none() {
             push_line(&mut text, &properties::line(&key, zone));
         }
@@ -247,7 +248,7 @@ mod tests {
             let mut ensemble = valid_from_ensemble(3);
             ensemble.migration.as_mut().unwrap().client_port = port;
             ensemble.tls.client = mode;
-            let is_unified = text(&ensemble).contains("client.portUnification=true");
+            let is_unified = render_settings(&ensemble).contains("client.portUnification=true");
             assert_eq!(is_unified, expected, "{port} {mode:?}");
         }
     }

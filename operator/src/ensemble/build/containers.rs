@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::{
 };
 use quorate_crd::{ExtraContainer, Template, Variable};
 
-use super::statefulset::{filled, mount, restricted};
+use super::statefulset::{mount, non_empty, restricted_security_context};
 use crate::ensemble::validate::{ValidatedEnsemble, requirements};
 
 /// Default UID and GID: the `nonroot` user of distroless base images.
@@ -24,7 +24,7 @@ pub(super) fn security_context(
         run_as_user: id(ids.run_as_user),
         run_as_group: id(ids.run_as_group),
         fs_group: id(ids.fs_group),
-        supplemental_groups: filled(&groups, Vec::is_empty),
+        supplemental_groups: non_empty(&groups, Vec::is_empty),
         // A recursive ownership change of a large volume would delay every pod start.
         fs_group_change_policy: Some("OnRootMismatch".to_owned()),
         seccomp_profile: Some(SeccompProfile {
@@ -74,12 +74,12 @@ pub(super) fn extra(template: &Template, containers: &[ExtraContainer]) -> Vec<C
             name: extra.name.clone(),
             image: Some(extra.image.clone()),
             image_pull_policy: Some(super::pull_policy(&extra.image).to_owned()),
-            command: filled(&extra.command, Vec::is_empty),
-            args: filled(&extra.args, Vec::is_empty),
-            env: filled(&variables, Vec::is_empty),
+            command: non_empty(&extra.command, Vec::is_empty),
+            args: non_empty(&extra.args, Vec::is_empty),
+            env: non_empty(&variables, Vec::is_empty),
             resources: extra.resources.as_ref().map(requirements),
-            volume_mounts: filled(&mounts, Vec::is_empty),
-            security_context: Some(restricted()),
+            volume_mounts: non_empty(&mounts, Vec::is_empty),
+            security_context: Some(restricted_security_context()),
             termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
             ..Container::default()
         }
@@ -92,16 +92,19 @@ mod tests {
     use quorate_crd::ZkEnsemble;
     use serde_json::{Value, json};
 
-    use crate::ensemble::build::{Claims, ConfigHashes, Resources, Zones, build};
+    use crate::ensemble::build::{ClaimSettings, ConfigHashes, DesiredObjects, Zones, build};
     use crate::ensemble::validate::pods::{Permission, PodRules};
-    use crate::ensemble::validate::{Defaults, validate};
+    use crate::ensemble::validate::{OperatorSettings, validate};
     use crate::fixtures::{backup, defaults, ensemble};
 
-    fn built(object: &ZkEnsemble, pods: PodRules) -> Resources {
-        let ensemble = validate(object, &Defaults { pods, ..defaults() })
+    fn built(object: &ZkEnsemble, pods: PodRules) -> DesiredObjects {
+        let ensemble = validate(object, &OperatorSettings { pods, ..defaults() })
             .unwrap()
             .unwrap();
-        let (members, claims) = (ensemble.founders(), Claims::wanted(&ensemble));
+        let (members, claims) = (
+            ensemble.initial_membership(),
+            ClaimSettings::from_spec(&ensemble),
+        );
         build(
             &ensemble,
             &members,

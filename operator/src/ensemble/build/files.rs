@@ -28,13 +28,17 @@ pub(super) fn mounts(additions: &Template) -> impl Iterator<Item = VolumeMount> 
 mod tests {
     use serde_json::{Value, json};
 
-    use crate::ensemble::build::{Servers, statefulset};
+    use crate::ensemble::build::{ServerGroup, statefulset};
     use crate::ensemble::validate::ValidatedEnsemble;
     use crate::fixtures::valid;
     use quorate_crd::Template;
 
     fn pods(ensemble: &ValidatedEnsemble) -> Value {
-        json!(statefulset::pod_template(ensemble, Servers::Voters, "x"))
+        json!(statefulset::pod_template(
+            ensemble,
+            ServerGroup::Voters,
+            "x"
+        ))
     }
 
     #[test]

@@ -19,12 +19,12 @@ pub struct KnownSettings(BTreeMap<String, Hashes>);
 
 impl KnownSettings {
     /// Parses the StatefulSet annotation. Invalid JSON yields an empty record.
-    pub(in crate::ensemble) fn read(annotation: &str) -> Self {
+    pub(in crate::ensemble) fn from_annotation(annotation: &str) -> Self {
         Self(serde_json::from_str(annotation).unwrap_or_default())
     }
 
     /// Serializes the record as JSON for the StatefulSet annotation.
-    pub(super) fn text(&self) -> String {
+    pub(super) fn to_annotation(&self) -> String {
         serde_json::json!(self.0).to_string()
     }
 
@@ -37,7 +37,7 @@ impl KnownSettings {
     }
 
     /// Returns only the entries for `fingerprints`, the config fingerprints that existing pods still use.
-    pub(in crate::ensemble) fn of_pods(&self, fingerprints: &BTreeSet<&String>) -> Self {
+    pub(in crate::ensemble) fn in_use(&self, fingerprints: &BTreeSet<&String>) -> Self {
         let mut used = self.0.clone();
         used.retain(|fingerprint, _| fingerprints.contains(&fingerprint));
         Self(used)
@@ -74,13 +74,18 @@ mod tests {
         let known = KnownSettings::default()
             .with("a", "tickTime=2000\nsnapCount=7\nssl.x=secret\n")
             .with("b", "tickTime=3000\nsnapCount=7\ninitLimit=5\n");
-        let again = KnownSettings::read(&known.text());
+        let again = KnownSettings::from_annotation(&known.to_annotation());
         assert_eq!(again, known);
         assert_eq!(known.changed("a", "b"), ["initLimit", "ssl.x", "tickTime"]);
         assert!(known.changed("a", "a").is_empty() && known.changed("a", "c").is_empty());
-        assert!(!known.text().contains("secret") && !known.text().contains("2000"));
-        let left = known.of_pods(&BTreeSet::from([&"b".to_owned()]));
+        assert!(
+            !known.to_annotation().contains("secret") && !known.to_annotation().contains("2000")
+        );
+        let left = known.in_use(&BTreeSet::from([&"b".to_owned()]));
         assert!(left.changed("a", "b").is_empty());
-        assert_eq!(KnownSettings::read("no JSON"), KnownSettings::default());
+        assert_eq!(
+            KnownSettings::from_annotation("no JSON"),
+            KnownSettings::default()
+        );
     }
 }

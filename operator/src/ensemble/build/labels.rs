@@ -56,7 +56,7 @@ pub(super) fn pod(
     zone: Option<&str>,
 ) -> BTreeMap<String, String> {
     let mut labels = common(ensemble);
-    labels.extend(selected(ensemble, role, zone));
+    labels.extend(selector_labels(ensemble, role, zone));
     labels.insert(
         "app.kubernetes.io/component".to_owned(),
         role.as_str().to_owned(),
@@ -66,22 +66,22 @@ pub(super) fn pod(
 
 /// Returns all labels of a voter's pod, including those from the user's template.
 pub fn voter_pod_labels(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
-    with(&ensemble.template.labels, pod(ensemble, Role::Voter, None))
+    merge(&ensemble.template.labels, pod(ensemble, Role::Voter, None))
 }
 
 /// Merges the user's labels with the operator's. The operator's win on conflict.
-pub(super) fn with(
+pub(super) fn merge(
     additions: &BTreeMap<String, String>,
-    ours: BTreeMap<String, String>,
+    operator_labels: BTreeMap<String, String>,
 ) -> BTreeMap<String, String> {
     let mut labels = additions.clone();
-    labels.extend(ours);
+    labels.extend(operator_labels);
     labels
 }
 
 /// Returns the selector labels for the servers of one ensemble, role and zone. Selectors are immutable, so this is the
 /// minimal set that identifies those pods in the namespace.
-pub(super) fn selected(
+pub(super) fn selector_labels(
     ensemble: &ValidatedEnsemble,
     role: Role,
     zone: Option<&str>,
@@ -95,18 +95,18 @@ pub(super) fn selected(
 }
 
 /// Returns the selector labels that match every server pod of the ensemble.
-pub(super) fn all(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
+pub(super) fn all_servers(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     BTreeMap::from([(ENSEMBLE_LABEL, ensemble.name.as_str())].map(owned))
 }
 
 /// Returns the label selector for all objects that the operator created for the ensemble.
 pub fn ensemble_selector(ensemble: &ValidatedEnsemble) -> String {
-    format!("{MANAGED_BY_SELECTOR},{}", query(&all(ensemble)))
+    format!("{MANAGED_BY_SELECTOR},{}", query(&all_servers(ensemble)))
 }
 
 /// Returns the labels that select the pods of voters.
 pub fn voter_labels(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
-    selected(ensemble, Role::Voter, None)
+    selector_labels(ensemble, Role::Voter, None)
 }
 
 /// Returns the label selector for the voters' pods and PersistentVolumeClaims.
@@ -116,7 +116,7 @@ pub fn voter_selector(ensemble: &ValidatedEnsemble) -> String {
 
 /// Returns the label selector for the observers' pods in all zones.
 pub fn observer_selector(ensemble: &ValidatedEnsemble) -> String {
-    query(&selected(ensemble, Role::Observer, None))
+    query(&selector_labels(ensemble, Role::Observer, None))
 }
 
 fn query(labels: &BTreeMap<String, String>) -> String {

@@ -30,7 +30,7 @@ const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";
 /// Builds the NetworkPolicy; `None` unless the spec enables it.
 pub(super) fn network_policy(ensemble: &ValidatedEnsemble) -> Option<NetworkPolicy> {
     let access = ensemble.network.as_ref()?;
-    let servers = selector(labels::all(ensemble));
+    let servers = selector(labels::all_servers(ensemble));
     let peers = NetworkPolicyPeer {
         pod_selector: Some(servers.clone()),
         ..NetworkPolicyPeer::default()
@@ -64,7 +64,7 @@ pub(super) fn network_policy(ensemble: &ValidatedEnsemble) -> Option<NetworkPoli
 /// Returns a policy peer that matches the old ZooKeeper pods while a migration is in progress.
 fn old_servers(ensemble: &ValidatedEnsemble) -> Option<NetworkPolicyPeer> {
     let spec = ensemble.migrating()?;
-    let pods = ensemble.founders().voters.into_iter();
+    let pods = ensemble.initial_membership().voters.into_iter();
     let names = LabelSelectorRequirement {
         key: "statefulset.kubernetes.io/pod-name".to_owned(),
         operator: "In".to_owned(),

@@ -10,11 +10,14 @@ use crate::ensemble::membership::Membership;
 use crate::ensemble::validate::ValidatedEnsemble;
 
 /// `maxUnavailable` for observers: the same fraction that a rollout restarts at once.
-const OBSERVERS_AWAY_MAX: &str = "25%";
+const OBSERVERS_UNAVAILABLE_MAX: &str = "25%";
 
 /// Whether the voters need a PodDisruptionBudget, given `members` voters in the current config. For a single voter, a
 /// budget would either have no effect or block drains forever. An ensemble that is scaling up gets one immediately.
-pub(in crate::ensemble) fn for_voters(ensemble: &ValidatedEnsemble, members: usize) -> bool {
+pub(in crate::ensemble) fn voters_need_budget(
+    ensemble: &ValidatedEnsemble,
+    members: usize,
+) -> bool {
     ensemble.replicas > 1 || members > 1
 }
 
@@ -23,7 +26,7 @@ pub(super) fn voters(
     ensemble: &ValidatedEnsemble,
     members: &Membership,
 ) -> Option<PodDisruptionBudget> {
-    for_voters(ensemble, members.voters.len()).then(|| {
+    voters_need_budget(ensemble, members.voters.len()).then(|| {
         let away = IntOrString::Int(1);
         budget(ensemble, ensemble.voter_set_name(), Role::Voter, away)
     })
@@ -32,7 +35,7 @@ pub(super) fn voters(
 /// Builds one PodDisruptionBudget for the observers of all zones; `None` if no observer zone is configured.
 pub(super) fn observers(ensemble: &ValidatedEnsemble) -> Option<PodDisruptionBudget> {
     (!ensemble.observers.groups.is_empty()).then(|| {
-        let away = IntOrString::String(OBSERVERS_AWAY_MAX.to_owned());
+        let away = IntOrString::String(OBSERVERS_UNAVAILABLE_MAX.to_owned());
         let name = ensemble.observer_budget_name();
         budget(ensemble, name, Role::Observer, away)
     })
@@ -49,7 +52,7 @@ fn budget(
         spec: Some(PodDisruptionBudgetSpec {
             max_unavailable: Some(away),
             selector: Some(LabelSelector {
-                match_labels: Some(labels::selected(ensemble, role, None)),
+                match_labels: Some(labels::selector_labels(ensemble, role, None)),
                 ..LabelSelector::default()
             }),
             // A server that is briefly unready during an election still counts, so its eviction must respect the

@@ -43,10 +43,10 @@ mod tests {
     use super::super::config_map::{DEFAULTS, FILE_NAME, config_map};
     use super::*;
     use crate::ensemble::build::Zones;
-    use crate::ensemble::plan::random_tests::dice::Dice;
+    use crate::ensemble::plan::random_tests::rng::SeededRng;
     use crate::ensemble::validate::{ValidatedEnsemble, validate};
     use crate::fixtures::{defaults, ensemble, tls, valid_with_tls};
-    use quorate_crd::{ClientTlsMode, PeerTlsMode, bare, is_owned};
+    use quorate_crd::{ClientTlsMode, PeerTlsMode, is_owned, normalize_key};
 
     #[test]
     fn text_that_needs_no_escaping_stays_as_it_is() {
@@ -70,7 +70,7 @@ mod tests {
 
     /// Generates a short random string that mixes properties-file metacharacters with ordinary and non-ASCII
     /// characters.
-    fn text(dice: &mut Dice) -> String {
+    fn text(dice: &mut SeededRng) -> String {
         let characters: Vec<char> = "\\\\\\\n\r\t =:#!un0a4\u{c}é語\u{1f600}".chars().collect();
         (0..dice.below(8))
             .filter_map(|_| dice.of(&characters))
@@ -82,7 +82,7 @@ mod tests {
     fn servers_read_back_what_was_written() {
         let seed = std::env::var("QUORATE_SEED").ok();
         let seed = seed.map_or(1, |seed| seed.parse().expect("QUORATE_SEED is a number"));
-        let mut dice = Dice::new(seed);
+        let mut dice = SeededRng::new(seed);
         for round in 0..5_000 {
             let pair = |at: u64| (format!("k{at}{}k", text(&mut dice)), text(&mut dice));
             let written: BTreeMap<String, String> = (0..5).map(pair).collect();
@@ -102,11 +102,11 @@ mod tests {
 
     /// Parses the generated `zoo.cfg` as a server would, and strips the `zookeeper.` prefix from the keys.
     fn read(ensemble: &ValidatedEnsemble) -> Vec<(String, String)> {
-        let config = config_map(ensemble, &ensemble.founders(), &Zones::default());
+        let config = config_map(ensemble, &ensemble.initial_membership(), &Zones::default());
         let file = config.data.unwrap().remove(FILE_NAME).unwrap();
         let found = parse(&file).into_iter();
         found
-            .map(|found| (bare(&found.key).to_owned(), found.value))
+            .map(|found| (normalize_key(&found.key).to_owned(), found.value))
             .collect()
     }
 
@@ -125,7 +125,7 @@ mod tests {
             })
             .collect();
         assert!(ours.len() > 20, "{ours:?}");
-        let mut dice = Dice::new(1);
+        let mut dice = SeededRng::new(1);
         let tails = ["", "\\", "\\\\\\", " \\", "\\u000a", "é\\"];
         for _ in 0..500 {
             let mut object = ensemble(3);
@@ -152,7 +152,7 @@ mod tests {
                 assert_eq!(&said[0].1, value, "{key}: {:?}", object.spec.config);
             }
             for (key, value) in &object.spec.config {
-                let pair = (bare(key).to_owned(), value.clone());
+                let pair = (normalize_key(key).to_owned(), value.clone());
                 assert!(found.contains(&pair), "{pair:?}");
             }
         }

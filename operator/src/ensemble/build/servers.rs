@@ -10,8 +10,8 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use quorate_crd::{Spread, Template};
 
-use super::Claims;
-use super::config_map::is_earlier;
+use super::ClaimSettings;
+use super::config_map::is_legacy_hash;
 use super::labels;
 use super::labels::Role;
 use crate::ensemble::validate::backup::BACKUP_ID;
@@ -24,7 +24,7 @@ const DOMAINS_MIN: i32 = 3;
 
 /// Config hash suffix that marks a pod template with `nodeTaintsPolicy: Honor`. Templates from older operator versions
 /// lack it, and are kept until something else changes them.
-const HONORS_TAINTS: &str = "-taints";
+const HONORS_TAINTS_SUFFIX: &str = "-taints";
 
 /// The well-known node label for the availability zone.
 const NODE_ZONE_LABEL: &str = "topology.kubernetes.io/zone";
@@ -34,7 +34,7 @@ const NODE_NAME_LABEL: &str = "kubernetes.io/hostname";
 
 /// A group of servers that share one StatefulSet and differ only in their ids.
 #[derive(Clone, Copy, Debug)]
-pub enum Servers<'a> {
+pub enum ServerGroup<'a> {
     /// The voting members of the ensemble.
     Voters,
     /// The observers of a zone.
@@ -43,7 +43,7 @@ pub enum Servers<'a> {
     Backup,
 }
 
-impl Servers<'_> {
+impl ServerGroup<'_> {
     /// Returns the name of this group's StatefulSet.
     pub(in crate::ensemble) fn set_name(self, ensemble: &ValidatedEnsemble) -> String {
         match self {
@@ -63,12 +63,12 @@ impl Servers<'_> {
     }
 
     /// Whether the servers of this group run as observers and never vote.
-    pub(super) fn observe(self) -> bool {
+    pub(super) fn is_observer(self) -> bool {
         matches!(self, Self::Observers(_) | Self::Backup)
     }
 
     /// Whether Services route clients to the servers of this group.
-    pub(super) fn take_clients(self) -> bool {
+    pub(super) fn serves_clients(self) -> bool {
         !matches!(self, Self::Backup)
     }
 
@@ -82,16 +82,18 @@ impl Servers<'_> {
     }
 
     /// Returns the labels in the selector of this group's StatefulSet.
-    pub(super) fn selected(self, ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
+    pub(super) fn selector_labels(self, ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
         match self {
-            Self::Voters => labels::selected(ensemble, Role::Voter, None),
-            Self::Observers(group) => labels::selected(ensemble, Role::Observer, Some(&group.zone)),
-            Self::Backup => labels::selected(ensemble, Role::Backup, None),
+            Self::Voters => labels::selector_labels(ensemble, Role::Voter, None),
+            Self::Observers(group) => {
+                labels::selector_labels(ensemble, Role::Observer, Some(&group.zone))
+            }
+            Self::Backup => labels::selector_labels(ensemble, Role::Backup, None),
         }
     }
 
     /// Returns the user's pod template for this group. The backup observer uses the voters', as it holds the same data.
-    pub(super) fn additions(self, ensemble: &ValidatedEnsemble) -> &Template {
+    pub(super) fn user_template(self, ensemble: &ValidatedEnsemble) -> &Template {
         match self {
             Self::Voters | Self::Backup => &ensemble.template,
             Self::Observers(_) => &ensemble.observers.template,
@@ -108,7 +110,7 @@ impl Servers<'_> {
 
     /// Returns the pods' `nodeSelector`: the user's, plus the zone label that pins observers to their zone.
     pub(super) fn node_selector(self, ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
-        let mut labels = self.additions(ensemble).node_selector.clone();
+        let mut labels = self.user_template(ensemble).node_selector.clone();
         if let Self::Observers(group) = self {
             labels.insert(NODE_ZONE_LABEL.to_owned(), group.zone.clone());
         }
@@ -119,20 +121,21 @@ impl Servers<'_> {
     /// taints.
     pub(super) fn config_hash(self, ensemble: &ValidatedEnsemble, revision: String) -> String {
         match self.spreads_strictly(ensemble) {
-            true => revision + HONORS_TAINTS,
+            true => revision + HONORS_TAINTS_SUFFIX,
             false => revision,
         }
     }
 
     /// Whether `config_hash` marks a pod template from an older operator version, which differs from what this version
     /// builds for the same spec.
-    pub(in crate::ensemble) fn is_earlier(
+    pub(in crate::ensemble) fn is_legacy_template(
         self,
         ensemble: &ValidatedEnsemble,
         config_hash: &str,
     ) -> bool {
-        let lacks_taints = self.spreads_strictly(ensemble) && !config_hash.ends_with(HONORS_TAINTS);
-        is_earlier(config_hash) || lacks_taints
+        let lacks_taints =
+            self.spreads_strictly(ensemble) && !config_hash.ends_with(HONORS_TAINTS_SUFFIX);
+        is_legacy_hash(config_hash) || lacks_taints
     }
 
     /// Whether a pod stays pending rather than violate the spread over zones and nodes.
@@ -145,12 +148,12 @@ impl Servers<'_> {
     ///
     /// Unless the spread is `Required`, an ensemble also starts on a single node or zone; its status reports the
     /// placement.
-    pub(super) fn spread(
+    pub(super) fn spread_constraints(
         self,
         ensemble: &ValidatedEnsemble,
         config_hash: &str,
     ) -> Vec<TopologySpreadConstraint> {
-        let honors_taints = config_hash.ends_with(HONORS_TAINTS);
+        let honors_taints = config_hash.ends_with(HONORS_TAINTS_SUFFIX);
         let over = |topology_key: &str, strictly: bool| TopologySpreadConstraint {
             topology_key: topology_key.to_owned(),
             max_skew: 1,
@@ -166,8 +169,8 @@ impl Servers<'_> {
             },
             label_selector: Some(LabelSelector {
                 match_labels: Some(match self {
-                    Self::Voters | Self::Observers(_) => self.selected(ensemble),
-                    Self::Backup => labels::all(ensemble),
+                    Self::Voters | Self::Observers(_) => self.selector_labels(ensemble),
+                    Self::Backup => labels::all_servers(ensemble),
                 }),
                 ..LabelSelector::default()
             }),
@@ -185,7 +188,7 @@ impl Servers<'_> {
             // The backup observer shares the voters' template, but the user's spread constraints apply only to voters.
             Self::Backup => return vec![over(NODE_NAME_LABEL, false)],
         };
-        let given = &self.additions(ensemble).topology_spread_constraints;
+        let given = &self.user_template(ensemble).topology_spread_constraints;
         constraints.retain(|ours| given.iter().all(|c| c.topology_key != ours.topology_key));
         constraints.extend(given.iter().cloned().map(|mut constraint| {
             constraint.label_selector =
@@ -196,10 +199,10 @@ impl Servers<'_> {
     }
 
     /// Builds the `volumeClaimTemplates` with the sizes in `claims`. Empty for zone observers, which use an `emptyDir`.
-    pub(super) fn claims(
+    pub(super) fn claim_templates(
         self,
         ensemble: &ValidatedEnsemble,
-        claims: &Claims,
+        claims: &ClaimSettings,
     ) -> Vec<PersistentVolumeClaim> {
         if let Self::Observers(_) = self {
             return Vec::new();
@@ -207,7 +210,7 @@ impl Servers<'_> {
         let claim = |(volume, size): (&VolumeSpec, &Quantity)| PersistentVolumeClaim {
             metadata: ObjectMeta {
                 name: Some(volume.name.to_owned()),
-                labels: Some(self.selected(ensemble)),
+                labels: Some(self.selector_labels(ensemble)),
                 ..ObjectMeta::default()
             },
             spec: Some(PersistentVolumeClaimSpec {
@@ -226,7 +229,7 @@ impl Servers<'_> {
     }
 
     /// Returns the `emptyDir` data volume of zone observers, whose data is only a copy; `None` for other groups.
-    pub(super) fn ephemeral(self, ensemble: &ValidatedEnsemble) -> Option<Volume> {
+    pub(super) fn ephemeral_volume(self, ensemble: &ValidatedEnsemble) -> Option<Volume> {
         let Self::Observers(_) = self else {
             return None;
         };

@@ -18,7 +18,7 @@ pub(super) fn peers(ensemble: &ValidatedEnsemble) -> Service {
         spec: Some(ServiceSpec {
             cluster_ip: Some("None".to_owned()),
             publish_not_ready_addresses: Some(true),
-            selector: Some(labels::all(ensemble)),
+            selector: Some(labels::all_servers(ensemble)),
             ports: Some(
                 tls::client_ports(ensemble)
                     .into_iter()
@@ -40,7 +40,7 @@ pub(super) fn client(ensemble: &ValidatedEnsemble) -> Service {
 
 /// Builds the Service that routes to the ready observers of one zone.
 pub(super) fn zone(ensemble: &ValidatedEnsemble, zone: &str) -> Service {
-    let selector = labels::selected(ensemble, Role::Observer, Some(zone));
+    let selector = labels::selector_labels(ensemble, Role::Observer, Some(zone));
     for_clients(ensemble, ensemble.observer_set_name(zone), selector)
 }
 
@@ -48,8 +48,8 @@ pub(super) fn zone(ensemble: &ValidatedEnsemble, zone: &str) -> Service {
 pub(super) fn listener(ensemble: &ValidatedEnsemble, listener: &Listener) -> Service {
     let selector = match listener.servers {
         ListenerServers::Voters => labels::voter_labels(ensemble),
-        ListenerServers::Observers => labels::selected(ensemble, Role::Observer, None),
-        ListenerServers::All => labels::all(ensemble),
+        ListenerServers::Observers => labels::selector_labels(ensemble, Role::Observer, None),
+        ListenerServers::All => labels::all_servers(ensemble),
     };
     let mut metadata = labels::metadata(ensemble, ensemble.listener_name(listener));
     metadata.annotations = (!listener.annotations.is_empty()).then(|| listener.annotations.clone());
@@ -78,7 +78,7 @@ fn for_clients(
     selector: BTreeMap<String, String>,
 ) -> Service {
     let (additions, mut metadata) = (&ensemble.client_service, labels::metadata(ensemble, name));
-    metadata.labels = Some(labels::with(&additions.labels, labels::common(ensemble)));
+    metadata.labels = Some(labels::merge(&additions.labels, labels::common(ensemble)));
     metadata.annotations =
         (!additions.annotations.is_empty()).then(|| additions.annotations.clone());
     Service {

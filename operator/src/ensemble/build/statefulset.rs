@@ -21,10 +21,10 @@ use quorate_admin::ADMIN_PORT;
 use quorate_crd::{RESTARTED_AT_ANNOTATION, Retention};
 
 use super::known_settings::{KNOWN_SETTINGS_ANNOTATION, KnownSettings};
-use super::servers::Servers;
+use super::servers::ServerGroup;
 use super::{
-    Claims, TEMPLATE_ANNOTATION, auth, backup, config_map, containers, files, fingerprint, labels,
-    tls,
+    ClaimSettings, TEMPLATE_ANNOTATION, auth, backup, config_map, containers, files, fingerprint,
+    labels, tls,
 };
 use crate::ensemble::validate::{DATA_VOLUME, LOG_VOLUME, ValidatedEnsemble};
 
@@ -54,20 +54,20 @@ pub(in crate::ensemble) const SETTINGS_ANNOTATION: &str = "quorate.dev/settings-
 
 /// Builds the StatefulSet of a server group. `known` holds the per-setting hashes for its existing pods. `claims` is
 /// ignored for groups without persistent volumes.
-pub(super) fn set(
+pub(super) fn stateful_set(
     ensemble: &ValidatedEnsemble,
-    servers: Servers<'_>,
-    (voter_replicas, claims): (u8, &Claims),
+    servers: ServerGroup<'_>,
+    (voter_replicas, claims): (u8, &ClaimSettings),
     (config_hash, known): (&str, KnownSettings),
 ) -> StatefulSet {
     let template = pod_template(ensemble, servers, config_hash);
-    let templates = servers.claims(ensemble, claims);
+    let templates = servers.claim_templates(ensemble, claims);
     let mut metadata = labels::metadata(ensemble, servers.set_name(ensemble));
     let settings = config_map::restart_settings(ensemble, config_hash);
     let known = known.with(&fingerprint::of_text(&settings), &settings);
     let annotations = [
         (TEMPLATE_ANNOTATION, fingerprint::of_json(&template)),
-        (KNOWN_SETTINGS_ANNOTATION, known.text()),
+        (KNOWN_SETTINGS_ANNOTATION, known.to_annotation()),
     ];
     let annotations = annotations.map(|(key, value)| (key.to_owned(), value));
     metadata.annotations = Some(annotations.into());
@@ -83,8 +83,8 @@ pub(super) fn set(
             }),
             persistent_volume_claim_retention_policy: (!templates.is_empty()).then(|| {
                 let when_scaled = match servers {
-                    Servers::Backup => Retention::Delete,
-                    Servers::Voters | Servers::Observers(_) => ensemble.volumes.when_scaled,
+                    ServerGroup::Backup => Retention::Delete,
+                    ServerGroup::Voters | ServerGroup::Observers(_) => ensemble.volumes.when_scaled,
                 };
                 StatefulSetPersistentVolumeClaimRetentionPolicy {
                     when_deleted: Some(claims.when_deleted.as_str().to_owned()),
@@ -93,11 +93,11 @@ pub(super) fn set(
             }),
             revision_history_limit: Some(5),
             selector: LabelSelector {
-                match_labels: Some(servers.selected(ensemble)),
+                match_labels: Some(servers.selector_labels(ensemble)),
                 ..LabelSelector::default()
             },
             template,
-            volume_claim_templates: filled(&templates, Vec::is_empty),
+            volume_claim_templates: non_empty(&templates, Vec::is_empty),
             ..StatefulSetSpec::default()
         }),
         status: None,
@@ -107,11 +107,11 @@ pub(super) fn set(
 /// Builds the pod template of a server group. Any change to the result restarts the group's pods.
 pub(super) fn pod_template(
     ensemble: &ValidatedEnsemble,
-    servers: Servers<'_>,
+    servers: ServerGroup<'_>,
     config_hash: &str,
 ) -> PodTemplateSpec {
     let config = fingerprint::of_text(&config_map::restart_settings(ensemble, config_hash));
-    let additions = servers.additions(ensemble);
+    let additions = servers.user_template(ensemble);
     let mut annotations = additions.annotations.clone();
     annotations.insert(CONFIG_ANNOTATION.to_owned(), config);
     annotations.insert(SETTINGS_ANNOTATION.to_owned(), config_hash.to_owned());
@@ -122,17 +122,17 @@ pub(super) fn pod_template(
     let server = server_container(ensemble, servers);
     let mut volumes = volumes(ensemble, servers, config_hash);
     volumes.extend(parts.volumes);
-    let of_pod = labels::with(&parts.labels, servers.labels(ensemble));
+    let of_pod = labels::merge(&parts.labels, servers.labels(ensemble));
     let before = [
         containers::extra(additions, &additions.init_containers),
-        parts.before,
+        parts.init_containers,
     ]
     .concat();
     let sidecars = containers::extra(additions, &additions.sidecars);
     let grace_period_s = (additions.termination_grace_period_seconds).unwrap_or(GRACE_PERIOD_S);
     PodTemplateSpec {
         metadata: Some(ObjectMeta {
-            labels: Some(labels::with(&additions.labels, of_pod)),
+            labels: Some(labels::merge(&additions.labels, of_pod)),
             annotations: Some(annotations),
             ..ObjectMeta::default()
         }),
@@ -144,21 +144,25 @@ pub(super) fn pod_template(
             enable_service_links: Some(false),
             security_context: Some(containers::security_context(ensemble, additions)),
             termination_grace_period_seconds: Some(grace_period_s.into()),
-            node_selector: filled(&servers.node_selector(ensemble), BTreeMap::is_empty),
-            tolerations: filled(&additions.tolerations, Vec::is_empty),
+            node_selector: non_empty(&servers.node_selector(ensemble), BTreeMap::is_empty),
+            tolerations: non_empty(&additions.tolerations, Vec::is_empty),
             affinity: additions.affinity.clone(),
             priority_class_name: additions.priority_class_name.clone(),
-            image_pull_secrets: filled(&additions.image_pull_secrets, Vec::is_empty),
-            topology_spread_constraints: Some(servers.spread(ensemble, config_hash)),
-            init_containers: filled(&before, Vec::is_empty),
-            containers: [vec![server], parts.beside, sidecars].concat(),
+            image_pull_secrets: non_empty(&additions.image_pull_secrets, Vec::is_empty),
+            topology_spread_constraints: Some(servers.spread_constraints(ensemble, config_hash)),
+            init_containers: non_empty(&before, Vec::is_empty),
+            containers: [vec![server], parts.sidecars, sidecars].concat(),
             volumes: Some(volumes),
             ..PodSpec::default()
         }),
     }
 }
 
-fn volumes(ensemble: &ValidatedEnsemble, servers: Servers<'_>, config_hash: &str) -> Vec<Volume> {
+fn volumes(
+    ensemble: &ValidatedEnsemble,
+    servers: ServerGroup<'_>,
+    config_hash: &str,
+) -> Vec<Volume> {
     let conf = Volume {
         name: "conf".to_owned(),
         config_map: Some(ConfigMapVolumeSource {
@@ -169,14 +173,14 @@ fn volumes(ensemble: &ValidatedEnsemble, servers: Servers<'_>, config_hash: &str
         ..Volume::default()
     };
     std::iter::once(conf)
-        .chain(servers.ephemeral(ensemble))
+        .chain(servers.ephemeral_volume(ensemble))
         .chain(tls::volume(ensemble, config_hash))
         .chain(auth::volumes(&ensemble.auth))
-        .chain(files::volumes(servers.additions(ensemble)))
+        .chain(files::volumes(servers.user_template(ensemble)))
         .collect()
 }
 
-fn server_container(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Container {
+fn server_container(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> Container {
     let conf_file = format!("{CONF_DIR}/{}", config_map::FILE_NAME);
     // The image's entry point is the server binary; the kubelet, not a shell, expands $(POD_NAME).
     let host = ensemble.host_of("$(POD_NAME)");
@@ -191,9 +195,9 @@ fn server_container(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Conta
         "--pod-host",
         &host,
     ];
-    let observes = servers.observe().then_some("--observer");
+    let observes = servers.is_observer().then_some("--observer");
     let args = args.into_iter().chain(observes).map(str::to_owned);
-    let variables = servers.additions(ensemble).env.iter();
+    let variables = servers.user_template(ensemble).env.iter();
     let variables = variables.map(containers::variable);
     Container {
         name: SERVER_CONTAINER.to_owned(),
@@ -201,7 +205,7 @@ fn server_container(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Conta
         image_pull_policy: Some(super::pull_policy(&ensemble.image).to_owned()),
         args: Some(args.collect()),
         env: Some(
-            [pod_name("POD_NAME")]
+            [pod_name_env("POD_NAME")]
                 .into_iter()
                 .chain(variables)
                 .collect(),
@@ -213,7 +217,7 @@ fn server_container(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Conta
         liveness_probe: Some(probe("admin", "/livez", 10, 3)),
         // The server stays ready for 10 s during an election, so a single failed probe is a real failure.
         readiness_probe: Some(probe("admin", "/readyz", 2, 1)),
-        security_context: Some(restricted()),
+        security_context: Some(restricted_security_context()),
         // Use the log tail as the termination message, so that a startup error appears in the ensemble's status.
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         volume_mounts: Some(mounts(ensemble, servers)),
@@ -222,7 +226,7 @@ fn server_container(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Conta
 }
 
 /// Returns the security context for all containers: non-root, read-only root file system, no capabilities.
-pub(super) fn restricted() -> SecurityContext {
+pub(super) fn restricted_security_context() -> SecurityContext {
     SecurityContext {
         allow_privilege_escalation: Some(false),
         read_only_root_filesystem: Some(true),
@@ -236,7 +240,7 @@ pub(super) fn restricted() -> SecurityContext {
 }
 
 /// Builds an environment variable that the downward API sets to the pod's name.
-pub(super) fn pod_name(variable: &str) -> EnvVar {
+pub(super) fn pod_name_env(variable: &str) -> EnvVar {
     EnvVar {
         name: variable.to_owned(),
         value_from: Some(EnvVarSource {
@@ -251,7 +255,7 @@ pub(super) fn pod_name(variable: &str) -> EnvVar {
 }
 
 /// Returns `None` for an empty value. The API server drops empty fields, so the stored object would otherwise differ.
-pub(super) fn filled<T: Clone>(value: &T, is_empty: impl Fn(&T) -> bool) -> Option<T> {
+pub(super) fn non_empty<T: Clone>(value: &T, is_empty: impl Fn(&T) -> bool) -> Option<T> {
     (!is_empty(value)).then(|| value.clone())
 }
 
@@ -271,7 +275,7 @@ pub(super) fn probe(port: &str, path: &str, period_s: i32, failures: i32) -> Pro
 
 /// Returns the named container ports. Services target ports by name, so the backup observer, which declares no client
 /// ports, receives no clients.
-fn container_ports(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Vec<ContainerPort> {
+fn container_ports(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> Vec<ContainerPort> {
     let others = [
         ("quorum", 2888),
         ("election", 3888),
@@ -279,25 +283,28 @@ fn container_ports(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Vec<Co
     ];
     let for_clients = tls::client_ports(ensemble).into_iter();
     for_clients
-        .filter(|_| servers.take_clients())
+        .filter(|_| servers.serves_clients())
         .chain(others)
         .map(port)
         .collect()
 }
 
-fn mounts(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Vec<VolumeMount> {
+fn mounts(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> Vec<VolumeMount> {
     let mut mounts = data_mounts(ensemble, servers);
     mounts.push(mount("conf", CONF_DIR, Some(true)));
     let with_tls = ensemble.tls.is_configured();
     mounts.extend(with_tls.then(|| mount(tls::TLS_VOLUME, tls::TLS_DIR, Some(true))));
     mounts.extend(auth::mounts(&ensemble.auth));
-    mounts.extend(files::mounts(servers.additions(ensemble)));
+    mounts.extend(files::mounts(servers.user_template(ensemble)));
     mounts
 }
 
 /// Returns the mounts of the data volume and, if the group has one, the transaction log volume.
-pub(super) fn data_mounts(ensemble: &ValidatedEnsemble, servers: Servers<'_>) -> Vec<VolumeMount> {
-    let has_log = ensemble.log_storage.is_some() && !matches!(servers, Servers::Observers(_));
+pub(super) fn data_mounts(
+    ensemble: &ValidatedEnsemble,
+    servers: ServerGroup<'_>,
+) -> Vec<VolumeMount> {
+    let has_log = ensemble.log_storage.is_some() && !matches!(servers, ServerGroup::Observers(_));
     let log = has_log.then(|| mount(LOG_VOLUME, LOG_DIR, None));
     [mount(DATA_VOLUME, DATA_DIR, None)]
         .into_iter()

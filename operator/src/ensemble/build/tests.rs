@@ -20,15 +20,15 @@ fn at(object: &impl serde::Serialize, pointer: &str) -> Value {
 }
 
 /// All objects of an ensemble with that many voters, at its beginning.
-fn built(replicas: i32) -> Resources {
+fn built(replicas: i32) -> DesiredObjects {
     build_of(&valid(replicas))
 }
 
-fn build_of(ensemble: &ValidatedEnsemble) -> Resources {
-    let claims = Claims::wanted(ensemble);
+fn build_of(ensemble: &ValidatedEnsemble) -> DesiredObjects {
+    let claims = ClaimSettings::from_spec(ensemble);
     build(
         ensemble,
-        &ensemble.founders(),
+        &ensemble.initial_membership(),
         ensemble.replicas,
         &claims,
         &ConfigHashes::default(),
@@ -87,13 +87,13 @@ server.3=demo-voter-2.demo-peers.default.svc.cluster.local:2888:3888:participant
     let observed = healthy(&ensemble, 1);
     let members = Membership {
         version: ConfigVersion(0x2_0000_0007),
-        ..ensemble.founders()
+        ..ensemble.initial_membership()
     };
     let config = build(
         &ensemble,
         &members,
         3,
-        &Claims::wanted(&ensemble),
+        &ClaimSettings::from_spec(&ensemble),
         &ConfigHashes::default(),
         &zones_of(&ensemble, &ZkEnsembleStatus::default(), &observed),
     )
@@ -107,10 +107,12 @@ server.3=demo-voter-2.demo-peers.default.svc.cluster.local:2888:3888:participant
 #[test]
 fn members_and_replicas_change_no_template() {
     let ensemble = valid(3);
-    let members = ensemble.founders().with([1, 2, 3, 4].into());
+    let members = ensemble
+        .initial_membership()
+        .with_voters([1, 2, 3, 4].into());
     let before = build_of(&ensemble);
     // A StatefulSet that is there keeps the claims that it was made with.
-    let claims = Claims {
+    let claims = ClaimSettings {
         size: Quantity("512Mi".to_owned()),
         log_size: None,
         when_deleted: Retention::Delete,
@@ -127,7 +129,7 @@ fn members_and_replicas_change_no_template() {
     );
     assert_ne!(before.config.data, after.config.data);
     assert_eq!(at(&after.voters, "/spec/replicas"), json!(5));
-    let template = |resources: &Resources| at(&resources.voters, "/spec/template");
+    let template = |resources: &DesiredObjects| at(&resources.voters, "/spec/template");
     assert_eq!(template(&before), template(&after));
     let claim = "/spec/volumeClaimTemplates/0/spec/resources/requests/storage";
     assert_eq!(at(&after.voters, claim), json!("512Mi"));
@@ -324,7 +326,7 @@ fn the_number_of_observers_changes_no_template() {
 fn template_changes_with_settings_that_need_a_restart_and_not_by_itself() {
     let ensemble = valid(3);
     let fingerprint = |ensemble: &ValidatedEnsemble, config_hashes: &ConfigHashes| {
-        template_fingerprint(ensemble, Servers::Voters, config_hashes)
+        template_fingerprint(ensemble, ServerGroup::Voters, config_hashes)
     };
     let wanted = ConfigHashes::default();
     let before = fingerprint(&ensemble, &wanted);
@@ -355,7 +357,11 @@ fn template_changes_with_settings_that_need_a_restart_and_not_by_itself() {
 fn longest_name_fits_into_dns_labels() {
     let mut ensemble = valid(7);
     ensemble.name = "a".repeat(30);
-    for pod in ensemble.wanted().into_iter().map(|id| ensemble.pod_of(id)) {
+    for pod in ensemble
+        .desired_voter_ids()
+        .into_iter()
+        .map(|id| ensemble.pod_of(id))
+    {
         assert!(pod.len() <= 63, "{pod}");
     }
     for name in [
@@ -441,7 +447,7 @@ fn templates_with_an_earlier_hash_are_as_they_were() {
         let config_hashes = BTreeMap::from([("demo-voter".to_owned(), config_hash.to_owned())]);
         let found = template_fingerprint(
             &ensemble,
-            Servers::Voters,
+            ServerGroup::Voters,
             &ConfigHashes::from(config_hashes),
         );
         assert_eq!(found, expected);
@@ -466,6 +472,6 @@ fn tainted_nodes_are_no_places_where_the_spread_is_required() {
     let config_hash = settings_revision(&ensemble);
     let config_hashes =
         ConfigHashes::from(BTreeMap::from([("demo-voter".to_owned(), config_hash)]));
-    let found = template_fingerprint(&ensemble, Servers::Voters, &config_hashes);
+    let found = template_fingerprint(&ensemble, ServerGroup::Voters, &config_hashes);
     assert_eq!(found, "bfb5c4260fb49f55");
 }

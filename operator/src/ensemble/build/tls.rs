@@ -3,10 +3,10 @@
 use k8s_openapi::api::core::v1::{KeyToPath, SecretVolumeSource, Volume};
 use quorate_crd::{ClientTlsMode, ListenerTls, PeerTlsPhase};
 
-use super::config_map::is_earlier;
+use super::config_map::is_legacy_hash;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
-use crate::ensemble::validate::tls::{AUTHORITIES, CERTIFICATE, KEY};
+use crate::ensemble::validate::tls::{CA_BUNDLE, CERTIFICATE, KEY};
 
 /// Mount path of the TLS Secret. It is mounted as a directory because the kubelet does not update `subPath` mounts.
 pub(super) const TLS_DIR: &str = "/tls";
@@ -63,7 +63,7 @@ pub(super) fn settings(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'sta
             ("ssl.keyStore.location", TLS_DIR),
         ]);
     }
-    if ensemble.asks_clients() {
+    if ensemble.requests_client_certs() {
         settings.push(("ssl.trustStore.location", TLS_DIR));
     }
     if ensemble.tls.client == ClientTlsMode::Require {
@@ -105,7 +105,7 @@ pub(super) fn volume(ensemble: &ValidatedEnsemble, config_hash: &str) -> Option<
             secret_name: Some(ensemble.tls_secret_name()),
             // Not world-readable: the server reads the key through the pod's `fsGroup`.
             default_mode: Some(0o440),
-            items: (!is_earlier(config_hash)).then(|| fields(ensemble)),
+            items: (!is_legacy_hash(config_hash)).then(|| mounted_keys(ensemble)),
             ..SecretVolumeSource::default()
         }),
         ..Volume::default()
@@ -114,8 +114,8 @@ pub(super) fn volume(ensemble: &ValidatedEnsemble, config_hash: &str) -> Option<
 
 /// Lists the Secret keys to mount; a user-provided Secret may hold others that servers must not see. `ca.crt` is listed
 /// only if needed, because a pod does not start while a listed key is missing.
-fn fields(ensemble: &ValidatedEnsemble) -> Vec<KeyToPath> {
-    let authorities = ensemble.needs_authorities().then_some(AUTHORITIES);
+fn mounted_keys(ensemble: &ValidatedEnsemble) -> Vec<KeyToPath> {
+    let authorities = ensemble.needs_ca_bundle().then_some(CA_BUNDLE);
     let fields = [CERTIFICATE, KEY].into_iter().chain(authorities);
     fields
         .map(|field| KeyToPath {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::names;
 use crate::ensemble::build;
-use crate::ensemble::error::{Called, ReconcileError};
+use crate::ensemble::error::{ApiResultExt, ReconcileError};
 use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Maximum number of characters of a cert-manager message that are copied into the ensemble's status.
@@ -68,19 +68,19 @@ struct RequestCondition {
 
 /// The observed state of the ensemble's cert-manager `Certificate` object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Requested {
+pub enum CertManagerState {
     /// The `Certificate` CRD does not exist, so cert-manager is not installed.
-    NoKind,
+    NotInstalled,
     /// The `Certificate` object does not exist yet.
     Absent,
     /// The `Certificate` object exists, but its spec differs from the desired one.
-    Different,
+    Outdated,
     /// The `Certificate` object has the desired spec. Holds cert-manager's message if it is not ready.
-    AsWanted(Option<String>),
+    UpToDate(Option<String>),
 }
 
 /// Builds the desired cert-manager `Certificate`; `None` if the ensemble uses no issuer.
-pub(super) fn wanted(ensemble: &ValidatedEnsemble) -> Option<Request> {
+pub(super) fn desired(ensemble: &ValidatedEnsemble) -> Option<Request> {
     let issuer = ensemble.tls.issuer()?;
     let name = ensemble.tls_secret_name();
     let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
@@ -88,7 +88,7 @@ pub(super) fn wanted(ensemble: &ValidatedEnsemble) -> Option<Request> {
         metadata: build::metadata(ensemble, name.clone()),
         spec: RequestSpec {
             secret_name: name,
-            dns_names: names::wanted(ensemble).into_iter().collect(),
+            dns_names: names::required(ensemble).into_iter().collect(),
             issuer_ref: issuer.clone(),
             // Servers also connect to each other as TLS clients, so they need `client auth`.
             usages: words(&[
@@ -112,15 +112,17 @@ pub(super) fn wanted(ensemble: &ValidatedEnsemble) -> Option<Request> {
 /// # Errors
 ///
 /// Fails if the API request fails with anything but 404.
-pub(super) async fn look(
+pub(super) async fn fetch(
     client: &Client,
     ensemble: &ValidatedEnsemble,
-) -> Result<(Requested, Option<ObjectMeta>), ReconcileError> {
+) -> Result<(CertManagerState, Option<ObjectMeta>), ReconcileError> {
     let api: Api<Request> = Api::namespaced(client.clone(), &ensemble.namespace);
     match api.get(&ensemble.tls_secret_name()).await {
-        Ok(found) => Ok((judge(ensemble, &found), Some(found.metadata))),
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok((missing(&status), None)),
-        Err(error) => Err(error).called("get a Certificate of cert-manager"),
+        Ok(found) => Ok((compare(ensemble, &found), Some(found.metadata))),
+        Err(kube::Error::Api(status)) if status.code == 404 => {
+            Ok((classify_not_found(&status), None))
+        }
+        Err(error) => Err(error).api_context("get a Certificate of cert-manager"),
     }
 }
 
@@ -138,31 +140,31 @@ pub(super) async fn metadata(
     match api.get_metadata(name).await {
         Ok(found) => Ok(Some(found.metadata)),
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
-        Err(error) => Err(error).called("get a Certificate of cert-manager"),
+        Err(error) => Err(error).api_context("get a Certificate of cert-manager"),
     }
 }
 
 /// Distinguishes a missing object from a missing CRD: only the 404 for an object has a name in its details.
-fn missing(status: &Status) -> Requested {
+fn classify_not_found(status: &Status) -> CertManagerState {
     let details = status.details.as_ref();
     if details.is_some_and(|details| !details.name.is_empty()) {
-        Requested::Absent
+        CertManagerState::Absent
     } else {
-        Requested::NoKind
+        CertManagerState::NotInstalled
     }
 }
 
 /// Compares an existing `Certificate` with the desired spec, and extracts cert-manager's message if it is not ready.
-fn judge(ensemble: &ValidatedEnsemble, found: &Request) -> Requested {
-    let wanted = wanted(ensemble);
+fn compare(ensemble: &ValidatedEnsemble, found: &Request) -> CertManagerState {
+    let wanted = desired(ensemble);
     let mut spec = found.spec.clone();
     spec.dns_names.sort();
     if wanted.is_none_or(|wanted| wanted.spec != spec) {
-        return Requested::Different;
+        return CertManagerState::Outdated;
     }
     let conditions = found.status.iter().flat_map(|status| &status.conditions);
     let mut waits = conditions.filter(|one| one.kind == "Ready" && one.status != "True");
-    Requested::AsWanted(
+    CertManagerState::UpToDate(
         waits
             .next()
             .map(|one| one.message.chars().take(MESSAGE_LEN_MAX).collect()),
@@ -170,9 +172,12 @@ fn judge(ensemble: &ValidatedEnsemble, found: &Request) -> Requested {
 }
 
 /// Builds the desired `Certificate` with the observed `resourceVersion`, for optimistic concurrency.
-pub(super) fn make(ensemble: &ValidatedEnsemble, seen: Option<&String>) -> Option<Request> {
-    let mut request = wanted(ensemble)?;
-    request.meta_mut().resource_version = seen.cloned();
+pub(super) fn desired_at_version(
+    ensemble: &ValidatedEnsemble,
+    resource_version: Option<&String>,
+) -> Option<Request> {
+    let mut request = desired(ensemble)?;
+    request.meta_mut().resource_version = resource_version.cloned();
     Some(request)
 }
 
@@ -192,7 +197,7 @@ mod tests {
 
     #[test]
     fn request_is_as_written_here() {
-        let request = json!(wanted(&signed()));
+        let request = json!(desired(&signed()));
         assert_eq!(request["apiVersion"], "cert-manager.io/v1");
         assert_eq!(request["kind"], "Certificate");
         assert_eq!(request["metadata"]["name"], "demo-tls-issued");
@@ -214,15 +219,15 @@ mod tests {
             assert!(names.contains(&json!(name)), "{name}");
         }
         assert_eq!(spec["usages"][3], "client auth");
-        assert!(wanted(&valid_with_tls(None)).is_none());
+        assert!(desired(&valid_with_tls(None)).is_none());
     }
 
     #[test]
     fn what_was_asked_for_is_compared_and_what_is_said_is_repeated() {
         let ensemble = signed();
-        let mut found = wanted(&ensemble).unwrap();
+        let mut found = desired(&ensemble).unwrap();
         found.spec.dns_names.reverse();
-        assert_eq!(judge(&ensemble, &found), Requested::AsWanted(None));
+        assert_eq!(compare(&ensemble, &found), CertManagerState::UpToDate(None));
         let says = |status: &str| RequestStatus {
             conditions: vec![RequestCondition {
                 kind: "Ready".to_owned(),
@@ -231,12 +236,12 @@ mod tests {
             }],
         };
         found.status = Some(says("True"));
-        assert_eq!(judge(&ensemble, &found), Requested::AsWanted(None));
+        assert_eq!(compare(&ensemble, &found), CertManagerState::UpToDate(None));
         found.status = Some(says("False"));
-        let waits = Requested::AsWanted(Some("issuer corp is not there".to_owned()));
-        assert_eq!(judge(&ensemble, &found), waits);
+        let waits = CertManagerState::UpToDate(Some("issuer corp is not there".to_owned()));
+        assert_eq!(compare(&ensemble, &found), waits);
         found.spec.dns_names.pop();
-        assert_eq!(judge(&ensemble, &found), Requested::Different);
+        assert_eq!(compare(&ensemble, &found), CertManagerState::Outdated);
     }
 
     #[test]
@@ -246,12 +251,12 @@ mod tests {
             "details": {"name": "demo-tls-issued", "group": "cert-manager.io", "kind": "certificates"},
         }))
         .unwrap();
-        assert_eq!(missing(&object), Requested::Absent);
+        assert_eq!(classify_not_found(&object), CertManagerState::Absent);
         let page: Status = serde_json::from_value(json!({
             "status": "Failure", "code": 404, "message": "404 page not found",
             "reason": "Failed to parse error data",
         }))
         .unwrap();
-        assert_eq!(missing(&page), Requested::NoKind);
+        assert_eq!(classify_not_found(&page), CertManagerState::NotInstalled);
     }
 }

@@ -3,17 +3,17 @@
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{PeerTlsMode, condition_type};
 
-use super::cert_manager::Requested;
-use super::decide::renewal;
+use super::cert_manager::CertManagerState;
+use super::decide::renewal_time;
 use super::names::covers;
-use super::read::{Certificates, Leaf, Seen};
+use super::read::{Certificates, Leaf, SecretState};
 use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::tls::CertificateSource;
 
 /// Remaining lifetime, in seconds, below which an externally managed certificate is reported as `EndsSoon`: its renewal
 /// is overdue.
-const SHORT_S: i64 = 3 * 86_400;
+const EXPIRY_WARNING_S: i64 = 3 * 86_400;
 
 /// Whether servers can start as far as TLS is concerned: TLS is off, or a suitable certificate exists.
 pub fn usable(ensemble: &ValidatedEnsemble, seen: Option<&Certificates>) -> bool {
@@ -33,7 +33,7 @@ pub fn condition(
     let new = |status, reason, message: String| {
         Condition::new(condition_type::CERTIFICATES_VALID, status, reason, message)
     };
-    if let Some(forbidden) = &ensemble.forbidden {
+    if let Some(forbidden) = &ensemble.issuing_violation {
         return Some(new(
             ConditionStatus::False,
             forbidden.reason(),
@@ -54,14 +54,14 @@ pub fn condition(
         let begins = certificate.not_before;
         let message = format!("the certificate in Secret {secret} is not valid before {begins}");
         new(ConditionStatus::False, "NotYetValid", message)
-    } else if ensemble.tls.source == CertificateSource::Own {
-        let renewal = renewal(certificate);
+    } else if ensemble.tls.source == CertificateSource::Operator {
+        let renewal = renewal_time(certificate);
         let message = format!(
             "the certificate is valid until {ends}, and the operator renews it after \
                                {renewal}"
         );
         new(ConditionStatus::True, "Renewed", message)
-    } else if left < SHORT_S {
+    } else if left < EXPIRY_WARNING_S {
         let message = format!(
             "the certificate in Secret {secret} expires at {ends}; find out why it has not been renewed"
         );
@@ -84,7 +84,7 @@ fn usable_leaf<'a>(
     seen: Option<&'a Certificates>,
 ) -> Result<&'a Leaf, (&'static str, String)> {
     let secret = ensemble.tls_secret_name();
-    let given = ensemble.tls.source != CertificateSource::Own;
+    let given = ensemble.tls.source != CertificateSource::Operator;
     let issuer = ensemble.tls.issuer();
     if let Some(why) = seen.and_then(|seen| seen.refused.as_ref()) {
         let message = format!(
@@ -95,41 +95,44 @@ fn usable_leaf<'a>(
     }
     // A certificate that was requested before its issuer or host name became forbidden stays in use.
     let request = seen.and_then(|seen| seen.request.as_ref());
-    let asked = matches!(request, Some(Requested::AsWanted(_) | Requested::Different));
-    if let Some(forbidden) = ensemble.forbidden.as_ref().filter(|_| !asked) {
+    let asked = matches!(
+        request,
+        Some(CertManagerState::UpToDate(_) | CertManagerState::Outdated)
+    );
+    if let Some(forbidden) = ensemble.issuing_violation.as_ref().filter(|_| !asked) {
         return Err((forbidden.reason(), forbidden.to_string()));
     }
     let leaf = match seen.map(|seen| &seen.leaf) {
-        Some(Seen::Usable(leaf)) => leaf,
-        Some(Seen::Absent) | None if issuer.is_some() => {
-            return Err(waits_for_issuer(&secret, request));
+        Some(SecretState::Usable(leaf)) => leaf,
+        Some(SecretState::Absent) | None if issuer.is_some() => {
+            return Err(pending_issuer_reason(&secret, request));
         }
-        Some(Seen::Unusable(why)) if given => {
+        Some(SecretState::Unusable(why)) if given => {
             let message = format!(
                 "Secret {secret} cannot be used: {why}; put a certificate and its key into tls.crt and \
                  tls.key, and for TLS between servers the trusted CAs into ca.crt"
             );
             return Err(("SecretUnusable", message));
         }
-        Some(Seen::Absent) | None if given => {
+        Some(SecretState::Absent) | None if given => {
             let message = format!(
                 "tls.secretName names Secret {secret}, which does not exist; create it, or remove \
                  tls.secretName"
             );
             return Err(("SecretMissing", message));
         }
-        Some(Seen::Unusable(_) | Seen::Absent) | None => {
+        Some(SecretState::Unusable(_) | SecretState::Absent) | None => {
             let message = format!("the operator is creating the certificate in Secret {secret}");
             return Err(("Issuing", message));
         }
     };
-    if given && ensemble.needs_authorities() && leaf.authorities == 0 {
+    if given && ensemble.needs_ca_bundle() && leaf.ca_count == 0 {
         let message = format!(
             "Secret {secret} has no ca.crt, so the servers would trust no certificate; add the CAs to trust"
         );
         return Err(("AuthorityMissing", message));
     }
-    match unnamed(ensemble, leaf) {
+    match uncovered_host(ensemble, leaf) {
         Some(host) if given => {
             let message = format!(
                 "the certificate in Secret {secret} is not valid for {host}, so the servers would refuse each \
@@ -143,19 +146,22 @@ fn usable_leaf<'a>(
 }
 
 /// Returns the condition reason and message that explain why cert-manager has not issued the certificate yet.
-fn waits_for_issuer(secret: &str, request: Option<&Requested>) -> (&'static str, String) {
+fn pending_issuer_reason(
+    secret: &str,
+    request: Option<&CertManagerState>,
+) -> (&'static str, String) {
     match request {
-        Some(Requested::NoKind) => (
+        Some(CertManagerState::NotInstalled) => (
             "IssuerMissing",
             "tls.issuerRef needs cert-manager, and the cluster has no certificates.cert-manager.io; install \
              cert-manager, or remove tls.issuerRef"
                 .to_owned(),
         ),
-        Some(Requested::AsWanted(Some(says))) => (
+        Some(CertManagerState::UpToDate(Some(says))) => (
             "Issuing",
             format!("cert-manager has not put a certificate into Secret {secret} yet: {says}"),
         ),
-        Some(Requested::Absent | Requested::Different | Requested::AsWanted(None)) | None => (
+        Some(CertManagerState::Absent | CertManagerState::Outdated | CertManagerState::UpToDate(None)) | None => (
             "Issuing",
             format!(
                 "cert-manager has not put a certificate into Secret {secret} yet; see \
@@ -166,15 +172,18 @@ fn waits_for_issuer(secret: &str, request: Option<&Requested>) -> (&'static str,
 }
 
 /// Returns a server host name that the certificate does not cover, so peers would reject it; `None` without peer TLS.
-fn unnamed(ensemble: &ValidatedEnsemble, leaf: &Leaf) -> Option<String> {
+fn uncovered_host(ensemble: &ValidatedEnsemble, leaf: &Leaf) -> Option<String> {
     if ensemble.tls.peer == PeerTlsMode::Disabled {
         return None;
     }
-    let voters = ensemble.wanted().into_iter().map(|id| ensemble.pod_of(id));
+    let voters = ensemble
+        .desired_voter_ids()
+        .into_iter()
+        .map(|id| ensemble.pod_of(id));
     let groups = ensemble.observers.groups.iter();
     let observers = groups.flat_map(|group| {
         let pod = |id| ensemble.observer_pod(group, id);
-        group.wanted().map(pod)
+        group.desired_ids().map(pod)
     });
     let mut hosts = voters.chain(observers).map(|pod| ensemble.host_of(&pod));
     hosts.find(|host| !covers(&leaf.certificate.names, host))

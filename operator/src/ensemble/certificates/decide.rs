@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::cert_manager::Requested;
-use super::read::{Certificate, Certificates, Leaf, Seen};
+use super::cert_manager::CertManagerState;
+use super::read::{CertificateInfo, Certificates, Leaf, SecretState};
 
 /// Seconds that a new CA must be in the CA bundle before servers present a certificate that it signed. Kubelets
 /// propagate the updated Secret within two minutes.
@@ -13,55 +13,55 @@ const PROPAGATION_S: i64 = 300;
 
 /// The next step in maintaining an ensemble's certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Due {
+pub enum CertificateAction {
     /// Create a new self-signed CA.
-    Authority(Cause),
+    IssueCa(IssueCause),
     /// Add the current CA to the bundle of trusted CAs, keeping the previous ones.
-    Trust,
+    TrustCa,
     /// Issue a new server certificate from the operator's CA.
-    Certificate(Cause),
+    IssueLeaf(IssueCause),
     /// Create or update the cert-manager `Certificate` object.
     Request,
 }
 
 /// The reason for issuing a new CA or server certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
+pub enum IssueCause {
     /// The Secret with the certificate does not exist.
     Missing,
     /// The existing certificate or key cannot be parsed, or they do not match.
     Unusable,
     /// The existing certificate has expired.
-    Ended,
+    Expired,
     /// Two thirds of the existing certificate's lifetime have passed.
-    Ageing,
+    RenewalDue,
     /// The existing certificate lacks some of the ensemble's DNS names.
-    Names,
+    NamesMissing,
     /// The existing certificate was not signed by the current CA.
-    Authority,
+    CaChanged,
 }
 
-impl Cause {
+impl IssueCause {
     /// Describes the cause as a clause for an event message.
     pub fn text(self) -> &'static str {
         match self {
             Self::Missing => "there was none",
             Self::Unusable => "the previous one was not usable",
-            Self::Ended => "the previous one has expired",
-            Self::Ageing => "two thirds of the lifetime of the previous one have passed",
-            Self::Names => "the previous one did not have all names of the ensemble",
-            Self::Authority => "the CA has changed",
+            Self::Expired => "the previous one has expired",
+            Self::RenewalDue => "two thirds of the lifetime of the previous one have passed",
+            Self::NamesMissing => "the previous one did not have all names of the ensemble",
+            Self::CaChanged => "the CA has changed",
         }
     }
 }
 
-impl Due {
+impl CertificateAction {
     /// Returns the CamelCase reason for events and metrics.
     pub fn reason(self) -> &'static str {
         match self {
-            Self::Authority(_) => "AuthorityIssued",
-            Self::Trust => "AuthorityTrusted",
-            Self::Certificate(_) => "CertificateIssued",
+            Self::IssueCa(_) => "AuthorityIssued",
+            Self::TrustCa => "AuthorityTrusted",
+            Self::IssueLeaf(_) => "CertificateIssued",
             Self::Request => "CertificateRequested",
         }
     }
@@ -69,12 +69,12 @@ impl Due {
     /// Describes the action in a message for users.
     pub fn text(self) -> String {
         match self {
-            Self::Authority(cause) => format!("creating a new CA: {}", cause.text()),
-            Self::Trust => {
+            Self::IssueCa(cause) => format!("creating a new CA: {}", cause.text()),
+            Self::TrustCa => {
                 "adding the new CA to the trusted CAs of servers and clients, before it is used"
                     .to_owned()
             }
-            Self::Certificate(cause) => {
+            Self::IssueLeaf(cause) => {
                 format!(
                     "creating a new certificate for the servers: {}",
                     cause.text()
@@ -91,59 +91,67 @@ impl Due {
 ///
 /// CA rotation has two phases: the new CA is first added to the bundle next to the old one, and signs a certificate
 /// only after the bundle has propagated. Servers with old and new files thus accept each other throughout.
-pub(super) fn due(seen: &Certificates, names: &BTreeSet<String>, now: Timestamp) -> Option<Due> {
+pub(super) fn next_action(
+    seen: &Certificates,
+    names: &BTreeSet<String>,
+    now: Timestamp,
+) -> Option<CertificateAction> {
     let authority = match &seen.authority {
-        Seen::Absent => Some(Cause::Missing),
-        Seen::Unusable(_) => Some(Cause::Unusable),
-        Seen::Usable(authority) => worn(&authority.certificate, now),
+        SecretState::Absent => Some(IssueCause::Missing),
+        SecretState::Unusable(_) => Some(IssueCause::Unusable),
+        SecretState::Usable(authority) => expiry_cause(&authority.certificate, now),
     };
     if let Some(cause) = authority {
-        return Some(Due::Authority(cause));
+        return Some(CertificateAction::IssueCa(cause));
     }
     match &seen.leaf {
-        Seen::Absent => Some(Due::Certificate(Cause::Missing)),
-        Seen::Unusable(_) => Some(Due::Certificate(Cause::Unusable)),
-        Seen::Usable(leaf) => due_after(leaf, names, now),
+        SecretState::Absent => Some(CertificateAction::IssueLeaf(IssueCause::Missing)),
+        SecretState::Unusable(_) => Some(CertificateAction::IssueLeaf(IssueCause::Unusable)),
+        SecretState::Usable(leaf) => next_leaf_action(leaf, names, now),
     }
 }
 
 /// Returns an action if the cert-manager `Certificate` object is missing or outdated.
-pub(super) fn request_due(seen: &Certificates) -> Option<Due> {
+pub(super) fn next_cert_manager_action(seen: &Certificates) -> Option<CertificateAction> {
     match seen.request.as_ref()? {
-        Requested::Absent | Requested::Different => Some(Due::Request),
-        Requested::NoKind | Requested::AsWanted(_) => None,
+        CertManagerState::Absent | CertManagerState::Outdated => Some(CertificateAction::Request),
+        CertManagerState::NotInstalled | CertManagerState::UpToDate(_) => None,
     }
 }
 
 /// Returns the next action for an existing server certificate, given that the CA needs no renewal.
-fn due_after(leaf: &Leaf, names: &BTreeSet<String>, now: Timestamp) -> Option<Due> {
-    let worn = worn(&leaf.certificate, now);
-    if worn == Some(Cause::Ended) {
-        return Some(Due::Certificate(Cause::Ended));
+fn next_leaf_action(
+    leaf: &Leaf,
+    names: &BTreeSet<String>,
+    now: Timestamp,
+) -> Option<CertificateAction> {
+    let worn = expiry_cause(&leaf.certificate, now);
+    if worn == Some(IssueCause::Expired) {
+        return Some(CertificateAction::IssueLeaf(IssueCause::Expired));
     }
-    if !leaf.trusted {
-        return Some(Due::Trust);
+    if !leaf.trusts_current_ca {
+        return Some(CertificateAction::TrustCa);
     }
-    if !leaf.signed {
+    if !leaf.signed_by_current_ca {
         let waited = |since: Timestamp| now.as_second() - since.as_second() >= PROPAGATION_S;
         let known = leaf.trusted_since.is_none_or(waited);
-        return known.then_some(Due::Certificate(Cause::Authority));
+        return known.then_some(CertificateAction::IssueLeaf(IssueCause::CaChanged));
     }
     let named = names.is_subset(&leaf.certificate.names);
-    worn.or((!named).then_some(Cause::Names))
-        .map(Due::Certificate)
+    worn.or((!named).then_some(IssueCause::NamesMissing))
+        .map(CertificateAction::IssueLeaf)
 }
 
 /// Returns a cause if the certificate has expired or has reached its renewal time.
-fn worn(certificate: &Certificate, now: Timestamp) -> Option<Cause> {
+fn expiry_cause(certificate: &CertificateInfo, now: Timestamp) -> Option<IssueCause> {
     if now >= certificate.not_after {
-        return Some(Cause::Ended);
+        return Some(IssueCause::Expired);
     }
-    (now >= renewal(certificate)).then_some(Cause::Ageing)
+    (now >= renewal_time(certificate)).then_some(IssueCause::RenewalDue)
 }
 
 /// Returns the time at which two thirds of the certificate's lifetime have passed.
-pub(super) fn renewal(certificate: &Certificate) -> Timestamp {
+pub(super) fn renewal_time(certificate: &CertificateInfo) -> Timestamp {
     let (from, to) = (
         certificate.not_before.as_second(),
         certificate.not_after.as_second(),

@@ -9,7 +9,7 @@ use rcgen::{
     Issuer, KeyPair, KeyUsagePurpose, date_time_ymd,
 };
 
-use super::read::end_of;
+use super::read::expiry_of;
 use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Lifetime of a CA certificate in seconds: ten years.
@@ -28,7 +28,7 @@ const TRUSTED_MAX: usize = 3;
 const PEM_END: &str = "-----END CERTIFICATE-----";
 
 /// A certificate and its private key in PEM form. Has no `Debug`, so that the key cannot be logged.
-pub(super) struct Pair {
+pub(super) struct PemPair {
     pub(super) certificate: String,
     pub(super) key: String,
 }
@@ -37,12 +37,12 @@ pub(super) struct Pair {
 pub(super) fn authority(
     ensemble: &ValidatedEnsemble,
     now: Timestamp,
-) -> Result<Pair, rcgen::Error> {
+) -> Result<PemPair, rcgen::Error> {
     let mut params = authority_params(ensemble);
     let seconds = now.as_second();
     set_validity(&mut params, seconds, seconds + AUTHORITY_LIFETIME_S);
     let key = KeyPair::generate()?;
-    Ok(Pair {
+    Ok(PemPair {
         certificate: params.self_signed(&key)?.pem(),
         key: key.serialize_pem(),
     })
@@ -63,9 +63,9 @@ pub(super) fn leaf(
     ensemble: &ValidatedEnsemble,
     names: BTreeSet<String>,
     authority_key: &str,
-    authority_ends: Timestamp,
+    authority_expiry: Timestamp,
     now: Timestamp,
-) -> Result<Pair, rcgen::Error> {
+) -> Result<PemPair, rcgen::Error> {
     let issuer = Issuer::new(
         authority_params(ensemble),
         KeyPair::from_pem(authority_key)?,
@@ -80,10 +80,10 @@ pub(super) fn leaf(
     ];
     params.use_authority_key_identifier_extension = true;
     let seconds = now.as_second();
-    let ends = (seconds + LEAF_LIFETIME_S).min(authority_ends.as_second());
+    let ends = (seconds + LEAF_LIFETIME_S).min(authority_expiry.as_second());
     set_validity(&mut params, seconds, ends);
     let key = KeyPair::generate()?;
-    Ok(Pair {
+    Ok(PemPair {
         certificate: params.signed_by(&key, &issuer)?.pem(),
         key: key.serialize_pem(),
     })
@@ -91,24 +91,24 @@ pub(super) fn leaf(
 
 /// Builds the PEM bundle of trusted CAs: `current` first, then the unexpired CAs of `former`, up to `TRUSTED_MAX` in
 /// total.
-pub(super) fn trusted(present: &str, former: &str, now: Timestamp) -> String {
-    let mut all = with_end(present);
+pub(super) fn ca_bundle(current: &str, former: &str, now: Timestamp) -> String {
+    let mut all = with_newline(current);
     let lasting = former
         .split_inclusive(PEM_END)
         .map(str::trim_start)
-        .filter(|pem| outlives(pem, now) && pem.trim_end() != present.trim_end());
+        .filter(|pem| is_unexpired(pem, now) && pem.trim_end() != current.trim_end());
     for pem in lasting.take(TRUSTED_MAX - 1) {
-        all.push_str(&with_end(pem));
+        all.push_str(&with_newline(pem));
     }
     all
 }
 
-fn with_end(pem: &str) -> String {
+fn with_newline(pem: &str) -> String {
     format!("{}\n", pem.trim_end())
 }
 
-fn outlives(pem: &str, now: Timestamp) -> bool {
-    end_of(pem).is_some_and(|end| end > now)
+fn is_unexpired(pem: &str, now: Timestamp) -> bool {
+    expiry_of(pem).is_some_and(|end| end > now)
 }
 
 /// Builds a certificate's subject. The namespace gets its own attribute, because a common name has at most 64

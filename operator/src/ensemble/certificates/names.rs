@@ -7,22 +7,22 @@ use crate::ensemble::validate::ValidatedEnsemble;
 /// Returns the DNS names that the server certificate must cover: `localhost`, the Services, a wildcard for the pods,
 /// and the listeners' host names. All servers share one certificate, so a new pod can start without waiting for its
 /// own.
-pub(super) fn wanted(ensemble: &ValidatedEnsemble) -> BTreeSet<String> {
+pub(super) fn required(ensemble: &ValidatedEnsemble) -> BTreeSet<String> {
     let mut names = BTreeSet::from(["localhost".to_owned()]);
     for listener in &ensemble.listeners {
         names.extend(listener.host_names.iter().cloned());
     }
     for service in ensemble.service_names() {
-        names.extend(forms(ensemble, &service));
+        names.extend(qualified_names(ensemble, &service));
         names.insert(service);
     }
-    let pods = forms(ensemble, &ensemble.peers_name());
+    let pods = qualified_names(ensemble, &ensemble.peers_name());
     names.extend(pods.map(|name| format!("*.{name}")));
     names
 }
 
 /// Returns the three namespace-qualified DNS names of a Service.
-fn forms(ensemble: &ValidatedEnsemble, service: &str) -> [String; 3] {
+fn qualified_names(ensemble: &ValidatedEnsemble, service: &str) -> [String; 3] {
     let namespace = &ensemble.namespace;
     [
         format!("{service}.{namespace}"),

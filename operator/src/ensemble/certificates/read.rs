@@ -11,8 +11,8 @@ use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, UnixTime};
 use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 
-use super::cert_manager::Requested;
-use crate::ensemble::validate::tls::{AUTHORITIES, CERTIFICATE, KEY};
+use super::cert_manager::CertManagerState;
+use crate::ensemble::validate::tls::{CA_BUNDLE, CERTIFICATE, KEY};
 
 /// Annotation of the TLS Secret with the time at which the operator last wrote its CA bundle.
 pub(super) const TRUSTED_SINCE_ANNOTATION: &str = "quorate.dev/trusted-since";
@@ -22,7 +22,7 @@ const CERTIFICATES_MAX: usize = 64;
 
 /// The result of reading a certificate from a Secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Seen<T> {
+pub enum SecretState<T> {
     /// The Secret does not exist.
     Absent,
     /// The Secret's content is invalid, for the given reason.
@@ -33,7 +33,7 @@ pub enum Seen<T> {
 
 /// The validity period and DNS names of an X.509 certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Certificate {
+pub struct CertificateInfo {
     /// Start of the validity period.
     pub not_before: Timestamp,
     /// End of the validity period.
@@ -46,73 +46,76 @@ pub struct Certificate {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authority {
     /// Validity and names of the CA certificate.
-    pub certificate: Certificate,
+    pub certificate: CertificateInfo,
 }
 
 /// The server certificate and the state of the CA bundle in the same Secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leaf {
     /// Validity and names of the server certificate.
-    pub certificate: Certificate,
+    pub certificate: CertificateInfo,
     /// Number of CA certificates in the Secret's `ca.crt`.
-    pub authorities: usize,
+    pub ca_count: usize,
     /// Whether the Secret's `ca.crt` contains the operator's current CA.
-    pub trusted: bool,
+    pub trusts_current_ca: bool,
     /// Time at which the operator last wrote the CA bundle; `None` if the Secret lacks the annotation.
     pub trusted_since: Option<Timestamp>,
     /// Whether the operator's current CA signed the server certificate.
-    pub signed: bool,
+    pub signed_by_current_ca: bool,
 }
 
 /// The observed state of an ensemble's certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificates {
     /// The operator's CA; `Absent` if the user or cert-manager provides the certificate.
-    pub authority: Seen<Authority>,
+    pub authority: SecretState<Authority>,
     /// The certificate that all servers present.
-    pub leaf: Seen<Leaf>,
+    pub leaf: SecretState<Leaf>,
     /// State of the cert-manager `Certificate` object; `None` if the ensemble uses no issuer.
-    pub request: Option<Requested>,
+    pub request: Option<CertManagerState>,
     /// The reason why servers must not mount the Secret in `tls.secretName`. If set, the Secret is not parsed.
     pub refused: Option<String>,
 }
 
 impl Certificates {
     /// Parses the CA Secret and the server Secret that the operator manages.
-    pub(super) fn own(authority: Option<&Secret>, leaf: Option<&Secret>) -> Self {
+    pub(super) fn from_managed(authority: Option<&Secret>, leaf: Option<&Secret>) -> Self {
         let present = authority.and_then(|secret| field(secret, CERTIFICATE).ok());
         Self {
-            authority: seen(authority, read_authority),
-            leaf: seen(leaf, |secret| read_leaf(secret, present, true)),
+            authority: read_secret(authority, read_authority),
+            leaf: read_secret(leaf, |secret| read_leaf(secret, present, true)),
             request: None,
             refused: None,
         }
     }
 
     /// Parses a TLS Secret that the user or cert-manager manages.
-    pub(super) fn given(leaf: Option<&Secret>) -> Self {
+    pub(super) fn from_external(leaf: Option<&Secret>) -> Self {
         Self {
-            authority: Seen::Absent,
-            leaf: seen(leaf, |secret| read_leaf(secret, None, false)),
+            authority: SecretState::Absent,
+            leaf: read_secret(leaf, |secret| read_leaf(secret, None, false)),
             request: None,
             refused: None,
         }
     }
 
     /// Returns the state for a Secret that servers must not mount, with the reason.
-    pub(super) fn refused(why: String) -> Self {
+    pub(super) fn refused(reason: String) -> Self {
         Self {
-            refused: Some(why),
-            ..Self::given(None)
+            refused: Some(reason),
+            ..Self::from_external(None)
         }
     }
 }
 
-fn seen<T>(secret: Option<&Secret>, read: impl Fn(&Secret) -> Result<T, String>) -> Seen<T> {
+fn read_secret<T>(
+    secret: Option<&Secret>,
+    read: impl Fn(&Secret) -> Result<T, String>,
+) -> SecretState<T> {
     match secret.map(read) {
-        None => Seen::Absent,
-        Some(Ok(found)) => Seen::Usable(found),
-        Some(Err(why)) => Seen::Unusable(why),
+        None => SecretState::Absent,
+        Some(Ok(found)) => SecretState::Usable(found),
+        Some(Err(why)) => SecretState::Unusable(why),
     }
 }
 
@@ -121,13 +124,13 @@ fn read_authority(secret: &Secret) -> Result<Authority, String> {
     let own = first(&parts)?;
     check_key(secret, &own)?;
     Ok(Authority {
-        certificate: facts(&own)?,
+        certificate: certificate_info(&own)?,
     })
 }
 
 /// Parses the server certificate. `current_ca` is the operator's CA in PEM form. The key is checked only if `own_key`
 /// is set: external keys may have formats that are not supported here, and the servers validate them.
-fn read_leaf(secret: &Secret, present: Option<&[u8]>, own_key: bool) -> Result<Leaf, String> {
+fn read_leaf(secret: &Secret, current_ca: Option<&[u8]>, own_key: bool) -> Result<Leaf, String> {
     let parts = certificates(secret, CERTIFICATE)?;
     let own = first(&parts)?;
     if own_key {
@@ -135,22 +138,22 @@ fn read_leaf(secret: &Secret, present: Option<&[u8]>, own_key: bool) -> Result<L
     } else {
         field(secret, KEY)?;
     }
-    let authorities = match field(secret, AUTHORITIES) {
-        Ok(_) => certificates(secret, AUTHORITIES)?,
+    let authorities = match field(secret, CA_BUNDLE) {
+        Ok(_) => certificates(secret, CA_BUNDLE)?,
         Err(_) => Vec::new(),
     };
-    let present = present.and_then(|pem| CertificateDer::from_pem_slice(pem).ok());
+    let present = current_ca.and_then(|pem| CertificateDer::from_pem_slice(pem).ok());
     let annotations = secret.metadata.annotations.as_ref();
-    let certificate = facts(&own)?;
+    let certificate = certificate_info(&own)?;
     Ok(Leaf {
-        authorities: authorities.len(),
-        trusted: present
+        ca_count: authorities.len(),
+        trusts_current_ca: present
             .as_ref()
             .is_some_and(|present| authorities.contains(present)),
         trusted_since: annotations
             .and_then(|annotations| annotations.get(TRUSTED_SINCE_ANNOTATION))
             .and_then(|text| text.parse().ok()),
-        signed: present
+        signed_by_current_ca: present
             .as_ref()
             .is_some_and(|signer| is_signed(&own, signer, certificate.not_before)),
         certificate,
@@ -158,13 +161,13 @@ fn read_leaf(secret: &Secret, present: Option<&[u8]>, own_key: bool) -> Result<L
 }
 
 /// Whether the CA `signer` issued the server certificate. The chain is verified at `not_before`, to ignore expiry.
-fn is_signed(own: &EndEntityCert<'_>, signer: &CertificateDer<'_>, began: Timestamp) -> bool {
+fn is_signed(leaf: &EndEntityCert<'_>, signer: &CertificateDer<'_>, not_before: Timestamp) -> bool {
     let Ok(anchor) = anchor_from_trusted_cert(signer) else {
         return false;
     };
-    let began = unix(began.as_second());
+    let began = unix(not_before.as_second());
     let usage = KeyUsage::server_auth();
-    own.verify_for_usage(
+    leaf.verify_for_usage(
         ALL_VERIFICATION_ALGS,
         &[anchor],
         &[],
@@ -188,10 +191,10 @@ fn check_key(secret: &Secret, certificate: &EndEntityCert<'_>) -> Result<(), Str
     }
 }
 
-fn facts(certificate: &EndEntityCert<'_>) -> Result<Certificate, String> {
+fn certificate_info(certificate: &EndEntityCert<'_>) -> Result<CertificateInfo, String> {
     let (not_before, not_after) = validity(certificate)
         .ok_or_else(|| format!("cannot read the validity of {CERTIFICATE}"))?;
-    Ok(Certificate {
+    Ok(CertificateInfo {
         not_before,
         not_after,
         names: certificate.valid_dns_names().map(str::to_owned).collect(),
@@ -244,7 +247,7 @@ fn certificates(secret: &Secret, name: &str) -> Result<Vec<CertificateDer<'stati
 }
 
 /// Returns the expiry time of the first certificate in `pem`.
-pub(super) fn end_of(pem: &str) -> Option<Timestamp> {
+pub(super) fn expiry_of(pem: &str) -> Option<Timestamp> {
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
     Some(validity(&EndEntityCert::try_from(&der).ok()?)?.1)
 }

@@ -15,15 +15,15 @@ use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::decide::Due;
-use super::issue::Pair;
-use super::read::{Certificates, Seen, TRUSTED_SINCE_ANNOTATION, text};
-use super::{cert_manager, issue, keeper, names};
+use super::decide::CertificateAction;
+use super::issue::PemPair;
+use super::read::{Certificates, SecretState, TRUSTED_SINCE_ANNOTATION, text};
+use super::{cert_manager, issue, names, secret_guard};
 use crate::ensemble::build;
 use crate::ensemble::build::FIELD_MANAGER;
-use crate::ensemble::error::{Called, IssueError, ReconcileError};
+use crate::ensemble::error::{ApiResultExt, IssueError, ReconcileError};
 use crate::ensemble::validate::ValidatedEnsemble;
-use crate::ensemble::validate::tls::{AUTHORITIES, CERTIFICATE, KEY};
+use crate::ensemble::validate::tls::{CA_BUNDLE, CERTIFICATE, KEY};
 
 /// The Kubernetes Secret type for a certificate and its key.
 const TYPE: &str = "kubernetes.io/tls";
@@ -52,7 +52,7 @@ impl Secrets {
 
     /// Parses the CA and server certificates in the Secrets.
     pub(in crate::ensemble) fn certificates(&self) -> Certificates {
-        Certificates::own(self.authority.as_ref(), self.leaf.as_ref())
+        Certificates::from_managed(self.authority.as_ref(), self.leaf.as_ref())
     }
 }
 
@@ -61,7 +61,7 @@ impl Secrets {
 /// # Errors
 ///
 /// Fails if an API request fails. A missing Secret is not an error.
-pub(in crate::ensemble) async fn look(
+pub(in crate::ensemble) async fn fetch_managed(
     client: &Client,
     ensemble: &ValidatedEnsemble,
 ) -> Result<Secrets, ReconcileError> {
@@ -79,24 +79,25 @@ pub(in crate::ensemble) async fn look(
 /// # Errors
 ///
 /// Fails if an API request fails. A missing Secret is not an error.
-pub(in crate::ensemble) async fn look_at_given(
+pub(in crate::ensemble) async fn fetch_provided(
     client: &Client,
     ensemble: &ValidatedEnsemble,
 ) -> Result<Certificates, ReconcileError> {
     let secret = get(client, ensemble, &ensemble.tls_secret_name()).await?;
     let Some(found) = &secret else {
-        return Ok(Certificates::given(None));
+        return Ok(Certificates::from_external(None));
     };
-    let mut refused = keeper::kept_for(ensemble, found);
+    let mut refused = secret_guard::refusal_reason(ensemble, found);
     if refused.is_none()
-        && let Some(request) = keeper::request_of(found)
+        && let Some(request) = secret_guard::request_of(found)
     {
         let request = cert_manager::metadata(client, &ensemble.namespace, request).await?;
-        refused = request.and_then(|request| keeper::other_ensemble(ensemble, &request));
+        refused =
+            request.and_then(|request| secret_guard::owned_by_other_ensemble(ensemble, &request));
     }
     Ok(match refused {
         Some(why) => Certificates::refused(why),
-        None => Certificates::given(Some(found)),
+        None => Certificates::from_external(Some(found)),
     })
 }
 
@@ -105,18 +106,18 @@ pub(in crate::ensemble) async fn look_at_given(
 /// # Errors
 ///
 /// Fails if an API request fails. A missing object is not an error.
-pub(in crate::ensemble) async fn look_at_issued(
+pub(in crate::ensemble) async fn fetch_issued(
     client: &Client,
     ensemble: &ValidatedEnsemble,
 ) -> Result<((String, Option<ObjectMeta>), Certificates), ReconcileError> {
     let name = ensemble.tls_secret_name();
     let (secret, (request, metadata)) = futures::try_join!(
         get(client, ensemble, &name),
-        cert_manager::look(client, ensemble)
+        cert_manager::fetch(client, ensemble)
     )?;
     let certificates = Certificates {
         request: Some(request),
-        ..Certificates::given(secret.as_ref())
+        ..Certificates::from_external(secret.as_ref())
     };
     Ok(((request_key(&name), metadata), certificates))
 }
@@ -132,7 +133,7 @@ async fn get(
     name: &str,
 ) -> Result<Option<Secret>, ReconcileError> {
     let api: Api<Secret> = Api::namespaced(client.clone(), &ensemble.namespace);
-    api.get_opt(name).await.called("get a Secret")
+    api.get_opt(name).await.api_context("get a Secret")
 }
 
 /// Carries out a certificate action, conditional on the observed resource `versions`. Returns `false` without writing
@@ -144,27 +145,27 @@ async fn get(
 pub(in crate::ensemble) async fn write(
     client: &Client,
     ensemble: &ValidatedEnsemble,
-    seen: &BTreeMap<String, String>,
-    due: Due,
+    versions: &BTreeMap<String, String>,
+    due: CertificateAction,
     now: Timestamp,
 ) -> Result<bool, ReconcileError> {
-    if due == Due::Request {
-        let version = seen.get(&request_key(&ensemble.tls_secret_name()));
-        if let Some(request) = cert_manager::make(ensemble, version) {
+    if due == CertificateAction::Request {
+        let version = versions.get(&request_key(&ensemble.tls_secret_name()));
+        if let Some(request) = cert_manager::desired_at_version(ensemble, version) {
             let call = "write a Certificate of cert-manager";
             put(client, &ensemble.namespace, &request, call).await?;
         }
         return Ok(true);
     }
     // Fetch the Secrets again: the observed state is printed in tests and logs, so it must not hold private keys.
-    let secrets = look(client, ensemble).await?;
+    let secrets = fetch_managed(client, ensemble).await?;
     let same = secrets.metadata(ensemble).into_iter().all(|(what, found)| {
-        found.and_then(|found| found.resource_version) == seen.get(&what).cloned()
+        found.and_then(|found| found.resource_version) == versions.get(&what).cloned()
     });
     if !same {
         return Ok(false);
     }
-    let secret = make(ensemble, &secrets, due, now)?;
+    let secret = build_secret(ensemble, &secrets, due, now)?;
     let call = "write a Secret with certificates";
     put(client, &ensemble.namespace, &secret, call).await?;
     Ok(true)
@@ -194,18 +195,18 @@ where
         api.patch(&object.name_any(), &params, &Patch::Apply(object))
             .await
     };
-    written.called(call).map(drop)
+    written.api_context(call).map(drop)
 }
 
 /// Builds the Secret that the action writes: the CA Secret for a new CA, otherwise the server Secret.
-pub(super) fn make(
+pub(super) fn build_secret(
     ensemble: &ValidatedEnsemble,
     found: &Secrets,
-    due: Due,
+    due: CertificateAction,
     now: Timestamp,
 ) -> Result<Secret, IssueError> {
-    let Due::Authority(_) = due else {
-        return make_leaf(ensemble, found, due, now);
+    let CertificateAction::IssueCa(_) = due else {
+        return build_leaf_secret(ensemble, found, due, now);
     };
     let pair = issue::authority(ensemble, now)?;
     Ok(secret(
@@ -216,10 +217,10 @@ pub(super) fn make(
     ))
 }
 
-fn make_leaf(
+fn build_leaf_secret(
     ensemble: &ValidatedEnsemble,
     found: &Secrets,
-    due: Due,
+    due: CertificateAction,
     now: Timestamp,
 ) -> Result<Secret, IssueError> {
     let gone = || IssueError::Authority("the authority is gone".to_owned());
@@ -227,28 +228,28 @@ fn make_leaf(
     let of_authority = |name| text(authority, name).map_err(IssueError::Authority);
     let (certificate, authority_key) = (of_authority(CERTIFICATE)?, of_authority(KEY)?);
     let seen = found.certificates();
-    let Seen::Usable(present) = &seen.authority else {
+    let SecretState::Usable(present) = &seen.authority else {
         return Err(gone());
     };
     let before = found.leaf.as_ref();
     let of_leaf = |name| before.and_then(|leaf| text(leaf, name).ok());
-    let known = matches!(&seen.leaf, Seen::Usable(leaf) if leaf.signed);
+    let known = matches!(&seen.leaf, SecretState::Usable(leaf) if leaf.signed_by_current_ca);
     // Drop the previous CAs from the bundle once the existing server certificate is signed by the current CA.
-    let former = of_leaf(AUTHORITIES).filter(|_| !known).unwrap_or_default();
+    let former = of_leaf(CA_BUNDLE).filter(|_| !known).unwrap_or_default();
     let pair = match (due, of_leaf(CERTIFICATE), of_leaf(KEY)) {
-        (Due::Trust, Some(certificate), Some(key)) => Pair {
+        (CertificateAction::TrustCa, Some(certificate), Some(key)) => PemPair {
             certificate: certificate.to_owned(),
             key: key.to_owned(),
         },
         _ => {
-            let names = names::wanted(ensemble);
+            let names = names::required(ensemble);
             let ends = present.certificate.not_after;
             issue::leaf(ensemble, names, authority_key, ends, now)?
         }
     };
     let mut data = fields(pair);
-    let trusted = issue::trusted(certificate, former, now);
-    data.insert(AUTHORITIES.to_owned(), ByteString(trusted.into_bytes()));
+    let trusted = issue::ca_bundle(certificate, former, now);
+    data.insert(CA_BUNDLE.to_owned(), ByteString(trusted.into_bytes()));
     let name = ensemble.tls_secret_name();
     let mut leaf = secret(ensemble, name, before, data);
     let since = Timestamp::from_second(now.as_second()).unwrap_or(now);
@@ -257,7 +258,7 @@ fn make_leaf(
     Ok(leaf)
 }
 
-fn fields(pair: Pair) -> BTreeMap<String, ByteString> {
+fn fields(pair: PemPair) -> BTreeMap<String, ByteString> {
     BTreeMap::from([
         (
             CERTIFICATE.to_owned(),

@@ -7,11 +7,11 @@ use k8s_openapi::api::core::v1::Secret;
 use quorate_crd::Listener;
 
 use super::decide;
-use super::decide::renewal;
-use super::secrets::{Secrets, make};
+use super::decide::renewal_time;
+use super::secrets::{Secrets, build_secret};
 use super::*;
 use crate::ensemble::condition::{Condition, ConditionStatus};
-use crate::ensemble::validate::tls::{AUTHORITIES, CERTIFICATE, KEY};
+use crate::ensemble::validate::tls::{CA_BUNDLE, CERTIFICATE, KEY};
 use crate::fixtures::{issuer, listener, now, seconds_ago, valid_with_tls};
 
 const DAY_S: i64 = 86_400;
@@ -21,14 +21,20 @@ fn in_days(days: i64) -> Timestamp {
 }
 
 /// The Secrets after the operator had all the time that it wanted, beginning with these.
-fn settled(of: &ValidatedEnsemble, mut secrets: Secrets, at: Timestamp) -> (Secrets, Vec<Due>) {
+fn settled(
+    of: &ValidatedEnsemble,
+    mut secrets: Secrets,
+    at: Timestamp,
+) -> (Secrets, Vec<CertificateAction>) {
     let mut steps = Vec::new();
-    while let Some(due) = due(of, Some(&secrets.certificates()), at) {
-        let made = make(of, &secrets, due, at).unwrap();
+    while let Some(due) = next_action(of, Some(&secrets.certificates()), at) {
+        let made = build_secret(of, &secrets, due, at).unwrap();
         match due {
-            Due::Authority(_) => secrets.authority = Some(made),
-            Due::Trust | Due::Certificate(_) => secrets.leaf = Some(made),
-            Due::Request => panic!("nobody is to be asked"),
+            CertificateAction::IssueCa(_) => secrets.authority = Some(made),
+            CertificateAction::TrustCa | CertificateAction::IssueLeaf(_) => {
+                secrets.leaf = Some(made)
+            }
+            CertificateAction::Request => panic!("nobody is to be asked"),
         }
         steps.push(due);
         assert!(steps.len() < 8, "{steps:?}");
@@ -46,7 +52,7 @@ fn fresh(of: &ValidatedEnsemble) -> Secrets {
 
 fn leaf_of(secrets: &Secrets) -> Leaf {
     let seen = secrets.certificates().leaf;
-    let Seen::Usable(leaf) = seen else {
+    let SecretState::Usable(leaf) = seen else {
         panic!("{seen:?}");
     };
     leaf
@@ -62,7 +68,7 @@ fn condition_of(of: &ValidatedEnsemble, seen: &Certificates, at: Timestamp) -> C
 
 /// The Secret of the servers as somebody else would keep it.
 fn given(leaf: Option<&Secret>) -> Certificates {
-    Certificates::given(leaf)
+    Certificates::from_external(leaf)
 }
 
 #[test]
@@ -76,16 +82,16 @@ fn what_is_made_is_good_and_asks_for_nothing_more() {
     assert_eq!(
         steps,
         [
-            Due::Authority(Cause::Missing),
-            Due::Certificate(Cause::Missing)
+            CertificateAction::IssueCa(IssueCause::Missing),
+            CertificateAction::IssueLeaf(IssueCause::Missing)
         ]
     );
     let leaf = leaf_of(&secrets);
-    assert!(leaf.signed && leaf.trusted);
-    assert_eq!(leaf.authorities, 1);
-    assert_eq!(leaf.certificate.names, names::wanted(&ensemble));
+    assert!(leaf.signed_by_current_ca && leaf.trusts_current_ca);
+    assert_eq!(leaf.ca_count, 1);
+    assert_eq!(leaf.certificate.names, names::required(&ensemble));
     assert_eq!(leaf.certificate.not_after, in_days(90));
-    let Seen::Usable(authority) = secrets.certificates().authority else {
+    let SecretState::Usable(authority) = secrets.certificates().authority else {
         panic!("no authority");
     };
     assert_eq!(authority.certificate.not_after, in_days(3650));
@@ -95,7 +101,7 @@ fn what_is_made_is_good_and_asks_for_nothing_more() {
         assert_ne!(value.0, key, "{name}");
     }
     assert_eq!(
-        bytes(secrets.leaf.as_ref(), AUTHORITIES),
+        bytes(secrets.leaf.as_ref(), CA_BUNDLE),
         bytes(secrets.authority.as_ref(), CERTIFICATE)
     );
     let owner = &secrets.leaf.as_ref().unwrap().metadata.owner_references;
@@ -107,20 +113,23 @@ fn certificate_is_renewed_when_two_thirds_of_its_lifetime_are_over() {
     let ensemble = valid_with_tls(None);
     let secrets = fresh(&ensemble);
     let seen = secrets.certificates();
-    let at = renewal(&leaf_of(&secrets).certificate);
+    let at = renewal_time(&leaf_of(&secrets).certificate);
     let just_before = Timestamp::from_second(at.as_second() - 1).unwrap();
-    assert_eq!(due(&ensemble, Some(&seen), just_before), None);
+    assert_eq!(next_action(&ensemble, Some(&seen), just_before), None);
     assert_eq!(
-        due(&ensemble, Some(&seen), at),
-        Some(Due::Certificate(Cause::Ageing))
+        next_action(&ensemble, Some(&seen), at),
+        Some(CertificateAction::IssueLeaf(IssueCause::RenewalDue))
     );
     assert!((in_days(59)..in_days(61)).contains(&at), "{at}");
     let (renewed, steps) = settled(&ensemble, secrets, at);
-    assert_eq!(steps, [Due::Certificate(Cause::Ageing)]);
+    assert_eq!(
+        steps,
+        [CertificateAction::IssueLeaf(IssueCause::RenewalDue)]
+    );
     assert!(leaf_of(&renewed).certificate.not_after > in_days(149));
     let mut suspended = ensemble.clone();
     suspended.suspend = true;
-    assert_eq!(due(&suspended, Some(&seen), at), None);
+    assert_eq!(next_action(&suspended, Some(&seen), at), None);
 }
 
 #[test]
@@ -135,21 +144,21 @@ fn damage_and_new_names_lead_to_a_new_certificate() {
         }
         settled(&ensemble, secrets, now()).1
     };
-    let unusable = [Due::Certificate(Cause::Unusable)];
+    let unusable = [CertificateAction::IssueLeaf(IssueCause::Unusable)];
     assert_eq!(broken(CERTIFICATE, None), unusable);
     assert_eq!(broken(CERTIFICATE, Some(b"no PEM")), unusable);
     assert_eq!(broken(KEY, Some(b"")), unusable);
     let other = fresh(&ensemble);
     assert_eq!(broken(KEY, Some(bytes(other.leaf.as_ref(), KEY))), unusable);
-    assert_eq!(broken(AUTHORITIES, None), [Due::Trust]);
+    assert_eq!(broken(CA_BUNDLE, None), [CertificateAction::TrustCa]);
     let seen = fresh(&ensemble).certificates();
     let more = BTreeSet::from(["another.name".to_owned()]);
     assert_eq!(
-        decide::due(&seen, &more, now()),
-        Some(Due::Certificate(Cause::Names))
+        decide::next_action(&seen, &more, now()),
+        Some(CertificateAction::IssueLeaf(IssueCause::NamesMissing))
     );
     let fewer = BTreeSet::from(["localhost".to_owned()]);
-    assert_eq!(decide::due(&seen, &fewer, now()), None);
+    assert_eq!(decide::next_action(&seen, &fewer, now()), None);
 }
 
 /// Strimzi 1372, 3913: an authority was replaced, and who had heard of it and who had not no longer
@@ -162,20 +171,29 @@ fn new_authority_is_trusted_before_it_signs() {
     let shown = bytes(secrets.leaf.as_ref(), CERTIFICATE).to_vec();
     secrets.authority = None;
     let (secrets, steps) = settled(&ensemble, secrets, now());
-    assert_eq!(steps, [Due::Authority(Cause::Missing), Due::Trust]);
+    assert_eq!(
+        steps,
+        [
+            CertificateAction::IssueCa(IssueCause::Missing),
+            CertificateAction::TrustCa
+        ]
+    );
     assert_eq!(bytes(secrets.leaf.as_ref(), CERTIFICATE), shown);
     let leaf = leaf_of(&secrets);
-    assert!(leaf.trusted && !leaf.signed);
-    assert_eq!(leaf.authorities, 2);
+    assert!(leaf.trusts_current_ca && !leaf.signed_by_current_ca);
+    assert_eq!(leaf.ca_count, 2);
     let soon = seconds_ago(-299);
-    assert_eq!(due(&ensemble, Some(&secrets.certificates()), soon), None);
+    assert_eq!(
+        next_action(&ensemble, Some(&secrets.certificates()), soon),
+        None
+    );
     let (secrets, steps) = settled(&ensemble, secrets, seconds_ago(-300));
-    assert_eq!(steps, [Due::Certificate(Cause::Authority)]);
-    let bundle = bytes(secrets.leaf.as_ref(), AUTHORITIES);
+    assert_eq!(steps, [CertificateAction::IssueLeaf(IssueCause::CaChanged)]);
+    let bundle = bytes(secrets.leaf.as_ref(), CA_BUNDLE);
     assert!(bundle.ends_with(&old), "servers may still show the old one");
     // With the next renewal nobody needs the old one any more.
     let (secrets, _) = settled(&ensemble, secrets, in_days(61));
-    assert_eq!(leaf_of(&secrets).authorities, 1);
+    assert_eq!(leaf_of(&secrets).ca_count, 1);
 }
 
 #[test]
@@ -185,18 +203,18 @@ fn authority_ages_too_and_no_certificate_outlives_it() {
     assert_eq!(
         steps,
         [
-            Due::Authority(Cause::Ageing),
-            Due::Certificate(Cause::Ended)
+            CertificateAction::IssueCa(IssueCause::RenewalDue),
+            CertificateAction::IssueLeaf(IssueCause::Expired)
         ]
     );
-    assert!(leaf_of(&secrets).signed);
+    assert!(leaf_of(&secrets).signed_by_current_ca);
     let pair = |lifetime_s: i64| {
         let authority = fresh(&ensemble).authority.unwrap();
         let key = std::str::from_utf8(bytes(Some(&authority), KEY)).unwrap();
-        let names = names::wanted(&ensemble);
+        let names = names::required(&ensemble);
         let ends = seconds_ago(-lifetime_s);
         let pair = issue::leaf(&ensemble, names, key, ends, now()).unwrap();
-        read::end_of(&pair.certificate)
+        read::expiry_of(&pair.certificate)
     };
     assert_eq!(pair(DAY_S), Some(in_days(1)));
     assert_eq!(pair(1000 * DAY_S), Some(in_days(90)));
@@ -244,7 +262,11 @@ fn secret_of_somebody_else_is_named_with_what_it_lacks() {
             "{}",
             found.message
         );
-        assert_eq!(due(&ensemble, Some(seen), at), None, "it is not ours");
+        assert_eq!(
+            next_action(&ensemble, Some(seen), at),
+            None,
+            "it is not ours"
+        );
     };
     let no = ConditionStatus::False;
     check(&given(None), now(), no, "SecretMissing", "create it");
@@ -260,13 +282,7 @@ fn secret_of_somebody_else_is_named_with_what_it_lacks() {
         "SecretUnusable",
         "tls.key is missing",
     );
-    check(
-        &without(AUTHORITIES),
-        now(),
-        no,
-        "AuthorityMissing",
-        "ca.crt",
-    );
+    check(&without(CA_BUNDLE), now(), no, "AuthorityMissing", "ca.crt");
     check(
         &given(Some(&own)),
         now(),
@@ -312,7 +328,7 @@ fn names_are_those_of_services_and_pods() {
         host_names: vec!["zk.example.com".to_owned()],
         ..listener()
     }];
-    let names = names::wanted(&ensemble);
+    let names = names::required(&ensemble);
     for host in [
         "zk.example.com",
         "demo-listener-edge.default.svc",
@@ -340,19 +356,19 @@ fn an_issuer_is_asked_once_and_waited_for() {
     let mut ensemble = valid_with_tls(None);
     let own = fresh(&ensemble).leaf.unwrap();
     ensemble.tls.source = CertificateSource::Issuer(issuer());
-    let seen = |leaf: Option<&Secret>, request: Requested| Certificates {
+    let seen = |leaf: Option<&Secret>, request: CertManagerState| Certificates {
         request: Some(request),
         ..given(leaf)
     };
-    for request in [Requested::Absent, Requested::Different] {
-        let due = due(&ensemble, Some(&seen(Some(&own), request)), now());
-        assert_eq!(due, Some(Due::Request));
+    for request in [CertManagerState::Absent, CertManagerState::Outdated] {
+        let due = next_action(&ensemble, Some(&seen(Some(&own), request)), now());
+        assert_eq!(due, Some(CertificateAction::Request));
     }
-    let says = Requested::AsWanted(Some("no such issuer".to_owned()));
+    let says = CertManagerState::UpToDate(Some("no such issuer".to_owned()));
     for (leaf, request, status, reason, part) in [
         (
             None,
-            Requested::NoKind,
+            CertManagerState::NotInstalled,
             ConditionStatus::False,
             "IssuerMissing",
             "install cert-manager",
@@ -366,21 +382,21 @@ fn an_issuer_is_asked_once_and_waited_for() {
         ),
         (
             None,
-            Requested::AsWanted(None),
+            CertManagerState::UpToDate(None),
             ConditionStatus::False,
             "Issuing",
             "describe certificate",
         ),
         (
             Some(&own),
-            Requested::AsWanted(None),
+            CertManagerState::UpToDate(None),
             ConditionStatus::True,
             "Issued",
             "cert-manager renews",
         ),
     ] {
         let seen = seen(leaf, request);
-        assert_eq!(due(&ensemble, Some(&seen), now()), None, "{reason}");
+        assert_eq!(next_action(&ensemble, Some(&seen), now()), None, "{reason}");
         let found = condition_of(&ensemble, &seen, now());
         assert_eq!((found.status, found.reason), (status, reason));
         assert!(found.message.contains(part), "{}", found.message);
@@ -394,7 +410,11 @@ fn an_issuer_is_asked_once_and_waited_for() {
         ..ensemble
     };
     assert_eq!(
-        due(&suspended, Some(&seen(None, Requested::Absent)), now()),
+        next_action(
+            &suspended,
+            Some(&seen(None, CertManagerState::Absent)),
+            now()
+        ),
         None
     );
 }
@@ -411,5 +431,5 @@ fn a_secret_that_servers_may_not_see_is_of_no_use_and_nothing_of_it_is_reported(
     let why = "Secret other-ca belongs to ensemble other, so servers may not use it; ";
     assert!(found.message.starts_with(why), "{}", found.message);
     assert!(!usable(&ensemble, Some(&seen)));
-    assert_eq!(seen.leaf, Seen::Absent);
+    assert_eq!(seen.leaf, SecretState::Absent);
 }

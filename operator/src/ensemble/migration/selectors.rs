@@ -8,15 +8,20 @@ use quorate_crd::{MIGRATE_TO_ANNOTATION, MigrationStatus};
 use serde_json::{Map, Value, json};
 
 use crate::ensemble::build::voter_labels;
-use crate::ensemble::observe::{OLD_SELECTOR_ANNOTATION, Observed, Selector};
+use crate::ensemble::observe::{OLD_SELECTOR_ANNOTATION, Observed, ServiceSelector};
 use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Whether the new servers hold the majority of the votes, or are about to.
 pub(super) fn new_have_majority(ensemble: &ValidatedEnsemble, record: &MigrationStatus) -> bool {
-    ensemble.formation.complete || record.moved.len() * 2 > ensemble.founders().voters.len()
+    ensemble.formation.complete
+        || record.moved.len() * 2 > ensemble.initial_membership().voters.len()
 }
 
-fn patch(selector: &Selector, ensemble: &ValidatedEnsemble, selects_new: bool) -> Option<Value> {
+fn patch(
+    selector: &ServiceSelector,
+    ensemble: &ValidatedEnsemble,
+    selects_new: bool,
+) -> Option<Value> {
     let (wanted, owner, old) = match (&selector.old, selects_new) {
         (None, true) => {
             let old = json!(selector.current).to_string();

@@ -60,7 +60,7 @@ pub(super) fn changes(pod: &Pod, set: &StatefulSet) -> Vec<String> {
     let of_server = SERVER_FIELDS.map(|field| (field, &server.0, &server.1));
     for ((field, name), was, is) in of_pod.into_iter().chain(of_server) {
         let name = name.to_owned();
-        if !holds(&was[field], &is[field]) && !changes.contains(&name) {
+        if !contains_all(&was[field], &is[field]) && !changes.contains(&name) {
             changes.push(name);
         }
     }
@@ -71,7 +71,9 @@ pub(super) fn changes(pod: &Pod, set: &StatefulSet) -> Vec<String> {
 pub(super) fn known_settings(set: &StatefulSet) -> KnownSettings {
     let annotations = set.metadata.annotations.as_ref();
     let known = annotations.and_then(|all| all.get(KNOWN_SETTINGS_ANNOTATION));
-    known.map_or_else(KnownSettings::default, |text| KnownSettings::read(text))
+    known.map_or_else(KnownSettings::default, |text| {
+        KnownSettings::from_annotation(text)
+    })
 }
 
 /// Returns the server image of the pod and that of the template, if they differ.
@@ -115,15 +117,15 @@ fn annotations(pod: &Pod, template: &PodTemplateSpec, known: &KnownSettings) -> 
 }
 
 /// Whether the JSON value `pod` recursively contains everything in `template`.
-fn holds(pod: &Value, template: &Value) -> bool {
+fn contains_all(pod: &Value, template: &Value) -> bool {
     match (pod, template) {
         (_, Value::Null) => true,
         (Value::Object(pod), Value::Object(template)) => template
             .iter()
-            .all(|(key, value)| holds(pod.get(key).unwrap_or(&Value::Null), value)),
+            .all(|(key, value)| contains_all(pod.get(key).unwrap_or(&Value::Null), value)),
         (Value::Array(pod), Value::Array(template)) => template
             .iter()
-            .all(|value| pod.iter().any(|other| holds(other, value))),
+            .all(|value| pod.iter().any(|other| contains_all(other, value))),
         (pod, template) => pod == template,
     }
 }
@@ -131,7 +133,7 @@ fn holds(pod: &Value, template: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ensemble::build::{Claims, ConfigHashes, Zones, build};
+    use crate::ensemble::build::{ClaimSettings, ConfigHashes, Zones, build};
     use crate::ensemble::validate::ValidatedEnsemble;
     use crate::fixtures::valid;
     use quorate_crd::Spread;
@@ -141,14 +143,17 @@ mod tests {
             known: [(ensemble.voter_set_name(), known.clone())].into(),
             ..ConfigHashes::default()
         };
-        let (members, claims) = (ensemble.founders(), Claims::wanted(ensemble));
+        let (members, claims) = (
+            ensemble.initial_membership(),
+            ClaimSettings::from_spec(ensemble),
+        );
         let zones = Zones::default();
         build(ensemble, &members, 3, &claims, &config_hashes, &zones).voters
     }
 
     /// Creates a pod with an injected sidecar and toleration, applies `change` to the spec, and returns the reported
     /// changes.
-    fn after(change: impl FnOnce(&mut ValidatedEnsemble)) -> String {
+    fn changes_after(change: impl FnOnce(&mut ValidatedEnsemble)) -> String {
         let mut ensemble = valid(3);
         let before = set(&ensemble, &KnownSettings::default());
         let template = before.spec.as_ref().unwrap().template.clone();
@@ -177,19 +182,19 @@ mod tests {
 
     #[test]
     fn what_a_person_changed_is_named() {
-        assert_eq!(after(|_| {}), "");
+        assert_eq!(changes_after(|_| {}), "");
         let image = "image registry.example/quorate:1 changed to registry.example/quorate:2";
         let newer = |e: &mut ValidatedEnsemble| e.image = "registry.example/quorate:2".to_owned();
-        assert_eq!(after(newer), image);
-        let keys = after(|e| {
+        assert_eq!(changes_after(newer), image);
+        let keys = changes_after(|e| {
             config(e, "tickTime");
             config(e, "snapCount");
         });
         assert_eq!(keys, "config snapCount, tickTime");
-        let asked = after(|e| e.restarted_at = Some("now".to_owned()));
+        let asked = changes_after(|e| e.restarted_at = Some("now".to_owned()));
         assert!(asked.contains("quorate.dev/restartedAt"), "{asked}");
-        assert_eq!(after(|e| e.spread = Spread::Required), "spread");
-        let selected = after(|e| {
+        assert_eq!(changes_after(|e| e.spread = Spread::Required), "spread");
+        let selected = changes_after(|e| {
             let selector = &mut e.template.node_selector;
             selector.insert("disk".to_owned(), "fast".to_owned());
         });

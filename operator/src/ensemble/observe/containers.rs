@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod,
 use crate::ensemble::build::{BACKUP_CONTAINER, RESTORE_CONTAINER, SERVER_CONTAINER};
 
 /// Maximum number of characters of a container's error message that the status shows.
-const TROUBLE_LEN_MAX: usize = 240;
+const MESSAGE_LEN_MAX: usize = 240;
 
 /// Exit code after SIGKILL (128 + 9). A killed container had no chance to log a reason.
 const KILLED: i32 = 137;
@@ -20,28 +20,28 @@ const GAP: &str = " [...] ";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// A container image cannot be pulled.
-    Image,
+    ImagePull,
     /// The kubelet cannot create or start a container as specified.
-    Container,
+    ContainerCreation,
     /// A container exited on its own.
-    End,
+    Exited,
     /// The init container that restores a backup failed.
     Restore,
     /// A container exceeded its memory limit.
-    Memory,
+    OutOfMemory,
     /// A container was killed, for example by the kubelet or by a node failure.
     Killed,
     /// The scheduler finds no node for the pod.
-    Place,
+    Unschedulable,
 }
 
 /// The reason why a container is not running.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Trouble {
+pub(super) struct ContainerProblem {
     /// `None` if the state may be transient, such as `ContainerCreating`.
     pub(super) fault: Option<Fault>,
     /// The message from Kubernetes or from the container.
-    pub(super) words: String,
+    pub(super) message: String,
 }
 
 /// Returns the status of the server container.
@@ -51,13 +51,13 @@ pub(super) fn server(status: &PodStatus) -> Option<&ContainerStatus> {
 }
 
 /// Whether the pod has the init container that restores a backup.
-pub(super) fn restores(pod: &Pod) -> bool {
+pub(super) fn has_restore_container(pod: &Pod) -> bool {
     let containers = pod.spec.iter().flat_map(|spec| &spec.init_containers);
     containers.flatten().any(|c| c.name == RESTORE_CONTAINER)
 }
 
 /// Describes the last exit of the backup agent's container, if that exit was a failure.
-pub(super) fn end_of_agent(pod: &Pod) -> Option<String> {
+pub(super) fn agent_exit(pod: &Pod) -> Option<String> {
     let containers = pod.status.as_ref()?.container_statuses.iter().flatten();
     let agent = { containers }.find(|container| container.name == BACKUP_CONTAINER)?;
     let end = agent
@@ -65,9 +65,9 @@ pub(super) fn end_of_agent(pod: &Pod) -> Option<String> {
         .as_ref()
         .and_then(|state| state.terminated.as_ref());
     let end = end
-        .or_else(|| last_end(agent))
+        .or_else(|| last_termination(agent))
         .filter(|end| end.exit_code != 0)?;
-    Some(shorten(&words_of(end)))
+    Some(shorten(&describe_termination(end)))
 }
 
 /// Whether the init container that restores a backup is running.
@@ -80,24 +80,27 @@ pub(super) fn is_restoring(status: &PodStatus) -> bool {
 
 /// Returns why the pod is not running. A fault of the server container takes precedence over a fault of an init
 /// container or sidecar.
-pub(super) fn trouble(status: &PodStatus) -> Option<Trouble> {
-    let own = server(status).and_then(trouble_of);
+pub(super) fn pod_problem(status: &PodStatus) -> Option<ContainerProblem> {
+    let own = server(status).and_then(container_problem);
     if own.as_ref().is_some_and(|own| own.fault.is_some()) {
         return own;
     }
     let before = status.init_container_statuses.iter().flatten();
     let all = before.chain(status.container_statuses.iter().flatten());
-    let mut others = all.filter(|c| c.name != SERVER_CONTAINER && !has_done_its_work(c));
+    let mut others = all.filter(|c| c.name != SERVER_CONTAINER && !has_completed(c));
     let failed = others.find_map(|container| {
-        let trouble = trouble_of(container)?;
+        let trouble = container_problem(container)?;
         let restores = container.name == RESTORE_CONTAINER;
-        trouble.fault.map(|fault| Trouble {
-            fault: Some(if restores && fault == Fault::End {
+        trouble.fault.map(|fault| ContainerProblem {
+            fault: Some(if restores && fault == Fault::Exited {
                 Fault::Restore
             } else {
                 fault
             }),
-            words: shorten(&format!("container {}: {}", container.name, trouble.words)),
+            message: shorten(&format!(
+                "container {}: {}",
+                container.name, trouble.message
+            )),
         })
     });
     // A server container that only waits for another container has no useful message, so prefer the other container's
@@ -114,34 +117,37 @@ pub(super) fn is_crashing(container: &ContainerStatus) -> bool {
 }
 
 /// Whether the container exited with code 0, as an init container should.
-fn has_done_its_work(container: &ContainerStatus) -> bool {
+fn has_completed(container: &ContainerStatus) -> bool {
     let state = container.state.as_ref();
     let end = state.and_then(|state| state.terminated.as_ref());
     end.is_some_and(|end| end.exit_code == 0)
 }
 
-fn trouble_of(container: &ContainerStatus) -> Option<Trouble> {
+fn container_problem(container: &ContainerStatus) -> Option<ContainerProblem> {
     let state = container.state.as_ref()?;
     if state.running.is_some() {
         return None;
     }
     let waiting = state.waiting.as_ref();
     let reason = waiting.and_then(|waiting| waiting.reason.as_deref());
-    let refused = reason.and_then(refusal);
+    let refused = reason.and_then(fault_of_waiting_reason);
     // Report the last exit, unless the kubelet could not even create the container this time.
-    let end = state.terminated.as_ref().or_else(|| last_end(container));
+    let end = state
+        .terminated
+        .as_ref()
+        .or_else(|| last_termination(container));
     if let Some(end) = end.filter(|_| refused.is_none()) {
         let reason = reason.map_or_else(String::new, |reason| format!("{reason}: "));
-        return Some(Trouble {
+        return Some(ContainerProblem {
             fault: Some(cause_of(end)),
-            words: shorten(&format!("{reason}{}", words_of(end))),
+            message: shorten(&format!("{reason}{}", describe_termination(end))),
         });
     }
     let reason = reason.unwrap_or("Waiting");
     let message = waiting.and_then(|waiting| waiting.message.as_deref());
-    Some(Trouble {
+    Some(ContainerProblem {
         fault: refused,
-        words: match message.and_then(last_line) {
+        message: match message.and_then(last_line) {
             Some(message) => shorten(&format!("{reason}: {message}")),
             None => reason.to_owned(),
         },
@@ -149,7 +155,7 @@ fn trouble_of(container: &ContainerStatus) -> Option<Trouble> {
 }
 
 /// Maps a kubelet's waiting reason to a fault; `None` for reasons that do not indicate an image or creation error.
-fn refusal(reason: &str) -> Option<Fault> {
+fn fault_of_waiting_reason(reason: &str) -> Option<Fault> {
     match reason {
         "ErrImagePull"
         | "ImagePullBackOff"
@@ -157,31 +163,31 @@ fn refusal(reason: &str) -> Option<Fault> {
         | "ErrImageNeverPull"
         | "ImageInspectError"
         | "RegistryUnavailable"
-        | "SignatureValidationFailed" => Some(Fault::Image),
+        | "SignatureValidationFailed" => Some(Fault::ImagePull),
         "CreateContainerConfigError" | "CreateContainerError" | "RunContainerError" => {
-            Some(Fault::Container)
+            Some(Fault::ContainerCreation)
         }
         _ => None,
     }
 }
 
 /// Returns the termination state of the container's previous run.
-pub(super) fn last_end(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+pub(super) fn last_termination(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     container.last_state.as_ref()?.terminated.as_ref()
 }
 
 /// Classifies a container's termination as an OOM kill, another kill, or an exit.
 fn cause_of(end: &ContainerStateTerminated) -> Fault {
     match end.reason.as_deref() {
-        Some("OOMKilled") => Fault::Memory,
+        Some("OOMKilled") => Fault::OutOfMemory,
         _ if end.exit_code == KILLED => Fault::Killed,
-        _ => Fault::End,
+        _ => Fault::Exited,
     }
 }
 
 /// Formats a container's exit code and termination message. The message of a killed container is ignored: it is only
 /// the tail of the log, not the cause.
-pub(super) fn words_of(end: &ContainerStateTerminated) -> String {
+pub(super) fn describe_termination(end: &ContainerStateTerminated) -> String {
     let killed = end.exit_code == KILLED;
     let said = end.message.as_deref().and_then(last_line);
     // Kubernetes gives some terminations a specific reason, such as `OOMKilled`. The generic reasons add nothing.
@@ -209,11 +215,11 @@ fn last_line(text: &str) -> Option<&str> {
 /// error last.
 pub(super) fn shorten(text: &str) -> String {
     let length = text.chars().count();
-    if length <= TROUBLE_LEN_MAX {
+    if length <= MESSAGE_LEN_MAX {
         return text.to_owned();
     }
-    let begin = TROUBLE_LEN_MAX / 3;
-    let left_out = length - TROUBLE_LEN_MAX + GAP.len();
+    let begin = MESSAGE_LEN_MAX / 3;
+    let left_out = length - MESSAGE_LEN_MAX + GAP.len();
     let mut kept: String = text.chars().take(begin).collect();
     kept.push_str(GAP);
     kept.extend(text.chars().skip(begin + left_out));
@@ -238,11 +244,11 @@ mod tests {
 
     #[test]
     fn long_words_keep_their_end() {
-        let short = "x".repeat(TROUBLE_LEN_MAX);
+        let short = "x".repeat(MESSAGE_LEN_MAX);
         assert_eq!(shorten(&short), short);
         let long = format!("ErrImagePull: {}: no such höst", "x".repeat(500));
         let kept = shorten(&long);
-        assert_eq!(kept.chars().count(), TROUBLE_LEN_MAX);
+        assert_eq!(kept.chars().count(), MESSAGE_LEN_MAX);
         assert!(kept.starts_with("ErrImagePull: xxx"), "{kept}");
         assert!(kept.contains("xx [...] xx"), "{kept}");
         assert!(kept.ends_with("xx: no such höst"), "{kept}");
@@ -257,10 +263,10 @@ mod tests {
 
     /// Returns the fault and the message for a pod with the init containers `before` and the regular containers
     /// `beside`.
-    fn said(before: &[Value], beside: &[Value]) -> (Option<Fault>, String) {
+    fn diagnose(before: &[Value], beside: &[Value]) -> (Option<Fault>, String) {
         let status = json!({ "initContainerStatuses": before, "containerStatuses": beside });
-        let found = trouble(&from_value(status).unwrap());
-        found.map_or((None, String::new()), |found| (found.fault, found.words))
+        let found = pod_problem(&from_value(status).unwrap());
+        found.map_or((None, String::new()), |found| (found.fault, found.message))
     }
 
     fn waits(reason: &str) -> Value {
@@ -270,12 +276,12 @@ mod tests {
     #[test]
     fn reasons_of_kubelets_say_what_to_look_at() {
         for (reason, fault) in [
-            ("ImagePullBackOff", Some(Fault::Image)),
-            ("ErrImagePull", Some(Fault::Image)),
-            ("CreateContainerConfigError", Some(Fault::Container)),
+            ("ImagePullBackOff", Some(Fault::ImagePull)),
+            ("ErrImagePull", Some(Fault::ImagePull)),
+            ("CreateContainerConfigError", Some(Fault::ContainerCreation)),
             ("ContainerCreating", None),
         ] {
-            let found = said(&[], &[container(SERVER_CONTAINER, waits(reason))]);
+            let found = diagnose(&[], &[container(SERVER_CONTAINER, waits(reason))]);
             assert_eq!(found, (fault, format!("{reason}: so it is")));
         }
         let mut crashes = container(SERVER_CONTAINER, waits("CrashLoopBackOff"));
@@ -285,11 +291,11 @@ mod tests {
         let words = "CrashLoopBackOff: ended with code 2: zoo.cfg:7: tickTime=soon: not a number"
             .to_owned();
         assert_eq!(
-            said(&[], std::slice::from_ref(&crashes)),
-            (Some(Fault::End), words)
+            diagnose(&[], std::slice::from_ref(&crashes)),
+            (Some(Fault::Exited), words)
         );
         for (reason, words, fault) in [
-            ("OOMKilled", "OOMKilled", Fault::Memory),
+            ("OOMKilled", "OOMKilled", Fault::OutOfMemory),
             ("Error", "it was killed", Fault::Killed),
         ] {
             // The kubelet uses the tail of the log as the termination message.
@@ -298,31 +304,34 @@ mod tests {
                 "exitCode": 137, "reason": reason, "message": message,
             } });
             let words = format!("CrashLoopBackOff: ended with code 137: {words}");
-            let found = said(&[], std::slice::from_ref(&crashes));
+            let found = diagnose(&[], std::slice::from_ref(&crashes));
             assert_eq!(found, (Some(fault), words));
         }
         // An image pull error takes precedence over the container's earlier crash.
         crashes["state"] = waits("ImagePullBackOff");
-        assert_eq!(said(&[], &[crashes]).0, Some(Fault::Image));
+        assert_eq!(diagnose(&[], &[crashes]).0, Some(Fault::ImagePull));
     }
 
     #[test]
     fn a_container_beside_the_server_is_named_and_one_that_is_done_is_not() {
         let runs = || container(SERVER_CONTAINER, json!({ "running": {} }));
         let done = container("setup", json!({ "terminated": { "exitCode": 0 } }));
-        assert_eq!(said(&[done], &[runs()]), (None, String::new()));
+        assert_eq!(diagnose(&[done], &[runs()]), (None, String::new()));
         let mesh = || container("mesh", waits("ImagePullBackOff"));
         let words = "container mesh: ImagePullBackOff: so it is".to_owned();
-        let expected = (Some(Fault::Image), words);
-        assert_eq!(said(&[], &[mesh(), runs()]), expected);
+        let expected = (Some(Fault::ImagePull), words);
+        assert_eq!(diagnose(&[], &[mesh(), runs()]), expected);
         let failed = container(
             "restore",
             json!({ "terminated": { "exitCode": 1, "message": "no such bucket" } }),
         );
         let words = "container restore: ended with code 1: no such bucket".to_owned();
-        assert_eq!(said(&[failed], &[]), (Some(Fault::Restore), words));
+        assert_eq!(diagnose(&[failed], &[]), (Some(Fault::Restore), words));
         let waiting = container(SERVER_CONTAINER, waits("PodInitializing"));
-        assert_eq!(said(&[mesh()], std::slice::from_ref(&waiting)), expected);
-        assert_eq!(said(&[], &[waiting]).1, "PodInitializing: so it is");
+        assert_eq!(
+            diagnose(&[mesh()], std::slice::from_ref(&waiting)),
+            expected
+        );
+        assert_eq!(diagnose(&[], &[waiting]).1, "PodInitializing: so it is");
     }
 }

@@ -9,7 +9,7 @@ use kube::Client;
 use kube::api::{Api, PostParams};
 use serde_json::json;
 
-use crate::ensemble::error::{Called, ReconcileError};
+use crate::ensemble::error::{ApiResultExt, ReconcileError};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
 
@@ -59,7 +59,7 @@ pub(super) async fn gap(
     for name in names {
         let pod = probe(ensemble, &name)
             .map_err(kube::Error::SerdeError)
-            .called(CALL)?;
+            .api_context(CALL)?;
         let why = match pods.create(&params, &pod).await {
             Err(kube::Error::Api(status)) if status.message.contains(REFUSAL) => continue,
             Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 422) => {
@@ -71,7 +71,7 @@ pub(super) async fn gap(
             // A 409 Conflict means that the pod was admitted: admission runs before the check for an existing pod.
             // Other errors are real failures.
             Err(error) if !matches!(&error, kube::Error::Api(status) if status.code == 409) => {
-                return Err(error).called(CALL);
+                return Err(error).api_context(CALL);
             }
             Ok(_) | Err(_) => "no admission policy refuses the pods of old servers".to_owned(),
         };

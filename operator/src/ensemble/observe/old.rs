@@ -18,7 +18,7 @@ use quorate_preflight::{
 
 use super::fence;
 use crate::ensemble::build::voter_pod_labels;
-use crate::ensemble::error::{Called, ReconcileError};
+use crate::ensemble::error::{ApiResultExt, ReconcileError};
 use crate::ensemble::observe::old_services::{OldService, old_services};
 use crate::ensemble::observe::pods::read_pod;
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -52,9 +52,9 @@ pub struct OldSet {
     pub ids: BTreeSet<u8>,
     /// Whether the StatefulSet's `MIGRATE_TO_ANNOTATION` names this ensemble, which authorizes the operator to scale
     /// it.
-    pub is_given: bool,
+    pub is_authorized: bool,
     /// Whether the StatefulSet belongs to a `ZkEnsemble`, whose operator would revert any scaling.
-    pub is_of_operator: bool,
+    pub is_owned_by_ensemble: bool,
     /// Whether scaling down deletes the volumes of the removed pods (`whenScaled: Delete`).
     pub deletes_volumes: bool,
 }
@@ -80,24 +80,25 @@ pub(super) async fn observe<M: Members>(
     // Read the StatefulSet before the pods, so that a pod that is missing from the later read is known to be absent
     // under this version of the set.
     let set = sets.get_opt(&spec.set).await;
-    let set = set.called("get the old StatefulSet")?;
+    let set = set.api_context("get the old StatefulSet")?;
     let services: Api<Service> = Api::namespaced(client.clone(), namespace);
     let services = services.list(&ListParams::default()).await;
-    let services = services.called("list the old Services")?.items;
+    let services = services.api_context("list the old Services")?.items;
     let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
     let look = async |id: u8| -> Result<_, ReconcileError> {
         let pod = pods.get_opt(&spec.pod_of(id)).await;
-        let Some(pod) = pod.called("get an old pod")? else {
+        let Some(pod) = pod.api_context("get an old pod")? else {
             return Ok(None);
         };
         Ok(Some(((id, old_pod(members, &pod, spec).await), pod)))
     };
-    let pods = try_join_all(ensemble.founders().voters.into_iter().map(look)).await?;
+    let pods = try_join_all(ensemble.initial_membership().voters.into_iter().map(look)).await?;
     let (pods, objects): (BTreeMap<u8, OldPod>, Vec<Pod>) = pods.into_iter().flatten().unzip();
     let found = set.as_ref().map(|set| old_set(set, ensemble));
     let is_migrating = ensemble.migrating().is_some();
-    let may_serve =
-        found.as_ref().is_some_and(|set| set.is_given) || is_migrating || !spec.moved().is_empty();
+    let may_serve = found.as_ref().is_some_and(|set| set.is_authorized)
+        || is_migrating
+        || !spec.moved().is_empty();
     let findings = match &set {
         Some(set) if is_migrating && spec.moved().is_empty() => {
             let services = services_of(set, &objects, &services);
@@ -132,7 +133,7 @@ async fn inspect(
     let maps: Api<ConfigMap> = Api::namespaced(client.clone(), &ensemble.namespace);
     let names = config_map_names(set);
     let maps = try_join_all(names.iter().map(|name| maps.get_opt(name))).await;
-    let maps = maps.called("get a ConfigMap of the old servers")?;
+    let maps = maps.api_context("get a ConfigMap of the old servers")?;
     let policies: Api<NetworkPolicy> = Api::namespaced(client.clone(), &ensemble.namespace);
     let policies = policies.list(&ListParams::default()).await;
     let installation = Installation {
@@ -140,7 +141,7 @@ async fn inspect(
         services,
         config_maps: maps.into_iter().flatten().collect(),
         policies: policies
-            .called("list the NetworkPolicies of the namespace")?
+            .api_context("list the NetworkPolicies of the namespace")?
             .items,
         conf: pods
             .values()
@@ -158,7 +159,10 @@ async fn old_pod<M: Members>(members: &M, pod: &Pod, spec: &MigrationSpec) -> Ol
     };
     let mut report = None;
     if let Some(ip) = pod.ip {
-        match members.ask_old(SocketAddr::new(ip, spec.client_port)).await {
+        match members
+            .fetch_old_status(SocketAddr::new(ip, spec.client_port))
+            .await
+        {
             Ok(said) => report = Some(said),
             Err(silence) => {
                 tracing::debug!(pod = %pod.pod, %silence, "the old server does not answer");
@@ -183,8 +187,8 @@ fn old_set(set: &StatefulSet, ensemble: &ValidatedEnsemble) -> OldSet {
         version: set.resource_version().unwrap_or_default(),
         service: spec.service_name.unwrap_or_default(),
         ids: ids.collect(),
-        is_given: set.annotations().get(MIGRATE_TO_ANNOTATION) == Some(&ensemble.name),
-        is_of_operator: set.labels().contains_key(ENSEMBLE_LABEL),
+        is_authorized: set.annotations().get(MIGRATE_TO_ANNOTATION) == Some(&ensemble.name),
+        is_owned_by_ensemble: set.labels().contains_key(ENSEMBLE_LABEL),
         deletes_volumes: when_scaled.as_deref() == Some("Delete"),
     }
 }
@@ -207,7 +211,7 @@ impl OldEnsemble {
 
     /// Returns an error message if a migration is in progress and the DNS names of the old servers cannot be
     /// determined.
-    pub fn not_found(&self, ensemble: &ValidatedEnsemble) -> Option<String> {
+    pub fn discovery_error(&self, ensemble: &ValidatedEnsemble) -> Option<String> {
         let spec = ensemble.migrating()?;
         let (set, namespace) = (&spec.set, &ensemble.namespace);
         self.peer_service(spec).is_none().then(|| match self.set {

@@ -31,7 +31,7 @@ pub struct OldService {
     pub has_slice: bool,
     /// The Service's selector. `None` if switching the selector to the new pods would not work, because the Service is
     /// headless or its target ports do not match the new pods.
-    pub selector: Option<Selector>,
+    pub selector: Option<ServiceSelector>,
 }
 
 /// Annotation that saves a Service's original selector as JSON, so that a rollback can restore it.
@@ -41,7 +41,7 @@ type Labels = BTreeMap<String, String>;
 
 /// The current and the original selector of an old client Service.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Selector {
+pub struct ServiceSelector {
     /// The `resourceVersion` of the Service.
     pub resource_version: Option<String>,
     /// The selector that the Service has now.
@@ -50,8 +50,8 @@ pub struct Selector {
     pub old: Option<Labels>,
 }
 
-impl Selector {
-    fn of(ensemble: &ValidatedEnsemble, spec: &MigrationSpec, service: &Service) -> Self {
+impl ServiceSelector {
+    fn read(ensemble: &ValidatedEnsemble, spec: &MigrationSpec, service: &Service) -> Self {
         let annotations = service.annotations();
         let is_ours = annotations.get(MIGRATE_TO_ANNOTATION) == Some(&ensemble.name);
         let old = annotations.get(OLD_SELECTOR_ANNOTATION).filter(|_| is_ours);
@@ -120,7 +120,7 @@ fn old_service(
     let (name, of_service) = (service.name_any(), service.spec.as_ref()?);
     let wanted = ensemble.slice_name(&name);
     let slice = slices.iter().find(|slice| slice.name_any() == wanted);
-    let selector = Selector::of(ensemble, spec, service);
+    let selector = ServiceSelector::read(ensemble, spec, service);
     let all_ports = || of_service.ports.iter().flatten();
     let selected = all_ports().filter_map(|port| selected_port(ensemble, port));
     let selected: Vec<EndpointPort> = selected.collect();

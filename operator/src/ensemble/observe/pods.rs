@@ -9,8 +9,8 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::ZONE_LABEL;
 use super::changes::changes;
-use super::containers::{self, Fault, Trouble, is_crashing, server, trouble};
-use super::departures::{Departure, departure};
+use super::containers::{self, ContainerProblem, Fault, is_crashing, pod_problem, server};
+use super::outages::{OutageCause, outage_cause};
 use crate::ensemble::build::CONFIG_ANNOTATION;
 use crate::members::MemberReport;
 
@@ -41,17 +41,17 @@ pub struct ServerPod {
     /// Whether the server container has exited and is not running now.
     pub crashing: bool,
     /// The kubelet's or scheduler's message about why the pod is not running.
-    pub trouble: Option<String>,
+    pub problem: Option<String>,
     /// The category of the pod's problem; `None` if there is no problem or it may be transient.
     pub fault: Option<Fault>,
     /// Whether the pod has the init container that restores a backup.
-    pub restores: bool,
+    pub has_restore_container: bool,
     /// Whether the pod is restoring a backup right now, which can take a long time.
     pub restoring: bool,
     /// Why the server went down, if it was evicted, preempted or crashed.
-    pub departure: Option<Departure>,
+    pub outage_cause: Option<OutageCause>,
     /// Fingerprint of the restart-requiring settings that the pod was created with.
-    pub settings: Option<String>,
+    pub config_fingerprint: Option<String>,
     /// Descriptions of how the pod differs from its StatefulSet's current template.
     pub changes: Vec<String>,
     /// The server's status report; `None` if the server did not answer.
@@ -99,12 +99,12 @@ pub(in crate::ensemble) fn read_pod(pod: &Pod) -> Option<ServerPod> {
         .iter()
         .find(|c| c.type_ == "PodScheduled" && c.status == "False")
         .and_then(|c| c.message.clone())
-        .map(|words| Trouble {
-            fault: Some(Fault::Place).filter(|_| !terminating),
-            words,
+        .map(|words| ContainerProblem {
+            fault: Some(Fault::Unschedulable).filter(|_| !terminating),
+            message: words,
         });
-    let (trouble, fault) = match running.and_then(trouble).or(unscheduled) {
-        Some(trouble) => (Some(trouble.words), trouble.fault),
+    let (trouble, fault) = match running.and_then(pod_problem).or(unscheduled) {
+        Some(trouble) => (Some(trouble.message), trouble.fault),
         None => (None, None),
     };
     Some(ServerPod {
@@ -121,12 +121,12 @@ pub(in crate::ensemble) fn read_pod(pod: &Pod) -> Option<ServerPod> {
             .and_then(|s| s.pod_ip.as_deref())
             .and_then(|ip| ip.parse().ok()),
         crashing: running.and_then(server).is_some_and(is_crashing),
-        trouble,
+        problem: trouble,
         fault,
-        restores: containers::restores(pod),
+        has_restore_container: containers::has_restore_container(pod),
         restoring: running.is_some_and(containers::is_restoring),
-        departure: departure(pod),
-        settings: annotations
+        outage_cause: outage_cause(pod),
+        config_fingerprint: annotations
             .and_then(|all| all.get(CONFIG_ANNOTATION))
             .cloned(),
         changes: Vec::new(),
@@ -151,7 +151,7 @@ mod tests {
         });
         let read = |pod: &Value| {
             let pod = read_pod(&serde_json::from_value(pod.clone()).unwrap()).unwrap();
-            (pod.crashing, pod.trouble)
+            (pod.crashing, pod.problem)
         };
         let trouble = "ended with code 0: it left no message".to_owned();
         assert_eq!(read(&pod), (true, Some(trouble)));
@@ -173,7 +173,7 @@ mod tests {
         let read = |status: Value| {
             let pod = json!({ "metadata": { "name": "a-voter-0", "uid": "u" }, "status": status });
             let pod = read_pod(&serde_json::from_value(pod).unwrap()).unwrap();
-            (pod.crashing, pod.trouble.unwrap_or_default())
+            (pod.crashing, pod.problem.unwrap_or_default())
         };
         let sidecar_ends = read(json!({
             "containerStatuses": [container("mesh", ended()), container("quorate", runs())],

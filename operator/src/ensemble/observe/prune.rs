@@ -6,7 +6,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::is_ours;
+use super::is_owned;
 use super::sets::claim_size;
 use crate::ensemble::build::pdb;
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -64,16 +64,16 @@ pub(super) fn to_prune(
         .map(|group| ensemble.observer_set_name(&group.zone))
         .collect();
     let to_go = |kind, metadata: &ObjectMeta, wanted: &[String]| {
-        Prunable::unless_wanted(kind, metadata, wanted).filter(|_| is_ours(metadata, ensemble))
+        Prunable::unless_wanted(kind, metadata, wanted).filter(|_| is_owned(metadata, ensemble))
     };
     let mut wanted = zones;
     wanted.push(ensemble.voter_set_name());
     let backup = ensemble.backup.iter().map(|_| ensemble.backup_set_name());
-    wanted.extend(backup.filter(|name| fits(name, ensemble, sets)));
+    wanted.extend(backup.filter(|name| claim_sizes_match(name, ensemble, sets)));
     let services_wanted = ensemble.service_names();
 
     let mut budgets_wanted = Vec::new();
-    if pdb::for_voters(ensemble, ensemble.members()) {
+    if pdb::voters_need_budget(ensemble, ensemble.recorded_voter_count()) {
         budgets_wanted.push(ensemble.voter_set_name());
     }
     if !ensemble.observers.groups.is_empty() {
@@ -113,7 +113,7 @@ pub(super) fn to_prune(
 /// Whether the claim templates of the StatefulSet `name` have the sizes in the spec. The templates are immutable, so on
 /// a mismatch the backup server's StatefulSet is deleted and recreated. That is safe because its volume holds only a
 /// copy.
-fn fits(name: &str, ensemble: &ValidatedEnsemble, sets: &[StatefulSet]) -> bool {
+fn claim_sizes_match(name: &str, ensemble: &ValidatedEnsemble, sets: &[StatefulSet]) -> bool {
     let mut sets = sets.iter();
     let set = sets.find(|set| set.metadata.name.as_deref() == Some(name));
     ensemble.volume_specs().all(|volume| {
@@ -127,7 +127,7 @@ mod tests {
     use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
     use super::*;
-    use crate::ensemble::build::{Claims, ConfigHashes, Zones, build};
+    use crate::ensemble::build::{ClaimSettings, ConfigHashes, Zones, build};
     use crate::ensemble::validate::observers::ObserverSpec;
     use crate::fixtures::{valid, valid_with_backup, valid_with_observers};
     use crate::quantity::Size;
@@ -187,7 +187,10 @@ mod tests {
     #[test]
     fn the_set_of_the_backup_goes_with_it_and_to_have_another_volume() {
         let mut ensemble = valid_with_backup();
-        let (members, claims) = (ensemble.founders(), Claims::wanted(&ensemble));
+        let (members, claims) = (
+            ensemble.initial_membership(),
+            ClaimSettings::from_spec(&ensemble),
+        );
         let (config_hashes, zones) = (ConfigHashes::default(), Zones::default());
         let built = build(&ensemble, &members, 3, &claims, &config_hashes, &zones);
         let mut set = built.backup.unwrap();

@@ -18,7 +18,7 @@ pub struct ServerSet {
     /// Creation time of the StatefulSet.
     pub created: Option<Timestamp>,
     /// The StatefulSet's `spec.replicas`.
-    pub voter_replicas: u8,
+    pub replicas: u8,
     /// UID and `resourceVersion`, used as preconditions when deleting the StatefulSet.
     pub identity: SetIdentity,
     /// The config hash in the pod template (see `ConfigHashes`); `None` if an older operator version wrote the
@@ -58,7 +58,7 @@ impl From<StatefulSet> for ServerSet {
                 .and_then(|mut annotations| annotations.remove(TEMPLATE_ANNOTATION)),
             update_revision: status.update_revision.filter(|_| current),
             created: set.metadata.creation_timestamp.map(|time| time.0),
-            voter_replicas: set
+            replicas: set
                 .spec
                 .and_then(|spec| spec.replicas)
                 .map_or(1, |replicas| u8::try_from(replicas).unwrap_or(u8::MAX)),

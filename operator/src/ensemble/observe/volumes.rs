@@ -11,7 +11,7 @@ use kube::{Client, ResourceExt};
 
 use super::containers::shorten;
 use crate::ensemble::build::voter_selector;
-use crate::ensemble::error::{Called, ReconcileError};
+use crate::ensemble::error::{ApiResultExt, ReconcileError};
 use crate::ensemble::membership::VOTER_ID_MAX;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::volumes::VolumeSpec;
@@ -25,7 +25,7 @@ pub const MEMBERS_ANNOTATION: &str = "quorate.dev/members";
 
 /// The claim annotations that identify the ensemble whose data is on a volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Origin {
+pub struct VolumeOrigin {
     /// The id of the ensemble that wrote the data.
     pub ensemble_id: Option<String>,
     /// The ensemble's last recorded membership, as JSON.
@@ -52,37 +52,41 @@ pub struct ServerVolume {
     /// the volume need not grow.
     pub expandable: Option<bool>,
     /// The time since which only the file system resize has been outstanding (`FileSystemResizePending`).
-    pub pending_since: Option<Timestamp>,
+    pub resize_pending_since: Option<Timestamp>,
     /// The storage driver's error message if the expansion fails.
-    pub trouble: Option<String>,
+    pub resize_error: Option<String>,
     /// Whether a StatefulSet owns the claim, so that deleting the StatefulSet also deletes the claim.
     pub owned: bool,
     /// The annotations that identify the ensemble whose data is on the volume.
-    pub origin: Origin,
+    pub origin: VolumeOrigin,
     /// Whether the claim lacks a label or an annotation that the spec asks for.
     pub lacks_metadata: bool,
 }
 
 /// The volumes of all voters.
 #[derive(Debug, Default)]
-pub(super) struct Found {
+pub(super) struct VoterVolumes {
     /// Data volumes by server id, excluding claims that are being deleted.
     pub(super) volumes: BTreeMap<u8, ServerVolume>,
     /// Separate log volumes by server id, excluding claims that are being deleted.
     pub(super) logs: BTreeMap<u8, ServerVolume>,
     /// Names of the claims that are being deleted.
-    pub(super) leaving: Vec<String>,
+    pub(super) terminating: Vec<String>,
 }
 
 /// Lists the voters' claims, and reads the StorageClasses of those that are smaller than the spec.
 pub(super) async fn volumes(
     client: &Client,
     ensemble: &ValidatedEnsemble,
-) -> Result<Found, ReconcileError> {
+) -> Result<VoterVolumes, ReconcileError> {
     let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &ensemble.namespace);
     let params = ListParams::default().labels(&voter_selector(ensemble));
-    let claims = api.list(&params).await.called("list the volumes")?.items;
-    let mut found = Found::default();
+    let claims = api
+        .list(&params)
+        .await
+        .api_context("list the volumes")?
+        .items;
+    let mut found = VoterVolumes::default();
     let by_spec = [&mut found.volumes, &mut found.logs];
     for (spec, volumes) in ensemble.volume_specs().zip(by_spec) {
         for id in 1..=VOTER_ID_MAX {
@@ -91,7 +95,7 @@ pub(super) async fn volumes(
                 continue;
             };
             if claim.metadata.deletion_timestamp.is_some() {
-                found.leaving.push(name);
+                found.terminating.push(name);
             } else if let Some(mut volume) = read(claim) {
                 volume.lacks_metadata = lacks_metadata(claim, spec);
                 volumes.insert(id, volume);
@@ -126,7 +130,7 @@ async fn classes(
 ) -> Result<BTreeMap<String, bool>, ReconcileError> {
     let api: Api<StorageClass> = Api::all(client.clone());
     let look = async |name: String| -> Result<_, ReconcileError> {
-        let found = api.get_opt(&name).await.called("get a StorageClass")?;
+        let found = api.get_opt(&name).await.api_context("get a StorageClass")?;
         Ok(found.map(|class| (name, class.allow_volume_expansion == Some(true))))
     };
     let found = try_join_all(names.into_iter().map(look)).await?;
@@ -165,20 +169,20 @@ fn read(claim: &PersistentVolumeClaim) -> Option<ServerVolume> {
             .filter(|name| !name.is_empty()),
         expandable: None,
         lacks_metadata: false,
-        pending_since: pending.and_then(|c| Some(c.last_transition_time.as_ref()?.0)),
-        trouble: ["ControllerResizeError", "NodeResizeError"]
+        resize_pending_since: pending.and_then(|c| Some(c.last_transition_time.as_ref()?.0)),
+        resize_error: ["ControllerResizeError", "NodeResizeError"]
             .into_iter()
             .find_map(holds)
-            .map(words),
+            .map(condition_message),
         owned: owners.iter().any(|owner| owner.kind == SET_KIND),
-        origin: Origin {
+        origin: VolumeOrigin {
             ensemble_id: note(ENSEMBLE_ID_ANNOTATION),
             members: note(MEMBERS_ANNOTATION),
         },
     })
 }
 
-fn words(condition: &PersistentVolumeClaimCondition) -> String {
+fn condition_message(condition: &PersistentVolumeClaimCondition) -> String {
     let said = condition.message.as_ref().or(condition.reason.as_ref());
     shorten(said.unwrap_or(&condition.type_))
 }
@@ -213,7 +217,9 @@ mod tests {
             (plain.class.as_deref(), plain.version.as_str()),
             (Some("fast"), "7")
         );
-        assert!(plain.pending_since.is_none() && plain.trouble.is_none() && !plain.owned);
+        assert!(
+            plain.resize_pending_since.is_none() && plain.resize_error.is_none() && !plain.owned
+        );
         let unbound = claim(|c| c["status"] = json!({})).unwrap();
         assert_eq!(unbound.capacity, None);
         let no_class = claim(|c| c["spec"]["storageClassName"] = json!("")).unwrap();
@@ -238,17 +244,17 @@ mod tests {
         };
         assert!(
             with("FileSystemResizePending", "True")
-                .pending_since
+                .resize_pending_since
                 .is_some()
         );
         assert!(
             with("FileSystemResizePending", "False")
-                .pending_since
+                .resize_pending_since
                 .is_none()
         );
-        let trouble = with("ControllerResizeError", "True").trouble;
+        let trouble = with("ControllerResizeError", "True").resize_error;
         assert_eq!(trouble.as_deref(), Some("no space in the pool"));
-        assert!(with("NodeResizeError", "True").trouble.is_some());
-        assert!(with("Resizing", "True").trouble.is_none());
+        assert!(with("NodeResizeError", "True").resize_error.is_some());
+        assert!(with("Resizing", "True").resize_error.is_none());
     }
 }

@@ -3,7 +3,7 @@
 use quorate_crd::condition_type;
 
 use super::{RestartReason, Step};
-use crate::ensemble::build::Servers;
+use crate::ensemble::build::ServerGroup;
 use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -13,12 +13,12 @@ use crate::ensemble::validate::backup::BACKUP_ID;
 /// vote, and the backup agent catches up afterwards.
 pub(super) fn restart(
     ensemble: &ValidatedEnsemble,
-    template: &dyn Fn(Servers<'_>) -> String,
+    template: &dyn Fn(ServerGroup<'_>) -> String,
     observed: &Observed,
 ) -> Option<Step> {
     ensemble.backup.as_ref()?;
     let set = observed.backup.set.as_ref()?;
-    let is_current = set.template_fingerprint.as_ref() == Some(&template(Servers::Backup));
+    let is_current = set.template_fingerprint.as_ref() == Some(&template(ServerGroup::Backup));
     let revision = set.update_revision.as_ref().filter(|_| is_current)?;
     let pod = observed
         .backup
@@ -30,7 +30,7 @@ pub(super) fn restart(
         server_id: BACKUP_ID,
         pod: pod.pod.clone(),
         uid: pod.uid.clone(),
-        why: match absent {
+        reason: match absent {
             true => RestartReason::OutdatedAndAbsent,
             false => RestartReason::OutdatedObserver,
         },
@@ -40,9 +40,12 @@ pub(super) fn restart(
 
 /// Changes the reason of a healthy voter's restart to `Restored` if its pod still has the restore container. That
 /// restart removes the pod's access to the backup.
-pub(super) fn release(step: Option<Step>, observed: &Observed) -> Option<Step> {
+pub(super) fn mark_restart_after_restore(step: Option<Step>, observed: &Observed) -> Option<Step> {
     let step = step?;
-    let Step::Restart { pod, why, .. } = &step else {
+    let Step::Restart {
+        pod, reason: why, ..
+    } = &step
+    else {
         return Some(step);
     };
     let works = matches!(
@@ -50,15 +53,15 @@ pub(super) fn release(step: Option<Step>, observed: &Observed) -> Option<Step> {
         RestartReason::OutdatedFollower | RestartReason::OutdatedLeader
     );
     let mut voters = observed.voters.values();
-    let restores = voters.any(|voter| voter.pod == *pod && voter.restores);
+    let restores = voters.any(|voter| voter.pod == *pod && voter.has_restore_container);
     Some(match works && restores {
-        true => step.restarting_for(RestartReason::Restored),
+        true => step.with_restart_reason(RestartReason::Restored),
         false => step,
     })
 }
 
 /// Whether the `BackupHealthy` condition is true or absent.
-pub(super) fn is_well(conditions: &[Condition]) -> bool {
+pub(super) fn is_healthy(conditions: &[Condition]) -> bool {
     let mut conditions = conditions.iter();
     let backup = conditions.find(|condition| condition.kind == condition_type::BACKUP_HEALTHY);
     backup.is_none_or(|condition| condition.status == ConditionStatus::True)

@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::condition_type;
 
-use self::faults::is_unready;
+use self::faults::is_unready_too_long;
 use super::{
-    Forming, Growth, Observers, PROGRESS_DEADLINE_S, Quorum, Rollout, START_GRACE_S, Scaling,
-    Settings, Step, seconds_since, serves,
+    BootstrapState, ObserverRollout, PROGRESS_DEADLINE_S, Quorum, Rollout, START_GRACE_S, Scaling,
+    SettingsState, Step, VolumeExpansion, seconds_since, serves,
 };
 use crate::ensemble::condition::ConditionStatus::{False, True, Unknown};
 use crate::ensemble::condition::{Condition, ConditionStatus};
@@ -21,25 +21,25 @@ use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::{backup, certificates};
 
 /// The observed state and the planner's intermediate results, from which the conditions are computed.
-pub(super) struct Facts<'a> {
+pub(super) struct ConditionInputs<'a> {
     pub(super) ensemble: &'a ValidatedEnsemble,
     pub(super) observed: &'a Observed,
     pub(super) quorum: &'a Quorum,
-    pub(super) forming: &'a Forming,
+    pub(super) forming: &'a BootstrapState,
     pub(super) rollout: &'a Rollout,
-    pub(super) observers: &'a Observers,
+    pub(super) observers: &'a ObserverRollout,
     pub(super) scaling: &'a Scaling,
     /// Ids of the voters that have been unavailable for too long, and that are or will be replaced.
-    pub(super) lost: &'a BTreeSet<u8>,
-    pub(super) growth: &'a Growth,
-    pub(super) settings: &'a Settings,
+    pub(super) unavailable: &'a BTreeSet<u8>,
+    pub(super) growth: &'a VolumeExpansion,
+    pub(super) settings: &'a SettingsState,
     /// The condition reason and message, if restarts of healthy servers are on hold.
-    pub(super) hold: Option<&'a (&'static str, String)>,
+    pub(super) restart_hold: Option<&'a (&'static str, String)>,
     pub(super) now: Timestamp,
 }
 
 /// Whether the conditions show a healthy ensemble with no operation in progress.
-pub(super) fn at_rest(conditions: &[Condition]) -> bool {
+pub(super) fn is_converged(conditions: &[Condition]) -> bool {
     conditions.iter().all(|condition| match condition.kind {
         condition_type::READY
         | condition_type::QUORUM_AVAILABLE
@@ -69,7 +69,7 @@ pub(super) fn duplicate_id(observed: &Observed) -> Option<Condition> {
     ))
 }
 
-impl Facts<'_> {
+impl ConditionInputs<'_> {
     /// Computes all status conditions. The certificate and backup conditions are included only if those features are in
     /// use.
     pub(super) fn conditions(&self, step: Option<&Step>) -> Vec<Condition> {
@@ -100,7 +100,7 @@ impl Facts<'_> {
         let condition = |status, reason, message: String| {
             Condition::new(condition_type::QUORUM_AVAILABLE, status, reason, message)
         };
-        let (needed, all) = (self.quorum.members.quorum(), self.voters());
+        let (needed, all) = (self.quorum.members.quorum(), self.voter_count());
         if let Some(leader) = self.quorum.leader {
             // The message omits the number of followers, which would cause a status update at every restart.
             let pod = self.pod_of(leader);
@@ -110,13 +110,13 @@ impl Facts<'_> {
                 format!("{pod} is the leader, with a quorum"),
             );
         }
-        if let Forming::Waits(why) = self.forming {
+        if let BootstrapState::Waiting(why) = self.forming {
             return condition(False, "Forming", self.with_faults(why));
         }
         if let Some(lost) = self.data_lost() {
             return condition(False, DATA_LOST, lost);
         }
-        let ready = self.called_ready();
+        let ready = self.ready_count();
         if self.quorum.answered < needed && ready >= needed {
             let message = format!(
                 "the operator reaches the admin port of only {} of {all} voters, although {ready} are ready; \
@@ -129,7 +129,7 @@ impl Facts<'_> {
             let message = format!(
                 "{} of {all} voters answer, and a quorum needs {needed}; {}",
                 self.quorum.answered,
-                self.missing_text()
+                self.unhealthy_message()
             );
             return condition(False, "VotersMissing", message);
         }
@@ -144,7 +144,7 @@ impl Facts<'_> {
     }
 
     /// Returns the number of voters in the current membership.
-    fn voters(&self) -> usize {
+    fn voter_count(&self) -> usize {
         self.quorum.members.voters.len()
     }
 
@@ -155,7 +155,7 @@ impl Facts<'_> {
     }
 
     /// Counts the voters whose pods are ready, and which therefore receive connections from the client Service.
-    fn called_ready(&self) -> usize {
+    fn ready_count(&self) -> usize {
         self.members()
             .filter(|(_, voter)| voter.is_some_and(|v| v.ready_since.is_some()))
             .count()
@@ -165,18 +165,18 @@ impl Facts<'_> {
         let condition = |status, reason, message: String| {
             Condition::new(condition_type::READY, status, reason, message)
         };
-        let (serving, all) = (self.serving(), self.voters());
+        let (serving, all) = (self.serving_count(), self.voter_count());
         if quorum.status != True {
             return condition(False, quorum.reason, quorum.message.clone());
         }
         if serving < all {
             let message = format!(
                 "{serving} of {all} voters serve clients; {}",
-                self.missing_text()
+                self.unhealthy_message()
             );
             return condition(False, "VotersNotServing", message);
         }
-        let called_ready = self.called_ready();
+        let called_ready = self.ready_count();
         if called_ready < all {
             let unready = self
                 .members()
@@ -253,7 +253,7 @@ impl Facts<'_> {
                 "{} of {} observers serve clients; {}",
                 observers.serving,
                 observers.wanted,
-                self.missing_text()
+                self.unhealthy_message()
             );
             return Some(condition(False, "ObserversNotServing", message));
         }
@@ -279,16 +279,16 @@ impl Facts<'_> {
             return duplicate;
         }
         if self.observed.voters.values().any(|voter| voter.crashing) {
-            return condition(True, "VoterCrashing", self.missing_text());
+            return condition(True, "VoterCrashing", self.unhealthy_message());
         }
         if self.observed.servers().any(|(_, server)| server.crashing) {
-            return condition(True, "ObserverCrashing", self.missing_text());
+            return condition(True, "ObserverCrashing", self.unhealthy_message());
         }
         if let Some(replaced) = self.replaced() {
             return condition(True, "VoterReplaced", replaced);
         }
         if self.stalled().is_some() {
-            return condition(True, "DeadlineExceeded", self.missing_text());
+            return condition(True, "DeadlineExceeded", self.unhealthy_message());
         }
         if let Some(fault) = self.fault() {
             return fault;
@@ -310,13 +310,13 @@ impl Facts<'_> {
             // operator is at fault, so measure from the pod's creation.
             let since = server.unready_since.or(server.created);
             let silent = !serves(server) && self.is_older(since, START_GRACE_S);
-            silent || is_unready(server, self.now)
+            silent || is_unready_too_long(server, self.now)
         };
         if self.observed.voters.values().any(late) {
-            return condition(True, "VotersUnavailable", self.missing_text());
+            return condition(True, "VotersUnavailable", self.unhealthy_message());
         }
         if self.observed.servers().any(|(_, server)| late(server)) {
-            return condition(True, "ObserversUnavailable", self.missing_text());
+            return condition(True, "ObserversUnavailable", self.unhealthy_message());
         }
         let small = self
             .settings(condition_type::DEGRADED)
@@ -327,7 +327,7 @@ impl Facts<'_> {
     /// Returns a message with advice if unavailable voters have been replaced by other servers.
     fn replaced(&self) -> Option<String> {
         let members = &self.quorum.members.voters;
-        let mut replaced = self.lost.difference(members).peekable();
+        let mut replaced = self.unavailable.difference(members).peekable();
         replaced.peek()?;
         let pods: Vec<String> = replaced.map(|id| self.pod_of(*id)).collect();
         let pods = pods.join(", ");
@@ -354,7 +354,7 @@ impl Facts<'_> {
         then.is_some_and(|then| seconds_since(then, self.now) > seconds)
     }
 
-    fn serving(&self) -> usize {
+    fn serving_count(&self) -> usize {
         self.members()
             .filter(|(_, voter)| voter.is_some_and(serves))
             .count()
@@ -391,7 +391,7 @@ pub(super) fn counted(number: usize, what: &str) -> String {
 const NAMED_MAX: usize = 8;
 
 /// Joins the first `NAMED_MAX` items, and appends "and N more" for the rest.
-pub(super) fn shorten(mut missing: Vec<String>) -> String {
+pub(super) fn join_truncated(mut missing: Vec<String>) -> String {
     let more = missing.len().saturating_sub(NAMED_MAX);
     missing.truncate(NAMED_MAX);
     if more > 0 {

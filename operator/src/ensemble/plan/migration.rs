@@ -14,12 +14,12 @@ use std::collections::BTreeSet;
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{MigrationStage, MigrationState, MigrationStatus};
 
-use self::voters::Voters;
+use self::voters::MigrationVoters;
 use super::{
     Plan, Quorum, REQUEUE_AFTER_STEP, REQUEUE_PROGRESSING, RestartReason, Step, recovery, rollout,
     seconds_since, serves, settings,
 };
-use crate::ensemble::build::{Claims, Servers};
+use crate::ensemble::build::{ClaimSettings, ServerGroup};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
@@ -31,7 +31,7 @@ use crate::members::VoteAction;
 const DNS_CACHED_S: i64 = 65;
 
 /// The next migration step. `Err` describes what to wait for, and `Ok(None)` means that the requested stage is reached.
-type Next = Result<Option<Step>, String>;
+type NextStep = Result<Option<Step>, String>;
 
 /// Whether the migration's final reconfiguration has taken effect: some new server reports a reconfigured membership
 /// and no migration state.
@@ -48,18 +48,18 @@ pub(super) fn plan(
     now: Timestamp,
 ) -> Plan {
     let config_hashes = settings::config_hashes(ensemble, observed);
-    let template = build::template_fingerprint(ensemble, Servers::Voters, &config_hashes);
-    let mut voters = Voters::read(ensemble, spec, observed);
+    let template = build::template_fingerprint(ensemble, ServerGroup::Voters, &config_hashes);
+    let mut voters = MigrationVoters::read(ensemble, spec, observed);
     let may_act =
         !ensemble.suspend && certificates::usable(ensemble, observed.certificates.as_ref());
     let next = match may_act {
-        true => next(&mut voters, &template, now),
+        true => next_step(&mut voters, &template, now),
         false => Ok(None),
     };
     let record = voters.record();
-    let (conditions, operation) = conditions::of(&voters, &record, &next, now);
+    let (conditions, operation) = conditions::compute(&voters, &record, &next, now);
     let step = next.ok().flatten();
-    let moves = step.is_some() || (may_act && voters.without_voter().is_some());
+    let moves = step.is_some() || (may_act && voters.id_without_voter().is_some());
     Plan {
         conditions,
         leader: voters.leader(),
@@ -69,14 +69,14 @@ pub(super) fn plan(
         migration: Some(record),
         voter_replicas: ensemble.formation.voters,
         // Keep the current volume sizes: expansion waits until the migration has finished.
-        claims: Claims::of_set(ensemble, observed.voter_set.as_ref()),
+        claims: ClaimSettings::from_existing(ensemble, observed.voter_set.as_ref()),
         peer_tls: ensemble.tls.peer_phase,
         config_hashes,
         step,
         operation,
-        rests: false,
+        is_converged: false,
         // Poll quickly while a vote is moving: the old pods are not watched, and the ensemble is one voter short.
-        look_again: if moves {
+        requeue_after: if moves {
             REQUEUE_AFTER_STEP
         } else {
             REQUEUE_PROGRESSING
@@ -94,15 +94,19 @@ pub(super) fn keep_stopped(
     let Some(spec) = &ensemble.migration else {
         return plan;
     };
-    let is_given = observed.old.set.as_ref().is_some_and(|set| set.is_given);
+    let is_given = observed
+        .old
+        .set
+        .as_ref()
+        .is_some_and(|set| set.is_authorized);
     // The admission policy rejects the old pods of the ids in `moved`. A recreated `ZkEnsemble` has lost that list, so
     // assume all ids.
     let moved = match spec.moved() {
-        [] if is_given => ensemble.founders().voters.into_iter().collect(),
+        [] if is_given => ensemble.initial_membership().voters.into_iter().collect(),
         moved => moved.to_vec(),
     };
     if conditions::report_old_servers(spec, observed, &mut plan.conditions) {
-        plan.look_again = plan.look_again.min(REQUEUE_PROGRESSING);
+        plan.requeue_after = plan.requeue_after.min(REQUEUE_PROGRESSING);
     }
     let set = observed.old.set.as_ref();
     let set = set.filter(|set| !moved.is_empty() && !set.ids.is_empty() && !ensemble.suspend);
@@ -126,12 +130,12 @@ pub(super) fn keep_stopped(
     }
 }
 
-fn next(voters: &mut Voters<'_>, template: &str, now: Timestamp) -> Next {
+fn next_step(voters: &mut MigrationVoters<'_>, template: &str, now: Timestamp) -> NextStep {
     if let Some(step) = voters.scale().or_else(|| restart(voters, template, now)) {
         return Ok(Some(step));
     }
-    if let Some(id) = voters.without_voter() {
-        return settle(voters, id);
+    if let Some(id) = voters.id_without_voter() {
+        return assign_vote(voters, id);
     }
     match voters.stage() {
         MigrationStage::Follow if voters.moved.is_empty() => Ok(None),
@@ -153,7 +157,7 @@ fn check(blockers: &[String]) -> Result<(), String> {
 }
 
 /// Picks an outdated new server to restart, if that does not endanger the quorum.
-fn restart(voters: &Voters<'_>, template: &str, now: Timestamp) -> Option<Step> {
+fn restart(voters: &MigrationVoters<'_>, template: &str, now: Timestamp) -> Option<Step> {
     let (ensemble, observed) = (voters.ensemble, voters.observed);
     let set = observed.voter_set.as_ref();
     let set = set.filter(|set| set.template_fingerprint.as_deref() == Some(template))?;
@@ -162,8 +166,8 @@ fn restart(voters: &Voters<'_>, template: &str, now: Timestamp) -> Option<Step> 
     let outdated = || pods().filter(|(_, pod)| pod.revision.as_ref() != Some(revision));
     let all_serve = pods().filter(|(_, pod)| serves(pod)).count() == voters.ids.len();
     let may_disturb = all_serve
-        && (voters.moved.is_empty() || voters.absent().is_empty())
-        && ensemble.updates.hold(now).is_none();
+        && (voters.moved.is_empty() || voters.voter_problems().is_empty())
+        && ensemble.updates.restart_hold(now).is_none();
     let has_no_use =
         |id: &u8, pod| !serves(pod) && (!voters.moved.contains(id) || rollout::is_stuck(pod));
     let absent = outdated().find(|(id, pod)| has_no_use(id, pod));
@@ -180,7 +184,7 @@ fn restart(voters: &Voters<'_>, template: &str, now: Timestamp) -> Option<Step> 
 
 /// Advances a moved id for which no server votes: gives the vote to the new server or, in a rollback, returns the id to
 /// the old server.
-fn settle(voters: &mut Voters<'_>, id: u8) -> Next {
+fn assign_vote(voters: &mut MigrationVoters<'_>, id: u8) -> NextStep {
     let goes_back = voters.stage() == MigrationStage::Follow && voters.may_return(id);
     if goes_back && voters.is_released(id) {
         voters.moved.remove(&id);
@@ -188,20 +192,20 @@ fn settle(voters: &mut Voters<'_>, id: u8) -> Next {
         return Ok(voters.scale());
     }
     if goes_back {
-        return voters.ask(id, VoteAction::Release);
+        return voters.move_vote(id, VoteAction::Release);
     }
     if voters.old_runs(id) {
         return Err(format!("waiting for {} to stop", voters.spec.pod_of(id)));
     }
-    match voters.trouble_of_new(id).or_else(|| voters.unfenced()) {
+    match voters.new_server_problem(id).or_else(|| voters.unfenced()) {
         Some(trouble) => Err(trouble),
-        None => voters.ask(id, VoteAction::Vote),
+        None => voters.move_vote(id, VoteAction::Vote),
     }
 }
 
 /// Stops the next old server. A StatefulSet can drop only its lowest or highest ordinal. The leader is stopped last, so
 /// that no old server has to find a new leader under an old DNS name.
-fn stop_old(voters: &mut Voters<'_>) -> Next {
+fn stop_old(voters: &mut MigrationVoters<'_>) -> NextStep {
     check(&voters.blockers())?;
     let left = &voters.ids - &voters.moved;
     let ends = [left.last(), left.first()].into_iter().flatten();
@@ -211,8 +215,8 @@ fn stop_old(voters: &mut Voters<'_>) -> Next {
 }
 
 /// Rollback: withdraws the vote of the next new server, so that the old server with its id can start again.
-fn withdraw(voters: &Voters<'_>, now: Timestamp) -> Next {
-    check(&[voters.obstacles(), voters.absent()].concat())?;
+fn withdraw(voters: &MigrationVoters<'_>, now: Timestamp) -> NextStep {
+    check(&[voters.obstacles(), voters.voter_problems()].concat())?;
     let old_ids = voters.old_ids();
     let is_end = |id: &u8| [voters.ids.first(), voters.ids.last()].contains(&Some(id));
     let candidates = voters.moved.iter().copied();
@@ -228,14 +232,14 @@ fn withdraw(voters: &Voters<'_>, now: Timestamp) -> Next {
              addresses"
         ));
     }
-    voters.ask(id, VoteAction::Withdraw)
+    voters.move_vote(id, VoteAction::Withdraw)
 }
 
 /// Plans the final reconfiguration, which replaces the old servers' addresses with those of the new servers.
-fn finish(voters: &mut Voters<'_>) -> Next {
-    check(&voters.absent())?;
+fn finish(voters: &mut MigrationVoters<'_>) -> NextStep {
+    check(&voters.voter_problems())?;
     let leader = voters.leader().ok_or("waiting for a leader")?;
-    let (via, report) = voters.place(leader)?;
+    let (via, report) = voters.target(leader)?;
     let id_of = |line: &String| {
         line.strip_prefix("server.")?
             .split_once('=')?

@@ -8,16 +8,16 @@ use k8s_openapi::jiff::Timestamp;
 use super::conditions::counted;
 use super::rollout::is_stuck;
 use super::{Quorum, RestartReason, START_GRACE_S, Step, seconds_since, serves};
-use crate::ensemble::build::Servers;
+use crate::ensemble::build::ServerGroup;
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
 
 /// A rollout may take down one in this many observers at a time.
-const OBSERVERS_PER_ABSENCE: usize = 4;
+const OBSERVERS_PER_UNAVAILABLE: usize = 4;
 
 /// The rollout and scaling state of all observers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Observers {
+pub(crate) struct ObserverRollout {
     /// Number of observers in the spec.
     pub(super) wanted: usize,
     /// Number of desired observers that are ready and serve clients.
@@ -27,19 +27,19 @@ pub(crate) struct Observers {
     /// Number of observer pods with an outdated template.
     pub(super) outdated: usize,
     /// The reason why no outdated observer can be restarted now.
-    pub(super) hold: Option<String>,
+    pub(super) wait_reason: Option<String>,
     /// Name of an updated observer pod that fails to run, while no other observer proves that the new template works.
     pub(super) failed: Option<String>,
     /// Name of an updated observer pod that is still starting, within its grace period.
-    pub(super) coming: Option<String>,
+    pub(super) starting: Option<String>,
     /// Number of observer pods that the spec no longer asks for.
     pub(super) to_prune: usize,
 }
 
-impl Observers {
+impl ObserverRollout {
     /// Returns why the voters' rollout must wait for the observers; `None` once the observers are updated. A stuck
     /// observer, such as an unschedulable one, is ignored if another observer proves that the template works.
-    pub(super) fn holds_voters(&self) -> Option<String> {
+    pub(super) fn voter_wait_reason(&self) -> Option<String> {
         if self.objects_pending {
             return Some("waiting until the StatefulSets of observers are written".to_owned());
         }
@@ -53,22 +53,22 @@ impl Observers {
                 counted(left, "observer")
             ));
         }
-        let coming = self.coming.as_ref()?;
+        let coming = self.starting.as_ref()?;
         Some(format!("waiting for {coming} to serve clients"))
     }
 }
 
 /// An observer pod, with its zone and whether its template is outdated.
-struct Seen<'a> {
+struct ObserverEntry<'a> {
     id: u8,
     zone: &'a str,
     pod: &'a ServerPod,
     outdated: bool,
 }
 
-impl Seen<'_> {
+impl ObserverEntry<'_> {
     /// Whether the observer serves clients, is ready and is not terminating.
-    fn works(&self) -> bool {
+    fn is_available(&self) -> bool {
         serves(self.pod) && self.pod.ready_since.is_some() && !self.pod.terminating
     }
 }
@@ -76,23 +76,23 @@ impl Seen<'_> {
 /// Computes the state of the observers, and picks an outdated one to restart if that is safe.
 pub(super) fn plan(
     ensemble: &ValidatedEnsemble,
-    template: &dyn Fn(Servers<'_>) -> String,
+    template: &dyn Fn(ServerGroup<'_>) -> String,
     observed: &Observed,
     quorum: &Quorum,
     now: Timestamp,
-) -> (Observers, Option<Step>) {
-    let mut state = Observers::default();
+) -> (ObserverRollout, Option<Step>) {
+    let mut state = ObserverRollout::default();
     let mut seen = Vec::new();
     for group in &ensemble.observers.groups {
         let found = observed.observers.get(&group.zone);
-        let template = template(Servers::Observers(group));
+        let template = template(ServerGroup::Observers(group));
         let set = found.and_then(|found| found.set.as_ref());
         let current = set.filter(|set| set.template_fingerprint.as_ref() == Some(&template));
         let revision = current.and_then(|set| set.update_revision.as_ref());
         state.objects_pending |= revision.is_none();
         state.wanted += usize::from(group.replicas);
         for (id, pod) in found.iter().flat_map(|found| &found.pods) {
-            seen.push(Seen {
+            seen.push(ObserverEntry {
                 id: *id,
                 zone: &group.zone,
                 pod,
@@ -107,46 +107,49 @@ pub(super) fn plan(
             .observers
             .groups
             .iter()
-            .any(|g| g.wanted().any(|w| w == id))
+            .any(|g| g.desired_ids().any(|w| w == id))
     };
-    state.serving = seen.iter().filter(|s| wanted(s.id) && s.works()).count();
+    state.serving = seen
+        .iter()
+        .filter(|s| wanted(s.id) && s.is_available())
+        .count();
     let pods: usize = observed.observers.values().map(|g| g.pods.len()).sum();
     state.to_prune = pods - seen.iter().filter(|s| wanted(s.id)).count();
     state.outdated = seen.iter().filter(|s| s.outdated).count();
     let updated = || seen.iter().filter(|s| !s.outdated);
-    if !state.objects_pending && !updated().any(Seen::works) {
+    if !state.objects_pending && !updated().any(ObserverEntry::is_available) {
         let failed = updated().find(|s| is_stuck(s.pod));
         state.failed = failed.map(|s| s.pod.pod.clone());
     }
     let coming = updated().find(|s| {
         let since = s.pod.unready_since.or(s.pod.created);
         let young = since.is_none_or(|since| seconds_since(since, now) <= START_GRACE_S);
-        !s.works() && !is_stuck(s.pod) && young
+        !s.is_available() && !is_stuck(s.pod) && young
     });
-    state.coming = coming.map(|s| s.pod.pod.clone());
+    state.starting = coming.map(|s| s.pod.pod.clone());
     if state.outdated == 0 {
         return (state, None);
     }
     match choose(&state, &seen, quorum, now) {
         Ok(step) => (state, Some(step)),
         Err(hold) => {
-            state.hold = Some(hold);
+            state.wait_reason = Some(hold);
             (state, None)
         }
     }
 }
 
 fn choose(
-    state: &Observers,
-    seen: &[Seen<'_>],
+    state: &ObserverRollout,
+    seen: &[ObserverEntry<'_>],
     quorum: &Quorum,
     now: Timestamp,
 ) -> Result<Step, String> {
-    let restart = |server: &Seen<'_>, why| Step::Restart {
+    let restart = |server: &ObserverEntry<'_>, why| Step::Restart {
         server_id: server.id,
         pod: server.pod.pod.clone(),
         uid: server.pod.uid.clone(),
-        why,
+        reason: why,
         changes: server.pod.changes.clone(),
     };
     let outdated = || seen.iter().filter(|s| s.outdated && !s.pod.terminating);
@@ -169,13 +172,13 @@ fn choose(
     if quorum.leader.is_none() {
         return Err("waiting for a leader".to_owned());
     }
-    let proven = seen.iter().any(|s| !s.outdated && s.works());
+    let proven = seen.iter().any(|s| !s.outdated && s.is_available());
     let allowed = if proven {
-        (state.wanted / OBSERVERS_PER_ABSENCE).max(1)
+        (state.wanted / OBSERVERS_PER_UNAVAILABLE).max(1)
     } else {
         1
     };
-    let away: Vec<&Seen<'_>> = seen.iter().filter(|s| !s.works()).collect();
+    let away: Vec<&ObserverEntry<'_>> = seen.iter().filter(|s| !s.is_available()).collect();
     let missing = state.wanted.saturating_sub(seen.len());
     if let Some(first) = away.first().filter(|_| away.len() + missing >= allowed) {
         return Err(format!("waiting for {} to serve clients", first.pod.pod));
@@ -205,8 +208,8 @@ mod tests {
         ensemble: &ValidatedEnsemble,
         observed: &Observed,
         quorum: &Quorum,
-    ) -> (Observers, Option<Step>) {
-        let template = |servers: Servers<'_>| {
+    ) -> (ObserverRollout, Option<Step>) {
+        let template = |servers: ServerGroup<'_>| {
             template_fingerprint(ensemble, servers, &ConfigHashes::default())
         };
         plan(ensemble, &template, observed, quorum, now())
@@ -221,7 +224,7 @@ mod tests {
         let quorum = Quorum::read(&ensemble, &observed);
         match plan_of(&ensemble, &observed, &quorum) {
             (_, Some(step)) => step.text(),
-            (state, None) => state.hold.unwrap_or_default(),
+            (state, None) => state.wait_reason.unwrap_or_default(),
         }
     }
 
@@ -389,7 +392,7 @@ mod tests {
         let quorum = Quorum::read(&ensemble, &observed);
         let (state, _) = plan_of(&ensemble, &observed, &quorum);
         assert_eq!((state.wanted, state.serving, state.to_prune), (3, 3, 3));
-        assert_eq!(state.holds_voters(), None);
+        assert_eq!(state.voter_wait_reason(), None);
         observed = healthy(&ensemble, 1);
         let (state, _) = plan_of(&ensemble, &observed, &quorum);
         assert_eq!((state.wanted, state.serving, state.to_prune), (3, 3, 0));

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 
 use quorate_crd::{PeerTlsMode, PeerTlsPhase, condition_type};
 
-use super::conditions::Facts;
+use super::conditions::ConditionInputs;
 use crate::ensemble::build::settings_revision;
 use crate::ensemble::certificates;
 use crate::ensemble::condition::{Condition, ConditionStatus};
@@ -48,19 +48,19 @@ fn lagging(ensemble: &ValidatedEnsemble, observed: &Observed) -> Option<String> 
         settings.is_some_and(|s| s.revision == revision && s.pending.is_empty())
     };
     let members = ensemble
-        .recorded
+        .recorded_membership
         .clone()
-        .unwrap_or_else(|| ensemble.founders());
+        .unwrap_or_else(|| ensemble.initial_membership());
     let is_missing = |id: &&u8| !observed.voters.get(id).is_some_and(is_current);
     let voter = members.voters.iter().find(is_missing);
     voter.map(|id| ensemble.pod_of(*id)).or_else(|| {
-        let mut pods = observed.all().map(|(_, pod)| pod);
+        let mut pods = observed.all_pods().map(|(_, pod)| pod);
         let pod = pods.find(|pod| pod.ip.is_some() && !is_current(pod))?;
         Some(pod.pod.clone())
     })
 }
 
-impl Facts<'_> {
+impl ConditionInputs<'_> {
     /// Returns the `Ready` or `Progressing` condition while peer TLS has not reached the mode in the spec.
     pub(super) fn peer_tls(&self, kind: &'static str) -> Option<Condition> {
         let phase = self.ensemble.tls.peer_phase;
@@ -88,7 +88,7 @@ mod tests {
     use PeerTlsPhase::{Accept, Disabled, Prefer, Require};
 
     use super::*;
-    use crate::ensemble::certificates::{Certificate, Certificates, Leaf, Seen};
+    use crate::ensemble::certificates::{CertificateInfo, Certificates, Leaf, SecretState};
     use crate::ensemble::plan::plan;
     use crate::ensemble::plan::tests::condition;
     use crate::fixtures::{healthy, now, seconds_ago, valid_with_backup, valid_with_tls};
@@ -100,17 +100,17 @@ mod tests {
         ensemble.tls.peer_phase = phase;
         let mut observed = healthy(&ensemble, 2);
         observed.certificates = Some(Certificates {
-            authority: Seen::Absent,
-            leaf: Seen::Usable(Leaf {
-                certificate: Certificate {
+            authority: SecretState::Absent,
+            leaf: SecretState::Usable(Leaf {
+                certificate: CertificateInfo {
                     not_before: seconds_ago(100),
                     not_after: seconds_ago(-10_000_000),
                     names: Default::default(),
                 },
-                authorities: 1,
-                trusted: true,
+                ca_count: 1,
+                trusts_current_ca: true,
                 trusted_since: None,
-                signed: true,
+                signed_by_current_ca: true,
             }),
             request: None,
             refused: None,
@@ -130,7 +130,7 @@ mod tests {
             assert_eq!(plan(&in_phase(next).0, &observed, now()).peer_tls, next);
         }
         let (ensemble, observed) = in_phase(Require);
-        assert!(plan(&ensemble, &observed, now()).rests);
+        assert!(plan(&ensemble, &observed, now()).is_converged);
     }
 
     #[test]
@@ -144,7 +144,7 @@ mod tests {
         let away = [observed.clone().silent(1), observed.missing(3)];
         for observed in away.iter().chain([&stale, &silent_backup]) {
             let held = plan(&ensemble, observed, now());
-            assert_eq!((held.peer_tls, held.rests), (Accept, false));
+            assert_eq!((held.peer_tls, held.is_converged), (Accept, false));
         }
         let held = plan(&ensemble, &stale, now());
         let message = &condition(&held, condition_type::READY).message;

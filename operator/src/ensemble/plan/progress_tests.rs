@@ -6,14 +6,14 @@ use quorate_crd::condition_type::{PROGRESSING, READY};
 use super::tests::{condition, without_data};
 use super::*;
 use crate::fixtures::{healthy, now, valid, valid_with_observers};
-use crate::members::History;
+use crate::members::ReportedHistory;
 
 /// Formats the plan's `Ready` reason, `Progressing` reason, operation and requeue interval in milliseconds.
 fn reported(ensemble: &ValidatedEnsemble, observed: &Observed) -> String {
     let plan = plan(ensemble, observed, now());
     let operation = plan.operation.as_ref().map_or("-", |o| o.kind.as_str());
     let [ready, progressing] = [READY, PROGRESSING].map(|kind| condition(&plan, kind));
-    let pause = plan.look_again.as_millis();
+    let pause = plan.requeue_after.as_millis();
     format!(
         "{} {} {operation} {pause}",
         ready.reason, progressing.reason
@@ -43,7 +43,7 @@ fn an_event_is_about_the_pod_of_its_step() {
     let plan = plan(&ensemble, &healthy(&ensemble, 2).outdated(&[1]), now());
     let step = plan.step.unwrap();
     assert_eq!(step.pod(), Some("demo-voter-0"));
-    let form = Step::Form {
+    let form = Step::Bootstrap {
         servers: vec![],
         restored: false,
     };
@@ -58,7 +58,7 @@ fn of_voters() {
     young.formation.complete = false;
     let mut asked_to_vote = without_data(&[1, 2, 3]);
     for voter in asked_to_vote.voters.values_mut() {
-        voter.report.as_mut().unwrap().history = History::Whole;
+        voter.report.as_mut().unwrap().history = ReportedHistory::Whole;
     }
     let mut pending = rest();
     pending.voter_set.as_mut().unwrap().update_revision = None;

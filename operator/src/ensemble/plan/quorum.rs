@@ -14,16 +14,16 @@ pub struct Quorum {
     pub leader: Option<u8>,
     /// The voters that are in sync with the leader, including the leader. A voter counts if it reports so itself, or if
     /// the leader reports it as synchronized, even when the operator cannot reach it.
-    pub participants: BTreeSet<u8>,
+    pub synced_voters: BTreeSet<u8>,
     /// Number of voters that answered the status request.
     pub answered: usize,
     /// The newest membership config that is known to be committed.
     pub members: Membership,
     /// Whether the leader has proposed a reconfiguration that is not committed yet.
-    pub changing: bool,
+    pub is_reconfiguring: bool,
     /// The highest voter id in any current or proposed config that a voter reports. Pods up to this id must exist, or
     /// an election might not find a quorum.
-    pub highest: u8,
+    pub highest_voter_id: u8,
 }
 
 impl Quorum {
@@ -36,8 +36,8 @@ impl Quorum {
                 .values()
                 .filter_map(|voter| voter.report.as_ref())
         };
-        let recorded = ensemble.recorded.clone();
-        let recorded = recorded.unwrap_or_else(|| ensemble.founders());
+        let recorded = ensemble.recorded_membership.clone();
+        let recorded = recorded.unwrap_or_else(|| ensemble.initial_membership());
         // A config that any server reports as active is committed, even if there is no leader now.
         let known = reports()
             .map(|report| Membership::from(&report.config))
@@ -46,7 +46,7 @@ impl Quorum {
             .unwrap_or(recorded);
         let led = reports()
             .filter(|report| report.serving && leads(report))
-            .filter_map(|claim| Led::by(claim, observed))
+            .filter_map(|claim| ConfirmedLeader::from_claim(claim, observed))
             // Ignore a stale leader whose config predates the latest known reconfiguration.
             .filter(|led| led.members.version >= known.version)
             .max_by_key(|led| led.members.version);
@@ -56,26 +56,26 @@ impl Quorum {
             .iter()
             .filter(|id| report_of(observed, **id).is_some())
             .count();
-        let changing = led.as_ref().is_some_and(|led| led.changing);
+        let changing = led.as_ref().is_some_and(|led| led.is_reconfiguring);
         // A voter that has not learned of a removal yet still needs the removed servers for its quorum.
         let needs = reports()
             .filter(|report| members.voters.contains(&report.server_id))
             .flat_map(|report| report.config.voters.union(&report.config.proposed_voters));
         let highest = members.voters.iter().chain(needs).max().copied();
-        let (leader, participants) = led.map(|led| (led.leader, led.participants)).unzip();
+        let (leader, participants) = led.map(|led| (led.leader, led.synced_voters)).unzip();
         Self {
             leader,
-            participants: participants.unwrap_or_default(),
+            synced_voters: participants.unwrap_or_default(),
             answered,
             members,
-            changing,
-            highest: highest.unwrap_or(1).min(VOTER_ID_MAX),
+            is_reconfiguring: changing,
+            highest_voter_id: highest.unwrap_or(1).min(VOTER_ID_MAX),
         }
     }
 
     /// Returns the voters that are not in sync with a leader.
     pub(crate) fn absent(&self) -> BTreeSet<u8> {
-        &self.members.voters - &self.participants
+        &self.members.voters - &self.synced_voters
     }
 }
 
@@ -88,7 +88,7 @@ pub(super) fn report_of(observed: &Observed, id: u8) -> Option<&MemberReport> {
 }
 
 /// Returns the leader that a serving voter reports, even if the operator cannot reach that leader.
-pub(super) fn followed(observed: &Observed) -> Option<u8> {
+pub(super) fn reported_leader(observed: &Observed) -> Option<u8> {
     let reports = observed.voters.values().filter_map(|v| v.report.as_ref());
     reports
         .filter(|report| report.serving)
@@ -109,15 +109,15 @@ pub(super) fn learner_of<'a>(
 }
 
 /// A server's claim to be the leader, confirmed by a quorum of its config.
-struct Led {
+struct ConfirmedLeader {
     leader: u8,
-    participants: BTreeSet<u8>,
+    synced_voters: BTreeSet<u8>,
     members: Membership,
-    changing: bool,
+    is_reconfiguring: bool,
 }
 
-impl Led {
-    fn by(claim: &MemberReport, observed: &Observed) -> Option<Self> {
+impl ConfirmedLeader {
+    fn from_claim(claim: &MemberReport, observed: &Observed) -> Option<Self> {
         let leader = claim.server_id;
         let members = Membership::from(&claim.config);
         let following = observed
@@ -137,9 +137,9 @@ impl Led {
             .collect();
         (participants.len() >= members.quorum()).then_some(Self {
             leader,
-            participants,
+            synced_voters: participants,
             members,
-            changing: claim.config.proposed,
+            is_reconfiguring: claim.config.proposed,
         })
     }
 }

@@ -10,22 +10,22 @@
 //! - The StatefulSet has a replica for every member.
 //! - Once faults stop, the ensemble converges to its spec and the planner becomes idle.
 
-pub(in crate::ensemble) mod dice;
 mod mutants;
 mod observers;
 mod pods;
+pub(in crate::ensemble) mod rng;
 pub(in crate::ensemble) mod servers;
 mod volumes;
 mod world;
 
-use dice::Dice;
 use mutants::Mutant;
 use quorate_crd::condition_type;
+use rng::SeededRng;
 use world::{SetVersion, World};
 
-use super::formation::begun;
+use super::bootstrap::with_observed_completion;
 use super::{Plan, Step, plan_towards};
-use crate::ensemble::build::Servers;
+use crate::ensemble::build::ServerGroup;
 use crate::ensemble::condition::ConditionStatus;
 use crate::ensemble::observe::Observed;
 use crate::fixtures::valid_from_backup;
@@ -47,11 +47,11 @@ const REPLACE_AFTER_S: i64 = 40;
 const ROUNDS_MAX: u32 = 400;
 
 /// Looks at the world as it is, and plans by that.
-fn look(world: &World, dice: &mut Dice, silent_percent: u64) -> (Observed, Plan) {
+fn look(world: &World, dice: &mut SeededRng, silent_percent: u64) -> (Observed, Plan) {
     let observed = world.observe(dice, silent_percent);
-    let ensemble = begun(&world.ensemble(), &observed);
+    let ensemble = with_observed_completion(&world.ensemble(), &observed);
     let complete = ensemble.formation.complete;
-    let template = |servers: Servers<'_>| world.template_of(servers, complete);
+    let template = |servers: ServerGroup<'_>| world.template_of(servers, complete);
     let plan = plan_towards(&ensemble, &template, &observed, world.timestamp());
     (observed, plan)
 }
@@ -73,7 +73,7 @@ impl Operator {
     }
 
     /// Goes on by one call to the outside; `works` tells whether it holds the Lease.
-    fn go_on(&mut self, world: &mut World, dice: &mut Dice, silent_percent: u64, works: bool) {
+    fn go_on(&mut self, world: &mut World, dice: &mut SeededRng, silent_percent: u64, works: bool) {
         let Some((plan, object, seen)) = self.plan.clone() else {
             if works {
                 let (observed, mut plan) = look(world, dice, silent_percent);
@@ -103,7 +103,8 @@ impl Operator {
             3 => {
                 // A change of the members that was asked for may come very late; it is conditional.
                 // Everything else is over before another operator can hold the Lease.
-                let late = |step: &Step| !matches!(step, Step::Form { .. } | Step::Restart { .. });
+                let late =
+                    |step: &Step| !matches!(step, Step::Bootstrap { .. } | Step::Restart { .. });
                 if let Some(step) = &plan.step
                     && (works || (late(step) && dice.percent(50)))
                 {
@@ -117,7 +118,12 @@ impl Operator {
 }
 
 /// One event of a disturbed world.
-fn disturb(world: &mut World, dice: &mut Dice, operators: &mut [Operator; 2], works: &mut usize) {
+fn disturb(
+    world: &mut World,
+    dice: &mut SeededRng,
+    operators: &mut [Operator; 2],
+    works: &mut usize,
+) {
     world.now += i64::try_from(dice.below(6)).unwrap();
     let ids: Vec<u8> = world.pods.keys().copied().collect();
     match dice.below(100) {
@@ -187,7 +193,7 @@ fn disturb(world: &mut World, dice: &mut Dice, operators: &mut [Operator; 2], wo
 }
 
 /// Another spec, with which pods may not start, or never become ready.
-fn change_template(world: &mut World, dice: &mut Dice) {
+fn change_template(world: &mut World, dice: &mut SeededRng) {
     world.wish(|wish| wish.template += 1);
     match dice.below(4) {
         0 => world.broken.push(world.wish.template),
@@ -197,7 +203,7 @@ fn change_template(world: &mut World, dice: &mut Dice) {
 }
 
 /// The same for observers.
-fn disturb_observers(world: &mut World, dice: &mut Dice, event: u64) {
+fn disturb_observers(world: &mut World, dice: &mut SeededRng, event: u64) {
     match event {
         97 => {
             let observers = u8::try_from(dice.below(13)).unwrap();
@@ -250,7 +256,7 @@ fn failure(world: &World, what: &str) -> String {
 }
 
 /// Five seconds in which what runs does what it should, and a person what only a person can.
-fn calm(world: &mut World, dice: &mut Dice, operator: &mut Operator) -> Result<(), String> {
+fn calm(world: &mut World, dice: &mut SeededRng, operator: &mut Operator) -> Result<(), String> {
     world.now += 5;
     if world.is_lost() {
         world.ask_to_recover();
@@ -267,7 +273,7 @@ fn calm(world: &mut World, dice: &mut Dice, operator: &mut Operator) -> Result<(
 }
 
 /// Everything works, and nobody wants anything new: it must come to be as wished, and rest.
-fn settle(world: &mut World, dice: &mut Dice, mutant: Option<Mutant>) -> Result<(), String> {
+fn settle(world: &mut World, dice: &mut SeededRng, mutant: Option<Mutant>) -> Result<(), String> {
     let mut operator = Operator::with(mutant);
     let bad = [&world.broken, &world.mute];
     if bad.iter().any(|bad| bad.contains(&world.wish.template)) {
@@ -303,7 +309,7 @@ fn settle(world: &mut World, dice: &mut Dice, mutant: Option<Mutant>) -> Result<
 }
 
 /// Whether all is as wished, and the planner has nothing to do and nothing to complain of.
-fn rests(world: &World, dice: &mut Dice) -> bool {
+fn rests(world: &World, dice: &mut SeededRng) -> bool {
     let (_, plan) = look(world, dice, 0);
     let ready = plan.conditions.iter().any(|condition| {
         condition.kind == condition_type::READY && condition.status == ConditionStatus::True
@@ -320,10 +326,12 @@ fn rests(world: &World, dice: &mut Dice) -> bool {
 }
 
 fn run_random(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
-    let mut dice = Dice::new(seed);
+    let mut dice = SeededRng::new(seed);
     let mut world = World::new(dice.of(&[1, 3, 5]).unwrap());
     world.wish.replace_after_s = dice.percent(50).then_some(REPLACE_AFTER_S);
-    world.origin = valid_from_backup(3).origin.filter(|_| dice.percent(25));
+    world.origin = valid_from_backup(3)
+        .restore_source
+        .filter(|_| dice.percent(25));
     let mut operators = [Operator::with(mutant), Operator::with(mutant)];
     let mut works = 0;
     for _ in 0..EVENTS {
@@ -382,7 +390,7 @@ fn random_tests_find_the_mistakes_of_others() {
 /// have a quorum by what they remember.
 fn volumes_come_back(mutant: Option<Mutant>) -> Result<(), String> {
     let mut world = World::new(3);
-    let mut dice = Dice::new(1);
+    let mut dice = SeededRng::new(1);
     settle(&mut world, &mut dice, mutant)?;
     world.copy_volumes();
     world.wish(|wish| wish.replicas = 1);
@@ -407,22 +415,27 @@ fn volumes_of_former_voters_do_not_vote() {
 fn an_ensemble_begins_with_one_restored_voter() {
     for replicas in [1, 3, 5] {
         let mut world = World::new(replicas);
-        world.origin = valid_from_backup(3).origin;
-        let mut dice = Dice::new(1);
+        world.origin = valid_from_backup(3).restore_source;
+        let mut dice = SeededRng::new(1);
         settle(&mut world, &mut dice, None).unwrap();
         assert_eq!(world.formation.as_ref().map(|f| f.voters), Some(1));
         let of_backup = |entry: &servers::Entry| entry.epoch == 7;
         let kept = world.servers.acknowledged.iter().filter(|e| of_backup(e));
         assert_eq!(kept.count(), 3, "what was restored is there");
         let (observed, _) = look(&world, &mut dice, 0);
-        assert!(observed.voters.values().all(|voter| !voter.restores));
+        assert!(
+            observed
+                .voters
+                .values()
+                .all(|voter| !voter.has_restore_container)
+        );
     }
 }
 
 #[test]
 fn lost_node_is_replaced_until_it_is_back() {
     let mut world = World::new(3);
-    let mut dice = Dice::new(1);
+    let mut dice = SeededRng::new(1);
     settle(&mut world, &mut dice, None).unwrap();
     world.wish.replace_after_s = Some(REPLACE_AFTER_S);
     world.toggle_node(2);
@@ -439,7 +452,7 @@ fn lost_node_is_replaced_until_it_is_back() {
 fn random_tests_get_around() {
     // The world must offer what the random tests are about: an ensemble that formed, scaled and restarted.
     let mut world = World::new(3);
-    let mut dice = Dice::new(1);
+    let mut dice = SeededRng::new(1);
     settle(&mut world, &mut dice, None).unwrap();
     assert!(world.formation.as_ref().is_some_and(|f| f.complete));
     for replicas in [5, 1, 3] {
@@ -461,13 +474,13 @@ fn random_tests_get_around() {
     settle(&mut world, &mut dice, None).unwrap();
     assert!(world.has_room());
     assert_eq!(pods(&world), before, "no pod goes for a volume");
-    assert_eq!(look(&world, &mut Dice::new(1), 0).1.step, None::<Step>);
+    assert_eq!(look(&world, &mut SeededRng::new(1), 0).1.step, None::<Step>);
 }
 
 #[test]
 fn a_server_that_only_the_others_hear_is_healed_by_taking_the_spec_back() {
     let mut world = World::new(3);
-    let mut dice = Dice::new(1);
+    let mut dice = SeededRng::new(1);
     settle(&mut world, &mut dice, None).unwrap();
     world.wish.template += 1;
     world.mute.push(world.wish.template);

@@ -10,13 +10,13 @@ use std::collections::BTreeSet;
 use quorate_crd::Recovery;
 use quorate_crd::recovery_request::{Request, parse_zxid};
 
-use super::data::{self, Voters};
+use super::data_loss::{self, VotersByData};
 use super::quorum::report_of;
 use super::{Quorum, RestartReason, Step};
 use crate::ensemble::membership::Membership;
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
-use crate::members::{ConfigVersion, History, MemberReport};
+use crate::members::{ConfigVersion, MemberReport, ReportedHistory};
 
 /// Number of epochs that a recovery skips. A server treats a leader whose epoch is this far ahead as having a different
 /// history, and fetches a full snapshot from it.
@@ -27,7 +27,7 @@ const EPOCH_MAX: u64 = (1 << 31) - EPOCH_LEAP;
 
 /// The recovery record for the status, and the resulting membership and step.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Recovering {
+pub(super) struct RecoveryPlan {
     pub(super) record: Option<Recovery>,
     /// The forced single-voter membership, if a recovery request was accepted in this reconcile.
     pub(super) forced: Option<Membership>,
@@ -40,15 +40,16 @@ pub(super) fn plan(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
-) -> Recovering {
+) -> RecoveryPlan {
     let record = ensemble.recovery.as_ref();
     let asked = ensemble.recovery_request.as_ref();
     let is_new = |text: &&String| record.is_none_or(|record| record.request != **text);
     let Some(request) = asked.filter(is_new) else {
-        return Recovering {
+        return RecoveryPlan {
             record: record.cloned(),
             forced: None,
-            step: record.and_then(|record| restart_unaware(ensemble, observed, quorum, record)),
+            step: record
+                .and_then(|record| restart_stale_server(ensemble, observed, quorum, record)),
         };
     };
     match decide(ensemble, observed, quorum, request) {
@@ -60,7 +61,7 @@ pub(super) fn plan(
                 zxid: Some(format!("{zxid:#x}")),
                 config: Some(forced.version.to_string()),
             };
-            Recovering {
+            RecoveryPlan {
                 record: Some(record),
                 forced: Some(forced),
                 // Restart nothing yet: the next reconcile finds the decision in the status and continues.
@@ -73,9 +74,9 @@ pub(super) fn plan(
                 refused: Some(why),
                 ..record.cloned().unwrap_or_default()
             };
-            Recovering {
+            RecoveryPlan {
                 // A refused request must not interrupt an earlier recovery that is still in progress.
-                step: restart_unaware(ensemble, observed, quorum, &record),
+                step: restart_stale_server(ensemble, observed, quorum, &record),
                 record: Some(record),
                 forced: None,
             }
@@ -106,8 +107,10 @@ fn decide(
             "{pod} is the leader, with a quorum: there is nothing to recover"
         ));
     }
-    let mut voters = Voters::of(observed, &quorum.members);
-    voters.silent.extend(unheard(observed, quorum));
+    let mut voters = VotersByData::classify(observed, &quorum.members);
+    voters
+        .unreachable
+        .extend(unreachable_non_members(observed, quorum));
     if let Some(id) = voters.serving {
         let pod = ensemble.pod_of(id);
         return Err(format!(
@@ -115,8 +118,8 @@ fn decide(
         ));
     }
     let (id, report) = survivor(ensemble, observed, quorum, &request)?;
-    check_others(ensemble, observed, &voters, (id, report))?;
-    check_quorum(ensemble, quorum, &voters, &request)?;
+    check_newest_history(ensemble, observed, &voters, (id, report))?;
+    check_quorum_cannot_return(ensemble, quorum, &voters, &request)?;
     let version = next_version(observed, quorum)
         .ok_or("the epochs are used up; restore a backup into a new ensemble")?;
     let own = format!("server.{id}=");
@@ -151,7 +154,7 @@ fn survivor<'a>(
             "{from} does not answer; wait until its server runs, and try again"
         ));
     };
-    if report.history != History::Whole {
+    if report.history != ReportedHistory::Whole {
         return Err(format!(
             "the volume of {from} is empty or damaged; choose a voter that has data"
         ));
@@ -167,24 +170,21 @@ fn survivor<'a>(
 
 /// Returns the unreachable servers that are not known voters. Any of them may have become a voter in a reconfiguration
 /// that no server has reported yet.
-fn unheard(observed: &Observed, quorum: &Quorum) -> impl Iterator<Item = u8> {
-    let places = observed
-        .voter_set
-        .as_ref()
-        .map_or(0, |set| set.voter_replicas);
+fn unreachable_non_members(observed: &Observed, quorum: &Quorum) -> impl Iterator<Item = u8> {
+    let places = observed.voter_set.as_ref().map_or(0, |set| set.replicas);
     let others = (1..=places).filter(|id| !quorum.members.voters.contains(id));
     others.filter(|id| report_of(observed, *id).is_none())
 }
 
 /// Fails if another reachable voter has a newer history than the chosen survivor.
-fn check_others(
+fn check_newest_history(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
-    voters: &Voters,
+    voters: &VotersByData,
     (id, report): (u8, &MemberReport),
 ) -> Result<(), String> {
     let history = |report: &MemberReport| (report.epoch, parse_zxid(&report.zxid_logged));
-    let others = voters.with.iter().filter(|other| **other != id);
+    let others = voters.with_data.iter().filter(|other| **other != id);
     let mut others = others.filter_map(|other| Some((*other, report_of(observed, *other)?)));
     match others.find(|(_, other)| history(other) > history(report)) {
         Some((other, has)) => Err(format!(
@@ -199,22 +199,22 @@ fn check_others(
 
 /// Fails if a quorum could still come back. An unreachable voter may have data, or even follow a leader, so it counts
 /// unless the user has abandoned it.
-fn check_quorum(
+fn check_quorum_cannot_return(
     ensemble: &ValidatedEnsemble,
     quorum: &Quorum,
-    voters: &Voters,
+    voters: &VotersByData,
     request: &Request,
 ) -> Result<(), String> {
     let names =
         |ids: &[u8]| -> BTreeSet<String> { ids.iter().map(|id| ensemble.pod_of(*id)).collect() };
-    let silent = names(&voters.silent);
+    let silent = names(&voters.unreachable);
     if let Some(pod) = request.abandoned.difference(&silent).next() {
         return Err(format!(
             "{pod} is not a voter that does not answer; repeat the request without --abandon {pod}"
         ));
     }
     let hoped_for: Vec<&String> = silent.difference(&request.abandoned).collect();
-    if voters.with.len() + hoped_for.len() < quorum.members.quorum() {
+    if voters.with_data.len() + hoped_for.len() < quorum.members.quorum() {
         return Ok(());
     }
     if hoped_for.is_empty() {
@@ -255,7 +255,7 @@ fn next_version(observed: &Observed, quorum: &Quorum) -> Option<ConfigVersion> {
 
 /// Restarts a server whose config predates the last recovery, if it is the chosen survivor or still serves clients in a
 /// partition. Servers that are looking for a leader get the new config from the new leader and need no restart.
-fn restart_unaware(
+fn restart_stale_server(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
@@ -281,13 +281,13 @@ fn restart_unaware(
         server_id: *id,
         pod: ensemble.pod_of(*id),
         uid: voter.uid.clone(),
-        why: RestartReason::Recovering,
+        reason: RestartReason::Recovering,
         changes: Vec::new(),
     })
 }
 
 fn pods<'a>(ensemble: &ValidatedEnsemble, ids: impl IntoIterator<Item = &'a u8>) -> String {
-    data::pods(ensemble, ids)
+    data_loss::pod_names(ensemble, ids)
 }
 
 #[cfg(test)]

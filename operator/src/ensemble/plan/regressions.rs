@@ -19,12 +19,12 @@ use quorate_crd::{
 
 use super::*;
 use crate::ensemble::build;
-use crate::ensemble::build::{Claims, Servers, Zones};
+use crate::ensemble::build::{ClaimSettings, ServerGroup, Zones};
 use crate::ensemble::validate::validate;
 use crate::fixtures::{
     backup, defaults, ensemble, healthy, issuer, listener, now, tls, valid, voter,
 };
-use crate::members::{ConfigVersion, History, Learner};
+use crate::members::{ConfigVersion, Learner, ReportedHistory};
 
 /// Returns the voters' pod template in `spec`, inserting a default if it is missing.
 fn template(spec: &mut ZkEnsembleSpec) -> &mut Template {
@@ -32,7 +32,7 @@ fn template(spec: &mut ZkEnsembleSpec) -> &mut Template {
 }
 
 /// Builds an ensemble that was bootstrapped with `voters` voters and whose spec now asks for `wanted`.
-pub(super) fn formed(voters: i32, wanted: u8) -> ValidatedEnsemble {
+pub(super) fn bootstrapped(voters: i32, wanted: u8) -> ValidatedEnsemble {
     ValidatedEnsemble {
         replicas: wanted,
         ..valid(voters)
@@ -46,7 +46,7 @@ pub(super) fn with_joiner(
     id: u8,
     leader: u8,
 ) -> Observed {
-    let members = of.founders().voters;
+    let members = of.initial_membership().voters;
     observed.voters.insert(id, voter(of, id, &members, leader));
     let report = observed.voter_mut(leader).report.as_mut().unwrap();
     report.learners.push(Learner {
@@ -57,7 +57,7 @@ pub(super) fn with_joiner(
         ..Learner::default()
     });
     let set = observed.voter_set.as_mut().unwrap();
-    set.voter_replicas = set.voter_replicas.max(id);
+    set.replicas = set.replicas.max(id);
     observed
 }
 
@@ -73,7 +73,7 @@ fn reason_of(plan: &Plan, kind: &str) -> &'static str {
 /// the server with data.
 #[test]
 fn servers_without_data_never_outvote_the_one_that_has_it() {
-    let grows = formed(1, 3);
+    let grows = bootstrapped(1, 3);
     let level = with_joiner(healthy(&grows, 1), &grows, 2, 1);
     let step = plan(&grows, &level, now()).step;
     assert!(
@@ -81,7 +81,7 @@ fn servers_without_data_never_outvote_the_one_that_has_it() {
         "{step:?}"
     );
     let mut empty = level.clone();
-    empty.voter_mut(2).report.as_mut().unwrap().history = History::Lost;
+    empty.voter_mut(2).report.as_mut().unwrap().history = ReportedHistory::Lost;
     assert_eq!(plan(&grows, &empty, now()).step, None);
     let mut behind = level.clone();
     for learner in &mut behind.voter_mut(1).report.as_mut().unwrap().learners {
@@ -114,7 +114,7 @@ fn silence_and_empty_volumes_begin_no_second_ensemble() {
     let mut empty = healthy(&three, 1).leaderless();
     for voter in empty.voters.values_mut() {
         let report = voter.report.as_mut().unwrap();
-        report.history = History::Lost;
+        report.history = ReportedHistory::Lost;
         report.epoch = 0;
         report.zxid_logged = "0x0".to_owned();
     }
@@ -129,7 +129,7 @@ fn silence_and_empty_volumes_begin_no_second_ensemble() {
     young.formation.complete = false;
     let reported = plan(&young, &empty, now()).step;
     assert!(
-        matches!(&reported, Some(Step::Form { servers, .. }) if servers.len() == 3),
+        matches!(&reported, Some(Step::Bootstrap { servers, .. }) if servers.len() == 3),
         "{reported:?}"
     );
     // There is no bootstrap while a server is unreachable or has data.
@@ -141,8 +141,8 @@ fn silence_and_empty_volumes_begin_no_second_ensemble() {
 /// pravega/zookeeper-operator#94, #448, #315 and others: a reused volume brought back an outdated membership.
 #[test]
 fn every_pod_starts_with_the_members_of_today() {
-    let mut shrunk = formed(3, 1);
-    shrunk.recorded = Some(Membership {
+    let mut shrunk = bootstrapped(3, 1);
+    shrunk.recorded_membership = Some(Membership {
         version: ConfigVersion(0x2_0000_0009),
         voters: BTreeSet::from([1]),
         lines: Vec::new(),
@@ -174,7 +174,7 @@ fn all_pods_gone_changes_nothing() {
     gone.voters.clear();
     let planned = plan(&five, &gone, now());
     assert_eq!((planned.voter_replicas, planned.step), (5, None));
-    assert_eq!(planned.members, five.founders());
+    assert_eq!(planned.members, five.initial_membership());
 }
 
 /// etcd-io/etcd-operator#193: lost pods were mistaken for a requested scale-down.
@@ -253,7 +253,7 @@ fn broken_pods_are_mended_without_a_leader() {
 fn changed_minds_are_followed_from_wherever_it_stands() {
     // A scale-up from three voters to five is reverted after the fourth voter has been added.
     let mut between = valid(3);
-    between.recorded = Some(Membership {
+    between.recorded_membership = Some(Membership {
         version: ConfigVersion(7),
         voters: BTreeSet::from([1, 2, 3, 4]),
         lines: Vec::new(),
@@ -269,7 +269,7 @@ fn changed_minds_are_followed_from_wherever_it_stands() {
         report.config.version = ConfigVersion(7);
         report.config.voters.clone_from(&four);
     }
-    observed.voter_set.as_mut().unwrap().voter_replicas = 5;
+    observed.voter_set.as_mut().unwrap().replicas = 5;
     let step = plan(&between, &observed, now()).step;
     assert!(
         matches!(
@@ -316,7 +316,11 @@ fn restart_on_demand_is_a_rollout_of_its_own() {
     let mut object = ensemble(3);
     let template = |object: &ZkEnsemble| {
         let ensemble = validate(object, &defaults()).unwrap().unwrap();
-        build::template_fingerprint(&ensemble, Servers::Voters, &build::ConfigHashes::default())
+        build::template_fingerprint(
+            &ensemble,
+            ServerGroup::Voters,
+            &build::ConfigHashes::default(),
+        )
     };
     let before = template(&object);
     let key = quorate_crd::RESTARTED_AT_ANNOTATION;
@@ -331,10 +335,10 @@ fn restart_on_demand_is_a_rollout_of_its_own() {
 #[test]
 fn single_voter_blocks_no_drain() {
     let budget = |ensemble: &ValidatedEnsemble| {
-        let claims = Claims::wanted(ensemble);
+        let claims = ClaimSettings::from_spec(ensemble);
         build::build(
             ensemble,
-            &ensemble.founders(),
+            &ensemble.initial_membership(),
             ensemble.replicas,
             &claims,
             &build::ConfigHashes::default(),

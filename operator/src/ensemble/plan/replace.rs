@@ -14,16 +14,16 @@ use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Returns the ids of the desired voters, with a spare id in place of each id in `unavailable`.
-pub(super) fn wanted(ensemble: &ValidatedEnsemble, lost: &BTreeSet<u8>) -> BTreeSet<u8> {
-    let mut wanted = ensemble.wanted();
-    let spare = (ensemble.replicas + 1..=VOTER_ID_MAX).take(lost.len());
+pub(super) fn wanted(ensemble: &ValidatedEnsemble, unavailable: &BTreeSet<u8>) -> BTreeSet<u8> {
+    let mut wanted = ensemble.desired_voter_ids();
+    let spare = (ensemble.replicas + 1..=VOTER_ID_MAX).take(unavailable.len());
     wanted.extend(spare);
-    &wanted - lost
+    &wanted - unavailable
 }
 
 /// Returns the voters that have been unavailable for long enough to be replaced. Empty if there is no leader, because a
 /// replacement needs one and the lost quorum is the more urgent problem.
-pub(super) fn lost(
+pub(super) fn unavailable_voters(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
@@ -34,15 +34,19 @@ pub(super) fn lost(
     };
     let is_lost = |id: &u8| {
         let pod = observed.voters.get(id);
-        !quorum.participants.contains(id) && pod.is_some_and(|pod| is_lost(pod, after, now))
+        !quorum.synced_voters.contains(id) && pod.is_some_and(|pod| is_unavailable(pod, after, now))
     };
-    ensemble.wanted().into_iter().filter(is_lost).collect()
+    ensemble
+        .desired_voter_ids()
+        .into_iter()
+        .filter(is_lost)
+        .collect()
 }
 
 /// Whether the pod has been down for at least `after_s` seconds. A pod that crashes or cannot start on its node does
 /// not count, because a replacement with the same spec would fail in the same way.
-fn is_lost(pod: &ServerPod, after_s: i64, now: Timestamp) -> bool {
-    let fails = pod.node.is_some() && (pod.crashing || pod.trouble.is_some());
+fn is_unavailable(pod: &ServerPod, after_s: i64, now: Timestamp) -> bool {
+    let fails = pod.node.is_some() && (pod.crashing || pod.problem.is_some());
     let since = pod.unready_since;
     !serves(pod) && !fails && since.is_some_and(|since| seconds_since(since, now) >= after_s)
 }
@@ -62,7 +66,12 @@ mod tests {
     }
 
     /// Adds server `id` as a non-voting learner that is in sync with the leader.
-    fn come(ensemble: &ValidatedEnsemble, observed: &mut Observed, id: u8, voters: &BTreeSet<u8>) {
+    fn add_learner(
+        ensemble: &ValidatedEnsemble,
+        observed: &mut Observed,
+        id: u8,
+        voters: &BTreeSet<u8>,
+    ) {
         observed.voters.insert(id, voter(ensemble, id, voters, 1));
         let leader = observed.voter_mut(1).report.as_mut().unwrap();
         leader.learners.push(Learner {
@@ -75,17 +84,17 @@ mod tests {
     }
 
     /// Builds an ensemble in which voter 2 has been down for `seconds`. `with_spare` adds server 4 as an in-sync spare.
-    fn away(ensemble: &ValidatedEnsemble, seconds: i64, with_spare: bool) -> Observed {
+    fn with_voter_down(ensemble: &ValidatedEnsemble, seconds: i64, with_spare: bool) -> Observed {
         let mut observed = healthy(ensemble, 1).starting(2, seconds);
         if with_spare {
-            let members = ensemble.founders().voters;
-            come(ensemble, &mut observed, 4, &members);
-            observed.voter_set.as_mut().unwrap().voter_replicas = 4;
+            let members = ensemble.initial_membership().voters;
+            add_learner(ensemble, &mut observed, 4, &members);
+            observed.voter_set.as_mut().unwrap().replicas = 4;
         }
         observed
     }
 
-    fn concluded(ensemble: &ValidatedEnsemble, observed: &Observed) -> Plan {
+    fn plan_now(ensemble: &ValidatedEnsemble, observed: &Observed) -> Plan {
         plan(ensemble, observed, now())
     }
 
@@ -96,7 +105,7 @@ mod tests {
                 replace_after_s: after,
                 ..valid(3)
             };
-            let plan = concluded(&ensemble, &away(&ensemble, seconds, false));
+            let plan = plan_now(&ensemble, &with_voter_down(&ensemble, seconds, false));
             assert_eq!(
                 (plan.voter_replicas, plan.step),
                 (3, None),
@@ -108,9 +117,9 @@ mod tests {
     #[test]
     fn another_pod_comes_and_then_takes_the_vote_in_one_change() {
         let ensemble = replacing(3);
-        let first = concluded(&ensemble, &away(&ensemble, 600, false));
+        let first = plan_now(&ensemble, &with_voter_down(&ensemble, 600, false));
         assert_eq!((first.voter_replicas, first.step), (4, None));
-        let second = concluded(&ensemble, &away(&ensemble, 600, true));
+        let second = plan_now(&ensemble, &with_voter_down(&ensemble, 600, true));
         let Some(Step::ReplaceVoter {
             joining, leaving, ..
         }) = second.step
@@ -123,30 +132,30 @@ mod tests {
     #[test]
     fn one_that_has_not_what_the_others_have_waits() {
         let ensemble = replacing(3);
-        let mut observed = away(&ensemble, 600, true);
+        let mut observed = with_voter_down(&ensemble, 600, true);
         for learner in &mut observed.voter_mut(1).report.as_mut().unwrap().learners {
             learner.synced &= learner.server_id != 4;
         }
-        assert_eq!(concluded(&ensemble, &observed).step, None);
+        assert_eq!(plan_now(&ensemble, &observed).step, None);
     }
 
     #[test]
     fn one_that_ends_again_and_again_is_not_lost() {
         let ensemble = replacing(3);
-        let mut observed = away(&ensemble, 100_000, false);
+        let mut observed = with_voter_down(&ensemble, 100_000, false);
         observed.voter_mut(2).crashing = true;
-        assert_eq!(concluded(&ensemble, &observed).voter_replicas, 3);
+        assert_eq!(plan_now(&ensemble, &observed).voter_replicas, 3);
     }
 
     #[test]
     fn without_a_quorum_nobody_is_replaced() {
         let ensemble = replacing(3);
-        let observed = away(&ensemble, 100_000, false).leaderless();
-        assert_eq!(concluded(&ensemble, &observed).voter_replicas, 3);
+        let observed = with_voter_down(&ensemble, 100_000, false).leaderless();
+        assert_eq!(plan_now(&ensemble, &observed).voter_replicas, 3);
     }
 
     /// Makes every server report a new config with `voters` as its voters.
-    fn agreed(mut observed: Observed, voters: &BTreeSet<u8>) -> Observed {
+    fn with_config(mut observed: Observed, voters: &BTreeSet<u8>) -> Observed {
         for pod in observed.voters.values_mut() {
             if let Some(report) = &mut pod.report {
                 report.config.voters.clone_from(voters);
@@ -162,8 +171,8 @@ mod tests {
     #[test]
     fn while_it_is_replaced_all_is_well_but_for_a_word() {
         let ensemble = replacing(3);
-        let observed = agreed(away(&ensemble, 7000, true), &[1, 3, 4].into());
-        let plan = concluded(&ensemble, &observed);
+        let observed = with_config(with_voter_down(&ensemble, 7000, true), &[1, 3, 4].into());
+        let plan = plan_now(&ensemble, &observed);
         assert_eq!((plan.voter_replicas, plan.step), (4, None));
         let condition = |kind: &str| plan.conditions.iter().find(|v| v.kind == kind).unwrap();
         assert_eq!(condition("Ready").reason, "Converged");
@@ -180,10 +189,10 @@ mod tests {
     fn who_is_back_gets_its_vote_back() {
         let ensemble = replacing(3);
         let voters = [1, 3, 4].into();
-        let mut observed = agreed(away(&ensemble, 7000, true), &voters);
-        come(&ensemble, &mut observed, 2, &voters);
-        let mut observed = agreed(observed, &voters);
-        let plan = concluded(&ensemble, &observed);
+        let mut observed = with_config(with_voter_down(&ensemble, 7000, true), &voters);
+        add_learner(&ensemble, &mut observed, 2, &voters);
+        let mut observed = with_config(observed, &voters);
+        let plan = plan_now(&ensemble, &observed);
         let Some(Step::ReplaceVoter {
             joining, leaving, ..
         }) = plan.step
@@ -193,6 +202,6 @@ mod tests {
         assert_eq!((joining, leaving), (2, 4));
         // The returning server gets its vote back only after it has been ready for the stabilization period.
         observed.voter_mut(2).ready_since = Some(seconds_ago(3));
-        assert_eq!(concluded(&ensemble, &observed).step, None);
+        assert_eq!(plan_now(&ensemble, &observed).step, None);
     }
 }

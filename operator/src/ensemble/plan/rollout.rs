@@ -11,10 +11,10 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::quorum::followed;
+use super::quorum::reported_leader;
 use super::{
-    Observers, PROGRESS_DEADLINE_S, Quorum, RestartReason, START_GRACE_S, Step, seconds_since,
-    serves, wait_for_voter,
+    ObserverRollout, PROGRESS_DEADLINE_S, Quorum, RestartReason, START_GRACE_S, Step,
+    check_voter_stable, seconds_since, serves,
 };
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -27,7 +27,10 @@ pub(crate) enum Rollout {
     /// Every existing voter pod has the desired template.
     Done,
     /// The pods of the servers `ids` are outdated. `wait_reason` says why none of them can be restarted now.
-    Outdated { ids: Vec<u8>, hold: Option<String> },
+    Outdated {
+        ids: Vec<u8>,
+        wait_reason: Option<String>,
+    },
 }
 
 pub(super) fn plan(
@@ -35,7 +38,7 @@ pub(super) fn plan(
     template: &str,
     observed: &Observed,
     quorum: &Quorum,
-    observers: &Observers,
+    observers: &ObserverRollout,
     now: Timestamp,
 ) -> (Rollout, Option<Step>) {
     let revision = observed
@@ -57,21 +60,33 @@ pub(super) fn plan(
     }
     let ids = outdated.iter().map(|(id, _)| *id).collect();
     match choose(ensemble, observed, quorum, (&outdated, observers), now) {
-        Ok(step) => (Rollout::Outdated { ids, hold: None }, Some(step)),
+        Ok(step) => (
+            Rollout::Outdated {
+                ids,
+                wait_reason: None,
+            },
+            Some(step),
+        ),
         Err(hold) => {
             let hold = Some(hold);
-            (Rollout::Outdated { ids, hold }, None)
+            (
+                Rollout::Outdated {
+                    ids,
+                    wait_reason: hold,
+                },
+                None,
+            )
         }
     }
 }
 
 /// Whether the pod is failing to run: it crashes, Kubernetes reports a problem, or it has no IP address.
 pub(super) fn is_stuck(voter: &ServerPod) -> bool {
-    voter.crashing || voter.trouble.is_some() || voter.ip.is_none()
+    voter.crashing || voter.problem.is_some() || voter.ip.is_none()
 }
 
 /// Finds a voter in `absent`, other than `candidate`, that appears to be starting normally, and returns its pod name.
-fn on_its_way(
+fn starting_voter(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     absent: &BTreeSet<u8>,
@@ -101,7 +116,7 @@ fn on_its_way(
 
 /// Checks that every voter is in sync and has been ready for `STABILIZATION_S`, and that no reconfiguration is in
 /// progress. The error describes what to wait for.
-pub(super) fn wait_for_all(
+pub(super) fn check_all_stable(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
@@ -110,13 +125,13 @@ pub(super) fn wait_for_all(
     if quorum.leader.is_none() {
         return Err("waiting for a leader".to_owned());
     }
-    if quorum.changing {
+    if quorum.is_reconfiguring {
         return Err("waiting for a reconfiguration in progress".to_owned());
     }
     for id in &quorum.members.voters {
         let pod = ensemble.pod_of(*id);
-        wait_for_voter(observed.voters.get(id), &pod, now)?;
-        if !quorum.participants.contains(id) {
+        check_voter_stable(observed.voters.get(id), &pod, now)?;
+        if !quorum.synced_voters.contains(id) {
             return Err(format!("waiting for {pod} to follow the leader"));
         }
     }
@@ -125,19 +140,19 @@ pub(super) fn wait_for_all(
 
 /// Returns the voters that are known to be in sync. If no leader is confirmed, these are the serving voters and the
 /// leader that they report.
-fn present(observed: &Observed, quorum: &Quorum) -> BTreeSet<u8> {
+fn known_synced_voters(observed: &Observed, quorum: &Quorum) -> BTreeSet<u8> {
     if quorum.leader.is_some() {
-        return quorum.participants.clone();
+        return quorum.synced_voters.clone();
     }
     let serving = observed.voters.iter().filter(|(_, voter)| serves(voter));
     let mut present: BTreeSet<u8> = serving.map(|(id, _)| *id).collect();
-    present.extend(followed(observed));
+    present.extend(reported_leader(observed));
     &present & &quorum.members.voters
 }
 
 /// Checks that every voter outside `unready` is in sync and has been ready for `STABILIZATION_S`, and that no
 /// reconfiguration is in progress.
-fn wait_for_others(
+fn check_others_stable(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
@@ -150,7 +165,7 @@ fn wait_for_others(
     }
     for id in quorum.members.voters.difference(unready) {
         let pod = ensemble.pod_of(*id);
-        wait_for_voter(observed.voters.get(id), &pod, now)?;
+        check_voter_stable(observed.voters.get(id), &pod, now)?;
         if !present.contains(id) {
             return Err(format!("waiting for {pod} to follow the leader"));
         }
@@ -166,7 +181,7 @@ fn choose_unready<'a>(
     now: Timestamp,
 ) -> Option<(&'a (u8, &'a ServerPod), RestartReason)> {
     let first = unready.first()?;
-    let leader = quorum.leader.or_else(|| followed(observed));
+    let leader = quorum.leader.or_else(|| reported_leader(observed));
     let follower = unready.iter().rev().find(|(id, _)| Some(*id) != leader);
     let next = follower.unwrap_or(first);
     let since = next.1.unready_since;
@@ -186,14 +201,14 @@ pub(super) fn choose(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
-    (outdated, observers): (&[(u8, &ServerPod)], &Observers),
+    (outdated, observers): (&[(u8, &ServerPod)], &ObserverRollout),
     now: Timestamp,
 ) -> Result<Step, String> {
     let restart = |(id, voter): &(u8, &ServerPod), why| Step::restart(*id, voter, why);
     if let Some(voter) = observed.voters.values().find(|voter| voter.terminating) {
         return Err(format!("waiting for {} to stop", voter.pod));
     }
-    let present = present(observed, quorum);
+    let present = known_synced_voters(observed, quorum);
     let takes_no_part = |(id, voter): &&(u8, &ServerPod)| {
         voter.ready_since.is_none() && !present.contains(id) && !serves(voter)
     };
@@ -214,7 +229,7 @@ pub(super) fn choose(
         // The candidate may have rejoined since it was observed. So unless it is stuck, do not restart it while another
         // voter is starting.
         let others = &quorum.members.voters - &present;
-        let way = on_its_way(ensemble, observed, &others, absent.0, now);
+        let way = starting_voter(ensemble, observed, &others, absent.0, now);
         if let Some(pod) = way.filter(|_| !is_stuck(absent.1)) {
             return Err(format!("waiting for {pod}, which is starting"));
         }
@@ -228,15 +243,18 @@ pub(super) fn choose(
             return Err(format!("waiting for {failed} to run with the new spec"));
         }
         let ids = unready.iter().map(|(id, _)| *id).collect();
-        wait_for_others(ensemble, observed, quorum, (&present, &ids), now)?;
+        check_others_stable(ensemble, observed, quorum, (&present, &ids), now)?;
     }
     if let Some((next, why)) = choose_unready(observed, quorum, &unready, now) {
         return Ok(restart(next, why));
     }
-    if let Some(why) = observers.holds_voters().filter(|_| quorum.leader.is_some()) {
+    if let Some(why) = observers
+        .voter_wait_reason()
+        .filter(|_| quorum.leader.is_some())
+    {
         return Err(why);
     }
-    wait_for_all(ensemble, observed, quorum, now)?;
+    check_all_stable(ensemble, observed, quorum, now)?;
     // Restart the pods without a vote first. The quorum does not depend on them, but they still go one at a time.
     let members = &quorum.members.voters;
     let mut rest = outdated.iter().filter(|(id, _)| !members.contains(id));

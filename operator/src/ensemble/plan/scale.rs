@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use k8s_openapi::jiff::Timestamp;
 
 use super::quorum::{learner_of, report_of};
-use super::{Place, Quorum, Step, replace, wait_for_voter};
+use super::{Quorum, Step, TargetServer, check_voter_stable, replace};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
-use crate::members::History;
+use crate::members::ReportedHistory;
 
 /// Maximum number of proposals by which a server may lag behind the leader when it becomes a voter.
 const LAG_MAX: u64 = 1000;
@@ -25,20 +25,23 @@ pub(crate) enum Scaling {
     /// Voters have to be added. `wait_reason` says why none can be added now.
     Up {
         missing: usize,
-        hold: Option<String>,
+        wait_reason: Option<String>,
     },
     /// Voters have to be replaced by other servers. `wait_reason` says why none can be replaced now.
-    Replacing { number: usize, hold: Option<String> },
+    Replacing {
+        number: usize,
+        wait_reason: Option<String>,
+    },
     /// Voters, or the pods of former voters, have to be removed. `wait_reason` says why none can be removed now.
     Down {
         to_prune: usize,
-        hold: Option<String>,
+        wait_reason: Option<String>,
     },
 }
 
 /// The replica count for the voters' StatefulSet, the scaling state, and the next reconfiguration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Scale {
+pub(super) struct ScalePlan {
     pub(super) voter_replicas: u8,
     pub(super) state: Scaling,
     pub(super) step: Option<Step>,
@@ -50,9 +53,9 @@ pub(super) fn plan(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
-    lost: &BTreeSet<u8>,
+    unavailable: &BTreeSet<u8>,
     now: Timestamp,
-) -> Scale {
+) -> ScalePlan {
     let founders = ensemble.formation.voters;
     let set = observed.voter_set.as_ref();
     // If the StatefulSet has to be recreated, it must cover the existing pods, or the initial voters before the
@@ -65,10 +68,10 @@ pub(super) fn plan(
     };
     // Keep a pod for every voter, even if someone has scaled the StatefulSet down.
     let kept = set
-        .map_or(again, |set| set.voter_replicas)
-        .max(quorum.highest);
+        .map_or(again, |set| set.replicas)
+        .max(quorum.highest_voter_id);
     let members = &quorum.members.voters;
-    let wanted = replace::wanted(ensemble, lost);
+    let wanted = replace::wanted(ensemble, unavailable);
     let to_prune: BTreeSet<u8> = members - &wanted;
     let missing: BTreeSet<u8> = &wanted - members;
     // The replica count must cover the spares as well as the unavailable voters that they substitute for.
@@ -80,27 +83,36 @@ pub(super) fn plan(
         let chosen = choose_replacement(ensemble, observed, quorum, (*next, &to_prune), now);
         let (hold, step) = split(chosen);
         let number = missing.len().min(to_prune.len());
-        return Scale {
+        return ScalePlan {
             voter_replicas: kept.max(voter_replicas),
-            state: Scaling::Replacing { number, hold },
+            state: Scaling::Replacing {
+                number,
+                wait_reason: hold,
+            },
             step,
         };
     }
     if let Some(victim) = to_prune.last() {
         let (hold, step) = split(choose_removal(ensemble, observed, quorum, *victim));
         let to_prune = to_prune.len();
-        return Scale {
+        return ScalePlan {
             voter_replicas: kept,
-            state: Scaling::Down { to_prune, hold },
+            state: Scaling::Down {
+                to_prune,
+                wait_reason: hold,
+            },
             step,
         };
     }
     if let Some(next) = missing.first() {
         let (hold, step) = split(choose_addition(ensemble, observed, quorum, *next, now));
         let missing = missing.len();
-        return Scale {
+        return ScalePlan {
             voter_replicas: kept.max(voter_replicas),
-            state: Scaling::Up { missing, hold },
+            state: Scaling::Up {
+                missing,
+                wait_reason: hold,
+            },
             step,
         };
     }
@@ -113,14 +125,20 @@ fn without_leader(
     kept: u8,
     to_prune: usize,
     missing: usize,
-) -> Scale {
+) -> ScalePlan {
     let hold = Some("waiting for a leader".to_owned());
     let state = match (ensemble.formation.complete, to_prune, missing) {
         (false, _, _) | (true, 0, 0) => Scaling::Done,
-        (true, 0, missing) => Scaling::Up { missing, hold },
-        (true, to_prune, _) => Scaling::Down { to_prune, hold },
+        (true, 0, missing) => Scaling::Up {
+            missing,
+            wait_reason: hold,
+        },
+        (true, to_prune, _) => Scaling::Down {
+            to_prune,
+            wait_reason: hold,
+        },
     };
-    Scale {
+    ScalePlan {
         voter_replicas: kept,
         state,
         step: None,
@@ -134,23 +152,35 @@ fn shrink(
     observed: &Observed,
     quorum: &Quorum,
     (kept, wanted): (u8, u8),
-) -> Scale {
+) -> ScalePlan {
     let to_prune = usize::from(kept.saturating_sub(wanted));
     let (voter_replicas, state) = if to_prune == 0 {
         (wanted, Scaling::Done)
     } else {
-        match wait_for_config(ensemble, observed, quorum) {
+        match check_config_propagated(ensemble, observed, quorum) {
             Ok(()) => {
                 let hold = None;
-                (wanted, Scaling::Down { to_prune, hold })
+                (
+                    wanted,
+                    Scaling::Down {
+                        to_prune,
+                        wait_reason: hold,
+                    },
+                )
             }
             Err(why) => {
                 let hold = Some(why);
-                (kept, Scaling::Down { to_prune, hold })
+                (
+                    kept,
+                    Scaling::Down {
+                        to_prune,
+                        wait_reason: hold,
+                    },
+                )
             }
         }
     };
-    Scale {
+    ScalePlan {
         voter_replicas,
         state,
         step: None,
@@ -166,14 +196,14 @@ fn split(chosen: Result<Step, String>) -> (Option<String>, Option<Step>) {
 
 /// Returns the leader as the target of a reconfiguration. Fails if it is unreachable or another reconfiguration is in
 /// progress.
-fn via(observed: &Observed, quorum: &Quorum) -> Result<Place, String> {
-    if quorum.changing {
+fn reconfig_target(observed: &Observed, quorum: &Quorum) -> Result<TargetServer, String> {
+    if quorum.is_reconfiguring {
         return Err("waiting for a reconfiguration in progress".to_owned());
     }
     let leader = quorum.leader.ok_or("waiting for a leader")?;
     let voter = observed.voters.get(&leader).filter(|v| !v.terminating);
     let place = voter.and_then(|voter| {
-        Some(Place {
+        Some(TargetServer {
             server_id: leader,
             pod: voter.pod.clone(),
             ip: voter.ip?,
@@ -191,15 +221,15 @@ fn choose_removal(
     quorum: &Quorum,
     victim: u8,
 ) -> Result<Step, String> {
-    let via = via(observed, quorum)?;
+    let via = reconfig_target(observed, quorum)?;
     let mut rest = quorum.members.voters.clone();
     rest.remove(&victim);
-    let present = rest.intersection(&quorum.participants).count();
+    let present = rest.intersection(&quorum.synced_voters).count();
     let absent: Vec<String> = rest
-        .difference(&quorum.participants)
+        .difference(&quorum.synced_voters)
         .map(|id| ensemble.pod_of(*id))
         .collect();
-    let after = quorum.members.with(rest);
+    let after = quorum.members.with_voters(rest);
     if present < after.quorum() {
         return Err(format!(
             "only {present} of the {} remaining voters follow the leader, and a quorum needs {}; waiting for \
@@ -209,7 +239,7 @@ fn choose_removal(
             absent.join(", ")
         ));
     }
-    if !absent.is_empty() && quorum.participants.contains(&victim) {
+    if !absent.is_empty() && quorum.synced_voters.contains(&victim) {
         return Err(format!(
             "waiting for {} to follow the leader",
             absent.join(", ")
@@ -232,7 +262,7 @@ fn choose_replacement(
     (joining, to_prune): (u8, &BTreeSet<u8>),
     now: Timestamp,
 ) -> Result<Step, String> {
-    let via = via(observed, quorum)?;
+    let via = reconfig_target(observed, quorum)?;
     let absent = quorum.absent();
     if let Some(other) = absent.difference(to_prune).next() {
         return Err(format!(
@@ -240,7 +270,7 @@ fn choose_replacement(
             ensemble.pod_of(*other)
         ));
     }
-    wait_until_in_sync(ensemble, observed, quorum, joining, now)?;
+    check_in_sync(ensemble, observed, quorum, joining, now)?;
     let away = absent.intersection(to_prune).next();
     let leaving = away.or(to_prune.last()).copied();
     let leaving = leaving.ok_or("nothing to wait for")?;
@@ -261,14 +291,14 @@ fn choose_addition(
     id: u8,
     now: Timestamp,
 ) -> Result<Step, String> {
-    let via = via(observed, quorum)?;
+    let via = reconfig_target(observed, quorum)?;
     if let Some(absent) = quorum.absent().first() {
         return Err(format!(
             "waiting for {} to follow the leader",
             ensemble.pod_of(*absent)
         ));
     }
-    wait_until_in_sync(ensemble, observed, quorum, id, now)?;
+    check_in_sync(ensemble, observed, quorum, id, now)?;
     Ok(Step::AddVoter {
         via,
         from: quorum.members.version,
@@ -279,7 +309,7 @@ fn choose_addition(
 
 /// Checks that the joining server `id` is stable, has a complete history, and lags by at most `LAG_MAX` proposals. The
 /// error describes what to wait for.
-fn wait_until_in_sync(
+fn check_in_sync(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
@@ -287,8 +317,8 @@ fn wait_until_in_sync(
     now: Timestamp,
 ) -> Result<(), String> {
     let pod = ensemble.pod_of(id);
-    wait_for_voter(observed.voters.get(&id), &pod, now)?;
-    let whole = report_of(observed, id).is_some_and(|r| r.history == History::Whole);
+    check_voter_stable(observed.voters.get(&id), &pod, now)?;
+    let whole = report_of(observed, id).is_some_and(|r| r.history == ReportedHistory::Whole);
     let level = learner_of(observed, quorum, id)
         .is_some_and(|learner| learner.synced && learner.lag <= LAG_MAX);
     if !whole || !level {
@@ -300,12 +330,12 @@ fn wait_until_in_sync(
 /// Checks that the pods of former voters can be deleted: a quorum of voters and every serving server must have the new
 /// config, so that they would restart with it. The other servers get it from the member list that their pod starts
 /// with.
-fn wait_for_config(
+fn check_config_propagated(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
 ) -> Result<(), String> {
-    if quorum.changing {
+    if quorum.is_reconfiguring {
         return Err("waiting for a reconfiguration in progress".to_owned());
     }
     let version = quorum.members.version;

@@ -10,31 +10,31 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::jiff::Timestamp;
 use quorate_admin::RUNTIME_KEYS;
 use quorate_admin::status::SettingsPage;
-use quorate_crd::{bare, condition_type, operation_type};
+use quorate_crd::{condition_type, normalize_key, operation_type};
 
-use super::conditions::{Facts, shorten};
+use super::conditions::{ConditionInputs, join_truncated};
 use super::seconds_since;
-use crate::ensemble::build::{ConfigHashes, Servers, settings_revision, template_fingerprint};
+use crate::ensemble::build::{ConfigHashes, ServerGroup, settings_revision, template_fingerprint};
 use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{Observed, ServerPod, ServerSet};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::backup::BACKUP_ID;
 
 /// Seconds that servers may take to apply changed settings. A kubelet delivers a changed ConfigMap within two minutes.
-const TAKEN_WITHIN_S: i64 = 300;
+const APPLY_DEADLINE_S: i64 = 300;
 
 /// The servers' progress in applying the runtime settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Settings {
+pub(crate) enum SettingsState {
     /// Every server that reports a settings revision has the desired one.
-    Taken,
+    Applied,
     /// The servers in `pods` still have another revision. `late` is true once `APPLY_DEADLINE_S` has passed.
-    Waits { pods: Vec<String>, late: bool },
+    Pending { pods: Vec<String>, late: bool },
     /// Servers have rejected the settings. Each entry is a message with the pod name and the error.
     Refused(Vec<String>),
 }
 
-impl Settings {
+impl SettingsState {
     /// Whether a server has rejected the current settings, which means that a restarted server would fail to start.
     pub(super) fn are_refused(&self) -> bool {
         matches!(self, Self::Refused(_))
@@ -46,41 +46,47 @@ impl Settings {
 pub(super) fn config_hashes(ensemble: &ValidatedEnsemble, observed: &Observed) -> ConfigHashes {
     let mut config_hashes = ConfigHashes::default();
     let mut keep =
-        |servers: Servers<'_>, set: Option<&ServerSet>, pods: &BTreeMap<u8, ServerPod>| {
+        |servers: ServerGroup<'_>, set: Option<&ServerSet>, pods: &BTreeMap<u8, ServerPod>| {
             let Some(set) = set else { return };
             let name = servers.set_name(ensemble);
-            let kept = kept(ensemble, servers, set, pods);
+            let kept = reusable_config_hash(ensemble, servers, set, pods);
             config_hashes
                 .config_hashes
                 .extend(kept.map(|config_hash| (name.clone(), config_hash)));
-            let used = pods.values().filter_map(|pod| pod.settings.as_ref());
+            let used = pods
+                .values()
+                .filter_map(|pod| pod.config_fingerprint.as_ref());
             let used: BTreeSet<&String> = used.collect();
             config_hashes
                 .known
-                .insert(name, set.known_settings.of_pods(&used));
+                .insert(name, set.known_settings.in_use(&used));
         };
     keep(
-        Servers::Voters,
+        ServerGroup::Voters,
         observed.voter_set.as_ref(),
         &observed.voters,
     );
     for group in &ensemble.observers.groups {
         if let Some(found) = observed.observers.get(&group.zone) {
-            keep(Servers::Observers(group), found.set.as_ref(), &found.pods);
+            keep(
+                ServerGroup::Observers(group),
+                found.set.as_ref(),
+                &found.pods,
+            );
         }
     }
     if ensemble.backup.is_some() {
         let pods = observed.backup.pod.iter();
         let pods = pods.map(|pod| (BACKUP_ID, pod.clone())).collect();
-        keep(Servers::Backup, observed.backup.set.as_ref(), &pods);
+        keep(ServerGroup::Backup, observed.backup.set.as_ref(), &pods);
     }
     config_hashes
 }
 
 /// Returns the StatefulSet's current config hash, if it can be kept.
-fn kept(
+fn reusable_config_hash(
     ensemble: &ValidatedEnsemble,
-    servers: Servers<'_>,
+    servers: ServerGroup<'_>,
     set: &ServerSet,
     pods: &BTreeMap<u8, ServerPod>,
 ) -> Option<String> {
@@ -95,25 +101,25 @@ fn kept(
     };
     // Ignore outdated pods: they will restart anyway, and read the config file then.
     let mut current = pods.values().filter(|p| p.revision == set.update_revision);
-    let stays =
-        current.all(takes_settings) && (!servers.is_earlier(ensemble, &config_hash) || is_same());
+    let stays = current.all(applies_settings_at_runtime)
+        && (!servers.is_legacy_template(ensemble, &config_hash) || is_same());
     stays.then_some(config_hash)
 }
 
 /// Whether the server can apply settings at runtime. An unreachable server is assumed to be able to.
-fn takes_settings(pod: &ServerPod) -> bool {
+fn applies_settings_at_runtime(pod: &ServerPod) -> bool {
     let Some(report) = &pod.report else {
         return true;
     };
     let waits = |settings: &SettingsPage| {
         let mut pending = settings.pending.iter();
-        pending.any(|key| RUNTIME_KEYS.contains(&bare(key)))
+        pending.any(|key| RUNTIME_KEYS.contains(&normalize_key(key)))
     };
     report.settings.as_ref().is_some_and(|s| !waits(s))
 }
 
 /// The settings status that one server reports.
-struct Said<'a> {
+struct ReportedSettings<'a> {
     pod: &'a ServerPod,
     settings: &'a SettingsPage,
     /// Whether the server's pod has its StatefulSet's current revision.
@@ -136,11 +142,15 @@ fn servers(observed: &Observed) -> impl Iterator<Item = (&ServerPod, bool)> {
 }
 
 /// Compares the settings revisions that the servers report with the desired revision.
-pub(super) fn plan(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestamp) -> Settings {
-    let said: Vec<Said<'_>> = servers(observed)
-        .filter(|(pod, _)| !pod.terminating && takes_settings(pod))
+pub(super) fn plan(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    now: Timestamp,
+) -> SettingsState {
+    let said: Vec<ReportedSettings<'_>> = servers(observed)
+        .filter(|(pod, _)| !pod.terminating && applies_settings_at_runtime(pod))
         .filter_map(|(pod, current)| {
-            Some(Said {
+            Some(ReportedSettings {
                 pod,
                 settings: pod.report.as_ref()?.settings.as_ref()?,
                 current,
@@ -148,7 +158,7 @@ pub(super) fn plan(ensemble: &ValidatedEnsemble, observed: &Observed, now: Times
         })
         .collect();
     if said.is_empty() {
-        return Settings::Taken;
+        return SettingsState::Applied;
     }
     let wanted = settings_revision(ensemble);
     let others = || said.iter().filter(|said| said.settings.revision != wanted);
@@ -165,19 +175,20 @@ pub(super) fn plan(ensemble: &ValidatedEnsemble, observed: &Observed, now: Times
     });
     let refused: Vec<String> = refused.collect();
     if !refused.is_empty() {
-        return Settings::Refused(refused);
+        return SettingsState::Refused(refused);
     }
     let pods: Vec<String> = others().map(|said| said.pod.pod.clone()).collect();
     if pods.is_empty() {
-        return Settings::Taken;
+        return SettingsState::Applied;
     }
     let late = !ensemble.suspend
-        && began(ensemble).is_some_and(|began| seconds_since(began, now) > TAKEN_WITHIN_S);
-    Settings::Waits { pods, late }
+        && change_started_at(ensemble)
+            .is_some_and(|began| seconds_since(began, now) > APPLY_DEADLINE_S);
+    SettingsState::Pending { pods, late }
 }
 
 /// Returns the start time of the `ChangingSettings` operation, if that is the current operation.
-fn began(ensemble: &ValidatedEnsemble) -> Option<Timestamp> {
+fn change_started_at(ensemble: &ValidatedEnsemble) -> Option<Timestamp> {
     let operation = ensemble.operation.as_ref();
     let operation = operation.filter(|o| o.kind == operation_type::CHANGING_SETTINGS);
     operation
@@ -185,7 +196,7 @@ fn began(ensemble: &ValidatedEnsemble) -> Option<Timestamp> {
         .map(|time| time.0)
 }
 
-impl Facts<'_> {
+impl ConditionInputs<'_> {
     /// Returns the condition of type `kind` as determined by pending or rejected settings; `None` if the settings do
     /// not affect it.
     pub(super) fn settings(&self, kind: &'static str) -> Option<Condition> {
@@ -194,28 +205,28 @@ impl Facts<'_> {
             false => ConditionStatus::False,
         };
         match self.settings {
-            Settings::Taken => None,
-            Settings::Refused(who) => {
+            SettingsState::Applied => None,
+            SettingsState::Refused(who) => {
                 let message = format!(
                     "{}; the previous settings stay in force, and running servers are not restarted; correct \
                      spec.config",
-                    shorten(who.clone())
+                    join_truncated(who.clone())
                 );
                 let status = status(condition_type::DEGRADED);
                 Some(Condition::new(kind, status, "SettingsRefused", message))
             }
-            Settings::Waits { pods, late: false } => {
+            SettingsState::Pending { pods, late: false } => {
                 let message = format!("waiting for {} to apply its settings", list(pods));
                 let status = status(condition_type::PROGRESSING);
                 let holds = kind != condition_type::DEGRADED;
                 holds.then(|| Condition::new(kind, status, "ChangingSettings", message))
             }
-            Settings::Waits { pods, late: true } => {
+            SettingsState::Pending { pods, late: true } => {
                 let message = format!(
                     "{} has not applied its settings within {} min; check the kubelet of its node, or restart \
                      the pod",
                     list(pods),
-                    TAKEN_WITHIN_S / 60
+                    APPLY_DEADLINE_S / 60
                 );
                 let status = status(condition_type::DEGRADED);
                 Some(Condition::new(kind, status, "SettingsNotTaken", message))
@@ -226,7 +237,7 @@ impl Facts<'_> {
 
 /// Joins pod names with commas, truncating a long list.
 fn list(pods: &[String]) -> String {
-    shorten(pods.to_vec()).replace("; ", ", ")
+    join_truncated(pods.to_vec()).replace("; ", ", ")
 }
 
 #[cfg(test)]

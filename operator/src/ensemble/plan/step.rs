@@ -9,7 +9,7 @@ use crate::quantity::Size;
 
 /// Identifies the server process that a step sends its request to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct TargetServer {
     /// Id of the server.
     pub server_id: u8,
     /// Name of the server's pod.
@@ -24,9 +24,9 @@ pub struct Place {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Bootstraps the ensemble by allowing its empty initial voters to vote.
-    Form {
+    Bootstrap {
         /// The initial voters that have not been bootstrapped yet.
-        servers: Vec<Place>,
+        servers: Vec<TargetServer>,
         /// Whether the servers start from a restored backup.
         restored: bool,
     },
@@ -39,14 +39,14 @@ pub enum Step {
         /// UID of the pod, so that a newer pod with the same name is not deleted.
         uid: String,
         /// The reason for the restart, used in logs, events and metrics.
-        why: RestartReason,
+        reason: RestartReason,
         /// Descriptions of the spec changes that the restart applies, as far as they are known.
         changes: Vec<String>,
     },
     /// Adds a voter by a reconfiguration.
     AddVoter {
         /// The leader, which receives the reconfiguration request.
-        via: Place,
+        via: TargetServer,
         /// The expected config version. The reconfiguration fails if the version has changed.
         from: ConfigVersion,
         /// Id of the server to add.
@@ -57,7 +57,7 @@ pub enum Step {
     /// Adds one voter and removes another in a single reconfiguration.
     ReplaceVoter {
         /// The leader, which receives the reconfiguration request.
-        via: Place,
+        via: TargetServer,
         /// The expected config version. The reconfiguration fails if the version has changed.
         from: ConfigVersion,
         /// Id of the server that becomes a voter.
@@ -70,7 +70,7 @@ pub enum Step {
     /// Removes a voter by a reconfiguration.
     RemoveVoter {
         /// The leader, which receives the reconfiguration request.
-        via: Place,
+        via: TargetServer,
         /// The expected config version. The reconfiguration fails if the version has changed.
         from: ConfigVersion,
         /// Id of the voter to remove.
@@ -110,7 +110,7 @@ pub enum Step {
     /// Tells a new server of a migration to take over or give back the vote of the old server with its id.
     MoveVote {
         /// The new server, which receives the request.
-        server: Place,
+        server: TargetServer,
         /// The requested change to the new server's vote.
         action: VoteAction,
         /// The `metadata.generation` of the `ZkEnsemble`, which lets the server ignore a stale request.
@@ -121,7 +121,7 @@ pub enum Step {
     /// Finishes a migration by reconfiguring all members to the addresses of the new servers.
     FinishMigration {
         /// The leader, which receives the reconfiguration request.
-        via: Place,
+        via: TargetServer,
         /// The expected config version. The reconfiguration fails if the version has changed.
         from: ConfigVersion,
         /// Ids of the old ensemble's observers, which are removed from the config.
@@ -136,7 +136,7 @@ impl Step {
             server_id,
             pod: pod.pod.clone(),
             uid: pod.uid.clone(),
-            why,
+            reason: why,
             changes: pod.changes.clone(),
         }
     }
@@ -144,8 +144,8 @@ impl Step {
     /// Returns the step's CamelCase reason, for conditions, events and metrics.
     pub fn reason(&self) -> &'static str {
         match self {
-            Self::Form { .. } => "Forming",
-            Self::Restart { why, .. } => why.as_str(),
+            Self::Bootstrap { .. } => "Forming",
+            Self::Restart { reason: why, .. } => why.as_str(),
             Self::AddVoter { .. } => "AddingVoter",
             Self::ReplaceVoter { .. } => "ReplacingVoter",
             Self::RemoveVoter { .. } => "RemovingVoter",
@@ -166,7 +166,7 @@ impl Step {
             | Self::GrowVolume { pod, .. }
             | Self::ReplaceVoter { pods: [pod, _], .. } => Some(pod),
             Self::MoveVote { server, .. } => Some(&server.pod),
-            Self::Form { .. }
+            Self::Bootstrap { .. }
             | Self::RecreateSet { .. }
             | Self::ScaleOldSet { .. }
             | Self::FinishMigration { .. } => None,
@@ -174,8 +174,8 @@ impl Step {
     }
 
     /// Replaces the reason of a restart. Other steps are returned unchanged.
-    pub(super) fn restarting_for(mut self, reason: RestartReason) -> Self {
-        if let Self::Restart { why, .. } = &mut self {
+    pub(super) fn with_restart_reason(mut self, reason: RestartReason) -> Self {
+        if let Self::Restart { reason: why, .. } = &mut self {
             *why = reason;
         }
         self
@@ -184,7 +184,7 @@ impl Step {
     /// Describes the step for condition messages, events and logs.
     pub fn text(&self) -> String {
         match self {
-            Self::Form { servers, restored } => {
+            Self::Bootstrap { servers, restored } => {
                 let pods: Vec<&str> = servers.iter().map(|place| place.pod.as_str()).collect();
                 let with = match restored {
                     true => "the restored backup",
@@ -196,7 +196,10 @@ impl Step {
                 )
             }
             Self::Restart {
-                pod, why, changes, ..
+                pod,
+                reason: why,
+                changes,
+                ..
             } => why.text(pod, changes),
             Self::AddVoter { pod, .. } => format!("making {pod} a voter"),
             Self::ReplaceVoter {
@@ -218,7 +221,7 @@ impl Step {
                 format!("scaling StatefulSet {name} to the pods {pods}")
             }
             Self::MoveVote {
-                server: Place { pod, .. },
+                server: TargetServer { pod, .. },
                 action,
                 old_pod,
                 ..

@@ -14,7 +14,9 @@ use crate::fixtures::{defaults, ensemble, healthy, now, seconds_ago, valid, vali
 /// Step as "pod reason", or the reason of Progressing when there is none.
 fn conclusion(plan: &Plan) -> String {
     match &plan.step {
-        Some(Step::Restart { pod, why, .. }) => format!("{pod} {}", why.as_str()),
+        Some(Step::Restart {
+            pod, reason: why, ..
+        }) => format!("{pod} {}", why.as_str()),
         Some(Step::AddVoter { pod, .. } | Step::RemoveVoter { pod, .. }) => {
             format!("{pod} {}", plan.step.as_ref().unwrap().reason())
         }
@@ -28,7 +30,9 @@ fn conclusion(plan: &Plan) -> String {
             | Step::MoveVote { .. }
             | Step::FinishMigration { .. }),
         ) => step.reason().to_owned(),
-        Some(step @ Step::Form { servers, .. }) => format!("{} {}", servers.len(), step.reason()),
+        Some(step @ Step::Bootstrap { servers, .. }) => {
+            format!("{} {}", servers.len(), step.reason())
+        }
         None => reason(plan, PROGRESSING).to_owned(),
     }
 }
@@ -188,7 +192,7 @@ pub(super) fn without_data(ids: &[u8]) -> Observed {
     let mut observed = healthy(&valid(3), 2).leaderless();
     for id in ids {
         let report = observed.voter_mut(*id).report.as_mut().unwrap();
-        (report.history, report.epoch) = (crate::members::History::Lost, 0);
+        (report.history, report.epoch) = (crate::members::ReportedHistory::Lost, 0);
         report.zxid_logged = "0x0".to_owned();
     }
     observed
@@ -361,8 +365,8 @@ fn crash_message_carries_the_last_words_of_the_server() {
 fn a_server_that_was_killed_has_no_wrong_setting() {
     let three = valid(3);
     for (fault, remedy) in [
-        (Fault::End, "correct the setting"),
-        (Fault::Memory, "raise voters.resources.limits.memory"),
+        (Fault::Exited, "correct the setting"),
+        (Fault::OutOfMemory, "raise voters.resources.limits.memory"),
         (
             Fault::Killed,
             "kubectl describe pod demo-voter-0 -n default",
@@ -482,24 +486,24 @@ fn pods_that_do_not_run_are_named_with_the_reason_and_the_remedy() {
         let mut observed = healthy(&three, 2).starting(3, seconds);
         let voter = observed.voter_mut(3);
         (voter.ip, voter.fault) = (None, Some(fault));
-        voter.trouble = Some(trouble.to_owned());
+        voter.problem = Some(trouble.to_owned());
         plan(&three, &observed, now())
     };
     for (fault, trouble, reason, remedy) in [
         (
-            Fault::Image,
+            Fault::ImagePull,
             "ImagePullBackOff: no such tag",
             "ImageNotPulled",
             "voters.template.imagePullSecrets",
         ),
         (
-            Fault::Container,
+            Fault::ContainerCreation,
             "CreateContainerConfigError: secret \"x\" not found",
             "ContainerNotCreated",
             "revert the spec",
         ),
         (
-            Fault::Place,
+            Fault::Unschedulable,
             "0/3 nodes are available: 3 Insufficient cpu",
             "NoNodeFits",
             "voters.resources",
@@ -515,7 +519,7 @@ fn pods_that_do_not_run_are_named_with_the_reason_and_the_remedy() {
             }
         }
     }
-    let binds = with(Fault::Place, "pod has unbound immediate claims", 3);
+    let binds = with(Fault::Unschedulable, "pod has unbound immediate claims", 3);
     assert_eq!(condition(&binds, DEGRADED).status, ConditionStatus::False);
 }
 
@@ -525,8 +529,8 @@ fn an_ensemble_that_does_not_begin_says_why() {
     young.formation.complete = false;
     let mut observed = healthy(&young, 2).leaderless().starting(1, 3);
     let voter = observed.voter_mut(1);
-    voter.fault = Some(Fault::Image);
-    voter.trouble = Some("ErrImagePull: no such tag".to_owned());
+    voter.fault = Some(Fault::ImagePull);
+    voter.problem = Some("ErrImagePull: no such tag".to_owned());
     let plan = plan(&young, &observed, now());
     for kind in [READY, QUORUM_AVAILABLE, PROGRESSING] {
         let found = condition(&plan, kind);

@@ -6,9 +6,11 @@
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{Retention, condition_type};
 
-use super::conditions::{Facts, counted};
-use super::{Observers, Quorum, RestartReason, Rollout, Scaling, Step, rollout, seconds_since};
-use crate::ensemble::build::Claims;
+use super::conditions::{ConditionInputs, counted};
+use super::{
+    ObserverRollout, Quorum, RestartReason, Rollout, Scaling, Step, rollout, seconds_since,
+};
+use crate::ensemble::build::ClaimSettings;
 use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{Observed, ServerSet, ServerVolume};
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -18,29 +20,32 @@ const ONLINE_GRACE_S: i64 = 300;
 
 /// The progress of the volumes towards the size in the spec.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Growth {
+pub(crate) enum VolumeExpansion {
     /// All volumes and the StatefulSet's claim templates have the desired size.
     Done,
     /// `left` volumes are still too small; at 0, only the StatefulSet remains to be recreated. `wait_reason` says why
     /// there is no step now.
-    Going { left: usize, hold: Option<String> },
+    InProgress {
+        left: usize,
+        wait_reason: Option<String>,
+    },
     /// A volume cannot be expanded. The message has the reason and the remedy.
     Refused(String),
 }
 
 /// The state of the volume expansion, the claim settings for the StatefulSet, and the next step.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Volumes {
-    pub(super) state: Growth,
-    pub(super) claims: Claims,
+pub(super) struct VolumePlan {
+    pub(super) state: VolumeExpansion,
+    pub(super) claims: ClaimSettings,
     pub(super) step: Option<Step>,
 }
 
 /// The state of the quorum and of the other operations, which a volume expansion may have to wait for.
 #[derive(Clone, Copy)]
-pub(super) struct Others<'a> {
+pub(super) struct OtherOperations<'a> {
     pub(super) quorum: &'a Quorum,
-    pub(super) observers: &'a Observers,
+    pub(super) observers: &'a ObserverRollout,
     pub(super) rollout: &'a Rollout,
     pub(super) scaling: &'a Scaling,
 }
@@ -49,16 +54,16 @@ pub(super) struct Others<'a> {
 pub(super) fn plan(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
-    others: Others<'_>,
+    others: OtherOperations<'_>,
     now: Timestamp,
-) -> Volumes {
+) -> VolumePlan {
     let set = observed.voter_set.as_ref();
     let (state, step) = match set {
-        Some(set) => look(ensemble, observed, set, others, now),
+        Some(set) => plan_expansion(ensemble, observed, set, others, now),
         // A missing StatefulSet will be created with the desired size.
-        None => (Growth::Done, None),
+        None => (VolumeExpansion::Done, None),
     };
-    Volumes {
+    VolumePlan {
         claims: claims(ensemble, set, &state),
         state,
         step,
@@ -67,9 +72,13 @@ pub(super) fn plan(
 
 /// Returns the claim settings for the StatefulSet. The sizes are immutable, so they stay as they are until the
 /// StatefulSet is recreated.
-fn claims(ensemble: &ValidatedEnsemble, set: Option<&ServerSet>, state: &Growth) -> Claims {
-    let mut claims = Claims::of_set(ensemble, set);
-    if matches!(state, Growth::Going { left: 0, .. }) {
+fn claims(
+    ensemble: &ValidatedEnsemble,
+    set: Option<&ServerSet>,
+    state: &VolumeExpansion,
+) -> ClaimSettings {
+    let mut claims = ClaimSettings::from_existing(ensemble, set);
+    if matches!(state, VolumeExpansion::InProgress { left: 0, .. }) {
         // The StatefulSet is about to be deleted. Retain the claims, so that the garbage collector does not delete them
         // with it.
         claims.when_deleted = Retention::Retain;
@@ -77,25 +86,37 @@ fn claims(ensemble: &ValidatedEnsemble, set: Option<&ServerSet>, state: &Growth)
     claims
 }
 
-fn look(
+fn plan_expansion(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     set: &ServerSet,
-    others: Others<'_>,
+    others: OtherOperations<'_>,
     now: Timestamp,
-) -> (Growth, Option<Step>) {
+) -> (VolumeExpansion, Option<Step>) {
     // Skip the volumes of former voters. They are expanded when they are used again.
     let used = observed.all_volumes(ensemble);
     let (growing, mut small): (Vec<_>, Vec<_>) = used
-        .filter(|(id, ..)| *id <= set.voter_replicas)
-        .partition(|(_, volume, _)| grows(volume));
+        .filter(|(id, ..)| *id <= set.replicas)
+        .partition(|(_, volume, _)| is_expanding(volume));
     small.retain(|(_, volume, spec)| volume.requested < spec.size);
     let left = growing.len() + small.len();
     let going = |chosen: Result<Step, String>| match chosen {
-        Ok(step) => (Growth::Going { left, hold: None }, Some(step)),
+        Ok(step) => (
+            VolumeExpansion::InProgress {
+                left,
+                wait_reason: None,
+            },
+            Some(step),
+        ),
         Err(why) => {
             let hold = Some(why);
-            (Growth::Going { left, hold }, None)
+            (
+                VolumeExpansion::InProgress {
+                    left,
+                    wait_reason: hold,
+                },
+                None,
+            )
         }
     };
     if let Some((id, volume, _)) = growing.first() {
@@ -112,13 +133,13 @@ fn look(
             .iter()
             .filter(|(_, volume, _)| volume.capacity.is_some());
         // Expand the volume of a voter that is down first: that risks nothing, and a full volume may be why it is down.
-        let present = |id: &u8| others.quorum.participants.contains(id);
+        let present = |id: &u8| others.quorum.synced_voters.contains(id);
         let Some((id, volume, spec)) = bound.min_by_key(|(id, ..)| (present(id), *id)) else {
             return going(Err("waiting for volumes to be provisioned".to_owned()));
         };
         let pod = ensemble.pod_of(*id);
         return match refusal(&pod, volume) {
-            Some(why) => (Growth::Refused(why), None),
+            Some(why) => (VolumeExpansion::Refused(why), None),
             None => going(Ok(Step::GrowVolume {
                 claim: volume.claim.clone(),
                 version: volume.version.clone(),
@@ -130,12 +151,12 @@ fn look(
     let mut templates = (ensemble.volume_specs()).zip([&set.claim_size, &set.log_claim_size]);
     match templates.any(|(spec, size)| size.as_ref().is_some_and(|size| *size < spec.size)) {
         true => going(recreate(ensemble, observed, set, others, now)),
-        false => (Growth::Done, None),
+        false => (VolumeExpansion::Done, None),
     }
 }
 
 /// Whether an expansion is in progress: the volume's capacity is below its claim's request.
-fn grows(volume: &ServerVolume) -> bool {
+fn is_expanding(volume: &ServerVolume) -> bool {
     let capacity = volume.capacity.as_ref();
     capacity.is_some_and(|capacity| *capacity < volume.requested)
 }
@@ -167,17 +188,17 @@ fn refusal(pod: &str, volume: &ServerVolume) -> Option<String> {
 fn wait_for_volume(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
-    others: Others<'_>,
+    others: OtherOperations<'_>,
     (id, volume): (u8, &ServerVolume),
     now: Timestamp,
 ) -> Result<Step, String> {
     let pod = ensemble.pod_of(id);
     let size = &volume.requested;
-    let why = |what: &str| match &volume.trouble {
+    let why = |what: &str| match &volume.resize_error {
         Some(trouble) => format!("waiting for the {what} of {pod} to grow to {size}: {trouble}"),
         None => format!("waiting for the {what} of {pod} to grow to {size}"),
     };
-    let Some(since) = volume.pending_since else {
+    let Some(since) = volume.resize_pending_since else {
         return Err(why("volume"));
     };
     let mounted_before = |created: Timestamp| created < since;
@@ -194,7 +215,7 @@ fn wait_for_volume(
                 (&[(id, voter)], others.observers),
                 now,
             )?;
-            Ok(step.restarting_for(RestartReason::VolumePending))
+            Ok(step.with_restart_reason(RestartReason::VolumePending))
         }
         _ => Err(why("file system")),
     }
@@ -206,7 +227,7 @@ fn recreate(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     set: &ServerSet,
-    others: Others<'_>,
+    others: OtherOperations<'_>,
     now: Timestamp,
 ) -> Result<Step, String> {
     if set.terminating {
@@ -221,9 +242,9 @@ fn recreate(
     if let Some(voter) = observed.voters.values().find(|voter| voter.terminating) {
         return Err(format!("waiting for {} to stop", voter.pod));
     }
-    rollout::wait_for_all(ensemble, observed, others.quorum, now)?;
+    rollout::check_all_stable(ensemble, observed, others.quorum, now)?;
     let mut volumes = observed.all_volumes(ensemble);
-    if let Some((_, owned, _)) = volumes.find(|(id, v, _)| *id <= set.voter_replicas && v.owned) {
+    if let Some((_, owned, _)) = volumes.find(|(id, v, _)| *id <= set.replicas && v.owned) {
         let claim = &owned.claim;
         return Err(format!(
             "waiting until {claim} would survive the deletion of the StatefulSet"
@@ -236,7 +257,7 @@ fn recreate(
     })
 }
 
-impl Facts<'_> {
+impl ConditionInputs<'_> {
     /// Returns the condition of type `kind` as determined by a volume expansion; `None` if the volumes do not affect
     /// it.
     pub(super) fn volumes(&self, kind: &'static str) -> Option<Condition> {
@@ -245,8 +266,8 @@ impl Facts<'_> {
             (data, Some(log)) => format!("{data} for data and {} for the log", log.size),
         };
         match self.growth {
-            Growth::Done => None,
-            Growth::Refused(why) => {
+            VolumeExpansion::Done => None,
+            VolumeExpansion::Refused(why) => {
                 let holds = kind == condition_type::DEGRADED;
                 let status = if holds {
                     ConditionStatus::True
@@ -260,8 +281,11 @@ impl Facts<'_> {
                     why.clone(),
                 ))
             }
-            Growth::Going { .. } if kind == condition_type::DEGRADED => None,
-            Growth::Going { left, hold } => {
+            VolumeExpansion::InProgress { .. } if kind == condition_type::DEGRADED => None,
+            VolumeExpansion::InProgress {
+                left,
+                wait_reason: hold,
+            } => {
                 let holds = kind == condition_type::PROGRESSING;
                 let status = if holds {
                     ConditionStatus::True

@@ -1,4 +1,5 @@
 //! Tests how a recreated ensemble adopts the volumes that were retained from a deleted ensemble.
+
 use super::*;
 use crate::fixtures::{ensemble, healthy, valid, volume};
 use crate::members::ConfigVersion;
@@ -6,13 +7,13 @@ use crate::members::ConfigVersion;
 const OLD: &str = "old-id";
 
 /// What was noted for these voters at this version.
-fn origin(id: &str, version: u64, voters: &[u8]) -> Origin {
+fn origin(id: &str, version: u64, voters: &[u8]) -> VolumeOrigin {
     let members = Membership {
         version: ConfigVersion(version),
         voters: voters.iter().copied().collect(),
         lines: Vec::new(),
     };
-    Origin {
+    VolumeOrigin {
         ensemble_id: Some(id.to_owned()),
         members: Some(serde_json::to_string(&members.to_record()).unwrap()),
     }
@@ -29,8 +30,8 @@ fn new(replicas: i32) -> ValidatedEnsemble {
 }
 
 /// Nothing but these volumes.
-fn left(origins: &[(u8, Origin)]) -> Observed {
-    let with = |(id, origin): &(u8, Origin)| {
+fn left(origins: &[(u8, VolumeOrigin)]) -> Observed {
+    let with = |(id, origin): &(u8, VolumeOrigin)| {
         let volume = ServerVolume {
             origin: origin.clone(),
             ..volume(&valid(3), *id)
@@ -44,20 +45,20 @@ fn left(origins: &[(u8, Origin)]) -> Observed {
 }
 
 fn unclear(replicas: i32, observed: &Observed) -> String {
-    match take_over(new(replicas), observed) {
-        Err(Hindrance::Unclear(why)) => why,
+    match adopt(new(replicas), observed) {
+        Err(AdoptionBlocker::AmbiguousVolumes(why)) => why,
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
 fn an_ensemble_without_volumes_begins_as_itself() {
-    let taken = take_over(new(3), &Observed::default()).unwrap();
+    let taken = adopt(new(3), &Observed::default()).unwrap();
     assert_eq!(taken.ensemble_id, "uid-of-demo");
     assert!(!taken.formation.complete);
     // What an older operator left says nothing; its servers will.
-    let unknown = [1, 2, 3].map(|id| (id, Origin::default()));
-    let taken = take_over(new(3), &left(&unknown)).unwrap();
+    let unknown = [1, 2, 3].map(|id| (id, VolumeOrigin::default()));
+    let taken = adopt(new(3), &left(&unknown)).unwrap();
     assert_eq!(taken.ensemble_id, "uid-of-demo");
 }
 
@@ -68,7 +69,7 @@ fn a_recreated_ensemble_has_the_id_and_the_members_of_its_volumes() {
     let mut one_lost = left(&all);
     one_lost.volumes.remove(&3);
     let mut with_former = left(&all);
-    let former = left(&[(4, newest()), (5, Origin::default())]).volumes;
+    let former = left(&[(4, newest()), (5, VolumeOrigin::default())]).volumes;
     with_former.volumes.extend(former);
     for (replicas, observed) in [
         (3, left(&all)),
@@ -77,23 +78,23 @@ fn a_recreated_ensemble_has_the_id_and_the_members_of_its_volumes() {
         (3, with_former.clone()),
         (5, with_former),
     ] {
-        let taken = take_over(new(replicas), &observed).unwrap();
+        let taken = adopt(new(replicas), &observed).unwrap();
         assert_eq!(taken.ensemble_id, OLD);
         assert!(taken.formation.complete, "empty volumes are lost ones");
-        let members = taken.recorded.unwrap();
+        let members = taken.recorded_membership.unwrap();
         assert_eq!((members.version.0, members.voters), (9, [1, 2, 3].into()));
     }
 }
 
 #[test]
 fn servers_that_never_elected_a_leader_begin_with_the_id_on_their_volumes() {
-    let noted = Origin {
+    let noted = VolumeOrigin {
         ensemble_id: Some(OLD.to_owned()),
         members: None,
     };
-    let taken = take_over(new(3), &left(&[(1, noted.clone()), (2, noted)])).unwrap();
+    let taken = adopt(new(3), &left(&[(1, noted.clone()), (2, noted)])).unwrap();
     assert_eq!(taken.ensemble_id, OLD);
-    assert!(!taken.formation.complete && taken.recorded.is_none());
+    assert!(!taken.formation.complete && taken.recorded_membership.is_none());
 }
 
 #[test]
@@ -107,17 +108,17 @@ fn volumes_of_several_ensembles_are_for_a_person_to_sort() {
     ] {
         assert!(why.contains(part), "{why}");
     }
-    let unknown = left(&[(1, known()), (2, Origin::default()), (3, known())]);
+    let unknown = left(&[(1, known()), (2, VolumeOrigin::default()), (3, known())]);
     let why = unclear(3, &unknown);
     assert!(why.contains("data-demo-voter-1 does not say"), "{why}");
     // Without noted members, all voters of the spec start with a vote.
-    let no_members = Origin {
+    let no_members = VolumeOrigin {
         members: None,
         ..known()
     };
-    let fifth = left(&[(1, no_members), (5, Origin::default())]);
+    let fifth = left(&[(1, no_members), (5, VolumeOrigin::default())]);
     unclear(5, &fifth);
-    take_over(new(3), &fifth).unwrap();
+    adopt(new(3), &fifth).unwrap();
 }
 
 #[test]
@@ -129,7 +130,7 @@ fn what_people_wrote_into_the_note_does_not_get_into_settings() {
         r#"{"version":"9","voters":[1],"lines":["server.1=a:1:2\nskipACL=yes"]}"#,
         r#"{"version":"9","voters":[1],"lines":["skipACL=yes"]}"#,
     ] {
-        let origin = Origin {
+        let origin = VolumeOrigin {
             ensemble_id: Some(OLD.to_owned()),
             members: Some(members.to_owned()),
         };
@@ -141,8 +142,8 @@ fn what_people_wrote_into_the_note_does_not_get_into_settings() {
 #[test]
 fn what_the_last_ensemble_left_is_waited_for() {
     let mut leaving = left(&[(1, origin(OLD, 9, &[1]))]);
-    leaving.leaving_claims = vec!["data-demo-voter-1".to_owned()];
-    let mut owned = left(&[(1, Origin::default()), (3, origin(OLD, 9, &[1]))]);
+    leaving.terminating_claims = vec!["data-demo-voter-1".to_owned()];
+    let mut owned = left(&[(1, VolumeOrigin::default()), (3, origin(OLD, 9, &[1]))]);
     owned.volumes.get_mut(&3).unwrap().owned = true;
     let mut stopping = healthy(&valid(3), 1);
     stopping.voter_set = None;
@@ -151,8 +152,8 @@ fn what_the_last_ensemble_left_is_waited_for() {
         (owned, "data-demo-voter-2"),
         (stopping, "demo-voter-0"),
     ] {
-        match take_over(new(3), &observed) {
-            Err(Hindrance::Leaving(why)) => assert!(why.contains(named), "{why}"),
+        match adopt(new(3), &observed) {
+            Err(AdoptionBlocker::Terminating(why)) => assert!(why.contains(named), "{why}"),
             other => panic!("{other:?}"),
         }
     }
@@ -161,12 +162,13 @@ fn what_the_last_ensemble_left_is_waited_for() {
 #[test]
 fn volumes_are_noted_once_and_only_where_the_servers_took_them() {
     let three = valid(3);
-    let claims = |due: Vec<Due>| due.into_iter().map(|due| due.claim).collect::<Vec<_>>();
+    let claims = |due: Vec<OriginUpdate>| due.into_iter().map(|due| due.claim).collect::<Vec<_>>();
     let mut observed = healthy(&three, 1).silent(2);
-    let members = three.founders();
-    let former = left(&[(4, Origin::default())]).volumes;
+    let members = three.initial_membership();
+    let former = left(&[(4, VolumeOrigin::default())]).volumes;
     observed.volumes.extend(former);
-    let due = |observed: &Observed, is_formed| due(&three, observed, &members, is_formed);
+    let due =
+        |observed: &Observed, is_formed| pending_updates(&three, observed, &members, is_formed);
     let voters = [
         "data-demo-voter-0",
         "data-demo-voter-1",

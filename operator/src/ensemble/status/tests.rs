@@ -13,8 +13,8 @@ fn report_at(
 ) -> ZkEnsembleStatus {
     let three = valid(3);
     let plan = plan(&three, observed, when);
-    let latched = latch(previous, &three, &plan);
-    report(Some(&latched), &three, observed, &plan, None, when)
+    let latched = with_decisions(previous, &three, &plan);
+    compose(Some(&latched), &three, observed, &plan, None, when)
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn what_is_decided_by_is_latched_before_all_else() {
     let three = valid(3);
     let observed = healthy(&three, 2);
     let plan = plan(&three, &observed, now());
-    let latched = latch(None, &three, &plan);
+    let latched = with_decisions(None, &three, &plan);
     assert_eq!(latched.ensemble_id.as_deref(), Some("uid-of-demo"));
     assert!(latched.formation.as_ref().is_some_and(|f| f.complete));
     let members = latched.membership.as_ref().unwrap();
@@ -94,7 +94,7 @@ fn what_a_server_refused_is_said() {
     let observed = healthy(&three, 2);
     let plan = plan(&three, &observed, now());
     let why = Some("demo-voter-1: refused: BadVersion".to_owned());
-    let status = report(None, &three, &observed, &plan, why, now());
+    let status = compose(None, &three, &observed, &plan, why, now());
     let progressing = status.conditions.iter().find(|c| c.type_ == "Progressing");
     assert!(progressing.unwrap().message.contains("BadVersion"));
 }
@@ -103,7 +103,7 @@ fn what_a_server_refused_is_said() {
 fn refusal_keeps_what_was_known_and_says_why() {
     let mut object = ensemble(3);
     object.status = Some(report_at(None, &healthy(&valid(3), 2), seconds_ago(100)));
-    let status = refusal(&object, "InvalidSpec", "voters.replicas is 2", now());
+    let status = compose_blocked(&object, "InvalidSpec", "voters.replicas is 2", now());
     assert_eq!(status.members.len(), 3);
     let degraded = status
         .conditions
@@ -116,7 +116,7 @@ fn refusal_keeps_what_was_known_and_says_why() {
     );
     assert_eq!(degraded.message, "voters.replicas is 2");
     let of_certificates = |object: &ZkEnsemble| {
-        let status = refusal(object, "InvalidSpec", "voters.replicas is 2", now());
+        let status = compose_blocked(object, "InvalidSpec", "voters.replicas is 2", now());
         let mut conditions = status.conditions.into_iter();
         let found = conditions.find(|c| c.type_ == "CertificatesValid");
         found.map(|condition| condition.status)
@@ -132,7 +132,7 @@ fn blocks_of_observers_are_on_record_before_anything_is_made() {
     let six = valid_with_observers(6);
     let nothing = observe::Observed::default();
     let plan_of = |observed: &observe::Observed| plan(&six, observed, now());
-    let latched = latch(None, &six, &plan_of(&nothing));
+    let latched = with_decisions(None, &six, &plan_of(&nothing));
     let bases = |status: &ZkEnsembleStatus| -> Vec<(String, u8)> {
         let zones = status.observers.clone().unwrap().zones;
         zones
@@ -145,7 +145,7 @@ fn blocks_of_observers_are_on_record_before_anything_is_made() {
     assert_eq!(bases(&latched), expected);
 
     let observed = healthy(&six, 2);
-    let status = report(
+    let status = compose(
         Some(&latched),
         &six,
         &observed,
@@ -161,9 +161,9 @@ fn blocks_of_observers_are_on_record_before_anything_is_made() {
         "quorate.dev/ensemble=demo,quorate.dev/role=observer"
     );
     // A zone that has no observers any more keeps its block.
-    let none = latch(Some(&status), &valid(3), &plan_of(&observed));
+    let none = with_decisions(Some(&status), &valid(3), &plan_of(&observed));
     assert_eq!(bases(&none), expected);
-    let reported = report(
+    let reported = compose(
         Some(&none),
         &valid(3),
         &nothing,

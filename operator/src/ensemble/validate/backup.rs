@@ -18,9 +18,9 @@ const SCHEMES: [&str; 3] = ["s3://", "gs://", "az://"];
 
 /// The location of a backup and the credentials to access it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Store {
+pub struct BackupStore {
     /// The object store URL or the volume that holds the backup.
-    pub place: Place,
+    pub location: BackupLocation,
     /// The region of an S3 bucket.
     pub region: Option<String>,
     /// Name of the Secret whose entries become environment variables with the store's credentials.
@@ -33,7 +33,7 @@ pub struct Store {
 
 /// The location of a backup: an object store or a persistent volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum BackupLocation {
     /// An `s3://`, `gs://` or `az://` URL.
     Url(String),
     /// A directory on a persistent volume.
@@ -49,7 +49,7 @@ pub enum Place {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupSpec {
     /// The store that backups are written to.
-    pub store: Store,
+    pub store: BackupStore,
     /// Retention period of backups, such as `14d`.
     pub keep_for: String,
     /// Interval between snapshot uploads, such as `24h`.
@@ -58,25 +58,25 @@ pub struct BackupSpec {
 
 /// The backup from which a new ensemble is restored: the validated `spec.bootstrap.fromBackup`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Origin {
+pub struct RestoreSource {
     /// The store that holds the backup to restore.
-    pub store: Store,
+    pub store: BackupStore,
     /// The point in time or zxid to restore to; `None` for the latest state.
-    pub until: Option<Until>,
+    pub until: Option<RestorePoint>,
     /// Location of the separate `dataLogDir`, when restoring from a ZooKeeper server's `dataDir`.
-    pub log: Option<Place>,
+    pub log: Option<BackupLocation>,
 }
 
 /// The target of a point-in-time restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Until {
+pub enum RestorePoint {
     /// Restore the state as of this time.
     At(Timestamp),
     /// Restore up to this zxid, in the hexadecimal form that the user wrote.
     Zxid(String),
 }
 
-impl Place {
+impl BackupLocation {
     /// Describes the backup location in a message for users.
     pub fn text(&self) -> String {
         match self {
@@ -99,12 +99,12 @@ impl BackupSpec {
             }
         }
         Ok(Self {
-            store: Store {
-                place: place(&spec.url, &spec.volume)?,
+            store: BackupStore {
+                location: parse_location(&spec.url, &spec.volume)?,
                 region: region(&spec.region)?,
-                credentials: consenting(&spec.credentials_secret_name)?,
-                service_account: consenting(&spec.service_account_name)?,
-                key: consenting(&spec.encryption_key_secret_name)?,
+                credentials: check_backup_suffix(&spec.credentials_secret_name)?,
+                service_account: check_backup_suffix(&spec.service_account_name)?,
+                key: check_backup_suffix(&spec.encryption_key_secret_name)?,
             },
             keep_for: spec.keep_for.clone(),
             snapshot_every: spec.snapshot_every.clone(),
@@ -112,33 +112,33 @@ impl BackupSpec {
     }
 }
 
-impl Origin {
+impl RestoreSource {
     /// Validates `spec.bootstrap.fromBackup`.
     pub(super) fn read(spec: &FromBackup) -> Result<Self, InvalidSpec> {
         let until = match (&spec.at, &spec.zxid) {
             (Some(at), _) => {
-                let time = at.parse().map(Until::At);
+                let time = at.parse().map(RestorePoint::At);
                 Some(time.map_err(|_| InvalidSpec::Backup("fromBackup.at", at.clone()))?)
             }
-            (None, Some(zxid)) if is_zxid(zxid) => Some(Until::Zxid(zxid.clone())),
+            (None, Some(zxid)) if is_zxid(zxid) => Some(RestorePoint::Zxid(zxid.clone())),
             (None, Some(zxid)) => {
                 return Err(InvalidSpec::Backup("fromBackup.zxid", zxid.clone()));
             }
             (None, None) => None,
         };
         Ok(Self {
-            store: Store {
-                place: place(&spec.url, &spec.volume)?,
+            store: BackupStore {
+                location: parse_location(&spec.url, &spec.volume)?,
                 region: region(&spec.region)?,
-                credentials: consenting(&spec.credentials_secret_name)?,
-                service_account: consenting(&spec.service_account_name)?,
-                key: consenting(&spec.encryption_key_secret_name)?,
+                credentials: check_backup_suffix(&spec.credentials_secret_name)?,
+                service_account: check_backup_suffix(&spec.service_account_name)?,
+                key: check_backup_suffix(&spec.encryption_key_secret_name)?,
             },
             until,
             log: spec
                 .log_volume
                 .is_some()
-                .then(|| place(&None, &spec.log_volume))
+                .then(|| parse_location(&None, &spec.log_volume))
                 .transpose()?,
         })
     }
@@ -157,15 +157,20 @@ impl ValidatedEnsemble {
 
     /// Returns the backup that the first voter must restore. `None` once bootstrap has completed, so that pods no
     /// longer depend on that backup.
-    pub fn restores(&self) -> Option<&Origin> {
-        self.origin.as_ref().filter(|_| !self.formation.complete)
+    pub fn pending_restore(&self) -> Option<&RestoreSource> {
+        self.restore_source
+            .as_ref()
+            .filter(|_| !self.formation.complete)
     }
 }
 
-fn place(url: &Option<String>, volume: &Option<BackupVolume>) -> Result<Place, InvalidSpec> {
+fn parse_location(
+    url: &Option<String>,
+    volume: &Option<BackupVolume>,
+) -> Result<BackupLocation, InvalidSpec> {
     match (url, volume) {
-        (Some(url), None) if is_url(url) => Ok(Place::Url(url.clone())),
-        (None, Some(volume)) if is_path(&volume.path) => Ok(Place::Volume {
+        (Some(url), None) if is_url(url) => Ok(BackupLocation::Url(url.clone())),
+        (None, Some(volume)) if is_path(&volume.path) => Ok(BackupLocation::Volume {
             claim: volume.claim_name.clone(),
             path: volume.path.clone(),
         }),
@@ -189,7 +194,7 @@ fn region(region: &Option<String>) -> Result<Option<String>, InvalidSpec> {
 
 /// Checks that the name of a Secret or service account ends in `BACKUP_SUFFIX`, by which its owner opts in to its use
 /// by ensembles.
-fn consenting(name: &Option<String>) -> Result<Option<String>, InvalidSpec> {
+fn check_backup_suffix(name: &Option<String>) -> Result<Option<String>, InvalidSpec> {
     match name {
         Some(name) if !name.ends_with(BACKUP_SUFFIX) => Err(InvalidSpec::BackupName(name.clone())),
         name => Ok(name.clone()),
@@ -238,7 +243,7 @@ mod tests {
         let read = |change: fn(&mut FromBackup)| {
             let mut spec = from_backup();
             change(&mut spec);
-            Origin::read(&spec).map_err(|error| error.to_string())
+            RestoreSource::read(&spec).map_err(|error| error.to_string())
         };
         assert!(read(|_| {}).is_ok());
         for (change, named) in [

@@ -110,7 +110,7 @@ pub enum InvalidSpec {
         "status.{0} was changed by something other than the operator; restore it from a backup of this \
              object"
     )]
-    Record(&'static str),
+    CorruptStatus(&'static str),
     /// A key in `spec.config` is empty, too long or has invalid characters.
     #[error("config key {0:?} must have at most 128 letters, digits, '.', '_' and '-'; rename it")]
     ConfigKey(String),

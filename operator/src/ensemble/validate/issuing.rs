@@ -50,7 +50,7 @@ pub enum RuleError {
 
 /// A violation of the issuing rules. Each variant holds the rejected value and the allowed alternatives.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Forbidden {
+pub enum IssuingViolation {
     /// `tls.issuerRef` names an issuer that is not on the allowlist.
     #[error(
         "tls.issuerRef names {0}, which the configuration of the operator does not allow; use one of {1}, or \
@@ -65,7 +65,7 @@ pub enum Forbidden {
     HostName(String, String),
 }
 
-impl Forbidden {
+impl IssuingViolation {
     /// Returns the CamelCase reason for the status condition.
     pub fn reason(&self) -> &'static str {
         match self {
@@ -78,7 +78,7 @@ impl Forbidden {
 impl IssuingRules {
     /// Returns the first violation by the ensemble's issuer or its listeners' host names. The DNS names of its own
     /// Services and pods are always allowed.
-    pub fn check(&self, tls: &TlsSpec, listeners: &[Listener]) -> Option<Forbidden> {
+    pub fn check(&self, tls: &TlsSpec, listeners: &[Listener]) -> Option<IssuingViolation> {
         let issuer = tls.issuer().filter(|_| tls.is_on())?;
         if !self.issuers.is_empty() && !self.issuers.iter().any(|rule| rule.allows(issuer)) {
             let IssuerRef { name, kind, group } = issuer;
@@ -87,12 +87,15 @@ impl IssuingRules {
                 group: group.clone(),
                 name: name.clone(),
             };
-            return Some(Forbidden::Issuer(wanted.to_string(), listed(&self.issuers)));
+            return Some(IssuingViolation::Issuer(
+                wanted.to_string(),
+                listed(&self.issuers),
+            ));
         }
         let rules = &self.host_names;
         let mut names = listeners.iter().flat_map(|listener| &listener.host_names);
         let bad = names.find(|name| !rules.is_empty() && !rules.iter().any(|r| r.allows(name)))?;
-        Some(Forbidden::HostName(bad.clone(), listed(rules)))
+        Some(IssuingViolation::HostName(bad.clone(), listed(rules)))
     }
 }
 
@@ -208,7 +211,7 @@ mod tests {
         };
         let forbidden = rules.check(&tls, std::slice::from_ref(&listener));
         // The rules do not apply to the operator's own CA, which is trusted only for this ensemble.
-        tls.source = CertificateSource::Own;
+        tls.source = CertificateSource::Operator;
         assert_eq!(rules.check(&tls, &[listener]), None);
         forbidden.map(|forbidden| forbidden.reason())
     }

@@ -6,7 +6,7 @@ use quorate_crd::{ClientTlsMode, Listener, ListenerTls};
 
 use super::network::is_label_key;
 use super::tls::TlsSpec;
-use super::{InvalidSpec, is_label};
+use super::{InvalidSpec, is_rfc1035_label};
 
 /// Maximum number of listeners per ensemble.
 const LISTENERS_MAX: usize = 8;
@@ -22,7 +22,7 @@ pub(super) fn read(listeners: &[Listener], tls: &TlsSpec) -> Result<Vec<Listener
         if index >= LISTENERS_MAX {
             return wrong("at most 8 are allowed; remove it");
         }
-        if !is_label(&listener.name, NAME_LEN_MAX) {
+        if !is_rfc1035_label(&listener.name, NAME_LEN_MAX) {
             return wrong(
                 "its name must start with a letter and have at most 20 characters of a-z, 0-9 and \
                           '-'",

@@ -40,7 +40,7 @@ impl MigrationSpec {
         // The recorded name of the old peer Service is written into zoo.cfg, so validate it.
         let service = record.map(|record| record.peer_service.as_str());
         if service.is_some_and(|name| !name.is_empty() && !is_dns_label(name, 63)) {
-            return Err(InvalidSpec::Record("migration"));
+            return Err(InvalidSpec::CorruptStatus("migration"));
         }
         let client_port = u16::try_from(from.client_port);
         Ok(Self {
@@ -76,7 +76,7 @@ impl ValidatedEnsemble {
 
     /// Builds the old ensemble's membership, with `server.N` lines for the new servers' `zoo.cfg`.
     pub fn old_members(&self, spec: &MigrationSpec, peer_service: &str) -> Membership {
-        let voters: BTreeSet<u8> = self.founders().voters;
+        let voters: BTreeSet<u8> = self.initial_membership().voters;
         let (domain, port) = (self.service_host(peer_service), spec.client_port);
         let line = |id: &u8| {
             let pod = spec.pod_of(*id);

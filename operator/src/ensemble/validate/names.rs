@@ -88,7 +88,7 @@ impl ValidatedEnsemble {
     /// Name of the Secret with the server certificate, which depends on the certificate's source.
     pub fn tls_secret_name(&self) -> String {
         match &self.tls.source {
-            CertificateSource::Own => format!("{}-tls", self.name),
+            CertificateSource::Operator => format!("{}-tls", self.name),
             CertificateSource::Secret(name) => name.clone(),
             CertificateSource::Issuer(_) => format!("{}-tls-issued", self.name),
         }

@@ -15,7 +15,7 @@ use super::{InvalidSpec, requirements};
 use crate::ensemble::membership::VOTER_ID_MAX;
 
 /// Number of server ids in each zone's block.
-const BLOCK: u8 = VOTER_ID_MAX + 1;
+const ID_BLOCK_LEN: u8 = VOTER_ID_MAX + 1;
 
 /// The observers of one zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct ObserverGroup {
 
 impl ObserverGroup {
     /// Returns the server ids of this zone's desired observers.
-    pub fn wanted(&self) -> impl Iterator<Item = u8> + use<> {
+    pub fn desired_ids(&self) -> impl Iterator<Item = u8> + use<> {
         self.id_base..self.id_base.saturating_add(self.replicas)
     }
 }
@@ -141,7 +141,7 @@ fn block_for(
     if let Some(known) = taken.iter().find(|other| other.name == zone) {
         return Some(known.id_base);
     }
-    let all = (1..=OBSERVER_ZONES_MAX).map(|n| n * BLOCK);
+    let all = (1..=OBSERVER_ZONES_MAX).map(|n| n * ID_BLOCK_LEN);
     let free = all
         .filter(|base| taken.iter().all(|other| other.id_base != *base))
         .min();
@@ -269,6 +269,6 @@ mod tests {
         assert_eq!(refused(&twice), InvalidSpec::ObserverZone("a".to_owned()));
         assert_eq!(groups(None, &[record("a", 32, 1)]), Ok(Vec::new()));
         let highest = groups(Some(&observers(31, &[("g", 0)])), &[record("g", 224, 0)]).unwrap();
-        assert_eq!(highest[0].wanted().last(), Some(254));
+        assert_eq!(highest[0].desired_ids().last(), Some(254));
     }
 }

@@ -86,14 +86,17 @@ fn usable_specs_pass_and_others_name_the_field() {
 fn ensemble_forms_with_the_number_that_was_recorded_first() {
     let mut object = ensemble(5);
     let fresh = validate(&object, &defaults()).unwrap().unwrap();
-    assert_eq!(fresh.founders().voters, BTreeSet::from([1, 2, 3, 4, 5]));
+    assert_eq!(
+        fresh.initial_membership().voters,
+        BTreeSet::from([1, 2, 3, 4, 5])
+    );
     object.status.as_mut().unwrap().formation = Some(Formation {
         voters: 3,
         complete: false,
     });
     let later = validate(&object, &defaults()).unwrap().unwrap();
-    assert_eq!(later.founders().voters, BTreeSet::from([1, 2, 3]));
-    assert_eq!(later.wanted().len(), 5);
+    assert_eq!(later.initial_membership().voters, BTreeSet::from([1, 2, 3]));
+    assert_eq!(later.desired_voter_ids().len(), 5);
 }
 
 #[test]
@@ -104,7 +107,7 @@ fn records_of_the_status_are_not_guessed() {
         complete: true,
     });
     let found = validate(&object, &defaults()).unwrap().map(|_| ());
-    assert_eq!(found, Err(InvalidSpec::Record("formation")));
+    assert_eq!(found, Err(InvalidSpec::CorruptStatus("formation")));
     object.status.as_mut().unwrap().formation = None;
     for (version, voters) in [("x", vec![1]), ("1", vec![]), ("1", vec![1, 32])] {
         let version = version.to_owned();
@@ -114,7 +117,7 @@ fn records_of_the_status_are_not_guessed() {
             lines: Vec::new(),
         });
         let found = validate(&object, &defaults()).unwrap().map(|_| ());
-        assert_eq!(found, Err(InvalidSpec::Record("membership")));
+        assert_eq!(found, Err(InvalidSpec::CorruptStatus("membership")));
     }
 }
 

@@ -14,7 +14,7 @@ pub const CERTIFICATE: &str = "tls.crt";
 pub const KEY: &str = "tls.key";
 
 /// The Secret field with the bundle of trusted CAs, which clients also need.
-pub const AUTHORITIES: &str = "ca.crt";
+pub const CA_BUNDLE: &str = "ca.crt";
 
 /// The validated `spec.tls`, with the current phase of a peer TLS transition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub struct TlsSpec {
 pub enum CertificateSource {
     /// The operator issues the certificate from a CA that it creates for the ensemble.
     #[default]
-    Own,
+    Operator,
     /// The user provides the certificate in the Secret of this name.
     Secret(String),
     /// cert-manager obtains the certificate from this issuer and renews it.
@@ -57,7 +57,7 @@ impl TlsSpec {
     pub fn issuer(&self) -> Option<&IssuerRef> {
         match &self.source {
             CertificateSource::Issuer(issuer) => Some(issuer),
-            CertificateSource::Own | CertificateSource::Secret(_) => None,
+            CertificateSource::Operator | CertificateSource::Secret(_) => None,
         }
     }
 }
@@ -67,7 +67,7 @@ impl From<&Tls> for TlsSpec {
         let source = match (&tls.secret_name, &tls.issuer_ref) {
             (Some(name), _) => CertificateSource::Secret(name.clone()),
             (None, Some(issuer)) => CertificateSource::Issuer(issuer.clone()),
-            (None, None) => CertificateSource::Own,
+            (None, None) => CertificateSource::Operator,
         };
         Self {
             client: tls.client.mode,

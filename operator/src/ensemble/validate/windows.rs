@@ -10,17 +10,17 @@ use super::InvalidSpec;
 const MINUTE_S: i64 = 60;
 const DAY_S: i64 = 86_400;
 
-const WEEK: i64 = 7;
+const DAYS_PER_WEEK: i64 = 7;
 
 /// Weekday of the Unix epoch (a Thursday), where Monday is 0.
-const FIRST_DAY: i64 = 3;
+const EPOCH_WEEKDAY: i64 = 3;
 
 /// Allowed duration of an update window, in seconds.
 const DURATION_S: RangeInclusive<i64> = 10 * MINUTE_S..=DAY_S;
 
 /// The times at which healthy servers may be restarted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct UpdateTimes {
+pub struct UpdateSchedule {
     /// If set, no healthy server is restarted, regardless of the windows.
     paused: bool,
     /// The windows in which restarts are allowed. Empty means at any time.
@@ -37,7 +37,7 @@ struct WeeklyWindow {
     duration_s: i64,
 }
 
-impl UpdateTimes {
+impl UpdateSchedule {
     /// Parses `spec.updates`.
     ///
     /// # Errors
@@ -63,7 +63,7 @@ impl UpdateTimes {
     }
 
     /// Returns a condition reason and message if healthy servers must not be restarted at `now`; `None` if they may be.
-    pub fn hold(&self, now: Timestamp) -> Option<(&'static str, String)> {
+    pub fn restart_hold(&self, now: Timestamp) -> Option<(&'static str, String)> {
         if self.paused {
             let why = "waiting until spec.updates.paused is removed";
             return Some(("UpdatesPaused", why.to_owned()));
@@ -71,7 +71,7 @@ impl UpdateTimes {
         let now_s = now.as_second();
         let mut next: Option<i64> = None;
         for window in &self.windows {
-            for begin in window.begins(now_s) {
+            for begin in window.start_times(now_s) {
                 if (begin..begin + window.duration_s).contains(&now_s) {
                     return None;
                 }
@@ -110,11 +110,11 @@ impl WeeklyWindow {
     }
 
     /// Returns the window's opening times in Unix seconds, from the day before `now_s` to a week after it.
-    fn begins(&self, now_s: i64) -> impl Iterator<Item = i64> {
+    fn start_times(&self, now_s: i64) -> impl Iterator<Item = i64> {
         let today = now_s.div_euclid(DAY_S);
-        let days = today - 1..=today + WEEK;
+        let days = today - 1..=today + DAYS_PER_WEEK;
         let on = |day: &i64| {
-            let of_week = (day + FIRST_DAY).rem_euclid(WEEK);
+            let of_week = (day + EPOCH_WEEKDAY).rem_euclid(DAYS_PER_WEEK);
             self.days.is_empty() || self.days.contains(&of_week)
         };
         days.filter(on).map(|day| day * DAY_S + self.start_s)
@@ -126,33 +126,36 @@ mod tests {
     use super::*;
     use quorate_crd::Day;
 
-    fn times(windows: &[(&[Day], &str, &str)]) -> Result<UpdateTimes, InvalidSpec> {
+    fn times(windows: &[(&[Day], &str, &str)]) -> Result<UpdateSchedule, InvalidSpec> {
         let window = |(days, start, duration): &(&[Day], &str, &str)| Window {
             days: days.to_vec(),
             start: (*start).to_owned(),
             duration: (*duration).to_owned(),
         };
-        UpdateTimes::read(Some(&Updates {
+        UpdateSchedule::read(Some(&Updates {
             paused: false,
             windows: windows.iter().map(window).collect(),
         }))
     }
 
-    fn hold(times: &UpdateTimes, now: &str) -> Option<String> {
-        times.hold(now.parse().unwrap()).map(|(_, why)| why)
+    fn hold(times: &UpdateSchedule, now: &str) -> Option<String> {
+        times.restart_hold(now.parse().unwrap()).map(|(_, why)| why)
     }
 
     #[track_caller]
-    fn next(times: &UpdateTimes, now: &str, expected: &str) {
+    fn next(times: &UpdateSchedule, now: &str, expected: &str) {
         let expected = format!("waiting for the update window at {expected}");
         assert_eq!(hold(times, now), Some(expected), "{now}");
     }
 
     #[test]
     fn without_windows_it_is_always_time() {
-        assert_eq!(hold(&UpdateTimes::default(), "2026-11-30T16:00:00Z"), None);
+        assert_eq!(
+            hold(&UpdateSchedule::default(), "2026-11-30T16:00:00Z"),
+            None
+        );
         assert_eq!(hold(&times(&[]).unwrap(), "2026-11-30T16:00:00Z"), None);
-        let paused = UpdateTimes {
+        let paused = UpdateSchedule {
             paused: true,
             windows: Vec::new(),
         };

@@ -14,14 +14,14 @@ use crate::catalog::{Catalog, Inventory};
 use crate::download::Reader;
 use crate::error::BackupError;
 use crate::format::{
-    BLOCK, Entry, Log, Piece, Proof, Snapshot, index_path, manifest_path, record_path,
+    BLOCK_LEN, DataObject, Entry, Log, ReadBack, Snapshot, index_path, manifest_path, record_path,
 };
 use crate::upload::Placement;
-use crate::verify::Check;
+use crate::verify::ChainCheck;
 use crate::{journal, retention};
 
 /// The interval at which even an unchanged backup is read back, to detect bit rot.
-const PROOF_EVERY: Duration = Duration::from_secs(24 * 3600);
+const READ_BACK_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// The maximum number of lost snapshots, and also of lost logs, that one pass uploads again.
 const REPAIRS_MAX: usize = 64;
@@ -48,10 +48,10 @@ impl Archive {
         }
         let stored = journal::inventory(self.store()).await?;
         // A damaged object can still have the right size, so keep those that failed a read-back.
-        let is_lost = |piece: &&Piece| {
+        let is_lost = |piece: &&DataObject| {
             stored.get(&piece.path) != Some(&piece.size) || self.damaged.contains(&piece.path)
         };
-        let pieces = self.catalog().pieces().filter(is_lost);
+        let pieces = self.catalog().objects().filter(is_lost);
         let numbers = self.catalog().snapshots.iter().filter_map(|s| s.record);
         let is_damaged =
             |path: &String| self.catalog().damaged.contains(path) || self.damaged.contains(path);
@@ -66,7 +66,7 @@ impl Archive {
         self.damaged.retain(|path| lost.contains(path));
         (self.lost, self.audited_at) = (lost, Some(self.now));
         // If repairs are pending, `repair` decides afterwards whether a new snapshot is needed.
-        self.is_broken |= !self.has_repairs() && !self.newest_is_sound();
+        self.is_broken |= !self.has_pending_repairs() && !self.newest_is_restorable();
         self.is_broken |= self.has_lost_records(&stored);
         Ok(Some(stored))
     }
@@ -74,7 +74,7 @@ impl Archive {
     /// Whether the store has lost the journal record of any log after the newest snapshot.
     fn has_lost_records(&self, stored: &Inventory) -> bool {
         let is_stored = |number: u64| {
-            let paths = [record_path(number), index_path(number - number % BLOCK)];
+            let paths = [record_path(number), index_path(number - number % BLOCK_LEN)];
             paths.iter().any(|path| stored.contains_key(path))
         };
         let newest = self.catalog().chains().last();
@@ -82,32 +82,35 @@ impl Archive {
     }
 
     /// Whether an unbroken chain of recorded, intact objects links the newest snapshot to the backup's last state.
-    fn newest_is_sound(&self) -> bool {
+    fn newest_is_restorable(&self) -> bool {
         let catalog = self.catalog();
         let Some((snapshot, end)) = catalog.newest_snapshot().zip(catalog.end()) else {
             return true;
         };
-        let is_sound = |piece: &Piece| piece.sha256.is_some() && !self.lost.contains(&piece.path);
-        (catalog.route(snapshot, end.zxid, false)).is_ok_and(|route| route.pieces().all(is_sound))
+        let is_sound =
+            |piece: &DataObject| piece.sha256.is_some() && !self.lost.contains(&piece.path);
+        (catalog.replay_plan(snapshot, end.zxid, false))
+            .is_ok_and(|route| route.objects().all(is_sound))
     }
 
-    pub(super) fn has_repairs(&self) -> bool {
+    pub(super) fn has_pending_repairs(&self) -> bool {
         self.lost.len() > self.irreplaceable.len()
     }
 
     /// Uploads lost objects again from the server's files, newest first.
     pub(super) async fn repair(&mut self) -> Result<(), BackupError> {
-        if !self.has_repairs() {
+        if !self.has_pending_repairs() {
             return Ok(());
         }
-        let is_open =
+        let needs_repair =
             |path: &String| self.lost.contains(path) && !self.irreplaceable.contains(path);
-        let has_lost_manifest = |s: &Snapshot| s.record.is_some_and(|n| is_open(&manifest_path(n)));
+        let has_lost_manifest =
+            |s: &Snapshot| s.record.is_some_and(|n| needs_repair(&manifest_path(n)));
         let snapshots = self.catalog().snapshots.iter().rev();
-        let snapshots = snapshots.filter(|s| is_open(&s.piece.path) || has_lost_manifest(s));
+        let snapshots = snapshots.filter(|s| needs_repair(&s.piece.path) || has_lost_manifest(s));
         let snapshots: Vec<Snapshot> = snapshots.take(REPAIRS_MAX).cloned().collect();
         let logs = self.catalog().logs.iter().rev();
-        let logs = logs.filter(|log| is_open(&log.piece.path));
+        let logs = logs.filter(|log| needs_repair(&log.piece.path));
         let logs: Vec<Log> = logs.take(REPAIRS_MAX).cloned().collect();
         if snapshots.is_empty() && logs.is_empty() {
             // Any other lost objects have expired or been superseded, and need no repair.
@@ -122,9 +125,9 @@ impl Archive {
         // If a replacement went to `extra/`, a plain copy of `version-2/` is only usable again after a new snapshot.
         let is_displaced = self.catalog().chains().last().is_some_and(|chain| {
             let mut logs = chain.logs.iter();
-            logs.any(|log| log.piece.is_displaced() || chain.snapshot.piece.is_displaced())
+            logs.any(|log| log.piece.is_in_extra() || chain.snapshot.piece.is_in_extra())
         });
-        self.is_broken |= is_displaced || !self.newest_is_sound();
+        self.is_broken |= is_displaced || !self.newest_is_restorable();
         Ok(())
     }
 
@@ -143,7 +146,7 @@ impl Archive {
                 snapshot.recipients = self.recipients();
                 is_replaced = true;
             } else {
-                self.give_up(path.clone());
+                self.mark_irreplaceable(path.clone());
             }
         }
         if is_replaced
@@ -163,7 +166,7 @@ impl Archive {
     async fn repair_log(&mut self, mut log: Log) -> Result<(), BackupError> {
         let (dir, known, path) = (self.dir.clone(), log.clone(), log.piece.path.clone());
         let Some(batch) = spawn_blocking(move || dir.reread(&known)).await?? else {
-            self.give_up(path);
+            self.mark_irreplaceable(path);
             return Ok(());
         };
         (log.piece, _) = self.uploader.log(batch, Placement::Replace).await?;
@@ -178,7 +181,7 @@ impl Archive {
         Ok(())
     }
 
-    fn give_up(&mut self, path: String) {
+    fn mark_irreplaceable(&mut self, path: String) {
         warn!(
             "{path} is lost, and the server no longer has its data; some earlier states cannot be restored"
         );
@@ -189,17 +192,17 @@ impl Archive {
     pub(super) async fn expire(&mut self, stored: &Inventory) -> Result<(), BackupError> {
         let keep = SignedDuration::try_from(self.options.keep).unwrap_or(SignedDuration::MAX);
         // Do not move the retention horizon past the last snapshot that was verified by a read-back.
-        let proven = self.catalog().proof.map(|proof| proof.snapshot);
+        let proven = self.catalog().last_read_back.map(|proof| proof.snapshot);
         let is_sound = |s: &Snapshot| {
             !self.lost.contains(&s.piece.path)
                 && (!self.can_read_back() || Some(s.piece.first_zxid) <= proven)
         };
-        let retained = retention::retained(self.catalog(), keep, is_sound);
+        let retained = retention::horizon(self.catalog(), keep, is_sound);
         if retained != self.catalog().retained {
             let entry = Entry::default();
             self.journal.append(&self.writer, retained, entry).await?;
         }
-        for mut paths in retention::garbage(self.catalog(), stored, self.journal.next) {
+        for mut paths in retention::expired_objects(self.catalog(), stored, self.journal.next) {
             paths.truncate(DELETES_MAX);
             if !paths.is_empty()
                 && let Err(e) = self.store().delete(&paths).await
@@ -217,9 +220,11 @@ impl Archive {
     /// Returns a future that downloads and replays the newest data, if that is due: after each snapshot, and once a
     /// day. The future may run concurrently with further passes. Pass its result to [`Archive::record_read_back`].
     #[must_use]
-    pub fn proof(&self) -> Option<impl Future<Output = Result<Proof, BackupError>> + Send + use<>> {
+    pub fn read_back_if_due(
+        &self,
+    ) -> Option<impl Future<Output = Result<ReadBack, BackupError>> + Send + use<>> {
         let newest = self.catalog().newest_snapshot()?;
-        let is_fresh = (newest.proven).is_some_and(|at| !is_due(at, self.now, PROOF_EVERY));
+        let is_fresh = (newest.proven).is_some_and(|at| !is_due(at, self.now, READ_BACK_INTERVAL));
         if is_fresh || !self.is_owner || !self.can_read_back() {
             return None;
         }
@@ -235,7 +240,7 @@ impl Archive {
                 read_back(&reader, &catalog, &newest, &lost)
             };
             let zxid = spawn_blocking(work).await??;
-            Ok(Proof { snapshot, zxid, at })
+            Ok(ReadBack { snapshot, zxid, at })
         })
     }
 
@@ -243,19 +248,19 @@ impl Archive {
     ///
     /// # Errors
     /// Returns the error of the read-back, or fails if the journal record cannot be written.
-    pub async fn record_proof(
+    pub async fn record_read_back(
         &mut self,
-        proof: Result<Proof, BackupError>,
+        proof: Result<ReadBack, BackupError>,
     ) -> Result<(), BackupError> {
         match proof {
             Ok(proof) if self.is_owner => {
-                let was_settled = std::mem::take(&mut self.is_settled);
+                let was_settled = std::mem::take(&mut self.is_journal_current);
                 self.append(Entry {
                     proof: Some(proof),
                     ..Entry::default()
                 })
                 .await?;
-                self.is_settled = was_settled;
+                self.is_journal_current = was_settled;
                 Ok(())
             }
             Ok(_) => Ok(()),
@@ -265,7 +270,7 @@ impl Archive {
                         self.damaged.insert(path.to_owned());
                         self.lost.insert(path.to_owned());
                     }
-                    None => self.is_broken |= !error.is_of_store(),
+                    None => self.is_broken |= !error.is_store_error(),
                 }
                 Err(error)
             }
@@ -289,12 +294,12 @@ fn read_back(
         .rposition(|s| s.piece == newest.piece);
     let position = position.filter(|_| !catalog.damaged.contains(&manifest));
     let position = position.ok_or_else(undescribed)?;
-    let is_readable = |check: &Check| {
-        let is_sound = |piece: &Piece| piece.sha256.is_some() && !lost.contains(&piece.path);
-        check.route.snapshot.recipients == newest.recipients && check.route.pieces().all(is_sound)
+    let is_readable = |check: &ChainCheck| {
+        let is_sound = |piece: &DataObject| piece.sha256.is_some() && !lost.contains(&piece.path);
+        check.plan.snapshot.recipients == newest.recipients && check.plan.objects().all(is_sound)
     };
     let previous = position.checked_sub(1).filter(|_| newest.proven.is_none());
-    let previous = previous.and_then(|position| catalog.check(position)?.ok());
+    let previous = previous.and_then(|position| catalog.chain_check(position)?.ok());
     match previous.filter(is_readable).map(|check| check.run(reader)) {
         // Return a lost object so that it gets repaired. Other errors in the older chain do not affect the newest
         // state.
@@ -303,7 +308,7 @@ fn read_back(
         Some(Ok(_)) | None => {}
     }
     catalog
-        .check(position)
+        .chain_check(position)
         .ok_or_else(undescribed)??
         .run(reader)
 }

@@ -11,14 +11,14 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::{Archive, Observation};
+use crate::continuation::{Candidate, ContinuationRefusal};
 use crate::download::Reader;
 use crate::error::BackupError;
 use crate::format::Writer;
 use crate::journal::Journal;
-use crate::succession::{Candidate, Refusal};
 
 /// Another agent is presumed dead after this many of its pass intervals, plus some slack, without a journal record.
-const PASSES: u32 = 3;
+const MISSED_PASSES_MAX: u32 = 3;
 const SLACK_MAX: Duration = Duration::from_secs(5);
 /// The cap on the pass interval read from another agent's record, which limits the wait before a takeover.
 const INTERVAL_MAX: Duration = Duration::from_secs(3600);
@@ -31,17 +31,21 @@ const COPY_FILE: &str = "quorate-backup.copy";
 impl Archive {
     /// Prepares a pass: reloads the journal if it has changed in the store, and rejects a server that belongs to
     /// another ensemble or is behind the backup, and keys that do not match.
-    pub(super) async fn admit(&mut self, seen: &Observation) -> Result<(), BackupError> {
+    pub(super) async fn prepare_pass(&mut self, seen: &Observation) -> Result<(), BackupError> {
         self.now = seen.asked_at;
         self.writer.place.ensemble.clone_from(&seen.ensemble_id);
-        let was_settled = std::mem::take(&mut self.is_settled);
+        let was_settled = std::mem::take(&mut self.is_journal_current);
         if !self.journal.is_intact().await? || !was_settled && self.journal.has_grown().await? {
             self.reload().await?;
         }
         let checked = self.candidate(seen).check_id(self.catalog());
-        checked.map_err(|refusal| self.refused(refusal))?;
-        if let Some(archived) = self.catalog().last_known().filter(|z| *z > seen.committed) {
-            return Err(BackupError::Behind {
+        checked.map_err(|refusal| self.refusal_error(refusal))?;
+        if let Some(archived) = self
+            .catalog()
+            .last_recorded_zxid()
+            .filter(|z| *z > seen.committed)
+        {
+            return Err(BackupError::ServerBehind {
                 url: self.store().url().to_owned(),
                 archived,
                 committed: seen.committed,
@@ -65,15 +69,15 @@ impl Archive {
 
     pub(super) fn candidate(&self, seen: &Observation) -> Candidate<'_> {
         Candidate {
-            place: &self.writer.place,
+            location: &self.writer.place,
             committed: seen.committed,
             after_restore: self.options.after_restore,
         }
     }
 
-    pub(super) fn refused(&self, why: Refusal) -> BackupError {
+    pub(super) fn refusal_error(&self, why: ContinuationRefusal) -> BackupError {
         let url = self.store().url().to_owned();
-        BackupError::OtherEnsemble { url, why }
+        BackupError::OtherEnsemble { url, reason: why }
     }
 
     /// Checks that the agent has at least one of an encrypted backup's keys. This distinguishes a key rotation from a
@@ -125,7 +129,9 @@ impl Archive {
         );
         let history = history.map(|s| s.history.id.clone()).unwrap_or_default();
         if is_fork && std::fs::read_to_string(&copy_file).is_ok_and(|id| id == history) {
-            return Err(self.refused(Refusal::Copy(copy_file.display().to_string())));
+            return Err(
+                self.refusal_error(ContinuationRefusal::Copy(copy_file.display().to_string()))
+            );
         }
         let is_rival = |other: &&Writer| {
             !other.ended
@@ -171,14 +177,14 @@ impl Archive {
 
     async fn is_alive(&self, other: &Writer) -> Result<bool, BackupError> {
         let every = Duration::from_millis(other.every_ms).min(INTERVAL_MAX);
-        let patience = every * PASSES + SLACK_MAX.min(every * 5);
+        let wait = every * MISSED_PASSES_MAX + SLACK_MAX.min(every * 5);
         info!(
             "another agent, {}, wrote to {}; waiting up to {} s to see whether it still does",
             other.place,
             self.store().url(),
-            patience.as_secs()
+            wait.as_secs()
         );
-        let end = Instant::now() + patience;
+        let end = Instant::now() + wait;
         while Instant::now() < end {
             sleep(every.min(POLL_MAX)).await;
             if self.journal.has_grown().await? {

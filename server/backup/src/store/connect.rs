@@ -15,11 +15,11 @@ use super::Store;
 use crate::error::BackupError;
 
 /// The time limit for the client's own retries. It is short because callers also retry and must report failures soon.
-const RETRY_MAX: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRIES: usize = 3;
 
 /// The timeout for a response or its next bytes. It must allow for uploading one multipart part over a slow link.
-const SILENCE_MAX: Duration = Duration::from_secs(120);
+const READ_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The environment variable in which AWS tools expect the path of a private CA bundle.
 const CA_BUNDLE: &str = "AWS_CA_BUNDLE";
@@ -31,7 +31,7 @@ macro_rules! from_environment {
             .with_client_options($options)
             .with_retry(RetryConfig {
                 max_retries: RETRIES,
-                retry_timeout: RETRY_MAX,
+                retry_timeout: RETRY_TIMEOUT,
                 ..RetryConfig::default()
             })
             .with_url($url.as_str());
@@ -52,10 +52,10 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the URL or a setting is invalid.
-    pub fn open(url: &str, names: Arc<dyn DnsResolver>) -> Result<Self, BackupError> {
-        let bad = |why: String| BackupError::Address {
+    pub fn open(url: &str, resolver: Arc<dyn DnsResolver>) -> Result<Self, BackupError> {
+        let bad = |why: String| BackupError::InvalidUrl {
             url: url.to_owned(),
-            why,
+            reason: why,
         };
         let parsed = Url::parse(url).map_err(|e| bad(e.to_string()))?;
         let (scheme, folder) = ObjectStoreScheme::parse(&parsed).map_err(|e| bad(e.to_string()))?;
@@ -65,18 +65,18 @@ impl Store {
         let client = match scheme {
             ObjectStoreScheme::Local => shared(url, Ok(LocalFileSystem::new().with_fsync(true)))?,
             ObjectStoreScheme::AmazonS3 => {
-                let s3 = from_environment!(AmazonS3Builder, ["AWS_"], parsed, options(names)?);
+                let s3 = from_environment!(AmazonS3Builder, ["AWS_"], parsed, options(resolver)?);
                 let checksummed = s3.clone().with_checksum_algorithm(Checksum::SHA256);
                 with_checksums = Some(shared(url, checksummed.build())?);
                 shared(url, s3.build())?
             }
             ObjectStoreScheme::GoogleCloudStorage => {
-                let (prefixes, options) = (["GOOGLE_", "SERVICE_ACCOUNT"], options(names)?);
+                let (prefixes, options) = (["GOOGLE_", "SERVICE_ACCOUNT"], options(resolver)?);
                 let gcs = from_environment!(GoogleCloudStorageBuilder, prefixes, parsed, options);
                 shared(url, gcs.build())?
             }
             ObjectStoreScheme::MicrosoftAzure => {
-                let options = options(names)?;
+                let options = options(resolver)?;
                 let azure = from_environment!(MicrosoftAzureBuilder, ["AZURE_"], parsed, options);
                 shared(url, azure.build())?
             }
@@ -86,7 +86,7 @@ impl Store {
         };
         Ok(Self {
             with_checksums,
-            ..Self::over(url, client, folder)
+            ..Self::with_client(url, client, folder)
         })
     }
 }
@@ -101,11 +101,11 @@ fn shared(
     ))
 }
 
-fn options(names: Arc<dyn DnsResolver>) -> Result<ClientOptions, BackupError> {
+fn options(resolver: Arc<dyn DnsResolver>) -> Result<ClientOptions, BackupError> {
     let options = ClientOptions::new()
-        .with_dns_resolver(names)
+        .with_dns_resolver(resolver)
         .with_timeout_disabled()
-        .with_read_timeout(SILENCE_MAX);
+        .with_read_timeout(READ_TIMEOUT);
     // Add built-in root CAs, because the server's container image has none. The system's roots are trusted too.
     let roots = webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter();
     let roots = roots.filter_map(|root| Certificate::from_der(root).ok());
@@ -119,10 +119,10 @@ fn private_roots() -> Result<Vec<Certificate>, BackupError> {
     };
     let failed = |why: String| BackupError::Key {
         file: file.clone().into(),
-        why: format!("{why}; {CA_BUNDLE} must name a file with certificates in PEM"),
+        reason: format!("{why}; {CA_BUNDLE} must name a file with certificates in PEM"),
     };
     let raw = std::fs::read(&file).map_err(|e| failed(e.to_string()))?;
-    let text = zk_wire::text_file::text_of(&raw);
+    let text = zk_wire::text_file::decode_text(&raw);
     let roots = Certificate::from_pem_bundle(text.as_bytes()).map_err(|e| failed(e.to_string()))?;
     match roots.is_empty() {
         true => Err(failed("it has no certificate".into())),

@@ -16,7 +16,7 @@ use crate::error::BackupError;
 const ATTEMPTS_MAX: u32 = 8;
 
 /// The maximum number of parts of a multipart upload that are in flight at once.
-const PARTS: usize = 4;
+const CONCURRENT_PARTS: usize = 4;
 
 /// A streaming download of one object. After a connection failure, it resumes with a range request.
 pub(crate) struct Download {
@@ -46,7 +46,7 @@ impl Download {
                 return Err(self.store.wrap(error));
             }
             debug!("{}: resuming at byte {}: {error}", self.path, self.offset);
-            self.store.pause(failures - 1).await;
+            self.store.back_off(failures - 1).await;
             let rest = GetOptions::new().with_range(Some(GetRange::Offset(self.offset)));
             let path = self.store.path(&self.path);
             self.body = match self.store.client().get_opts(&path, rest).await {
@@ -68,7 +68,7 @@ pub(crate) struct Upload {
 
 impl Upload {
     pub(crate) async fn put(&mut self, part: Bytes) -> Result<(), BackupError> {
-        self.wait_for(PARTS - 1).await?;
+        self.wait_for(CONCURRENT_PARTS - 1).await?;
         let upload = self.upload.as_mut();
         self.parts.extend(upload.map(|u| u.put_part(part.into())));
         Ok(())
@@ -97,7 +97,7 @@ impl Upload {
 
 impl Drop for Upload {
     fn drop(&mut self) {
-        lock(&self.store.learned.abandoned).extend(self.upload.take());
+        lock(&self.store.shared.abandoned).extend(self.upload.take());
     }
 }
 
@@ -112,7 +112,7 @@ impl RetryPolicy for RetryParts {
         let retries =
             attempt < ATTEMPTS_MAX && matches!(context.failure, RetryFailure::Transport(_));
         if retries {
-            self.0.pause(attempt).await;
+            self.0.back_off(attempt).await;
         }
         retries
     }
@@ -150,7 +150,7 @@ impl Store {
 
     /// Aborts the multipart uploads that failed or were cancelled, so that the store deletes their parts.
     pub async fn abort_uploads(&self) {
-        let abandoned = std::mem::take(&mut *lock(&self.learned.abandoned));
+        let abandoned = std::mem::take(&mut *lock(&self.shared.abandoned));
         for mut upload in abandoned {
             if let Err(e) = upload.abort().await {
                 warn!("the parts of an unfinished upload stay: {}", self.wrap(e));
@@ -159,7 +159,7 @@ impl Store {
     }
 
     /// Sleeps for an exponential backoff that grows with `failures`. Returns immediately if `failures` is 0.
-    async fn pause(&self, failures: u32) {
+    async fn back_off(&self, failures: u32) {
         let pause = self.retry_pause * ((1 << failures.min(5)) - 1);
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;

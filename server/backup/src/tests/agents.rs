@@ -4,21 +4,22 @@ use std::time::Duration;
 
 use zk_wire::txn::{CreateKind, TxnBody};
 
-use super::fake::{DAY_MS, Fake, OPTIONS, SESSION, create, delete};
-use super::faulty::Faulty;
+use super::fake_ensemble::{DAY_MS, FakeEnsemble, OPTIONS, SESSION, create, delete};
+use super::faulty_store::FaultyStore;
 use super::{faults, keys, new_key, origin, restored, z};
 use crate::{
-    Archive, BackupError, Options, Origin, Reader, Refusal, Server, Start, Target, read_state,
+    Archive, BackupError, BackupOptions, BackupSource, ContinuationRefusal, Continuity, Reader,
+    RestoreTarget, StateSource, read_state,
 };
 
-const AFTER_RESTORE: Options = Options {
+const AFTER_RESTORE: BackupOptions = BackupOptions {
     after_restore: true,
     ..OPTIONS
 };
 
 /// An ensemble with nine nodes, its backup, and its agent.
-async fn backed_up(id: Option<&str>) -> (Fake, Faulty, Archive) {
-    let (mut fake, bucket) = (Fake::new(0), Faulty::default());
+async fn backed_up(id: Option<&str>) -> (FakeEnsemble, FaultyStore, Archive) {
+    let (mut fake, bucket) = (FakeEnsemble::new(0), FaultyStore::default());
     fake.ensemble_id = id.map(str::to_owned);
     fake.write(9);
     let mut agent = fake.agent(&bucket.store()).await;
@@ -27,7 +28,7 @@ async fn backed_up(id: Option<&str>) -> (Fake, Faulty, Archive) {
 }
 
 /// Runs a pass that must fail without writing anything.
-async fn refusal(fake: &mut Fake, bucket: &Faulty, mut agent: Archive) -> BackupError {
+async fn refusal(fake: &mut FakeEnsemble, bucket: &FaultyStore, mut agent: Archive) -> BackupError {
     let before = bucket.paths("");
     let error = agent.pass(&fake.observe()).await.unwrap_err();
     agent.close(None).await.unwrap();
@@ -35,9 +36,9 @@ async fn refusal(fake: &mut Fake, bucket: &Faulty, mut agent: Archive) -> Backup
     error
 }
 
-async fn copy_of(bucket: &Faulty, id: Option<&str>) -> Fake {
-    let mut copy = Fake::new(DAY_MS);
-    copy.restore_from(origin(&bucket.store()), Target::Newest)
+async fn copy_of(bucket: &FaultyStore, id: Option<&str>) -> FakeEnsemble {
+    let mut copy = FakeEnsemble::new(DAY_MS);
+    copy.restore_from(origin(&bucket.store()), RestoreTarget::Newest)
         .await;
     copy.ensemble_id = id.map(str::to_owned);
     copy.write(1);
@@ -49,7 +50,7 @@ async fn the_backup_of_another_ensemble_is_left_alone() {
     let (_, bucket, _) = backed_up(None).await;
     // The same zxids at other times, fewer transactions, and later ones only.
     for (elections, writes) in [(0, 20), (0, 4), (4, 9)] {
-        let mut other = Fake::new(77);
+        let mut other = FakeEnsemble::new(77);
         (0..elections).for_each(|_| other.elect());
         other.write(writes);
         let agent = other.agent(&bucket.store()).await;
@@ -76,9 +77,14 @@ async fn a_gap_is_reported_and_the_backup_continues_after_a_large_delete() {
     let store = bucket.store();
     for counter in [9, 21, 29, 35] {
         let zxid = z(1, counter);
-        assert_eq!(restored(&store, Target::Zxid(zxid)).await.unwrap(), zxid);
+        assert_eq!(
+            restored(&store, RestoreTarget::Zxid(zxid)).await.unwrap(),
+            zxid
+        );
     }
-    let error = restored(&store, Target::Zxid(z(1, 25))).await.unwrap_err();
+    let error = restored(&store, RestoreTarget::Zxid(z(1, 25)))
+        .await
+        .unwrap_err();
     assert!(
         matches!(error, BackupError::Gap { after, until } if (after, until) == (z(1, 21), z(1, 29)))
     );
@@ -97,19 +103,21 @@ async fn apaches_uncommitted_tail_is_not_uploaded_even_if_it_leaves_the_digest_u
     fake.purge(1);
     fake.back_up(&mut agent).await;
     assert!(
-        restored(&bucket.store(), Target::Zxid(z(1, 10)))
+        restored(&bucket.store(), RestoreTarget::Zxid(z(1, 10)))
             .await
             .is_err()
     );
     assert_eq!(
-        restored(&bucket.store(), Target::Newest).await.unwrap(),
+        restored(&bucket.store(), RestoreTarget::Newest)
+            .await
+            .unwrap(),
         z(2, 1)
     );
 }
 
 #[tokio::test]
 async fn a_forgotten_log_directory_gives_no_backup() {
-    let (mut fake, bucket) = (Fake::new(0), Faulty::default());
+    let (mut fake, bucket) = (FakeEnsemble::new(0), FaultyStore::default());
     fake.write(5);
     std::fs::remove_file(fake.path().join("version-2/log.100000001")).unwrap();
     // Also right after an election, when the server's zxid names no transaction.
@@ -152,14 +160,16 @@ async fn a_restored_copy_forks_the_backup_only_on_request() {
         let mut agent = copy.agent_with(&store, None, AFTER_RESTORE).await;
         copy.back_up(&mut agent).await;
         let snapshot = agent.catalog().newest_snapshot().unwrap();
-        assert_eq!(snapshot.start, Start::Fork);
+        assert_eq!(snapshot.start, Continuity::Fork);
         assert!(snapshot.history.parent.is_some());
         assert_eq!(
-            restored(&store, Target::Newest).await.unwrap(),
+            restored(&store, RestoreTarget::Newest).await.unwrap(),
             copy.committed
         );
         assert_eq!(
-            restored(&store, Target::Zxid(z(1, 5))).await.unwrap(),
+            restored(&store, RestoreTarget::Zxid(z(1, 5)))
+                .await
+                .unwrap(),
             z(1, 5)
         );
         first.write(1);
@@ -171,7 +181,7 @@ async fn a_restored_copy_forks_the_backup_only_on_request() {
 
 /// Runs a pass of `second` while the agent of `fake` is at work.
 async fn beside(
-    fake: &mut Fake,
+    fake: &mut FakeEnsemble,
     first: &mut Archive,
     second: impl Future<Output = Result<(), BackupError>>,
 ) -> BackupError {
@@ -185,8 +195,8 @@ async fn beside(
 }
 
 /// An agent whose successor waits for more than a minute, unless it sees a record.
-async fn slow_agent(fake: &mut Fake, bucket: &Faulty) -> Archive {
-    let options = Options {
+async fn slow_agent(fake: &mut FakeEnsemble, bucket: &FaultyStore) -> Archive {
+    let options = BackupOptions {
         log_every: Duration::from_secs(30),
         ..OPTIONS
     };
@@ -210,7 +220,7 @@ async fn a_copy_that_has_seen_the_original_alive_never_takes_over() {
         matches!(
             error,
             BackupError::OtherEnsemble {
-                why: Refusal::Copy(_),
+                reason: ContinuationRefusal::Copy(_),
                 ..
             }
         ),
@@ -222,7 +232,7 @@ async fn a_copy_that_has_seen_the_original_alive_never_takes_over() {
 async fn a_second_agent_refuses_while_the_first_is_alive_and_succeeds_a_dead_one() {
     let (mut fake, bucket, _) = backed_up(None).await;
     let mut first = slow_agent(&mut fake, &bucket).await;
-    let elsewhere = Server {
+    let elsewhere = BackupSource {
         host: "zk-2".into(),
         ..fake.server()
     };
@@ -250,7 +260,7 @@ async fn a_second_agent_refuses_while_the_first_is_alive_and_succeeds_a_dead_one
 
 #[tokio::test]
 async fn keys_change_only_by_a_rotation() {
-    let (mut fake, bucket) = (Fake::new(0), Faulty::default());
+    let (mut fake, bucket) = (FakeEnsemble::new(0), FaultyStore::default());
     let (store, old, new) = (bucket.store(), &*new_key(), &*new_key());
     let public = keys(&[old]).unwrap().recipients().remove(0);
     for (lines, is_accepted) in [
@@ -274,7 +284,7 @@ async fn keys_change_only_by_a_rotation() {
         }
         fake.back_up(&mut agent).await;
         let reader = Reader::new(store.clone(), keys(&lines[lines.len() - 1..]));
-        let state = read_state(Origin::Backup(reader), Target::Newest)
+        let state = read_state(StateSource::Backup(reader), RestoreTarget::Newest)
             .await
             .unwrap();
         assert_eq!(state.last_applied(), fake.committed);

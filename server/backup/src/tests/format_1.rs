@@ -6,11 +6,12 @@ use std::path::PathBuf;
 use jiff::Timestamp;
 use zk_wire::Zxid;
 
-use super::fake::OPTIONS;
-use super::faulty::Faulty;
+use super::fake_ensemble::OPTIONS;
+use super::faulty_store::FaultyStore;
 use super::{faults, keys, new_key, restored, z};
 use crate::{
-    Archive, BackupError, Catalog, Keys, Observation, Origin, Reader, Server, Target, read_state,
+    Archive, BackupError, BackupSource, Catalog, Keys, Observation, Reader, RestoreTarget,
+    StateSource, read_state,
 };
 
 const ARCHIVED: (u32, u64) = (0x2f, 0x16_e553_cd4c);
@@ -22,8 +23,8 @@ fn fixture(name: &str) -> PathBuf {
         .collect()
 }
 
-fn bucket_of(name: &str) -> Faulty {
-    let bucket = Faulty::default();
+fn bucket_of(name: &str) -> FaultyStore {
+    let bucket = FaultyStore::default();
     for folder in ["manifest", "version-2"] {
         for entry in std::fs::read_dir(fixture(name).join(folder)).unwrap() {
             let entry = entry.unwrap();
@@ -35,15 +36,15 @@ fn bucket_of(name: &str) -> Faulty {
     bucket
 }
 
-async fn state(reader: &Reader, target: Target) -> (u32, u64) {
-    let state = read_state(Origin::Backup(reader.clone()), target)
+async fn state(reader: &Reader, target: RestoreTarget) -> (u32, u64) {
+    let state = read_state(StateSource::Backup(reader.clone()), target)
         .await
         .unwrap();
     (state.last_applied().counter(), state.digest())
 }
 
 async fn pass(reader: &Reader) -> Result<(), BackupError> {
-    let server = Server {
+    let server = BackupSource {
         data_dir: fixture("data"),
         log_dir: None,
         host: "zk-2".into(),
@@ -65,7 +66,7 @@ async fn it_restores_and_an_upgraded_agent_continues_it() {
     let key = Keys::read(&fixture("test-key.txt")).unwrap();
     for (name, keys) in [("plain", None), ("encrypted", Some(key.into()))] {
         let reader = Reader::new(bucket_of(name).store(), keys);
-        assert_eq!(state(&reader, Target::Newest).await, ARCHIVED);
+        assert_eq!(state(&reader, RestoreTarget::Newest).await, ARCHIVED);
         let (until, _) = Catalog::read(&reader.store)
             .await
             .unwrap()
@@ -73,10 +74,13 @@ async fn it_restores_and_an_upgraded_agent_continues_it() {
             .unwrap();
         assert_eq!(faults(&reader).await, [""; 0]);
         pass(&reader).await.unwrap();
-        assert_eq!(state(&reader, Target::Newest).await, COMMITTED);
-        assert_eq!(state(&reader, Target::Time(until)).await, ARCHIVED);
+        assert_eq!(state(&reader, RestoreTarget::Newest).await, COMMITTED);
+        assert_eq!(state(&reader, RestoreTarget::Time(until)).await, ARCHIVED);
         for counter in 0..=COMMITTED.0 {
-            assert_eq!(state(&reader, Target::Zxid(z(0, counter))).await.0, counter);
+            assert_eq!(
+                state(&reader, RestoreTarget::Zxid(z(0, counter))).await.0,
+                counter
+            );
         }
         assert_eq!(faults(&reader).await, [""; 0]);
     }
@@ -102,11 +106,13 @@ async fn a_lost_manifest_gives_no_stale_state() {
         let bucket = bucket_of("plain");
         bucket.bucket().objects.remove(lost);
         assert_eq!(
-            state(&bucket.reader(), Target::Newest).await,
+            state(&bucket.reader(), RestoreTarget::Newest).await,
             ARCHIVED,
             "{lost}"
         );
-        let by_time = restored(&bucket.store(), Target::Time(last)).await.ok();
+        let by_time = restored(&bucket.store(), RestoreTarget::Time(last))
+            .await
+            .ok();
         let is_newest = lost == "manifest/17.json";
         assert_eq!(by_time, (!is_newest).then_some(z(0, ARCHIVED.0)), "{lost}");
         assert_eq!(

@@ -13,14 +13,16 @@ use tokio::task::spawn_blocking;
 use zk_wire::txn::{CreateKind, TxnBody};
 use zk_wire::{SessionId, Zxid};
 
-use super::fake::{
-    DAY_MS, Fake, Fingerprint, HOUR_MS, OPTIONS, SESSION, create, delete, fingerprint,
+use super::fake_ensemble::{
+    DAY_MS, FakeEnsemble, Fingerprint, HOUR_MS, OPTIONS, SESSION, create, delete, fingerprint,
 };
-use super::faulty::Faulty;
+use super::faulty_store::FaultyStore;
 use super::{keys, new_key, scale, z};
 use crate::format::timestamp;
-use crate::restore::{choose, from_backup};
-use crate::{Archive, BackupError, Catalog, Options, Origin, Reader, Target, read_state};
+use crate::restore::{from_backup, resolve_target};
+use crate::{
+    Archive, BackupError, BackupOptions, Catalog, Reader, RestoreTarget, StateSource, read_state,
+};
 
 const STEPS: usize = 150;
 
@@ -45,10 +47,10 @@ struct Coverage {
 
 struct World<'a> {
     random: ChaCha8Rng,
-    fake: Fake,
-    store: Faulty,
+    fake: FakeEnsemble,
+    store: FaultyStore,
     agent: Option<Archive>,
-    options: Options,
+    options: BackupOptions,
     /// All encryption keys generated so far. The agent has the last two.
     keys: Vec<String>,
     has_clock_jumps: bool,
@@ -63,8 +65,8 @@ impl<'a> World<'a> {
     fn new(seed: u64, coverage: &'a mut Coverage) -> Self {
         let mut world = Self {
             random: ChaCha8Rng::seed_from_u64(seed),
-            fake: Fake::new(0),
-            store: Faulty::default(),
+            fake: FakeEnsemble::new(0),
+            store: FaultyStore::default(),
             agent: None,
             options: OPTIONS,
             keys: Vec::new(),
@@ -205,8 +207,8 @@ impl<'a> World<'a> {
                 true_ms,
             });
         }
-        if let Some(proof) = agent.proof() {
-            agent.record_proof(proof.await).await?;
+        if let Some(proof) = agent.read_back_if_due() {
+            agent.record_read_back(proof.await).await?;
             self.has_hidden_damage = false;
         }
         Ok(())
@@ -220,7 +222,7 @@ impl<'a> World<'a> {
             if matches!(
                 error,
                 BackupError::OtherEnsemble {
-                    why: crate::Refusal::Unrelated,
+                    reason: crate::ContinuationRefusal::Unrelated,
                     ..
                 }
             ) {
@@ -274,10 +276,10 @@ impl<'a> World<'a> {
         if promised.is_empty() {
             return;
         }
-        let target = Target::Zxid(promised[self.below(promised.len())].zxid);
+        let target = RestoreTarget::Zxid(promised[self.below(promised.len())].zxid);
         let before = self.fake.history.last().unwrap().zxid;
         self.fake
-            .restore_from(Origin::Backup(self.reader()), target)
+            .restore_from(StateSource::Backup(self.reader()), target)
             .await;
         // Two restores of one backup have the same zxid, which the history of the model cannot hold.
         if self.fake.history.last().unwrap().zxid <= before {
@@ -298,10 +300,10 @@ impl<'a> World<'a> {
     async fn restore(
         &self,
         catalog: &Catalog,
-        target: Target,
+        target: RestoreTarget,
     ) -> Result<(Zxid, Fingerprint), BackupError> {
         let (reader, catalog) = (self.reader(), catalog.clone());
-        let zxid = choose(&reader, &catalog, target, self.fake.now()).await?;
+        let zxid = resolve_target(&reader, &catalog, target, self.fake.now()).await?;
         let loaded = spawn_blocking(move || from_backup(&reader, &catalog, zxid)).await??;
         Ok((
             loaded.database.last_applied(),
@@ -310,30 +312,30 @@ impl<'a> World<'a> {
     }
 
     /// The state that a target must give; `None` if it must be refused.
-    fn expected(&self, target: &Target, found: Zxid) -> Option<&Fingerprint> {
+    fn expected(&self, target: &RestoreTarget, found: Zxid) -> Option<&Fingerprint> {
         match target {
-            Target::Zxid(zxid) => self.fake.state_at(*zxid),
-            Target::Time(at) => {
+            RestoreTarget::Zxid(zxid) => self.fake.state_at(*zxid),
+            RestoreTarget::Time(at) => {
                 let mut states = self.fake.history.iter();
                 states
                     .rfind(|state| timestamp(state.at_ms) <= *at)
                     .map(|state| &state.state)
             }
-            Target::Newest | Target::BeforeDelete(_) => self.fake.state_at(found),
+            RestoreTarget::Newest | RestoreTarget::BeforeDelete(_) => self.fake.state_at(found),
         }
     }
 
-    fn any_target(&mut self) -> Target {
+    fn any_target(&mut self) -> RestoreTarget {
         let at = self.below(self.fake.history.len());
         let (zxid, at_ms) = (self.fake.history[at].zxid, self.fake.history[at].at_ms);
         match self.below(9) {
-            0 => Target::Newest,
-            1..3 => Target::Zxid(zxid),
+            0 => RestoreTarget::Newest,
+            1..3 => RestoreTarget::Zxid(zxid),
             // Proposals that were never committed have such zxids.
-            3..5 => Target::Zxid(z(zxid.epoch().0, zxid.counter() + 1)),
+            3..5 => RestoreTarget::Zxid(z(zxid.epoch().0, zxid.counter() + 1)),
             // Events are at whole seconds.
-            5..8 => Target::Time(timestamp(at_ms + 500)),
-            _ => Target::Time(timestamp(at_ms + 500 + 1000 * self.below(2000) as i64)),
+            5..8 => RestoreTarget::Time(timestamp(at_ms + 500)),
+            _ => RestoreTarget::Time(timestamp(at_ms + 500 + 1000 * self.below(2000) as i64)),
         }
     }
 
@@ -341,7 +343,10 @@ impl<'a> World<'a> {
         let catalog = Catalog::read(&self.store.store()).await.unwrap();
         let promised = self.retained();
         for report in &promised {
-            for target in [Target::Zxid(report.zxid), Target::Time(report.time)] {
+            for target in [
+                RestoreTarget::Zxid(report.zxid),
+                RestoreTarget::Time(report.time),
+            ] {
                 let restored = self.restore(&catalog, target.clone()).await;
                 let (_, state) =
                     restored.unwrap_or_else(|e| panic!("{target:?} of {report:?}: {e}"));
@@ -351,25 +356,25 @@ impl<'a> World<'a> {
         for _ in 0..20 {
             let target = self.any_target();
             let restored = self.restore(&catalog, target.clone()).await;
-            if let (Target::Newest, Some(last), Ok((zxid, _))) =
+            if let (RestoreTarget::Newest, Some(last), Ok((zxid, _))) =
                 (&target, promised.last(), &restored)
             {
                 assert!(*zxid >= last.zxid, "{zxid} is older than {last:?}");
             }
             self.judge(&target, restored);
             // The server's directory has no agent's clock that could expose the leader's.
-            let is_checkable = !(self.has_clock_jumps && matches!(target, Target::Time(_)));
+            let is_checkable = !(self.has_clock_jumps && matches!(target, RestoreTarget::Time(_)));
             if self.fake.offline_at.is_none() && is_checkable && self.one_in(2) {
                 self.check_import(target).await;
             }
         }
     }
 
-    async fn check_import(&mut self, target: Target) {
-        let from = Origin::Server(self.fake.path(), Some(self.fake.path()));
+    async fn check_import(&mut self, target: RestoreTarget) {
+        let from = StateSource::Server(self.fake.path(), Some(self.fake.path()));
         let state = read_state(from, target.clone()).await;
         assert!(
-            state.is_ok() || target != Target::Newest,
+            state.is_ok() || target != RestoreTarget::Newest,
             "{:?}",
             state.err()
         );
@@ -379,7 +384,11 @@ impl<'a> World<'a> {
         );
     }
 
-    fn judge(&mut self, target: &Target, restored: Result<(Zxid, Fingerprint), BackupError>) {
+    fn judge(
+        &mut self,
+        target: &RestoreTarget,
+        restored: Result<(Zxid, Fingerprint), BackupError>,
+    ) {
         match restored {
             Ok((zxid, state)) => {
                 assert_eq!(
@@ -395,9 +404,9 @@ impl<'a> World<'a> {
 }
 
 /// A drop guard that prints the command to reproduce the seed if the test panics.
-struct Replay(u64);
+struct SeedGuard(u64);
 
-impl Drop for Replay {
+impl Drop for SeedGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
             println!(
@@ -416,7 +425,7 @@ async fn reported_states_restore_exactly_and_others_exactly_or_not_at_all() {
     );
     let mut coverage = Coverage::default();
     for seed in first..first + count {
-        let _replay = Replay(seed);
+        let _replay = SeedGuard(seed);
         let mut world = World::new(seed, &mut coverage);
         for step in 0..STEPS {
             world.step().await;

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use zk_core::db::Database;
-use zk_storage::inspect::judge_log;
+use zk_storage::inspect::validate_log;
 use zk_wire::Epoch;
 use zk_wire::txn::{CreateKind, TxnBody};
 
-use super::fake::{DAY_MS, Fake, SESSION, create};
-use super::faulty::Faulty;
+use super::fake_ensemble::{DAY_MS, FakeEnsemble, SESSION, create};
+use super::faulty_store::FaultyStore;
 use super::{load, origin, z};
-use crate::{BackupError, Origin, Restored, Store, Target, restore};
+use crate::{BackupError, RestoreTarget, Restored, StateSource, Store, restore};
 
 /// All files below a directory.
 fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
@@ -23,13 +23,13 @@ fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
     entries.map(read).collect()
 }
 
-async fn back(store: &Store, target: Target, to: &Path) -> (Restored, Database) {
+async fn back(store: &Store, target: RestoreTarget, to: &Path) -> (Restored, Database) {
     (restore(origin(store), target, to).await.unwrap(), load(to))
 }
 
 #[tokio::test]
 async fn every_state_comes_back_by_its_zxid_and_by_its_time() {
-    let (mut fake, store) = (Fake::new(0), Faulty::default().store());
+    let (mut fake, store) = (FakeEnsemble::new(0), FaultyStore::default().store());
     let mut agent = fake.agent(&store).await;
     let mut states = Vec::new();
     for counter in 1..=12 {
@@ -42,7 +42,10 @@ async fn every_state_comes_back_by_its_zxid_and_by_its_time() {
     }
     let dir = tempfile::tempdir().unwrap();
     for (zxid, time, digest) in states {
-        for (how, target) in [("zxid", Target::Zxid(zxid)), ("time", Target::Time(time))] {
+        for (how, target) in [
+            ("zxid", RestoreTarget::Zxid(zxid)),
+            ("time", RestoreTarget::Time(time)),
+        ] {
             let (restored, db) =
                 back(&store, target, &dir.path().join(format!("{how}-{zxid}"))).await;
             assert_eq!((restored.through, db.digest()), (zxid, digest), "{how}");
@@ -50,8 +53,8 @@ async fn every_state_comes_back_by_its_zxid_and_by_its_time() {
         }
     }
     let [once, again] = ["once", "again"].map(|name| dir.path().join(name));
-    back(&store, Target::Newest, &once).await;
-    back(&store, Target::Newest, &again).await;
+    back(&store, RestoreTarget::Newest, &once).await;
+    back(&store, RestoreTarget::Newest, &again).await;
     let [once, again] = [once, again].map(|dir| files(&dir.join("version-2")));
     assert_eq!(once, again);
     assert_eq!(
@@ -62,27 +65,30 @@ async fn every_state_comes_back_by_its_zxid_and_by_its_time() {
 
 #[tokio::test]
 async fn a_restore_closes_sessions_and_frees_their_locks() {
-    let (mut fake, store) = (Fake::new(0), Faulty::default().store());
+    let (mut fake, store) = (FakeEnsemble::new(0), FaultyStore::default().store());
     let mut agent = fake.agent(&store).await;
     fake.write(4);
     fake.commit(SESSION, TxnBody::CreateSession { timeout_ms: 4000 });
     fake.commit(SESSION, create("/lock", CreateKind::Ephemeral, 0));
     fake.back_up(&mut agent).await;
     let dir = tempfile::tempdir().unwrap();
-    let (restored, db) = back(&store, Target::Newest, &dir.path().join("a")).await;
+    let (restored, db) = back(&store, RestoreTarget::Newest, &dir.path().join("a")).await;
     assert_eq!(restored.sessions, 1);
     assert_eq!((db.session_count(), db.ephemeral_count()), (0, 0));
     assert_eq!(db.node_count() + 1, fake.db.node_count());
     // The same from the server's files, and from its snapshot alone.
     fake.snapshot();
     fake.write(1);
-    let (from, to) = (Origin::Server(fake.path(), None), dir.path().join("b"));
+    let (from, to) = (StateSource::Server(fake.path(), None), dir.path().join("b"));
     assert_eq!(
-        restore(from, Target::Newest, &to).await.unwrap().through,
+        restore(from, RestoreTarget::Newest, &to)
+            .await
+            .unwrap()
+            .through,
         z(1, 7)
     );
-    let from = Origin::Snapshot(fake.path().join("version-2/snapshot.100000006"));
-    restore(from, Target::Newest, &dir.path().join("c"))
+    let from = StateSource::Snapshot(fake.path().join("version-2/snapshot.100000006"));
+    restore(from, RestoreTarget::Newest, &dir.path().join("c"))
         .await
         .unwrap();
     assert_eq!(load(&dir.path().join("c")).digest(), db.digest());
@@ -90,13 +96,13 @@ async fn a_restore_closes_sessions_and_frees_their_locks() {
 
 #[tokio::test]
 async fn a_restore_can_be_repeated_after_an_interruption_and_refuses_version_2() {
-    let mut fake = Fake::new(0);
+    let mut fake = FakeEnsemble::new(0);
     fake.write(2);
     let (dir, from) = (tempfile::tempdir().unwrap(), || {
-        Origin::Server(fake.path(), None)
+        StateSource::Server(fake.path(), None)
     });
     let below = dir.path().join("version-2");
-    let refused = restore(from(), Target::Newest, &below).await;
+    let refused = restore(from(), RestoreTarget::Newest, &below).await;
     assert!(
         matches!(refused, Err(BackupError::VersionDir(_))),
         "{refused:?}"
@@ -108,7 +114,9 @@ async fn a_restore_can_be_repeated_after_an_interruption_and_refuses_version_2()
     )
     .unwrap();
     std::fs::write(below.join("acceptedEpoch"), "7").unwrap();
-    restore(from(), Target::Newest, dir.path()).await.unwrap();
+    restore(from(), RestoreTarget::Newest, dir.path())
+        .await
+        .unwrap();
     assert_eq!(
         (load(dir.path()).digest(), files(&below).len()),
         (fake.db.digest(), 3)
@@ -118,12 +126,12 @@ async fn a_restore_can_be_repeated_after_an_interruption_and_refuses_version_2()
 #[tokio::test]
 async fn the_files_are_those_of_a_server() {
     let folder = tempfile::tempdir().unwrap();
-    let store = Store::over(
+    let store = Store::with_client(
         "file:///b",
         std::sync::Arc::new(object_store::local::LocalFileSystem::new()),
         object_store::path::Path::from_absolute_path(folder.path()).unwrap(),
     );
-    let mut fake = Fake::new(0);
+    let mut fake = FakeEnsemble::new(0);
     fake.write(4);
     fake.elect();
     fake.write(2);
@@ -134,7 +142,7 @@ async fn the_files_are_those_of_a_server() {
     assert_eq!(names, ["log.100000001", "log.200000001", "snapshot.0"]);
     for name in names.into_iter().filter(|name| name.starts_with("log")) {
         let log = folder.path().join("version-2").join(name);
-        assert_eq!(judge_log(&log, &mut |_| {}).unwrap().torn, None);
+        assert_eq!(validate_log(&log, &mut |_| {}).unwrap().torn, None);
     }
     assert_eq!(load(folder.path()).digest(), fake.db.digest());
 }

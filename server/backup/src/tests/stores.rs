@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use zk_wire::txn::CreateKind;
 
-use super::fake::{DAY_MS, Fake, OPTIONS, SESSION, create};
-use super::faulty::Faulty;
+use super::fake_ensemble::{DAY_MS, FakeEnsemble, OPTIONS, SESSION, create};
+use super::faulty_store::FaultyStore;
 use super::{faults, keys, load, new_key, restored, z};
 use crate::format::record_path;
-use crate::{Archive, BackupError, Options, Reader, Target};
+use crate::{Archive, BackupError, BackupOptions, Reader, RestoreTarget};
 
 /// A backup with two snapshots, and two logs after each.
-async fn two_chains() -> (Fake, Faulty, Archive) {
-    let (mut fake, bucket) = (Fake::new(0), Faulty::default());
+async fn two_chains() -> (FakeEnsemble, FaultyStore, Archive) {
+    let (mut fake, bucket) = (FakeEnsemble::new(0), FaultyStore::default());
     let mut agent = fake.agent(&bucket.store()).await;
     for round in 0..4 {
         fake.write(5);
@@ -23,7 +23,7 @@ async fn two_chains() -> (Fake, Faulty, Archive) {
 }
 
 /// The digest that a server has which starts on a copy of `version-2`.
-fn digest_of_copy(bucket: &Faulty) -> u64 {
+fn digest_of_copy(bucket: &FaultyStore) -> u64 {
     let dir = tempfile::tempdir().unwrap();
     std::fs::create_dir(dir.path().join("version-2")).unwrap();
     for path in bucket.paths("version-2") {
@@ -36,12 +36,12 @@ fn digest_of_copy(bucket: &Faulty) -> u64 {
 async fn an_agent_that_is_killed_at_any_write_leaves_a_backup_that_continues() {
     let secret = new_key();
     let public = keys(&[&secret]).unwrap().recipients();
-    let options = Options {
+    let options = BackupOptions {
         snapshot_every: Duration::ZERO,
         ..OPTIONS
     };
     for (lines, writes) in (0..16).flat_map(|writes| [(vec![], writes), (public.clone(), writes)]) {
-        let (mut fake, bucket) = (Fake::new(0), Faulty::default());
+        let (mut fake, bucket) = (FakeEnsemble::new(0), FaultyStore::default());
         bucket.bucket().writes_left = Some(writes);
         for _ in 0..3 {
             fake.write(10);
@@ -91,7 +91,7 @@ async fn each_damaged_or_missing_object_is_named_and_blocks_only_the_states_that
                 found.contains(path) || is_traceless,
                 "{path}, fault {fault}: {found}"
             );
-            let newest = restored(&bucket.store(), Target::Newest).await;
+            let newest = restored(&bucket.store(), RestoreTarget::Newest).await;
             if ["version-2/log.10000000b", "version-2/log.100000010"].contains(&path.as_str()) {
                 let error = newest.unwrap_err().to_string();
                 assert!(error.contains(path) && error.contains("--zxid"), "{error}");
@@ -117,7 +117,7 @@ async fn a_log_without_its_record_does_not_bridge_a_gap() {
         bucket.bucket().objects.remove(&path).unwrap();
     }
     for counter in [0, 1] {
-        let refused = restored(&bucket.store(), Target::Zxid(z(2, counter))).await;
+        let refused = restored(&bucket.store(), RestoreTarget::Zxid(z(2, counter))).await;
         assert!(refused.is_err(), "{refused:?}");
     }
 }
@@ -134,7 +134,7 @@ async fn lost_objects_are_uploaded_again() {
         assert_eq!(agent.lost_objects(), 0);
         assert_eq!(faults(&bucket.reader()).await, [""; 0], "{folder}");
         assert_eq!(
-            restored(&bucket.store(), Target::Zxid(z(1, 3)))
+            restored(&bucket.store(), RestoreTarget::Zxid(z(1, 3)))
                 .await
                 .unwrap(),
             z(1, 3)
@@ -151,28 +151,33 @@ async fn a_new_snapshot_replaces_damaged_data_that_the_server_has_purged() {
     fake.back_up(&mut agent).await;
     std::fs::remove_file(fake.path().join("version-2/log.100000001")).unwrap();
     bucket.damage("version-2/log.10000000b");
-    let proof = crate::Catalog::read(&bucket.store()).await.unwrap().proof();
+    let proof = crate::Catalog::read(&bucket.store())
+        .await
+        .unwrap()
+        .last_read_back();
     fake.now_ms += DAY_MS;
-    let options = Options {
+    let options = BackupOptions {
         snapshot_every: Duration::from_hours(100),
         ..OPTIONS
     };
     let mut agent = fake.agent_with(&bucket.store(), None, options).await;
     agent.pass(&fake.observe()).await.unwrap();
-    let read_back = agent.proof().unwrap().await;
-    assert!(agent.record_proof(read_back).await.is_err());
-    assert_eq!(agent.catalog().proof(), proof);
+    let read_back = agent.read_back_if_due().unwrap().await;
+    assert!(agent.record_read_back(read_back).await.is_err());
+    assert_eq!(agent.catalog().last_read_back(), proof);
     fake.back_up(&mut agent).await;
     assert_eq!(agent.lost_objects(), 1);
     assert_eq!(
-        restored(&bucket.store(), Target::Newest).await.unwrap(),
+        restored(&bucket.store(), RestoreTarget::Newest)
+            .await
+            .unwrap(),
         fake.committed
     );
 }
 
 #[tokio::test]
 async fn a_large_snapshot_passes_a_store_that_demands_checksums_and_breaks_downloads() {
-    let (mut fake, bucket) = (Fake::new(0), Faulty::default());
+    let (mut fake, bucket) = (FakeEnsemble::new(0), FaultyStore::default());
     for node in 0..9 {
         fake.commit(
             SESSION,
@@ -195,11 +200,13 @@ async fn a_large_snapshot_passes_a_store_that_demands_checksums_and_breaks_downl
     fake.back_up(&mut agent).await;
     assert_eq!(bucket.bucket().open_uploads, 0);
     assert_eq!(
-        restored(&bucket.store(), Target::Newest).await.unwrap(),
+        restored(&bucket.store(), RestoreTarget::Newest)
+            .await
+            .unwrap(),
         z(1, 9)
     );
     bucket.bucket().breaks_after = Some(0);
-    let stalled = restored(&bucket.store(), Target::Newest).await;
+    let stalled = restored(&bucket.store(), RestoreTarget::Newest).await;
     assert!(
         matches!(stalled, Err(BackupError::Store { .. })),
         "{stalled:?}"
@@ -208,8 +215,8 @@ async fn a_large_snapshot_passes_a_store_that_demands_checksums_and_breaks_downl
 
 #[tokio::test]
 async fn expired_objects_wait_for_a_lock_and_a_clock_jump_expires_little() {
-    let (mut fake, bucket) = (Fake::new(0), Faulty::default());
-    let options = Options {
+    let (mut fake, bucket) = (FakeEnsemble::new(0), FaultyStore::default());
+    let options = BackupOptions {
         keep: Duration::from_hours(24 * 8),
         ..OPTIONS
     };

@@ -6,7 +6,7 @@ use zk_wire::{Acl, Id};
 
 use super::Context;
 use crate::failure::{AtPath, Failure};
-use crate::options::Parsed;
+use crate::options::ParsedCommand;
 use crate::output::Output;
 use crate::stat as stat_lines;
 use zk_client::{ClientError, keeper_message};
@@ -24,7 +24,7 @@ pub(super) fn parse(out: &mut Output, text: &str) -> Result<Vec<Acl>, Failure> {
             .split_once(':')
             .and_then(|(scheme, rest)| rest.rsplit_once(':').map(|(id, bits)| (scheme, id, bits)));
         let Some((scheme, id, bits)) = parts else {
-            out.remark(format_args!(
+            out.warn(format_args!(
                 "{entry} does not have the form scheme:id:perm"
             ));
             continue;
@@ -33,7 +33,7 @@ pub(super) fn parse(out: &mut Output, text: &str) -> Result<Vec<Acl>, Failure> {
         for letter in bits.chars() {
             match LETTERS.iter().find(|(known, _)| *known == letter) {
                 Some((_, bit)) => perms |= bit,
-                None => out.remark(format_args!("Unknown perm type: {letter}")),
+                None => out.warn(format_args!("Unknown perm type: {letter}")),
             }
         }
         acl.push(Acl {
@@ -42,13 +42,13 @@ pub(super) fn parse(out: &mut Output, text: &str) -> Result<Vec<Acl>, Failure> {
         });
     }
     if acl.is_empty() {
-        return Err(Failure::of(&ClientError::Code(-114), None));
+        return Err(Failure::from_client_error(&ClientError::Code(-114), None));
     }
     Ok(acl)
 }
 
-pub(super) async fn get_acl(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Failure> {
-    let path = cx.word(parsed, 0)?;
+pub(super) async fn get_acl(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Result<(), Failure> {
+    let path = cx.required_arg(parsed, 0)?;
     let (acl, stat) = cx.client.acl(path).await.at(path)?;
     let word = |text: &Option<String>| text.clone().unwrap_or_default();
     let mut entries = Vec::new();
@@ -66,13 +66,13 @@ pub(super) async fn get_acl(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(),
     Ok(())
 }
 
-pub(super) async fn set_acl(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Failure> {
-    let (path, text) = (cx.word(parsed, 0)?, cx.word(parsed, 1)?);
+pub(super) async fn set_acl(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Result<(), Failure> {
+    let (path, text) = (cx.required_arg(parsed, 0)?, cx.required_arg(parsed, 1)?);
     let acl = parse(cx.out, text)?;
     let version = cx.number(parsed, "v", -1)?;
     cx.out.field("path", path);
     if parsed.has("R") {
-        return set_below(cx, path, &acl, version).await;
+        return set_acl_recursive(cx, path, &acl, version).await;
     }
     let stat = cx.client.set_acl(path, acl, version).await.at(path)?;
     cx.out.field("aversion", stat.aversion);
@@ -83,7 +83,7 @@ pub(super) async fn set_acl(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(),
 }
 
 /// Sets the ACL of `root` and all its descendants. Continues past znodes that fail, and returns an error at the end.
-async fn set_below(
+async fn set_acl_recursive(
     cx: &mut Context<'_>,
     root: &str,
     acl: &[Acl],
@@ -114,25 +114,25 @@ async fn set_below(
     if all_done {
         Ok(())
     } else {
-        Err(Failure::reported())
+        Err(Failure::already_reported())
     }
 }
 
-pub(super) async fn add_auth(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Failure> {
-    let scheme = cx.word(parsed, 0)?;
-    let auth = Bytes::from(parsed.word(1).unwrap_or_default().to_owned());
+pub(super) async fn add_auth(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Result<(), Failure> {
+    let scheme = cx.required_arg(parsed, 0)?;
+    let auth = Bytes::from(parsed.arg(1).unwrap_or_default().to_owned());
     cx.out.field("scheme", scheme);
     let added = cx.client.add_auth(scheme, auth).await;
     // Rejected credentials also end the session, which the `AuthFailed` event reports separately.
     added.map_err(|e| match e.code() {
         Some(_) => Failure::new(format!("Authentication failed for scheme {scheme}")),
-        None => Failure::of(&e, None),
+        None => Failure::from_client_error(&e, None),
     })
 }
 
 pub(super) async fn who_am_i(cx: &mut Context<'_>) -> Result<(), Failure> {
     let identities = cx.client.who_am_i().await;
-    let identities = identities.map_err(|e| Failure::of(&e, None))?;
+    let identities = identities.map_err(|e| Failure::from_client_error(&e, None))?;
     cx.out.line("Auth scheme: User");
     let mut list = Vec::new();
     for identity in identities {
@@ -147,11 +147,11 @@ pub(super) async fn who_am_i(cx: &mut Context<'_>) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::output::{Events, plain};
+    use crate::output::{Events, stdout_printer};
 
     #[test]
     fn an_acl_as_it_is_typed() {
-        let mut out = Output::new(true, Events::new(plain(), true, false));
+        let mut out = Output::new(true, Events::new(stdout_printer(), true, false));
         let acl = parse(&mut out, "world:anyone:r,digest:a:b=:cdrwa,ip:::1:w").unwrap();
         let shown: Vec<(String, String)> = acl
             .iter()

@@ -6,15 +6,15 @@ use zk_wire::client::request::ReconfigRequest;
 
 use super::{Context, format};
 use crate::failure::{AtPath, Failure};
-use crate::options::Parsed;
+use crate::options::ParsedCommand;
 use crate::stat as stat_lines;
 use zk_client::NodeData;
-use zk_wire::text_file::text_of;
+use zk_wire::text_file::decode_text;
 
 /// Path of the configuration znode, used in error messages.
 const CONFIG_PATH: &str = "/zookeeper/config";
 
-pub(super) async fn config(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Failure> {
+pub(super) async fn config(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Result<(), Failure> {
     let node = cx.client.config(parsed.has("w")).await.at(CONFIG_PATH)?;
     let text = format::plain(node.data.as_deref().unwrap_or(b"null"));
     let (version, servers) = client_servers(&text);
@@ -53,7 +53,7 @@ fn client_servers(text: &str) -> (String, Vec<String>) {
     (version, servers)
 }
 
-pub(super) async fn reconfig(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Failure> {
+pub(super) async fn reconfig(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Result<(), Failure> {
     let text = |name| parsed.value(name).map(str::to_lowercase);
     let (file, members) = (parsed.value("file"), text("members"));
     let (joining, leaving) = (text("add"), text("remove"));
@@ -91,7 +91,7 @@ pub(super) async fn reconfig(cx: &mut Context<'_>, parsed: &Parsed) -> Result<()
         .client
         .reconfig(change)
         .await
-        .map_err(|e| Failure::of(&e, None))?;
+        .map_err(|e| Failure::from_client_error(&e, None))?;
     let text = format::plain(&data.unwrap_or_default());
     cx.out
         .lines(format_args!("Committed new configuration:\n{text}"));
@@ -105,7 +105,7 @@ pub(super) async fn reconfig(cx: &mut Context<'_>, parsed: &Parsed) -> Result<()
 /// Reads the `server.N=..` lines of `file` and joins them with commas.
 fn read_members(file: &str) -> Result<String, Failure> {
     let bad = |why: String| Failure::new(format!("Error processing {file}: {why}"));
-    let text = text_of(&fs::read(file).map_err(|e| bad(e.to_string()))?);
+    let text = decode_text(&fs::read(file).map_err(|e| bad(e.to_string()))?);
     let lines: Vec<String> = text
         .lines()
         .map(str::trim)

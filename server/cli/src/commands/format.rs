@@ -34,7 +34,7 @@ pub(super) fn from_base64(text: &str) -> Result<Vec<u8>, String> {
 
 /// Formats `data` as a hex dump with offsets and an ASCII column.
 #[must_use]
-pub(super) fn dump(data: &[u8]) -> String {
+pub(super) fn hex_dump(data: &[u8]) -> String {
     let rule = "+--------+-------------------------------------------------+----------------+";
     let mut text = String::from(
         "         +-------------------------------------------------+\n         \
@@ -60,7 +60,7 @@ pub(super) fn dump(data: &[u8]) -> String {
 
 /// Adds znode data to the JSON output as the fields `data` (null unless valid UTF-8) and `base64`. Both are null if the
 /// znode's data is null.
-pub(super) fn note(out: &mut Output, data: Option<&[u8]>) {
+pub(super) fn add_json_fields(out: &mut Output, data: Option<&[u8]>) {
     let text = data.and_then(|data| std::str::from_utf8(data).ok());
     out.field("data", text.map_or(Value::Null, Value::from));
     out.field(
@@ -80,6 +80,6 @@ mod tests {
 +--------+-------------------------------------------------+----------------+
 |00000000| 68 65 6c 6c 6f 00                               |hello.          |
 +--------+-------------------------------------------------+----------------+";
-        assert_eq!(dump(b"hello\0"), want);
+        assert_eq!(hex_dump(b"hello\0"), want);
     }
 }

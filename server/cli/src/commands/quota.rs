@@ -9,29 +9,29 @@ use zk_wire::data::perms;
 
 use super::{Context, format};
 use crate::failure::{AtPath, Failure};
-use crate::options::Parsed;
+use crate::options::ParsedCommand;
 use zk_client::{CreateMode, validate};
 
 const ROOT: &str = "/zookeeper/quota";
 
 /// Quota value that means "no limit".
-const NONE: i64 = -1;
+const NO_LIMIT: i64 = -1;
 
 /// The contents of a `zookeeper_limits` or `zookeeper_stats` znode. Mirrors Apache's `StatsTrack`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Track {
+struct StatsTrack {
     count: i64,
     bytes: i64,
     count_hard: i64,
     bytes_hard: i64,
 }
 
-impl Track {
+impl StatsTrack {
     const UNLIMITED: Self = Self {
-        count: NONE,
-        bytes: NONE,
-        count_hard: NONE,
-        bytes_hard: NONE,
+        count: NO_LIMIT,
+        bytes: NO_LIMIT,
+        count_hard: NO_LIMIT,
+        bytes_hard: NO_LIMIT,
     };
 
     /// Parses `count=N,bytes=N=;byteHardLimit=N;countHardLimit=N`, with the keys in any order. A missing key means no
@@ -43,7 +43,11 @@ impl Track {
             .split([',', ';'])
             .filter_map(|part| part.split_once('='))
         {
-            let value = value.trim_end_matches('=').trim().parse().unwrap_or(NONE);
+            let value = value
+                .trim_end_matches('=')
+                .trim()
+                .parse()
+                .unwrap_or(NO_LIMIT);
             match key.trim() {
                 "count" => track.count = value,
                 "bytes" => track.bytes = value,
@@ -67,7 +71,7 @@ impl Track {
     /// Formats as `count=N,bytes=N`, followed by the hard limits only if one is set. Usage statistics never have any.
     fn text(&self) -> String {
         let soft = format!("count={},bytes={}", self.count, self.bytes);
-        if self.count_hard == NONE && self.bytes_hard == NONE {
+        if self.count_hard == NO_LIMIT && self.bytes_hard == NO_LIMIT {
             return soft;
         }
         self.limits_text()
@@ -81,11 +85,11 @@ impl Track {
     }
 }
 
-fn limits_at(path: &str) -> String {
+fn limits_path(path: &str) -> String {
     format!("{ROOT}{path}/zookeeper_limits")
 }
 
-fn counts_at(path: &str) -> String {
+fn stats_path(path: &str) -> String {
     format!("{ROOT}{path}/zookeeper_stats")
 }
 
@@ -93,22 +97,22 @@ fn open_acl() -> Vec<Acl> {
     vec![Acl::world(perms::ALL)]
 }
 
-pub(super) async fn list(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Failure> {
-    let path = cx.word(parsed, 0)?;
-    let at = limits_at(path);
+pub(super) async fn list(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Result<(), Failure> {
+    let path = cx.required_arg(parsed, 0)?;
+    let at = limits_path(path);
     cx.out.line(format_args!("absolute path is {at}"));
     cx.out.field("path", path);
     let limits = match cx.client.get_data(&at, false).await {
         Ok(node) => node.data.unwrap_or_default(),
         Err(e) if e.is(ErrorCode::NoNode) => {
             cx.out
-                .remark(format_args!("quota for {path} does not exist."));
+                .warn(format_args!("quota for {path} does not exist."));
             cx.out.field("quota", serde_json::Value::Null);
             return Ok(());
         }
-        Err(e) => return Err(Failure::of(&e, Some(&at))),
+        Err(e) => return Err(Failure::from_client_error(&e, Some(&at))),
     };
-    let quota = Track::parse(&limits);
+    let quota = StatsTrack::parse(&limits);
     cx.out.line(format_args!(
         "Output quota for {path} {}",
         quota.limits_text()
@@ -122,9 +126,9 @@ pub(super) async fn list(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Fa
             "byteHardLimit": quota.bytes_hard,
         }),
     );
-    let at = counts_at(path);
+    let at = stats_path(path);
     let counts = cx.client.get_data(&at, false).await.at(&at)?;
-    let used = Track::parse(&counts.data.unwrap_or_default());
+    let used = StatsTrack::parse(&counts.data.unwrap_or_default());
     cx.out
         .line(format_args!("Output stat for {path} {}", used.text()));
     cx.out
@@ -132,14 +136,14 @@ pub(super) async fn list(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Fa
     Ok(())
 }
 
-pub(super) async fn set(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Failure> {
-    let path = cx.word(parsed, 0)?;
+pub(super) async fn set(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Result<(), Failure> {
+    let path = cx.required_arg(parsed, 0)?;
     if path.starts_with(ROOT) {
         return Err(Failure::new(format!(
             "cannot set a quota under the path: {ROOT}"
         )));
     }
-    let mut wanted = Track::UNLIMITED;
+    let mut wanted = StatsTrack::UNLIMITED;
     for option in ["n", "b", "N", "B"].into_iter().filter(|o| parsed.has(o)) {
         let counts_nodes = option.eq_ignore_ascii_case("n");
         let value: i64 = parsed
@@ -163,15 +167,15 @@ pub(super) async fn set(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Fai
         }
         other => drop(other.at(path)?),
     }
-    check_below(cx, path).await?;
-    check_above(cx, path).await?;
+    check_no_descendant_quota(cx, path).await?;
+    check_no_ancestor_quota(cx, path).await?;
     let mut at = ROOT.to_owned();
     for name in path.split('/').filter(|name| !name.is_empty()) {
         at = format!("{at}/{name}");
-        make(cx, &at, None).await?;
+        create_if_absent(cx, &at, None).await?;
     }
     if path == "/" {
-        validate(&limits_at(""), false).map_err(Failure::new)?;
+        validate(&limits_path(""), false).map_err(Failure::new)?;
         return Err(Failure::new("Path must not end with / character"));
     }
     write_limits(cx, path, wanted).await?;
@@ -180,23 +184,27 @@ pub(super) async fn set(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Fai
 }
 
 /// Creates a persistent znode with an open ACL. Returns `false` if it already exists.
-async fn make(cx: &mut Context<'_>, path: &str, data: Option<String>) -> Result<bool, Failure> {
+async fn create_if_absent(
+    cx: &mut Context<'_>,
+    path: &str,
+    data: Option<String>,
+) -> Result<bool, Failure> {
     let data = data.map(Bytes::from);
     let mode = CreateMode::Persistent;
     match cx.client.create(path, data, open_acl(), mode).await {
         Ok(_) => Ok(true),
         Err(e) if e.is(ErrorCode::NodeExists) => Ok(false),
-        Err(e) => Err(Failure::of(&e, Some(path))),
+        Err(e) => Err(Failure::from_client_error(&e, Some(path))),
     }
 }
 
-async fn write_limits(cx: &mut Context<'_>, path: &str, wanted: Track) -> Result<(), Failure> {
-    let (at, counts) = (limits_at(path), counts_at(path));
-    if make(cx, &at, Some(wanted.limits_text())).await? {
-        make(cx, &counts, Some("count=0,bytes=0".to_owned())).await?;
+async fn write_limits(cx: &mut Context<'_>, path: &str, wanted: StatsTrack) -> Result<(), Failure> {
+    let (at, counts) = (limits_path(path), stats_path(path));
+    if create_if_absent(cx, &at, Some(wanted.limits_text())).await? {
+        create_if_absent(cx, &counts, Some("count=0,bytes=0".to_owned())).await?;
     } else {
         let node = cx.client.get_data(&at, false).await.at(&at)?;
-        let mut limits = Track::parse(&node.data.unwrap_or_default());
+        let mut limits = StatsTrack::parse(&node.data.unwrap_or_default());
         for option in ["n", "b", "N", "B"] {
             let value = *wanted.clone().field(option);
             if value > 0 {
@@ -207,7 +215,7 @@ async fn write_limits(cx: &mut Context<'_>, path: &str, wanted: Track) -> Result
         cx.client.set_data(&at, data, -1).await.at(&at)?;
     }
     let node = cx.client.get_data(&counts, false).await.at(&counts)?;
-    let used = Track::parse(&node.data.unwrap_or_default());
+    let used = StatsTrack::parse(&node.data.unwrap_or_default());
     let over = |limit: i64, used: i64| limit > 0 && limit < used;
     for (what, limits, used) in [
         ("count", [wanted.count, wanted.count_hard], used.count),
@@ -223,8 +231,8 @@ async fn write_limits(cx: &mut Context<'_>, path: &str, wanted: Track) -> Result
 }
 
 /// Fails if a descendant of `path` has a quota, because quotas cannot be nested.
-async fn check_below(cx: &mut Context<'_>, path: &str) -> Result<(), Failure> {
-    let own = limits_at(path);
+async fn check_no_descendant_quota(cx: &mut Context<'_>, path: &str) -> Result<(), Failure> {
+    let own = limits_path(path);
     let mut todo = vec![format!("{ROOT}{}", path.trim_end_matches('/'))];
     while let Some(at) = todo.pop() {
         let Ok((names, _)) = cx.client.children(&at, false).await else {
@@ -245,14 +253,14 @@ async fn check_below(cx: &mut Context<'_>, path: &str) -> Result<(), Failure> {
 }
 
 /// Fails if an ancestor of `path` has a quota, because quotas cannot be nested.
-async fn check_above(cx: &mut Context<'_>, path: &str) -> Result<(), Failure> {
+async fn check_no_ancestor_quota(cx: &mut Context<'_>, path: &str) -> Result<(), Failure> {
     let mut above = path;
     while let Some((parent, _)) = above
         .rsplit_once('/')
         .filter(|(parent, _)| !parent.is_empty())
     {
         above = parent;
-        if cx.client.exists(&limits_at(above), false).await.is_ok() {
+        if cx.client.exists(&limits_path(above), false).await.is_ok() {
             return Err(Failure::new(format!(
                 "{path} has a parent {above} which has a quota"
             )));
@@ -261,26 +269,26 @@ async fn check_above(cx: &mut Context<'_>, path: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(super) async fn delete(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Failure> {
-    let path = cx.word(parsed, 0)?;
+pub(super) async fn delete(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Result<(), Failure> {
+    let path = cx.required_arg(parsed, 0)?;
     cx.out.field("path", path);
-    let at = limits_at(path);
+    let at = limits_path(path);
     let node = match cx.client.get_data(&at, false).await {
         Ok(node) => node,
         Err(e) if e.is(ErrorCode::NoNode) => {
             cx.out.line(format_args!("Quota does not exist for {path}"));
             return Ok(());
         }
-        Err(e) => return Err(Failure::of(&e, Some(&at))),
+        Err(e) => return Err(Failure::from_client_error(&e, Some(&at))),
     };
     let chosen: Vec<&str> = ["n", "b", "N", "B"]
         .into_iter()
         .filter(|option| parsed.has(option))
         .collect();
     if !chosen.is_empty() {
-        let mut limits = Track::parse(&node.data.unwrap_or_default());
+        let mut limits = StatsTrack::parse(&node.data.unwrap_or_default());
         for option in chosen {
-            *limits.field(option) = NONE;
+            *limits.field(option) = NO_LIMIT;
         }
         let data = Bytes::from(limits.limits_text());
         cx.client.set_data(&at, data, -1).await.at(&at)?;
@@ -313,8 +321,8 @@ mod tests {
     #[test]
     fn limits_read_as_apache_writes_them() {
         let text = "count=5,bytes=100=;byteHardLimit=10;countHardLimit=2";
-        let track = Track::parse(text.as_bytes());
-        let want = Track {
+        let track = StatsTrack::parse(text.as_bytes());
+        let want = StatsTrack {
             count: 5,
             bytes: 100,
             count_hard: 2,
@@ -322,6 +330,9 @@ mod tests {
         };
         assert_eq!(track, want);
         assert_eq!(track.limits_text(), text);
-        assert_eq!(Track::parse(b"count=1,bytes=1").text(), "count=1,bytes=1");
+        assert_eq!(
+            StatsTrack::parse(b"count=1,bytes=1").text(),
+            "count=1,bytes=1"
+        );
     }
 }

@@ -6,7 +6,7 @@ use zk_wire::data::perms;
 
 use super::{Context, acl, format};
 use crate::failure::{AtPath, Failure};
-use crate::options::Parsed;
+use crate::options::ParsedCommand;
 use crate::stat as stat_lines;
 use zk_client::{CreateMode, validate};
 
@@ -16,7 +16,7 @@ const TTL_MAX_MS: i64 = 0xff_ffff_ffff;
 /// Default number of znodes that `deleteall` deletes per multi request.
 const BATCH_DEFAULT: usize = 1000;
 
-fn create_mode(parsed: &Parsed) -> Result<CreateMode, Failure> {
+fn create_mode(parsed: &ParsedCommand) -> Result<CreateMode, Failure> {
     let (sequential, ephemeral) = (parsed.has("s"), parsed.has("e"));
     let (container, ttl) = (parsed.has("c"), parsed.value("t"));
     if container && (sequential || ephemeral) {
@@ -54,11 +54,11 @@ fn create_mode(parsed: &Parsed) -> Result<CreateMode, Failure> {
     })
 }
 
-pub(super) async fn create(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Failure> {
-    let path = cx.word(parsed, 0)?;
+pub(super) async fn create(cx: &mut Context<'_>, parsed: &ParsedCommand) -> Result<(), Failure> {
+    let path = cx.required_arg(parsed, 0)?;
     let mode = create_mode(parsed)?;
-    let data = parsed.word(1).map(|text| Bytes::from(text.to_owned()));
-    let acl = match parsed.word(2) {
+    let data = parsed.arg(1).map(|text| Bytes::from(text.to_owned()));
+    let acl = match parsed.arg(2) {
         None => vec![Acl::world(perms::ALL)],
         Some(text) => acl::parse(cx.out, text)?,
     };
@@ -68,15 +68,15 @@ pub(super) async fn create(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), 
     Ok(())
 }
 
-pub(super) async fn set(cx: &mut Context<'_>, mut parsed: Parsed) -> Result<(), Failure> {
-    if let Some(version) = parsed.word(2).map(str::to_owned) {
-        cx.out.remark(
+pub(super) async fn set(cx: &mut Context<'_>, mut parsed: ParsedCommand) -> Result<(), Failure> {
+    if let Some(version) = parsed.arg(2).map(str::to_owned) {
+        cx.out.warn(
             "'set path data [version]' has been deprecated. Please use 'set path data [-v \
              version]' instead.",
         );
         parsed.set("v", Some(version));
     }
-    let (path, text) = (cx.word(&parsed, 0)?, cx.word(&parsed, 1)?);
+    let (path, text) = (cx.required_arg(&parsed, 0)?, cx.required_arg(&parsed, 1)?);
     let version = cx.number(&parsed, "v", -1)?;
     let data = if parsed.has("b") {
         let bytes = format::from_base64(text);
@@ -95,23 +95,26 @@ pub(super) async fn set(cx: &mut Context<'_>, mut parsed: Parsed) -> Result<(), 
     Ok(())
 }
 
-pub(super) async fn delete(cx: &mut Context<'_>, mut parsed: Parsed) -> Result<(), Failure> {
-    if let Some(version) = parsed.word(1).map(str::to_owned) {
-        cx.out.remark(
+pub(super) async fn delete(cx: &mut Context<'_>, mut parsed: ParsedCommand) -> Result<(), Failure> {
+    if let Some(version) = parsed.arg(1).map(str::to_owned) {
+        cx.out.warn(
             "'delete path [version]' has been deprecated. Please use 'delete [-v version] path' \
              instead.",
         );
         parsed.set("v", Some(version));
     }
-    let path = cx.word(&parsed, 0)?;
+    let path = cx.required_arg(&parsed, 0)?;
     let version = cx.number(&parsed, "v", -1)?;
     cx.client.delete(path, version).await.at(path)?;
     cx.out.field("path", path);
     Ok(())
 }
 
-pub(super) async fn delete_all(cx: &mut Context<'_>, parsed: &Parsed) -> Result<(), Failure> {
-    let root = cx.word(parsed, 0)?;
+pub(super) async fn delete_all(
+    cx: &mut Context<'_>,
+    parsed: &ParsedCommand,
+) -> Result<(), Failure> {
+    let root = cx.required_arg(parsed, 0)?;
     let batch = match parsed.value("b") {
         None => BATCH_DEFAULT,
         Some(text) => {
@@ -132,9 +135,8 @@ pub(super) async fn delete_all(cx: &mut Context<'_>, parsed: &Parsed) -> Result<
     all.reverse();
     for part in all.chunks(batch) {
         if cx.client.delete_all(part).await.is_err() {
-            cx.out
-                .remark("Failed to delete some node(s) in the subtree!");
-            return Err(Failure::reported());
+            cx.out.warn("Failed to delete some node(s) in the subtree!");
+            return Err(Failure::already_reported());
         }
     }
     cx.out.field("path", root);

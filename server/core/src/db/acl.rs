@@ -8,7 +8,7 @@ use std::sync::Arc;
 use zk_wire::Acl;
 use zk_wire::snapshot::ACL_OPEN_UNSAFE;
 
-use super::paged::{Begin, PagedMap};
+use super::paged::{PagedMap, ValuePatch};
 
 /// A shared ACL. `None` means open to everyone, which needs no entry in the ACL table.
 pub type AclList = Option<Arc<[Acl]>>;
@@ -34,7 +34,7 @@ pub(super) struct AclTable {
     by_id: Arc<BTreeMap<i64, Arc<[Acl]>>>,
     by_list: Arc<BTreeMap<Arc<[Acl]>, i64>>,
     /// The number of znodes that use each ACL id.
-    uses: PagedMap,
+    ref_counts: PagedMap,
     last_id: i64,
     /// An upper bound on the [`acl_weight`] of every ACL in the table. It never decreases.
     weight_max: u64,
@@ -42,7 +42,7 @@ pub(super) struct AclTable {
 
 impl AclTable {
     /// Interns `list`, increments its reference count and returns its id.
-    pub(super) fn take(&mut self, list: Option<&[Acl]>) -> i64 {
+    pub(super) fn acquire(&mut self, list: Option<&[Acl]>) -> i64 {
         let Some(list) = list else {
             return ACL_OPEN_UNSAFE;
         };
@@ -53,26 +53,26 @@ impl AclTable {
                 self.last_id
             }
         };
-        self.count(id, 1);
+        self.adjust_ref_count(id, 1);
         id
     }
 
     /// Decrements the reference count of `id`, and removes the ACL when it reaches zero.
     pub(super) fn release(&mut self, id: i64) {
-        if self.count(id, -1) == 0 {
-            self.forget(id);
+        if self.adjust_ref_count(id, -1) == 0 {
+            self.remove(id);
         }
     }
 
     /// Whether `id` is in the table or is the id of the open ACL.
-    pub(super) fn knows(&self, id: i64) -> bool {
+    pub(super) fn contains(&self, id: i64) -> bool {
         id == ACL_OPEN_UNSAFE || self.by_id.contains_key(&id)
     }
 
     /// Adds `nodes` references to `id` while a snapshot is loaded.
     pub(super) fn retain(&mut self, id: i64, nodes: u32) {
         if nodes > 0 {
-            self.count(id, i64::from(nodes));
+            self.adjust_ref_count(id, i64::from(nodes));
         }
     }
 
@@ -86,15 +86,15 @@ impl AclTable {
 
     /// Removes the ACLs that no znode of the loaded snapshot uses.
     pub(super) fn finish_load(&mut self) {
-        let unused = |id: &i64| self.uses.get(&id.to_be_bytes()).is_none();
+        let unused = |id: &i64| self.ref_counts.get(&id.to_be_bytes()).is_none();
         let unused: Vec<i64> = self.by_id.keys().copied().filter(unused).collect();
         for id in unused {
-            self.forget(id);
+            self.remove(id);
         }
     }
 
-    fn forget(&mut self, id: i64) {
-        self.uses.remove(&id.to_be_bytes());
+    fn remove(&mut self, id: i64) {
+        self.ref_counts.remove(&id.to_be_bytes());
         if let Some(list) = Arc::make_mut(&mut self.by_id).remove(&id)
             && self.by_list.get(&list) == Some(&id)
         {
@@ -103,22 +103,22 @@ impl AclTable {
     }
 
     /// Adds `change` to the reference count of `id` and returns the new count.
-    fn count(&mut self, id: i64, change: i64) -> i64 {
+    fn adjust_ref_count(&mut self, id: i64, change: i64) -> i64 {
         if id == ACL_OPEN_UNSAFE {
             return 1;
         }
         let (key, mut after) = (id.to_be_bytes(), None);
-        self.uses.update(&key, |entry| {
+        self.ref_counts.update(&key, |entry| {
             let before = entry.value.first_chunk().copied().unwrap_or_default();
             let count = i64::from_be_bytes(before) + change;
             after = Some(count);
-            Some(Begin {
+            Some(ValuePatch {
                 old_len: before.len(),
                 new: count.to_be_bytes().into(),
             })
         });
         if after.is_none() {
-            self.uses.insert(&key, &change.to_be_bytes(), None);
+            self.ref_counts.insert(&key, &change.to_be_bytes(), None);
         }
         after.unwrap_or(change)
     }
@@ -129,7 +129,7 @@ impl AclTable {
     }
 
     /// Borrows the ACL with this id, without cloning its `Arc`.
-    pub(super) fn in_place(&self, id: i64) -> Option<&[Acl]> {
+    pub(super) fn list_ref(&self, id: i64) -> Option<&[Acl]> {
         self.by_id.get(&id).map(Arc::as_ref)
     }
 
@@ -144,7 +144,7 @@ impl AclTable {
     }
 
     /// Iterates over the ACLs in id order, starting at id `first`.
-    pub(super) fn rows_from(&self, first: i64) -> impl Iterator<Item = (i64, &[Acl])> {
+    pub(super) fn iter_from(&self, first: i64) -> impl Iterator<Item = (i64, &[Acl])> {
         let rows = self.by_id.range(first..);
         rows.map(|(id, list)| (*id, list.as_ref()))
     }
@@ -158,9 +158,9 @@ mod tests {
     fn a_list_goes_with_its_last_node() {
         let list = |perms| Some(Arc::from([Acl::world(perms)]));
         let mut table = AclTable::default();
-        let first = table.take(list(1).as_deref());
-        assert_eq!(table.take(list(1).as_deref()), first);
-        let second = table.take(list(2).as_deref());
+        let first = table.acquire(list(1).as_deref());
+        assert_eq!(table.acquire(list(1).as_deref()), first);
+        let second = table.acquire(list(2).as_deref());
         let frozen = table.clone();
         table.release(first);
         assert_eq!(table.list(first), list(1));
@@ -168,11 +168,11 @@ mod tests {
         assert_eq!((table.list(first), table.list(second)), (None, list(2)));
         assert_eq!(frozen.list(first), list(1));
         assert!(
-            table.take(list(1).as_deref()) > second,
+            table.acquire(list(1).as_deref()) > second,
             "a number is not given twice"
         );
         table.release(ACL_OPEN_UNSAFE);
-        assert_eq!(table.take(None), ACL_OPEN_UNSAFE);
+        assert_eq!(table.acquire(None), ACL_OPEN_UNSAFE);
     }
 
     #[test]
@@ -180,10 +180,10 @@ mod tests {
         let mut table = AclTable::default();
         table.load(3, Arc::from([Acl::world(1)]));
         table.load(5, Arc::from([Acl::world(2)]));
-        assert!(table.knows(5) && table.knows(ACL_OPEN_UNSAFE) && !table.knows(4));
+        assert!(table.contains(5) && table.contains(ACL_OPEN_UNSAFE) && !table.contains(4));
         table.retain(5, 2);
         table.finish_load();
-        let ids: Vec<i64> = table.rows_from(0).map(|(id, _)| id).collect();
+        let ids: Vec<i64> = table.iter_from(0).map(|(id, _)| id).collect();
         assert_eq!(ids, [5]);
     }
 }

@@ -10,12 +10,12 @@ use zk_wire::txn::{CreateKind, CreateTxn, Txn, TxnBody, TxnHeader};
 use zk_wire::{Acl, SessionId, Stat, StatPersisted, Zxid};
 
 use super::acl::AclList;
-use super::node::{Head, client_stat, container_owner, ttl_of, ttl_owner};
+use super::node::{NodeHeader, client_stat, container_owner, ttl_of, ttl_owner};
 use super::path::parent_of;
-use super::{Database, node_digest, restated_digest};
+use super::{Database, digest_with_new_stat, node_digest};
 
 /// Number of ephemeral nodes that a closeSession deletes per batch.
-const SLICE_LEN: usize = 1024;
+const DELETE_BATCH_LEN: usize = 1024;
 
 /// A change to one znode that may trigger watches. A transaction's changes are reported in order.
 ///
@@ -100,7 +100,7 @@ struct Ctx {
 }
 
 impl Ctx {
-    fn of(header: &TxnHeader) -> Self {
+    fn from_header(header: &TxnHeader) -> Self {
         Self {
             session: header.session,
             zxid: header.zxid.to_wire(),
@@ -113,26 +113,26 @@ impl Database {
     /// Applies one transaction and appends the resulting znode changes to `changes`.
     pub fn apply(&mut self, txn: &Txn, changes: &mut Vec<Change>) -> TxnOutcome {
         let header = &txn.header;
-        let ctx = Ctx::of(header);
+        let ctx = Ctx::from_header(header);
         let outcome = match &txn.body {
             TxnBody::CreateSession { timeout_ms } => {
-                self.owners.begin(ctx.session, *timeout_ms);
+                self.session_table.insert(ctx.session, *timeout_ms);
                 TxnOutcome::SessionCreated
             }
             TxnBody::CloseSession { paths } => self.close_session(ctx, paths.as_deref(), changes),
-            TxnBody::Multi(ops) => self.multi(ctx, ops, changes),
+            TxnBody::Multi(ops) => self.apply_multi(ctx, ops, changes),
             TxnBody::Error { .. }
             | TxnBody::Create(_)
             | TxnBody::Delete { .. }
             | TxnBody::SetData { .. }
             | TxnBody::SetAcl { .. }
-            | TxnBody::Check { .. } => self.single(ctx, &txn.body, changes),
+            | TxnBody::Check { .. } => self.apply_op(ctx, &txn.body, changes),
         };
         self.last_applied = self.last_applied.max(header.zxid);
         outcome
     }
 
-    fn multi(&mut self, ctx: Ctx, ops: &[TxnBody], changes: &mut Vec<Change>) -> TxnOutcome {
+    fn apply_multi(&mut self, ctx: Ctx, ops: &[TxnBody], changes: &mut Vec<Change>) -> TxnOutcome {
         if ops.iter().any(|op| matches!(op, TxnBody::Error { .. })) {
             let code = |op: &TxnBody| {
                 if let TxnBody::Error { code } = op {
@@ -143,10 +143,14 @@ impl Database {
             };
             return TxnOutcome::Multi(ops.iter().map(|op| TxnOutcome::Failed(code(op))).collect());
         }
-        TxnOutcome::Multi(ops.iter().map(|op| self.single(ctx, op, changes)).collect())
+        TxnOutcome::Multi(
+            ops.iter()
+                .map(|op| self.apply_op(ctx, op, changes))
+                .collect(),
+        )
     }
 
-    fn single(&mut self, ctx: Ctx, op: &TxnBody, changes: &mut Vec<Change>) -> TxnOutcome {
+    fn apply_op(&mut self, ctx: Ctx, op: &TxnBody, changes: &mut Vec<Change>) -> TxnOutcome {
         match op {
             TxnBody::Create(create) => self.create(ctx, create, changes),
             TxnBody::Delete { path, .. } => self.delete(ctx, path, changes),
@@ -172,13 +176,13 @@ impl Database {
     }
 
     /// Edits a znode's metadata and updates the node and tree digests.
-    fn edit(&mut self, path: &str, edit: impl FnOnce(&mut Head)) {
+    fn edit(&mut self, path: &str, edit: impl FnOnce(&mut NodeHeader)) {
         let digest = &mut self.digest;
         self.tree.edit(path, |head| {
             let (before, stat) = (head.digest, head.stat);
             edit(head);
-            head.digest = restated_digest(path, before, &stat, &head.stat);
-            *digest = exchanged(*digest, before, head.digest);
+            head.digest = digest_with_new_stat(path, before, &stat, &head.stat);
+            *digest = replace_in_digest(*digest, before, head.digest);
         });
     }
 
@@ -189,13 +193,13 @@ impl Database {
         path: &str,
         data: Option<&[u8]>,
         edit: impl FnOnce(&mut StatPersisted),
-    ) -> Option<(u64, Head)> {
+    ) -> Option<(u64, NodeHeader)> {
         let (mut found, digest) = (None, &mut self.digest);
         self.tree.write(path, data, |head, before_len| {
             let before = head.digest;
             edit(&mut head.stat);
             head.digest = node_digest(path, data, &head.stat);
-            *digest = exchanged(*digest, before, head.digest);
+            *digest = replace_in_digest(*digest, before, head.digest);
             found = Some((before_len, *head));
         });
         let (before_len, _) = found?;
@@ -211,25 +215,25 @@ impl Database {
         data: Option<&[u8]>,
         acl_id: i64,
         stat: StatPersisted,
-    ) -> Option<Head> {
-        let head = self.new_head(path, data, acl_id, stat);
+    ) -> Option<NodeHeader> {
+        let head = self.new_header(path, data, acl_id, stat);
         if !self.tree.add(path, &head, data) {
             return None;
         }
-        self.count_in(path, data, &head);
+        self.index_node(path, data, &head);
         Some(head)
     }
 
     /// Builds the header of a new, childless znode. An owner that looks like a TTL marker is a session if the session
     /// table has it.
-    pub(super) fn new_head(
+    pub(super) fn new_header(
         &self,
         path: &str,
         data: Option<&[u8]>,
         acl_id: i64,
         stat: StatPersisted,
-    ) -> Head {
-        let mut head = Head::new(path, data, acl_id, stat);
+    ) -> NodeHeader {
+        let mut head = NodeHeader::new(path, data, acl_id, stat);
         let owner = stat.ephemeral_owner;
         head.is_ephemeral |=
             ttl_of(owner).is_some() && self.session_timeout_ms(SessionId(owner)).is_some();
@@ -237,12 +241,12 @@ impl Database {
     }
 
     /// Adds a new znode to the data size, the tree digest, and the index of ephemeral or of container and TTL nodes.
-    pub(super) fn count_in(&mut self, path: &str, data: Option<&[u8]>, head: &Head) {
+    pub(super) fn index_node(&mut self, path: &str, data: Option<&[u8]>, head: &NodeHeader) {
         let owner = head.stat.ephemeral_owner;
         self.approximate_data_bytes += len_of(data) + path.len() as u64;
         self.digest = self.digest.wrapping_add(u64::from(head.digest));
         if let Some(session) = head.owner() {
-            self.owners.own(session, path);
+            self.session_table.add_ephemeral(session, path);
         } else if owner != 0 {
             self.containers_and_ttls.insert(path.as_bytes(), &[], None);
         }
@@ -252,16 +256,16 @@ impl Database {
         let Some((parent_path, _)) = parent_of(&c.path) else {
             return TxnOutcome::failed(ErrorCode::NoNode);
         };
-        let Some(parent) = self.tree.node(parent_path).map(|node| node.head) else {
+        let Some(parent) = self.tree.node(parent_path).map(|node| node.header) else {
             return TxnOutcome::failed(ErrorCode::NoNode);
         };
-        let acl_id = self.acls.take(c.acl.as_deref());
+        let acl_id = self.acls.acquire(c.acl.as_deref());
         let mut cversion = c.parent_cversion;
         if cversion == -1 {
             cversion = parent.stat.cversion.wrapping_add(1);
         }
         // The parent's stored cversion counts child creations and never decreases.
-        let raise = |parent: &mut Head| {
+        let raise = |parent: &mut NodeHeader| {
             if cversion > parent.stat.cversion {
                 parent.stat.cversion = cversion;
                 parent.stat.pzxid = ctx.zxid;
@@ -283,8 +287,8 @@ impl Database {
             ..StatPersisted::default()
         };
         let Some(head) = self.add(&c.path, c.data.as_deref(), acl_id, stat) else {
-            self.create_again(ctx, c, acl_id);
-            if is_plain(c) && !c.create2 {
+            self.replay_create(ctx, c, acl_id);
+            if is_persistent_or_ephemeral(c) && !c.create2 {
                 self.edit(parent_path, raise);
             }
             return TxnOutcome::failed(ErrorCode::NodeExists);
@@ -304,13 +308,13 @@ impl Database {
         TxnOutcome::Created {
             path: c.path.clone(),
             stat: client_stat(&head, data_len),
-            create2: c.create2 || !is_plain(c),
+            create2: c.create2 || !is_persistent_or_ephemeral(c),
         }
     }
 
     /// Replays a create whose znode already exists in a fuzzy snapshot. The snapshot's ACL and session tables may be
     /// older than the node, so its ACL and ownership are set again.
-    fn create_again(&mut self, ctx: Ctx, c: &CreateTxn, acl_id: i64) {
+    fn replay_create(&mut self, ctx: Ctx, c: &CreateTxn, acl_id: i64) {
         let (mut before, mut is_adopted) = (acl_id, false);
         self.tree.edit(&c.path, |head| {
             before = std::mem::replace(&mut head.acl_id, acl_id);
@@ -322,7 +326,7 @@ impl Database {
         self.acls.release(before);
         if is_adopted {
             self.containers_and_ttls.remove(c.path.as_bytes());
-            self.owners.own(ctx.session, &c.path);
+            self.session_table.add_ephemeral(ctx.session, &c.path);
         }
     }
 
@@ -330,11 +334,11 @@ impl Database {
         let Some((parent_path, name)) = parent_of(path) else {
             return TxnOutcome::failed(ErrorCode::NoNode);
         };
-        let Some(parent_acl) = self.tree.node(parent_path).map(|node| node.head.acl_id) else {
+        let Some(parent_acl) = self.tree.node(parent_path).map(|node| node.header.acl_id) else {
             return TxnOutcome::failed(ErrorCode::NoNode);
         };
         let found = self.tree.node(path).filter(|_| !name.is_empty());
-        let found = found.map(|node| (node.head, node.data_len()));
+        let found = found.map(|node| (node.header, node.data_len()));
         let goes = found.filter(|(head, _)| head.children == 0);
         self.edit(parent_path, |parent| {
             parent.stat.pzxid = parent.stat.pzxid.max(ctx.zxid);
@@ -349,7 +353,7 @@ impl Database {
         self.digest = self.digest.wrapping_sub(u64::from(head.digest));
         self.approximate_data_bytes -= data_len + path.len() as u64;
         if let Some(session) = head.owner() {
-            self.owners.disown(session, path);
+            self.session_table.remove_ephemeral(session, path);
         } else if head.stat.ephemeral_owner != 0 {
             self.containers_and_ttls.remove(path.as_bytes());
         }
@@ -390,10 +394,10 @@ impl Database {
     }
 
     fn set_acl(&mut self, path: &str, acl: Option<&[Acl]>, version: i32) -> TxnOutcome {
-        let Some(before) = self.tree.node(path).map(|node| node.head.acl_id) else {
+        let Some(before) = self.tree.node(path).map(|node| node.header.acl_id) else {
             return TxnOutcome::failed(ErrorCode::NoNode);
         };
-        let acl_id = self.acls.take(acl);
+        let acl_id = self.acls.acquire(acl);
         self.acls.release(before);
         self.edit(path, |head| {
             head.acl_id = acl_id;
@@ -409,24 +413,28 @@ impl Database {
         listed: Option<&[String]>,
         changes: &mut Vec<Change>,
     ) -> TxnOutcome {
-        self.owners.end(ctx.session);
+        self.session_table.remove(ctx.session);
         for path in listed.unwrap_or_default() {
             self.delete(ctx, path, changes);
         }
-        while self.delete_slice(ctx, changes) {}
+        while self.delete_ephemeral_batch(ctx, changes) {}
         TxnOutcome::SessionClosed
     }
 
     /// Deletes one batch of ephemeral nodes for a closeSession that lists none or very many, so that its changes need
     /// not all be in memory at once. Returns false when the caller should finish with [`Database::apply`].
-    pub(crate) fn apply_slice(&mut self, txn: &Txn, changes: &mut Vec<Change>) -> bool {
-        matches!(&txn.body, TxnBody::CloseSession { paths } if !paths.as_ref().is_some_and(|paths| (1..=16 * SLICE_LEN).contains(&paths.len())))
-            && self.delete_slice(Ctx::of(&txn.header), changes)
+    pub(crate) fn apply_close_batch(&mut self, txn: &Txn, changes: &mut Vec<Change>) -> bool {
+        matches!(&txn.body, TxnBody::CloseSession { paths } if !paths.as_ref().is_some_and(|paths| (1..=16 * DELETE_BATCH_LEN).contains(&paths.len())))
+            && self.delete_ephemeral_batch(Ctx::from_header(&txn.header), changes)
     }
 
     /// Deletes one batch of the session's ephemeral nodes. Returns false if none was deleted.
-    fn delete_slice(&mut self, ctx: Ctx, changes: &mut Vec<Change>) -> bool {
-        let paths: Vec<String> = self.owners.owned_by(ctx.session).take(SLICE_LEN).collect();
+    fn delete_ephemeral_batch(&mut self, ctx: Ctx, changes: &mut Vec<Change>) -> bool {
+        let paths: Vec<String> = self
+            .session_table
+            .ephemerals_of(ctx.session)
+            .take(DELETE_BATCH_LEN)
+            .collect();
         let before = changes.len();
         for path in paths {
             self.delete(ctx, &path, changes);
@@ -441,7 +449,7 @@ impl Database {
 }
 
 /// Returns the tree digest `all` with one node's digest changed from `before` to `after`.
-fn exchanged(all: u64, before: u32, after: u32) -> u64 {
+fn replace_in_digest(all: u64, before: u32, after: u32) -> u64 {
     all.wrapping_sub(u64::from(before))
         .wrapping_add(u64::from(after))
 }
@@ -450,7 +458,7 @@ fn len_of(data: Option<&[u8]>) -> u64 {
     data.map_or(0, |data| data.len() as u64)
 }
 
-fn is_plain(c: &CreateTxn) -> bool {
+fn is_persistent_or_ephemeral(c: &CreateTxn) -> bool {
     matches!(c.kind, CreateKind::Persistent | CreateKind::Ephemeral)
 }
 

@@ -3,10 +3,10 @@
 use zk_wire::membership::Membership;
 use zk_wire::txn::TxnBody;
 
-use super::{CONFIG_PATH, Database, Entry};
+use super::{CONFIG_PATH, Database, LogEntry};
 
 /// Returns the new config if `entry` is a reconfig transaction.
-pub(crate) fn config_of(entry: &Entry) -> Option<Membership> {
+pub(crate) fn config_from_txn(entry: &LogEntry) -> Option<Membership> {
     let TxnBody::SetData {
         reconfig: true,
         data: Some(data),
@@ -24,8 +24,8 @@ pub(crate) fn parse_config(data: &[u8]) -> Option<Membership> {
 }
 
 /// Returns the config in `/zookeeper/config`, provided that its version equals the node's mzxid, as after a reconfig.
-pub(crate) fn config_in(db: &Database) -> Option<Membership> {
+pub(crate) fn config_from_tree(db: &Database) -> Option<Membership> {
     let node = db.node(CONFIG_PATH)?;
     let found = parse_config(node.data()?)?;
-    (found.version == node.head.stat.mzxid).then_some(found)
+    (found.version == node.header.stat.mzxid).then_some(found)
 }

@@ -8,32 +8,32 @@ const JOINED_MAX: usize = 384;
 
 /// Returns the CRC-32 of one znode, or 0 for nodes under `/zookeeper/`, which servers change without transactions.
 pub(crate) fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
-    if is_left_out(path) {
+    if is_excluded(path) {
         return 0;
     }
     let path = if path == "/" { b"" } else { path.as_bytes() };
-    crc_of([path, data.unwrap_or_default(), &fields_of(stat)])
+    crc_of([path, data.unwrap_or_default(), &encode_stat(stat)])
 }
 
 /// Updates a znode's digest for a stat change from `before` to `after`, without rehashing the data. CRC is affine and
 /// the stat is hashed last, so the two digests differ by the XOR of the CRCs of the two stats.
-pub(crate) fn restated_digest(
+pub(crate) fn digest_with_new_stat(
     path: &str,
     digest: u32,
     before: &StatPersisted,
     after: &StatPersisted,
 ) -> u32 {
-    if is_left_out(path) {
+    if is_excluded(path) {
         return 0;
     }
-    digest ^ crc32fast::hash(&fields_of(before)) ^ crc32fast::hash(&fields_of(after))
+    digest ^ crc32fast::hash(&encode_stat(before)) ^ crc32fast::hash(&encode_stat(after))
 }
 
-fn is_left_out(path: &str) -> bool {
+fn is_excluded(path: &str) -> bool {
     path.starts_with("/zookeeper/")
 }
 
-fn fields_of(stat: &StatPersisted) -> [u8; StatPersisted::LEN] {
+fn encode_stat(stat: &StatPersisted) -> [u8; StatPersisted::LEN] {
     let mut fields = [0_u8; StatPersisted::LEN];
     let (longs, rest) = fields.split_at_mut(5 * size_of::<i64>());
     let (ints, owner) = rest.split_at_mut(3 * size_of::<i32>());
@@ -93,7 +93,7 @@ mod tests {
         };
         for (path, len) in [("", 0), ("/a", 7), ("/a", 9_000), ("/zookeeper/a", 7)] {
             let digest = |n| node_digest(path, Some(&vec![7; len]), &stat(n));
-            let restated = restated_digest(path, digest(3), &stat(3), &stat(77));
+            let restated = digest_with_new_stat(path, digest(3), &stat(3), &stat(77));
             assert_eq!(restated, digest(77), "{path}, {len} bytes");
         }
     }

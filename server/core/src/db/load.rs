@@ -4,19 +4,19 @@ use zk_wire::snapshot::SnapshotItem;
 use zk_wire::{StatPersisted, Zxid};
 
 use super::acl::AclList;
-use super::tree::Planting;
+use super::tree::TreeBuilder;
 use super::{Database, parent_of};
 
 /// State of a snapshot load in progress. The tree is built at the end, when all nodes are known.
 #[derive(Debug, Default)]
-pub(super) struct Loading {
-    tree: Planting,
+pub(super) struct SnapshotLoad {
+    tree: TreeBuilder,
     acl_id: i64,
     /// Number of consecutive nodes with `acl_id`. Their ACL references are counted in one update.
-    nodes: u32,
+    acl_run_len: u32,
 }
 
-impl Loading {
+impl SnapshotLoad {
     /// Number of znodes loaded so far.
     pub(super) fn node_count(&self) -> u64 {
         self.tree.len()
@@ -25,9 +25,13 @@ impl Loading {
 
 impl Database {
     /// Loads one snapshot item. An error describes why the item is invalid; the file reader adds the position.
-    pub(super) fn load(&mut self, loading: &mut Loading, item: SnapshotItem) -> Result<(), String> {
+    pub(super) fn load(
+        &mut self,
+        loading: &mut SnapshotLoad,
+        item: SnapshotItem,
+    ) -> Result<(), String> {
         match item {
-            SnapshotItem::Session { id, timeout_ms } => self.owners.begin(id, timeout_ms),
+            SnapshotItem::Session { id, timeout_ms } => self.session_table.insert(id, timeout_ms),
             SnapshotItem::AclEntry { id, acl } => {
                 if id <= 0 {
                     return Err(format!("ACL number {id} is not positive"));
@@ -40,33 +44,37 @@ impl Database {
                 acl_id,
                 stat,
             } => {
-                if loading.nodes == 0 || loading.acl_id != acl_id {
-                    if !self.acls.knows(acl_id) {
+                if loading.acl_run_len == 0 || loading.acl_id != acl_id {
+                    if !self.acls.contains(acl_id) {
                         return Err(format!("node {path:?} has an unknown ACL {acl_id}"));
                     }
-                    self.note_acl(loading);
+                    self.flush_acl_run(loading);
                     loading.acl_id = acl_id;
                 }
-                loading.nodes += 1;
+                loading.acl_run_len += 1;
                 let data = data.as_deref();
-                let head = self.new_head(&path, data, acl_id, stat);
+                let head = self.new_header(&path, data, acl_id, stat);
                 if path.ends_with('/') || !loading.tree.add(&path, &head, data) {
                     return Err(format!("{path:?} is not the path of a node"));
                 }
-                self.count_in(&path, data, &head);
+                self.index_node(&path, data, &head);
             }
         }
         Ok(())
     }
 
-    fn note_acl(&mut self, loading: &mut Loading) {
-        let nodes = std::mem::take(&mut loading.nodes);
+    fn flush_acl_run(&mut self, loading: &mut SnapshotLoad) {
+        let nodes = std::mem::take(&mut loading.acl_run_len);
         self.acls.retain(loading.acl_id, nodes);
     }
 
     /// Builds and validates the tree, and sets the database's zxid to `zxid`.
-    pub(super) fn finish_load(&mut self, mut loading: Loading, zxid: Zxid) -> Result<(), String> {
-        self.note_acl(&mut loading);
+    pub(super) fn finish_load(
+        &mut self,
+        mut loading: SnapshotLoad,
+        zxid: Zxid,
+    ) -> Result<(), String> {
+        self.flush_acl_run(&mut loading);
         self.tree = loading.tree.finish()?;
         for path in ["", "/zookeeper"] {
             if self.tree.node(path).is_none() {
@@ -80,8 +88,8 @@ impl Database {
     }
 
     /// Adds a built-in znode with empty data. Its parent must have been added before.
-    pub(super) fn insert(&mut self, path: &str, acl: &AclList, stat: StatPersisted) {
-        let acl_id = self.acls.take(acl.as_deref());
+    pub(super) fn insert_built_in(&mut self, path: &str, acl: &AclList, stat: StatPersisted) {
+        let acl_id = self.acls.acquire(acl.as_deref());
         if let Some((parent, _)) = parent_of(path) {
             self.tree.edit(parent, |head| head.children += 1);
         }

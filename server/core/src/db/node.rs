@@ -25,7 +25,7 @@ const INLINE_MAX: usize = 1024;
 
 /// The metadata of a znode: everything except its path and data.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Head {
+pub(crate) struct NodeHeader {
     pub(crate) stat: StatPersisted,
     /// Id of the node's ACL in the ACL table.
     pub(crate) acl_id: i64,
@@ -39,7 +39,7 @@ pub(crate) struct Head {
 /// A decoded znode that borrows its data from the tree.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Node<'a> {
-    pub(crate) head: Head,
+    pub(crate) header: NodeHeader,
     pub(super) data: Option<Data<'a>>,
 }
 
@@ -60,12 +60,12 @@ impl<'a> Data<'a> {
 }
 
 /// A znode encoded for storage in the B+ tree.
-pub(super) struct Encoded {
+pub(super) struct EncodedNode {
     pub(super) value: Vec<u8>,
     pub(super) attached: Option<Bytes>,
 }
 
-impl Head {
+impl NodeHeader {
     /// Creates the header of a znode without children.
     pub(super) fn new(path: &str, data: Option<&[u8]>, acl_id: i64, stat: StatPersisted) -> Self {
         Self {
@@ -158,9 +158,9 @@ impl<'a> Node<'a> {
     /// Decodes a B+ tree entry. Also returns the length of the encoded header in the entry's value.
     pub(super) fn decode(entry: &Entry<'a>) -> (Self, usize) {
         let mut rest = entry.value;
-        let (head, has_data) = Head::decode(&mut rest);
+        let (head, has_data) = NodeHeader::decode(&mut rest);
         let data = has_data.then(|| entry.attached.map_or(Data::Inline(rest), Data::Attached));
-        (Self { head, data }, entry.value.len() - rest.len())
+        (Self { header: head, data }, entry.value.len() - rest.len())
     }
 
     /// The node's data. `None` is ZooKeeper's null data, which differs from empty data.
@@ -183,14 +183,14 @@ impl<'a> Node<'a> {
 
     /// The node's Stat as clients see it.
     pub(crate) fn stat(&self) -> Stat {
-        client_stat(&self.head, self.data_len())
+        client_stat(&self.header, self.data_len())
     }
 }
 
-impl Encoded {
+impl EncodedNode {
     /// Encodes a znode. The data is always copied: it may be a slice of a much larger network buffer, which it would
     /// otherwise keep alive.
-    pub(super) fn new(head: &Head, data: Option<&[u8]>) -> Self {
+    pub(super) fn new(head: &NodeHeader, data: Option<&[u8]>) -> Self {
         let inline_len = data.map(<[u8]>::len).filter(|len| *len <= INLINE_MAX);
         let mut value = Vec::with_capacity(64 + inline_len.unwrap_or(0));
         let attached = Self::write(head, data, &mut value);
@@ -198,7 +198,7 @@ impl Encoded {
     }
 
     /// Appends the encoded znode to `to`. Data too long to be stored inline is returned instead, as the attachment.
-    pub(super) fn write(head: &Head, data: Option<&[u8]>, to: &mut Vec<u8>) -> Option<Bytes> {
+    pub(super) fn write(head: &NodeHeader, data: Option<&[u8]>, to: &mut Vec<u8>) -> Option<Bytes> {
         head.encode_into(data.is_some(), to);
         match data {
             Some(data) if data.len() > INLINE_MAX => Some(Bytes::copy_from_slice(data)),
@@ -234,7 +234,7 @@ pub(crate) fn ttl_of(stored: i64) -> Option<i64> {
 }
 
 /// Builds the Stat that clients see: cversion also counts child deletions, and container and TTL markers are hidden.
-pub(super) fn client_stat(head: &Head, data_len: u64) -> Stat {
+pub(super) fn client_stat(head: &NodeHeader, data_len: u64) -> Stat {
     let (stat, children) = (&head.stat, head.child_count());
     Stat {
         czxid: stat.czxid,

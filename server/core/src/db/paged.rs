@@ -22,7 +22,7 @@
 //!   merges inner pages.
 //! - Leaves have no sibling links, which would defeat copy-on-write. An iterator keeps a stack of inner pages instead.
 
-mod fill;
+mod bulk_load;
 mod iter;
 mod page;
 
@@ -31,7 +31,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-pub(crate) use fill::Filling;
+pub(crate) use bulk_load::BulkLoader;
 pub(crate) use iter::Iter;
 pub(crate) use page::Entry;
 use page::Page;
@@ -45,38 +45,38 @@ const SPLIT_MIN: usize = 8;
 /// An ordered map from byte strings to byte strings, stored as a copy-on-write B+ tree.
 #[derive(Clone, Default)]
 pub(crate) struct PagedMap {
-    root: Arc<Tree>,
+    root: Arc<Subtree>,
     len: u64,
 }
 
 #[derive(Clone)]
-enum Tree {
+enum Subtree {
     Leaf(Page),
-    Inner(Inner),
+    Inner(InnerPage),
 }
 
-impl Default for Tree {
+impl Default for Subtree {
     fn default() -> Self {
         Self::Leaf(Page::default())
     }
 }
 
 #[derive(Clone)]
-struct Inner {
+struct InnerPage {
     /// The separator keys: entry `i` is the inclusive lower bound of child `i + 1`.
-    bounds: Page,
-    parts: Vec<Part>,
+    separators: Page,
+    children: Vec<Child>,
 }
 
 #[derive(Clone)]
-struct Part {
-    tree: Arc<Tree>,
+struct Child {
+    tree: Arc<Subtree>,
     /// Number of entries in this child's subtree.
     len: u64,
 }
 
 /// An edit that replaces the first bytes of an entry's value.
-pub(crate) struct Begin {
+pub(crate) struct ValuePatch {
     /// Number of leading bytes of the value to replace.
     pub(crate) old_len: usize,
     /// The replacement bytes.
@@ -84,9 +84,9 @@ pub(crate) struct Begin {
 }
 
 /// The right half of a page that was split, and its separator key.
-struct Rest {
-    bound: Vec<u8>,
-    part: Part,
+struct Split {
+    separator: Vec<u8>,
+    right: Child,
 }
 
 impl fmt::Debug for PagedMap {
@@ -104,39 +104,43 @@ impl PagedMap {
         let mut tree = &*self.root;
         loop {
             match tree {
-                Tree::Leaf(page) => return page.entry(page.search(key).ok()?),
-                Tree::Inner(inner) => tree = &inner.parts.get(inner.place(key))?.tree,
+                Subtree::Leaf(page) => return page.entry(page.search(key).ok()?),
+                Subtree::Inner(inner) => tree = &inner.children.get(inner.child_index(key))?.tree,
             }
         }
     }
 
     /// Inserts an entry. Returns false and keeps the old value if the key already exists.
     pub(crate) fn insert(&mut self, key: &[u8], value: &[u8], attached: Option<Bytes>) -> bool {
-        let Some(rest) = self.change(|tree| tree.insert(key, value, attached)) else {
+        let Some(rest) = self.modify_root(|tree| tree.insert(key, value, attached)) else {
             return false;
         };
         self.len += 1;
-        self.grow(rest);
+        self.grow_root(rest);
         true
     }
 
     /// Replaces the first bytes of the value of `key` with the patch that `edit` returns, if any. `edit` is not called
     /// if the key is absent.
-    pub(crate) fn update(&mut self, key: &[u8], edit: impl FnOnce(Entry<'_>) -> Option<Begin>) {
+    pub(crate) fn update(
+        &mut self,
+        key: &[u8],
+        edit: impl FnOnce(Entry<'_>) -> Option<ValuePatch>,
+    ) {
         let mut edit = Some(edit);
         let mut once = |entry: Entry<'_>| edit.take().and_then(|edit| edit(entry));
-        let rest = self.change(|tree| tree.update(key, &mut once));
-        self.grow(rest);
+        let rest = self.modify_root(|tree| tree.update(key, &mut once));
+        self.grow_root(rest);
     }
 
     /// Removes an entry. Returns false if the key is absent.
     pub(crate) fn remove(&mut self, key: &[u8]) -> bool {
-        if !self.change(|tree| tree.remove(key)) {
+        if !self.modify_root(|tree| tree.remove(key)) {
             return false;
         }
         self.len -= 1;
-        while let Tree::Inner(inner) = &*self.root
-            && let [only] = inner.parts.as_slice()
+        while let Subtree::Inner(inner) = &*self.root
+            && let [only] = inner.children.as_slice()
         {
             self.root = only.tree.clone();
         }
@@ -149,24 +153,24 @@ impl PagedMap {
     }
 
     /// Runs `change` on the root page, after copying that page if it is shared with a clone.
-    fn change<T>(&mut self, change: impl FnOnce(&mut Tree) -> T) -> T {
+    fn modify_root<T>(&mut self, change: impl FnOnce(&mut Subtree) -> T) -> T {
         change(Arc::make_mut(&mut self.root))
     }
 
     /// Adds a new root above the two halves if the old root was split.
-    fn grow(&mut self, rest: Option<Rest>) {
+    fn grow_root(&mut self, rest: Option<Split>) {
         let Some(rest) = rest else {
             return;
         };
-        let first = Part {
+        let first = Child {
             tree: std::mem::take(&mut self.root),
-            len: self.len - rest.part.len,
+            len: self.len - rest.right.len,
         };
         let mut bounds = Page::default();
-        bounds.insert(0, &rest.bound, &[], None);
-        self.root = Arc::new(Tree::Inner(Inner {
-            bounds,
-            parts: vec![first, rest.part],
+        bounds.insert(0, &rest.separator, &[], None);
+        self.root = Arc::new(Subtree::Inner(InnerPage {
+            separators: bounds,
+            children: vec![first, rest.right],
         }));
     }
 
@@ -175,14 +179,14 @@ impl PagedMap {
         let (mut tree, mut before) = (&*self.root, 0);
         loop {
             match tree {
-                Tree::Leaf(page) => {
+                Subtree::Leaf(page) => {
                     let (Ok(at) | Err(at)) = page.search(key);
                     return before + at as u64;
                 }
-                Tree::Inner(inner) => {
-                    let at = inner.place(key);
-                    before += inner.parts.iter().take(at).map(|p| p.len).sum::<u64>();
-                    let Some(part) = inner.parts.get(at) else {
+                Subtree::Inner(inner) => {
+                    let at = inner.child_index(key);
+                    before += inner.children.iter().take(at).map(|p| p.len).sum::<u64>();
+                    let Some(part) = inner.children.get(at) else {
                         return before;
                     };
                     tree = &part.tree;
@@ -204,11 +208,11 @@ impl PagedMap {
     /// Iterates in key order over the entries whose key starts with `prefix`.
     pub(crate) fn iter_prefix(&self, prefix: impl AsRef<[u8]>) -> impl Iterator<Item = Entry<'_>> {
         self.iter_from(prefix.as_ref())
-            .take_while(move |entry| entry.begins_with(prefix.as_ref()))
+            .take_while(move |entry| entry.starts_with(prefix.as_ref()))
     }
 }
 
-impl Tree {
+impl Subtree {
     /// Returns `None` if the key already exists, and `Some(Some(_))` if the insertion split this page.
     #[expect(
         clippy::option_option,
@@ -219,19 +223,19 @@ impl Tree {
         key: &[u8],
         value: &[u8],
         attached: Option<Bytes>,
-    ) -> Option<Option<Rest>> {
+    ) -> Option<Option<Split>> {
         match self {
             Self::Leaf(page) => {
                 let at = page.search(key).err()?;
                 page.insert(at, key, value, attached);
-                Some(split(page, true))
+                Some(split_leaf(page, true))
             }
             Self::Inner(inner) => {
-                let at = inner.place(key);
-                let part = inner.parts.get_mut(at)?;
+                let at = inner.child_index(key);
+                let part = inner.children.get_mut(at)?;
                 let rest = Arc::make_mut(&mut part.tree).insert(key, value, attached)?;
                 part.len += 1;
-                Some(inner.take_in(at, rest))
+                Some(inner.insert_split(at, rest))
             }
         }
     }
@@ -239,20 +243,20 @@ impl Tree {
     fn update(
         &mut self,
         key: &[u8],
-        edit: &mut dyn FnMut(Entry<'_>) -> Option<Begin>,
-    ) -> Option<Rest> {
+        edit: &mut dyn FnMut(Entry<'_>) -> Option<ValuePatch>,
+    ) -> Option<Split> {
         match self {
             Self::Leaf(page) => {
                 let at = page.search(key).ok()?;
-                let Begin { old_len, new } = edit(page.entry(at)?)?;
+                let ValuePatch { old_len, new } = edit(page.entry(at)?)?;
                 page.replace(at, old_len, &new);
-                split(page, false)
+                split_leaf(page, false)
             }
             Self::Inner(inner) => {
-                let at = inner.place(key);
-                let part = inner.parts.get_mut(at)?;
+                let at = inner.child_index(key);
+                let part = inner.children.get_mut(at)?;
                 let rest = Arc::make_mut(&mut part.tree).update(key, edit);
-                inner.take_in(at, rest)
+                inner.insert_split(at, rest)
             }
         }
     }
@@ -261,15 +265,15 @@ impl Tree {
         match self {
             Self::Leaf(page) => page.search(key).map(|at| page.remove(at)).is_ok(),
             Self::Inner(inner) => {
-                let at = inner.place(key);
-                let Some(part) = inner.parts.get_mut(at) else {
+                let at = inner.child_index(key);
+                let Some(part) = inner.children.get_mut(at) else {
                     return false;
                 };
                 if !Arc::make_mut(&mut part.tree).remove(key) {
                     return false;
                 }
                 part.len -= 1;
-                inner.tidy(at);
+                inner.compact_child(at);
                 true
             }
         }
@@ -277,19 +281,19 @@ impl Tree {
 }
 
 /// Drops the leaves of `tree` before the leaf that `key` belongs in. Returns the number of entries dropped.
-fn release_before(tree: &mut Arc<Tree>, key: &[u8]) -> u64 {
-    if matches!(**tree, Tree::Leaf(_)) {
+fn release_before(tree: &mut Arc<Subtree>, key: &[u8]) -> u64 {
+    if matches!(**tree, Subtree::Leaf(_)) {
         return 0;
     }
-    let Tree::Inner(inner) = Arc::make_mut(tree) else {
+    let Subtree::Inner(inner) = Arc::make_mut(tree) else {
         return 0;
     };
-    let at = inner.place(key);
-    let dropped: u64 = inner.parts.drain(..at).map(|part| part.len).sum();
+    let at = inner.child_index(key);
+    let dropped: u64 = inner.children.drain(..at).map(|part| part.len).sum();
     if at > 0 {
-        inner.bounds = inner.bounds.part(at..inner.bounds.len());
+        inner.separators = inner.separators.copy_range(at..inner.separators.len());
     }
-    let Some(first) = inner.parts.first_mut() else {
+    let Some(first) = inner.children.first_mut() else {
         return dropped;
     };
     let below = release_before(&mut first.tree, key);
@@ -298,95 +302,109 @@ fn release_before(tree: &mut Arc<Tree>, key: &[u8]) -> u64 {
 }
 
 /// Splits a leaf if it is overfull. `added` is true after an insertion and false after an update.
-fn split(page: &mut Page, added: bool) -> Option<Rest> {
+fn split_leaf(page: &mut Page, added: bool) -> Option<Split> {
     if !page.is_overfull(added) {
         return None;
     }
-    let middle = page.middle();
-    let bound = page::bound(page.entry(middle - 1)?, page.entry(middle)?);
-    let later = page.part(middle..page.len());
-    *page = page.part(0..middle);
-    let part = Part {
+    let middle = page.split_index();
+    let bound = page::shortest_separator(page.entry(middle - 1)?, page.entry(middle)?);
+    let later = page.copy_range(middle..page.len());
+    *page = page.copy_range(0..middle);
+    let part = Child {
         len: later.len() as u64,
-        tree: Arc::new(Tree::Leaf(later)),
+        tree: Arc::new(Subtree::Leaf(later)),
     };
-    Some(Rest { bound, part })
+    Some(Split {
+        separator: bound,
+        right: part,
+    })
 }
 
-impl Inner {
+impl InnerPage {
     /// Whether the separator keys take too many bytes, and there are enough of them for a split.
     fn is_overfull(&self) -> bool {
-        self.parts.len() >= SPLIT_MIN && self.bounds.is_overfull(true)
+        self.children.len() >= SPLIT_MIN && self.separators.is_overfull(true)
     }
 
     /// Returns the index of the child whose key range contains `key`.
-    fn place(&self, key: &[u8]) -> usize {
-        match self.bounds.search(key) {
+    fn child_index(&self, key: &[u8]) -> usize {
+        match self.separators.search(key) {
             Ok(at) => at + 1,
             Err(at) => at,
         }
     }
 
     /// Inserts the page that was split off child `at`, if any. Splits this inner page in turn if it overflows.
-    fn take_in(&mut self, at: usize, rest: Option<Rest>) -> Option<Rest> {
-        let Rest { bound, part } = rest?;
-        if let Some(before) = self.parts.get_mut(at) {
+    fn insert_split(&mut self, at: usize, rest: Option<Split>) -> Option<Split> {
+        let Split {
+            separator: bound,
+            right: part,
+        } = rest?;
+        if let Some(before) = self.children.get_mut(at) {
             before.len -= part.len;
         }
-        self.bounds.insert(at, &bound, &[], None);
-        self.parts.insert(at + 1, part);
-        if self.parts.len() <= FAN_OUT && !self.is_overfull() {
+        self.separators.insert(at, &bound, &[], None);
+        self.children.insert(at + 1, part);
+        if self.children.len() <= FAN_OUT && !self.is_overfull() {
             return None;
         }
-        let middle = self.bounds.run_end().unwrap_or(self.bounds.len() / 2);
+        let middle = self
+            .separators
+            .run_end()
+            .unwrap_or(self.separators.len() / 2);
         let mut bound = Vec::new();
-        self.bounds.entry(middle)?.key_into(&mut bound);
+        self.separators.entry(middle)?.key_into(&mut bound);
         let later = Self {
-            bounds: self.bounds.part(middle + 1..self.bounds.len()),
-            parts: self.parts.split_off(middle + 1),
+            separators: self
+                .separators
+                .copy_range(middle + 1..self.separators.len()),
+            children: self.children.split_off(middle + 1),
         };
-        self.bounds = self.bounds.part(0..middle);
-        let part = Part {
-            len: later.parts.iter().map(|part| part.len).sum(),
-            tree: Arc::new(Tree::Inner(later)),
+        self.separators = self.separators.copy_range(0..middle);
+        let part = Child {
+            len: later.children.iter().map(|part| part.len).sum(),
+            tree: Arc::new(Subtree::Inner(later)),
         };
-        Some(Rest { bound, part })
+        Some(Split {
+            separator: bound,
+            right: part,
+        })
     }
 
     /// Cleans up after a removal from child `at`: drops the child if it is empty, or merges it with a neighbor if it is
     /// a sparse leaf and both fit into one page.
-    fn tidy(&mut self, at: usize) {
-        let Some(part) = self.parts.get(at) else {
+    fn compact_child(&mut self, at: usize) {
+        let Some(part) = self.children.get(at) else {
             return;
         };
-        if part.len == 0 && self.parts.len() > 1 {
-            self.parts.remove(at);
-            self.bounds.remove(at.saturating_sub(1));
+        if part.len == 0 && self.children.len() > 1 {
+            self.children.remove(at);
+            self.separators.remove(at.saturating_sub(1));
             return;
         }
-        if !matches!(&*part.tree, Tree::Leaf(page) if page.is_sparse()) {
+        if !matches!(&*part.tree, Subtree::Leaf(page) if page.is_sparse()) {
             return;
         }
-        let first = if at + 1 < self.parts.len() {
+        let first = if at + 1 < self.children.len() {
             at
         } else {
             at.saturating_sub(1)
         };
-        let Some([a, b]) = self.parts.get(first..first + 2) else {
+        let Some([a, b]) = self.children.get(first..first + 2) else {
             return;
         };
-        let (Tree::Leaf(before), Tree::Leaf(after)) = (&*a.tree, &*b.tree) else {
+        let (Subtree::Leaf(before), Subtree::Leaf(after)) = (&*a.tree, &*b.tree) else {
             return;
         };
         if !before.has_room_for(after) {
             return;
         }
-        let both = Part {
-            tree: Arc::new(Tree::Leaf(before.join(after))),
+        let both = Child {
+            tree: Arc::new(Subtree::Leaf(before.join(after))),
             len: a.len + b.len,
         };
-        self.parts.splice(first..first + 2, [both]);
-        self.bounds.remove(first);
+        self.children.splice(first..first + 2, [both]);
+        self.separators.remove(first);
     }
 }
 

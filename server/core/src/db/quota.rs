@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Database, Node, parent_of};
-use crate::namespaces::first_part;
+use crate::namespaces::namespace_of;
 
 const QUOTAS: &str = "/zookeeper/quota";
 const LIMITS: &str = "zookeeper_limits";
@@ -27,9 +27,9 @@ pub(super) fn is_usage(path: &str) -> bool {
 
 /// The parsed `name=number` pairs of a quota's limits or usage node. A missing value reads as -1.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Figures(BTreeMap<String, i64>);
+pub(crate) struct QuotaValues(BTreeMap<String, i64>);
 
-impl Figures {
+impl QuotaValues {
     /// Parses the data of a quota node; `None` if it is null or malformed.
     pub(crate) fn parse(data: Option<&[u8]>) -> Option<Self> {
         let text = String::from_utf8_lossy(data.filter(|data| data.len() <= TEXT_LEN_MAX)?);
@@ -138,7 +138,7 @@ impl QuotaPaths {
 
 /// Maps `/zookeeper/quota/a/b` to the path that it limits, `/a/b`. The result is empty for the root, which cannot have
 /// a quota.
-fn limited_by(parent_path: &str) -> Option<&str> {
+fn limited_path(parent_path: &str) -> Option<&str> {
     let rest = parent_path.strip_prefix(QUOTAS)?;
     (rest.is_empty() || rest.starts_with('/')).then_some(rest)
 }
@@ -146,7 +146,7 @@ fn limited_by(parent_path: &str) -> Option<&str> {
 /// If `path` is a quota usage node, returns the subtree that is recounted when that node is created.
 pub(crate) fn recounted_by(path: &str) -> Option<&str> {
     let (parent_path, name) = parent_of(path)?;
-    limited_by(parent_path).filter(|_| name == USAGE)
+    limited_path(parent_path).filter(|_| name == USAGE)
 }
 
 impl Database {
@@ -163,12 +163,12 @@ impl Database {
     pub(crate) fn quota_totals(&self) -> BTreeMap<String, QuotaTotals> {
         let mut all: BTreeMap<String, QuotaTotals> = BTreeMap::new();
         for path in &self.quotas.0 {
-            let Some(namespace) = first_part(path) else {
+            let Some(namespace) = namespace_of(path) else {
                 continue;
             };
             let figures = |name: &str| {
                 let node = self.node(&format!("{QUOTAS}{path}/{name}"))?;
-                Figures::parse(node.data())
+                QuotaValues::parse(node.data())
             };
             let (limits, used) = (figures(LIMITS), figures(USAGE));
             let totals = all.entry(namespace.to_owned()).or_default();
@@ -188,7 +188,7 @@ impl Database {
     /// Updates the quota paths and usage after the node at `path` was created with `len` bytes of data.
     pub(super) fn count_created(&mut self, path: &str, len: u64) {
         if let Some((parent_path, name)) = parent_of(path)
-            && let Some(limited) = limited_by(parent_path)
+            && let Some(limited) = limited_path(parent_path)
         {
             if name == LIMITS && !limited.is_empty() {
                 self.quotas.0.insert(limited.into());
@@ -203,7 +203,7 @@ impl Database {
     pub(super) fn count_deleted(&mut self, path: &str, len: u64) {
         if let Some((parent_path, name)) = parent_of(path)
             && name == LIMITS
-            && let Some(limited) = limited_by(parent_path)
+            && let Some(limited) = limited_path(parent_path)
         {
             self.quotas.0.remove(limited);
         }
@@ -222,7 +222,7 @@ impl Database {
         let usage_path = format!("{QUOTAS}{prefix}/{USAGE}");
         let usage = self.tree.node(&usage_path);
         // A usage node that a client has overwritten with malformed data is left as it is.
-        let Some(mut figures) = usage.and_then(|usage| Figures::parse(usage.data())) else {
+        let Some(mut figures) = usage.and_then(|usage| QuotaValues::parse(usage.data())) else {
             return;
         };
         figures.set_usage(
@@ -243,7 +243,7 @@ impl Database {
             count += 1;
             bytes += signed(node.data_len());
         }
-        let mut figures = Figures::default();
+        let mut figures = QuotaValues::default();
         figures.set_usage(count, bytes);
         self.write(&usage_path, Some(figures.to_text().as_bytes()), |_| {});
     }
@@ -253,8 +253,9 @@ impl Database {
         self.quotas = QuotaPaths::default();
         let limits = self.tree.subtree(QUOTAS).filter_map(|(path, node)| {
             let (parent_path, name) = parent_of(&path)?;
-            let is_limit = name == LIMITS && node.head.children == 0;
-            let limited = limited_by(parent_path).filter(|limited| is_limit && !limited.is_empty());
+            let is_limit = name == LIMITS && node.header.children == 0;
+            let limited =
+                limited_path(parent_path).filter(|limited| is_limit && !limited.is_empty());
             limited.map(str::to_owned)
         });
         let limited: Vec<String> = limits.collect();

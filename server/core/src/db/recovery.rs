@@ -10,20 +10,20 @@ use zk_wire::snapshot::SnapshotItem;
 use zk_wire::txn::Txn;
 use zk_wire::{Epoch, Zxid};
 
-use super::load::Loading;
-use super::{Database, config_in};
+use super::load::SnapshotLoad;
+use super::{Database, config_from_tree};
 use crate::config::HistoryLimits;
 
 /// A transaction together with its encoded form, which is written to the log and sent to other servers.
 #[derive(Debug, Clone)]
-pub struct Entry {
+pub struct LogEntry {
     /// The decoded transaction.
     pub txn: Txn,
     /// The encoded transaction, byte for byte as the leader produced it.
     pub raw: Bytes,
 }
 
-impl Entry {
+impl LogEntry {
     /// The transaction's id.
     #[must_use]
     pub fn zxid(&self) -> Zxid {
@@ -33,12 +33,12 @@ impl Entry {
 
 /// A recent transaction, kept to synchronize learners. Only its encoded form is stored, in an allocation of exact size.
 #[derive(Debug, Clone)]
-pub struct Recent {
+pub struct RecentTxn {
     zxid: Zxid,
     pub(crate) raw: Bytes,
 }
 
-impl Recent {
+impl RecentTxn {
     pub(crate) fn new(zxid: Zxid, raw: &[u8]) -> Self {
         let raw = Bytes::copy_from_slice(raw);
         Self { zxid, raw }
@@ -57,9 +57,9 @@ impl Recent {
 /// Appends `entry` to `recent` and evicts the oldest transactions until `limits` hold, but always keeps the newest.
 /// `bytes` tracks the memory of `recent`.
 pub(crate) fn keep_recent(
-    recent: &mut VecDeque<Recent>,
+    recent: &mut VecDeque<RecentTxn>,
     bytes: &mut usize,
-    entry: Recent,
+    entry: RecentTxn,
     limits: HistoryLimits,
 ) {
     *bytes += entry.memory();
@@ -91,7 +91,7 @@ pub struct Recovery {
     /// The snapshot with the entire log applied, including any uncommitted tail.
     pub database: Database,
     /// The most recent transactions, oldest first, for synchronizing learners with DIFF.
-    pub recent: VecDeque<Recent>,
+    pub recent: VecDeque<RecentTxn>,
     /// Content of `acceptedEpoch`.
     pub accepted_epoch: Epoch,
     /// Content of `currentEpoch`.
@@ -102,7 +102,7 @@ impl Recovery {
     /// Returns the config that the last reconfig transaction wrote to the tree, whether or not it was committed.
     #[must_use]
     pub fn config(&self) -> Option<Membership> {
-        config_in(&self.database)
+        config_from_tree(&self.database)
     }
 }
 
@@ -122,11 +122,11 @@ impl HistoryState {
 #[derive(Debug)]
 pub struct RecoveryBuilder {
     database: Database,
-    recent: VecDeque<Recent>,
+    recent: VecDeque<RecentTxn>,
     recent_bytes: usize,
     recent_max: HistoryLimits,
     /// The snapshot that is being read.
-    loading: Option<(Zxid, Loading)>,
+    loading: Option<(Zxid, SnapshotLoad)>,
     /// The zxid and tree digest from the trailer of a fuzzy snapshot, to be verified when replay reaches that zxid.
     expected: Option<(Zxid, u64)>,
 }
@@ -153,7 +153,7 @@ impl RecoveryBuilder {
 
     /// Sets the limits on the recent transactions that are kept in memory for learners.
     #[must_use]
-    pub fn keeping(self, recent_max: HistoryLimits) -> Self {
+    pub fn with_history_limits(self, recent_max: HistoryLimits) -> Self {
         Self { recent_max, ..self }
     }
 
@@ -199,11 +199,11 @@ impl RecoveryBuilder {
 impl RecoverySink for RecoveryBuilder {
     /// Starts loading the snapshot of `zxid`, and discards everything loaded before.
     fn begin(&mut self, zxid: Zxid) {
-        self.database = Database::bare();
+        self.database = Database::without_nodes();
         self.recent.clear();
         self.recent_bytes = 0;
         self.expected = None;
-        self.loading = Some((zxid, Loading::default()));
+        self.loading = Some((zxid, SnapshotLoad::default()));
     }
 
     fn item(&mut self, item: SnapshotItem) -> Result<(), String> {
@@ -255,7 +255,7 @@ impl RecoverySink for RecoveryBuilder {
                 ));
             }
         }
-        let entry = Recent::new(zxid, &raw);
+        let entry = RecentTxn::new(zxid, &raw);
         let (recent, bytes) = (&mut self.recent, &mut self.recent_bytes);
         keep_recent(recent, bytes, entry, self.recent_max);
         Ok(())

@@ -15,13 +15,13 @@ use zk_wire::{Epoch, SessionId, Xid, Zxid};
 use super::{CONFIG_PATH, Database};
 
 /// Number of epochs that a restore skips, because the old ensemble may have held elections after the backup.
-const EPOCH_GAP: u32 = Epoch::LEAP;
+const EPOCH_GAP: u32 = Epoch::RECOVERY_GAP;
 
 /// 2026-01-01T00:00:00Z in seconds since the Unix epoch. One epoch per second from then on lasts until 2093.
 const CLOCK_ORIGIN_S: i64 = 1_767_225_600;
 
 /// Number of epochs kept in reserve for elections, even if the wall clock is far in the future.
-const EPOCHS_SPARED: u32 = 1 << 24;
+const EPOCHS_RESERVED: u32 = 1 << 24;
 
 /// The highest usable epoch, because Apache ZooKeeper treats zxids as signed integers.
 const EPOCH_MAX: u32 = i32::MAX.unsigned_abs();
@@ -57,7 +57,7 @@ impl RestoredState {
         let by_clock = [Some(now_s - CLOCK_ORIGIN_S), by_age].into_iter().flatten();
         let usable = by_clock
             .filter_map(|epoch| u32::try_from(epoch).ok())
-            .filter(|epoch| *epoch <= EPOCH_MAX - EPOCHS_SPARED);
+            .filter(|epoch| *epoch <= EPOCH_MAX - EPOCHS_RESERVED);
         Epoch(usable.fold(next, u32::max))
     }
 }

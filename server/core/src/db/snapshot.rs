@@ -8,19 +8,19 @@ use super::Database;
 use super::node::Node;
 
 /// Default size in bytes at which a snapshot chunk is complete.
-const PIECE: usize = 64 << 10;
+const CHUNK_LEN_DEFAULT: usize = 64 << 10;
 
 /// An iterator that serializes a database in the format of [`zk_wire::snapshot`], one chunk at a time, so that the
 /// whole snapshot never has to be in memory.
 #[derive(Debug, Clone)]
-pub struct SnapshotPieces {
-    of: Database,
-    next: Next,
-    piece_len: usize,
+pub struct SnapshotChunks {
+    db: Database,
+    next: SnapshotCursor,
+    chunk_len: usize,
 }
 
 #[derive(Debug, Clone)]
-enum Next {
+enum SnapshotCursor {
     /// Nothing has been written yet; the snapshot starts with the number of sessions.
     Begin,
     /// Continue with the sessions, starting at this id.
@@ -32,49 +32,49 @@ enum Next {
         level: usize,
         from: Vec<u8>,
     },
-    Nothing,
+    Done,
 }
 
-impl SnapshotPieces {
+impl SnapshotChunks {
     /// The zxid of the state in this snapshot.
     #[must_use]
     pub fn zxid(&self) -> Zxid {
-        self.of.last_applied()
+        self.db.last_applied()
     }
 
     /// Sets the approximate size of each chunk, in bytes.
     #[must_use]
-    pub fn in_pieces_of(self, piece_len: usize) -> Self {
-        Self { piece_len, ..self }
+    pub fn with_chunk_len(self, chunk_len: usize) -> Self {
+        Self { chunk_len, ..self }
     }
 
     /// A deliberate bug for tests: reads the rest of the snapshot from a different state.
     #[cfg(feature = "bugs")]
-    pub fn go_on_with(&mut self, state: &Database) {
-        self.of = state.clone();
+    pub fn continue_with(&mut self, state: &Database) {
+        self.db = state.clone();
     }
 
     /// Writes sessions until the chunk is full or all are written. Returns the position at which to continue.
-    fn sessions(&self, from: SessionId, to: &mut BodyWriter) -> Next {
-        for (id, timeout_ms) in self.of.owners.sessions_from(from) {
-            if to.len() >= self.piece_len {
-                return Next::Sessions(id);
+    fn write_sessions(&self, from: SessionId, to: &mut BodyWriter) -> SnapshotCursor {
+        for (id, timeout_ms) in self.db.session_table.sessions_from(from) {
+            if to.len() >= self.chunk_len {
+                return SnapshotCursor::Sessions(id);
             }
             to.session(id, timeout_ms);
         }
-        to.count(self.of.acls.len());
-        Next::Acls(i64::MIN)
+        to.count(self.db.acls.len());
+        SnapshotCursor::Acls(i64::MIN)
     }
 
     /// Writes ACLs until the chunk is full or all are written. Returns the position at which to continue.
-    fn acls(&self, from: i64, to: &mut BodyWriter) -> Next {
-        for (id, acl) in self.of.acls.rows_from(from) {
-            if to.len() >= self.piece_len {
-                return Next::Acls(id);
+    fn write_acls(&self, from: i64, to: &mut BodyWriter) -> SnapshotCursor {
+        for (id, acl) in self.db.acls.iter_from(from) {
+            if to.len() >= self.chunk_len {
+                return SnapshotCursor::Acls(id);
             }
             to.acl(id, acl);
         }
-        Next::Nodes {
+        SnapshotCursor::Nodes {
             level: 0,
             from: Vec::new(),
         }
@@ -82,52 +82,57 @@ impl SnapshotPieces {
 
     /// Writes znodes, breadth first, until the chunk is full or all are written. Returns the position at which to
     /// continue.
-    fn nodes(&self, mut level: usize, mut from: Vec<u8>, to: &mut BodyWriter) -> Next {
+    fn write_nodes(
+        &self,
+        mut level: usize,
+        mut from: Vec<u8>,
+        to: &mut BodyWriter,
+    ) -> SnapshotCursor {
         let mut path = Vec::new();
-        while let Some(entries) = self.of.tree.level(level, &from) {
+        while let Some(entries) = self.db.tree.level(level, &from) {
             for entry in entries {
                 entry.key_into(&mut path);
-                if to.len() >= self.piece_len {
-                    return Next::Nodes { level, from: path };
+                if to.len() >= self.chunk_len {
+                    return SnapshotCursor::Nodes { level, from: path };
                 }
                 let (node, _) = Node::decode(&entry);
-                to.node(&path, node.data(), node.head.acl_id, &node.head.stat);
+                to.node(&path, node.data(), node.header.acl_id, &node.header.stat);
             }
             level += 1;
             from.clear();
         }
-        Next::Nothing
+        SnapshotCursor::Done
     }
 }
 
-impl Iterator for SnapshotPieces {
+impl Iterator for SnapshotChunks {
     type Item = Bytes;
 
     fn next(&mut self) -> Option<Bytes> {
-        let mut next = std::mem::replace(&mut self.next, Next::Nothing);
-        if matches!(next, Next::Nothing) {
+        let mut next = std::mem::replace(&mut self.next, SnapshotCursor::Done);
+        if matches!(next, SnapshotCursor::Done) {
             return None;
         }
         let mut to = BodyWriter::default();
         loop {
             next = match next {
-                Next::Begin => {
-                    to.count(usize::try_from(self.of.session_count()).unwrap_or(usize::MAX));
-                    Next::Sessions(SessionId(i64::MIN))
+                SnapshotCursor::Begin => {
+                    to.count(usize::try_from(self.db.session_count()).unwrap_or(usize::MAX));
+                    SnapshotCursor::Sessions(SessionId(i64::MIN))
                 }
-                Next::Sessions(from) => self.sessions(from, &mut to),
-                Next::Acls(from) => self.acls(from, &mut to),
-                Next::Nodes { level, from } => self.nodes(level, from, &mut to),
-                Next::Nothing => return Some(to.finish()),
+                SnapshotCursor::Sessions(from) => self.write_sessions(from, &mut to),
+                SnapshotCursor::Acls(from) => self.write_acls(from, &mut to),
+                SnapshotCursor::Nodes { level, from } => self.write_nodes(level, from, &mut to),
+                SnapshotCursor::Done => return Some(to.finish()),
             };
-            if to.len() >= self.piece_len && !matches!(next, Next::Nothing) {
-                if let Next::Nodes { level, from } = &next {
+            if to.len() >= self.chunk_len && !matches!(next, SnapshotCursor::Done) {
+                if let SnapshotCursor::Nodes { level, from } = &next {
                     // Release the pages already serialized: while this clone shares them, a write to the live tree has
                     // to copy them.
-                    self.of.tree.release_before(*level, from);
+                    self.db.tree.release_before(*level, from);
                 }
                 self.next = next;
-                return Some(to.into_piece());
+                return Some(to.into_chunk());
             }
         }
     }
@@ -136,11 +141,11 @@ impl Iterator for SnapshotPieces {
 impl Database {
     /// Returns a snapshot of the current state, which later changes do not affect.
     #[must_use]
-    pub fn snapshot(&self) -> SnapshotPieces {
-        SnapshotPieces {
-            of: self.clone(),
-            next: Next::Begin,
-            piece_len: PIECE,
+    pub fn snapshot(&self) -> SnapshotChunks {
+        SnapshotChunks {
+            db: self.clone(),
+            next: SnapshotCursor::Begin,
+            chunk_len: CHUNK_LEN_DEFAULT,
         }
     }
 
@@ -163,10 +168,10 @@ mod tests {
         for node in 0..20_000 {
             db.add(&format!("/{node}"), None, 1, StatPersisted::default());
         }
-        let whole = db.snapshot().in_pieces_of(usize::MAX).next().unwrap();
-        let mut pieces = db.snapshot().in_pieces_of(whole.len() / 10);
+        let whole = db.snapshot().with_chunk_len(usize::MAX).next().unwrap();
+        let mut pieces = db.snapshot().with_chunk_len(whole.len() / 10);
         let mut written: Vec<Bytes> = pieces.by_ref().take(9).collect();
-        assert!(pieces.of.tree.len() < 2_500, "{}", pieces.of.tree.len());
+        assert!(pieces.db.tree.len() < 2_500, "{}", pieces.db.tree.len());
         written.extend(pieces);
         assert_eq!(written.concat(), whole);
     }
@@ -175,12 +180,12 @@ mod tests {
     fn many_sessions_are_many_pieces_of_the_same_body() {
         let mut db = Database::new();
         for id in -5_000..5_000 {
-            db.owners.begin(SessionId(id), 4_000);
+            db.session_table.insert(SessionId(id), 4_000);
         }
-        let whole = db.snapshot().in_pieces_of(usize::MAX);
+        let whole = db.snapshot().with_chunk_len(usize::MAX);
         let whole: Vec<Bytes> = whole.collect();
         assert_eq!(whole.len(), 1);
-        let pieces: Vec<Bytes> = db.snapshot().in_pieces_of(1_000).collect();
+        let pieces: Vec<Bytes> = db.snapshot().with_chunk_len(1_000).collect();
         assert!(pieces.iter().all(|piece| piece.len() < 1_200));
         assert_eq!(pieces.concat(), whole.concat());
     }

@@ -18,7 +18,7 @@ const TEMPORARY_CHILD: &str = "quorate-restore-counter";
 
 /// The effect of a subtree restore on one znode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Effect {
+pub enum RestoreEffect {
     /// The node is created.
     Added,
     /// The node gets different data, a different ACL, different versions or a higher sequence counter.
@@ -33,7 +33,7 @@ pub enum Effect {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RestoreStep {
     /// Reports the effect on the node at this path. Each node is reported at most once.
-    Node(Effect, String),
+    Node(RestoreEffect, String),
     /// A transaction for the node at this path. The transactions must be applied in order.
     Write(String, TxnBody),
 }
@@ -48,9 +48,9 @@ impl Database {
         let mut only = Self::new();
         let above = ancestors(path).filter_map(|path| Some((path.to_owned(), self.node(path)?)));
         for (path, node) in above.chain(self.tree.subtree(path)) {
-            let acl_id = only.acls.take(self.acl_in_place(&node));
+            let acl_id = only.acls.acquire(self.acl_ref(&node));
             if only
-                .add(&path, node.data(), acl_id, node.head.stat)
+                .add(&path, node.data(), acl_id, node.header.stat)
                 .is_none()
             {
                 only.acls.release(acl_id);
@@ -99,15 +99,15 @@ impl Database {
         &self,
         earlier: &Self,
         path: &str,
-        take: &mut dyn FnMut(RestoreStep) -> Result<(), E>,
+        emit: &mut dyn FnMut(RestoreStep) -> Result<(), E>,
     ) -> Result<(), E> {
-        let mut plan = Plan {
+        let mut plan = RestorePlanner {
             present: self,
             earlier,
-            take,
+            emit,
         };
         if let Some(node) = earlier.node(path) {
-            plan.node(path, &node, 0)?;
+            plan.restore_node(path, &node, 0)?;
         }
         // Paths now occupied by ephemeral nodes, and their descendants, which cannot be restored.
         let mut taken = BTreeSet::new();
@@ -115,47 +115,47 @@ impl Database {
             let is_below = parent_of(&path).is_some_and(|(parent, _)| taken.contains(parent));
             if is_below || self.node(&path).is_some_and(|node| is_ephemeral(&node)) {
                 taken.insert(path);
-            } else if node.head.children > 0 || node.head.stat.cversion > 0 {
-                plan.children(&path, node.head.stat.cversion)?;
+            } else if node.header.children > 0 || node.header.stat.cversion > 0 {
+                plan.restore_children(&path, node.header.stat.cversion)?;
             }
         }
-        plan.removals(path)
+        plan.remove_extra_nodes(path)
     }
 }
 
-struct Plan<'a, E> {
+struct RestorePlanner<'a, E> {
     present: &'a Database,
     earlier: &'a Database,
-    take: &'a mut dyn FnMut(RestoreStep) -> Result<(), E>,
+    emit: &'a mut dyn FnMut(RestoreStep) -> Result<(), E>,
 }
 
-impl<E> Plan<'_, E> {
-    fn name(&mut self, effect: Effect, path: &str) -> Result<(), E> {
-        (self.take)(RestoreStep::Node(effect, path.to_owned()))
+impl<E> RestorePlanner<'_, E> {
+    fn report(&mut self, effect: RestoreEffect, path: &str) -> Result<(), E> {
+        (self.emit)(RestoreStep::Node(effect, path.to_owned()))
     }
 
     fn write(&mut self, path: &str, body: TxnBody) -> Result<(), E> {
-        (self.take)(RestoreStep::Write(path.to_owned(), body))
+        (self.emit)(RestoreStep::Write(path.to_owned(), body))
     }
 
     /// Restores one znode. If it has to be created, its parent's sequence counter is raised to at least
     /// `parent_counter`.
-    fn node(&mut self, path: &str, then: &Node<'_>, parent_counter: i32) -> Result<(), E> {
-        let (stat, acl) = (then.head.stat, self.earlier.acl_of(then));
+    fn restore_node(&mut self, path: &str, then: &Node<'_>, parent_counter: i32) -> Result<(), E> {
+        let (stat, acl) = (then.header.stat, self.earlier.acl_of(then));
         let list = || acl.as_deref().map(<[Acl]>::to_vec);
         let (sets_data, sets_acl) = match self.present.node(path) {
-            Some(now) if is_ephemeral(&now) || is_servers_own(path) => return Ok(()),
+            Some(now) if is_ephemeral(&now) || is_server_managed(path) => return Ok(()),
             Some(now) => {
-                let data = now.data() != then.data() || now.head.stat.version != stat.version;
+                let data = now.data() != then.data() || now.header.stat.version != stat.version;
                 let acl =
-                    self.present.acl_of(&now) != acl || now.head.stat.aversion != stat.aversion;
-                if data || acl || now.head.stat.cversion < stat.cversion {
-                    self.name(Effect::Changed, path)?;
+                    self.present.acl_of(&now) != acl || now.header.stat.aversion != stat.aversion;
+                if data || acl || now.header.stat.cversion < stat.cversion {
+                    self.report(RestoreEffect::Changed, path)?;
                 }
                 (data, acl)
             }
             None => {
-                self.name(Effect::Added, path)?;
+                self.report(RestoreEffect::Added, path)?;
                 let create = CreateTxn {
                     data: then.to_bytes(),
                     acl: list(),
@@ -187,7 +187,7 @@ impl<E> Plan<'_, E> {
     }
 
     /// Restores the children of `parent` and its sequence counter. The root is passed as the empty path.
-    fn children(&mut self, parent: &str, counter: i32) -> Result<(), E> {
+    fn restore_children(&mut self, parent: &str, counter: i32) -> Result<(), E> {
         let (present, earlier) = (self.present, self.earlier);
         let children = || {
             earlier.children(parent).filter_map(|name| {
@@ -203,12 +203,12 @@ impl<E> Plan<'_, E> {
         // change.
         let later = i32::try_from(missing.saturating_sub(1)).unwrap_or(i32::MAX);
         for (path, node) in children() {
-            self.node(&path, &node, counter.saturating_sub(later))?;
+            self.restore_node(&path, &node, counter.saturating_sub(later))?;
         }
         let has = present
             .node(parent)
-            .map_or(0, |node| node.head.stat.cversion);
-        if missing > 0 || has >= counter || is_servers_own(parent) {
+            .map_or(0, |node| node.header.stat.cversion);
+        if missing > 0 || has >= counter || is_server_managed(parent) {
             return Ok(());
         }
         let mut path = format!("{parent}/{TEMPORARY_CHILD}");
@@ -219,7 +219,7 @@ impl<E> Plan<'_, E> {
         self.write(&path, TxnBody::Multi(both))
     }
 
-    fn removals(&mut self, root: &str) -> Result<(), E> {
+    fn remove_extra_nodes(&mut self, root: &str) -> Result<(), E> {
         let mut parents_of_kept = BTreeSet::new();
         let present = self.present;
         for (path, node) in present.tree.subtree_upwards(root) {
@@ -233,9 +233,9 @@ impl<E> Plan<'_, E> {
             }
             if is_ephemeral(&node) || has_kept_child {
                 parents_of_kept.extend(parent_of(&path).map(|(parent, _)| parent.to_owned()));
-                self.name(Effect::Kept, &path)?;
+                self.report(RestoreEffect::Kept, &path)?;
             } else {
-                self.name(Effect::Removed, &path)?;
+                self.report(RestoreEffect::Removed, &path)?;
                 self.write(&path, deletion(&path))?;
             }
         }
@@ -251,11 +251,11 @@ fn ancestors(path: &str) -> impl Iterator<Item = &str> {
 }
 
 fn is_ephemeral(node: &Node<'_>) -> bool {
-    node.head.is_ephemeral
+    node.header.is_ephemeral
 }
 
 /// Whether the servers, not clients, maintain the content of the node at `path`.
-fn is_servers_own(path: &str) -> bool {
+fn is_server_managed(path: &str) -> bool {
     path != "/" && BUILT_IN.contains(&path) || quota::is_usage(path)
 }
 

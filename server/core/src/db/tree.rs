@@ -53,11 +53,11 @@
 //! - Disk storage. Pages exist only in memory. Durability comes from the transaction log and snapshots.
 //! - Moving a subtree, which would rewrite all of its keys. ZooKeeper has no such operation.
 
-use super::node::{Encoded, Head, Node};
-use super::paged::{Begin, Entry, Filling, Iter, PagedMap};
+use super::node::{EncodedNode, Node, NodeHeader};
+use super::paged::{BulkLoader, Entry, Iter, PagedMap, ValuePatch};
 
 /// Once a node has this many children, the rest are counted with rank queries instead of one by one.
-const COUNTED_ONE_BY_ONE: u32 = 32;
+const LINEAR_COUNT_MAX: u32 = 32;
 
 /// All znodes, in one ordered map per depth.
 #[derive(Debug, Clone, Default)]
@@ -66,7 +66,7 @@ pub(crate) struct Tree {
 }
 
 /// Returns the depth of `path` and its key in the map of that depth; `None` if the path is not absolute.
-fn place(path: &str) -> Option<(usize, &str)> {
+fn level_and_key(path: &str) -> Option<(usize, &str)> {
     match path {
         "" | "/" => Some((0, "")),
         _ if !path.starts_with('/') => None,
@@ -84,35 +84,35 @@ fn set_children(parents: &mut PagedMap, prefix: &[u8], children: u32) -> bool {
     parents.update(parent, |entry| {
         is_there = true;
         let (mut node, old_len) = Node::decode(&entry);
-        node.head.children = children;
-        let new = node.head.encode(node.data.is_some());
-        Some(Begin { old_len, new })
+        node.header.children = children;
+        let new = node.header.encode(node.data.is_some());
+        Some(ValuePatch { old_len, new })
     });
     is_there
 }
 
 /// Bulk-loads a tree from znodes in any order.
 #[derive(Debug, Default)]
-pub(super) struct Planting {
-    levels: Vec<Filling>,
+pub(super) struct TreeBuilder {
+    levels: Vec<BulkLoader>,
 }
 
-impl Planting {
+impl TreeBuilder {
     /// Number of znodes added so far.
     pub(super) fn len(&self) -> u64 {
-        self.levels.iter().map(Filling::len).sum()
+        self.levels.iter().map(BulkLoader::len).sum()
     }
 
     /// Adds a znode. Returns false if the path is not absolute.
-    pub(super) fn add(&mut self, path: &str, head: &Head, data: Option<&[u8]>) -> bool {
-        let Some((level, key)) = place(path) else {
+    pub(super) fn add(&mut self, path: &str, head: &NodeHeader, data: Option<&[u8]>) -> bool {
+        let Some((level, key)) = level_and_key(path) else {
             return false;
         };
         if self.levels.len() <= level {
-            self.levels.resize_with(level + 1, Filling::default);
+            self.levels.resize_with(level + 1, BulkLoader::default);
         }
         if let Some(filling) = self.levels.get_mut(level) {
-            filling.push(key.as_bytes(), |to| Encoded::write(head, data, to));
+            filling.push(key.as_bytes(), |to| EncodedNode::write(head, data, to));
         }
         true
     }
@@ -143,35 +143,41 @@ impl Tree {
 
     /// Looks up a znode. A malformed path (`a`, `/a/`, `//`) is simply not found.
     pub(super) fn node(&self, path: &str) -> Option<Node<'_>> {
-        let (level, key) = place(path)?;
+        let (level, key) = level_and_key(path)?;
         let entry = self.levels.get(level)?.get(key.as_bytes())?;
         Some(Node::decode(&entry).0)
     }
 
     /// Adds a znode; returns false if it already exists. The parent must exist, and the caller updates its child count.
-    pub(super) fn add(&mut self, path: &str, head: &Head, data: Option<&[u8]>) -> bool {
-        let Some((level, key)) = place(path) else {
+    pub(super) fn add(&mut self, path: &str, head: &NodeHeader, data: Option<&[u8]>) -> bool {
+        let Some((level, key)) = level_and_key(path) else {
             return false;
         };
         if self.levels.len() <= level {
             self.levels.resize_with(level + 1, PagedMap::default);
         }
-        let Encoded { value, attached } = Encoded::new(head, data);
+        let EncodedNode { value, attached } = EncodedNode::new(head, data);
         self.levels
             .get_mut(level)
             .is_some_and(|map| map.insert(key.as_bytes(), &value, attached))
     }
 
     /// Edits a znode's header in place. Does nothing if the node does not exist.
-    pub(super) fn edit(&mut self, path: &str, edit: impl FnOnce(&mut Head)) {
+    pub(super) fn edit(&mut self, path: &str, edit: impl FnOnce(&mut NodeHeader)) {
         let Some((map, key)) = self.map_of(path) else {
             return;
         };
         map.update(key, |entry| {
-            let (Node { mut head, data }, old_len) = Node::decode(&entry);
+            let (
+                Node {
+                    header: mut head,
+                    data,
+                },
+                old_len,
+            ) = Node::decode(&entry);
             edit(&mut head);
             let new = head.encode(data.is_some());
-            Some(Begin { old_len, new })
+            Some(ValuePatch { old_len, new })
         });
     }
 
@@ -180,7 +186,7 @@ impl Tree {
         &mut self,
         path: &str,
         data: Option<&[u8]>,
-        edit: impl FnOnce(&mut Head, u64),
+        edit: impl FnOnce(&mut NodeHeader, u64),
     ) {
         let Some((map, key)) = self.map_of(path) else {
             return;
@@ -188,17 +194,17 @@ impl Tree {
         let mut moved = None;
         map.update(key, |entry| {
             let (node, _) = Node::decode(&entry);
-            let mut head = node.head;
+            let mut head = node.header;
             edit(&mut head, node.data_len());
-            let new = Encoded::new(&head, data);
+            let new = EncodedNode::new(&head, data);
             if new.attached.is_some() || entry.attached.is_some() {
                 moved = Some(new);
                 return None;
             }
             let (old_len, new) = (entry.value.len(), new.value);
-            Some(Begin { old_len, new })
+            Some(ValuePatch { old_len, new })
         });
-        if let Some(Encoded { value, attached }) = moved {
+        if let Some(EncodedNode { value, attached }) = moved {
             map.remove(key);
             map.insert(key, &value, attached);
         }
@@ -211,7 +217,7 @@ impl Tree {
     }
 
     fn map_of<'a>(&mut self, path: &'a str) -> Option<(&mut PagedMap, &'a [u8])> {
-        let (level, key) = place(path)?;
+        let (level, key) = level_and_key(path)?;
         Some((self.levels.get_mut(level)?, key.as_bytes()))
     }
 
@@ -232,7 +238,7 @@ impl Tree {
             let (mut prefix, mut children) = (Vec::new(), 0);
             let mut entries = nodes.iter();
             while let Some(entry) = entries.next() {
-                if children == 0 || !entry.begins_with(&prefix) {
+                if children == 0 || !entry.starts_with(&prefix) {
                     if !set_children(parents, &prefix, children) {
                         return Err(orphans(&prefix));
                     }
@@ -242,7 +248,7 @@ impl Tree {
                     children = 0;
                 }
                 children += 1;
-                if children == COUNTED_ONE_BY_ONE {
+                if children == LINEAR_COUNT_MAX {
                     // UTF-8 never contains 0xff, so this key sorts after all of the siblings.
                     let behind = [prefix.as_slice(), &[u8::MAX]].concat();
                     let all = nodes.rank(&behind) - nodes.rank(&prefix);
@@ -260,7 +266,7 @@ impl Tree {
     /// Names of the children of a node, in byte order.
     pub(super) fn children(&self, path: &str) -> impl Iterator<Item = String> {
         self.child_entries(path)
-            .map(|(entry, at)| entry.text_from(at))
+            .map(|(entry, at)| entry.key_string_from(at))
     }
 
     /// Lengths of the names of a node's children, without allocating the names.
@@ -271,7 +277,7 @@ impl Tree {
 
     /// The entries of the children, each with the offset of the name in its key.
     fn child_entries(&self, path: &str) -> impl Iterator<Item = (Entry<'_>, usize)> {
-        let below = place(path).and_then(|(level, key)| {
+        let below = level_and_key(path).and_then(|(level, key)| {
             let prefix = format!("{key}/");
             let len = prefix.len();
             let entries = self.levels.get(level + 1)?.iter_prefix(prefix);
@@ -282,7 +288,7 @@ impl Tree {
 
     /// Number of descendants of `path`, at any depth.
     pub(super) fn count_below(&self, path: &str) -> u64 {
-        let Some((level, key)) = place(path) else {
+        let Some((level, key)) = level_and_key(path) else {
             return 0;
         };
         let first = format!("{key}/");
@@ -309,13 +315,13 @@ impl Tree {
         &self,
         path: &str,
     ) -> impl DoubleEndedIterator<Item = impl Iterator<Item = (String, Node<'_>)>> {
-        let (top, key) = place(path).unwrap_or((self.levels.len(), ""));
+        let (top, key) = level_and_key(path).unwrap_or((self.levels.len(), ""));
         let maps = self.levels.iter().enumerate().skip(top);
         maps.map(move |(level, map)| {
             let own = (level == top).then(|| map.get(key.as_bytes())).flatten();
             let below = (level > top).then(|| map.iter_prefix(format!("{key}/")));
             let entries = own.into_iter().chain(below.into_iter().flatten());
-            entries.map(|entry| (entry.text_from(0), Node::decode(&entry).0))
+            entries.map(|entry| (entry.key_string_from(0), Node::decode(&entry).0))
         })
     }
 
@@ -345,8 +351,8 @@ mod tests {
 
     #[test]
     fn a_loaded_tree_counts_few_and_many_children() {
-        let mut planting = Planting::default();
-        let head = Head::new("", None, 1, StatPersisted::default());
+        let mut planting = TreeBuilder::default();
+        let head = NodeHeader::new("", None, 1, StatPersisted::default());
         let counts = (0..70).chain([5_000]);
         assert!(planting.add("", &head, None));
         for count in counts.clone() {
@@ -356,7 +362,7 @@ mod tests {
             }
         }
         let tree = planting.finish().unwrap();
-        let children = |path: &str| tree.node(path).unwrap().head.children;
+        let children = |path: &str| tree.node(path).unwrap().header.children;
         assert_eq!(children("/"), 71);
         for count in counts {
             assert_eq!(children(&format!("/{count}")), count);

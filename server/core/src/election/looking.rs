@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use zk_wire::election::{Notification, ServerState};
 use zk_wire::{Epoch, Round, Sid};
 
-use super::tally::{Cast, Tally};
+use super::tally::{CastVote, Tally};
 use super::vote::Vote;
 use crate::ensemble::Ensemble;
 use crate::io::{Output, Outputs};
@@ -51,7 +51,7 @@ fn joining_may_lead(round: Round) -> bool {
 
 /// Returns this server's first vote in `round`: `own`, or a vote for nobody if it is a joining member that may not lead
 /// in that round.
-fn own_in(round: Round, own: Vote, votes_now: bool) -> Vote {
+fn initial_vote(round: Round, own: Vote, votes_now: bool) -> Vote {
     if votes_now || joining_may_lead(round) {
         own
     } else {
@@ -91,7 +91,7 @@ pub(crate) struct Looking {
     ignore_zxid: bool,
     /// Whether this server may vote. If not, it supports no candidate and only joins an already elected leader, like an
     /// Apache server whose last zxid is -1.
-    votes: bool,
+    has_vote: bool,
     /// The epoch of the backup from which this server was restored, if any. A restored server has forgotten its
     /// acknowledgements, so it adopts only votes for a restored history.
     pub(crate) restored: Option<Epoch>,
@@ -99,9 +99,9 @@ pub(crate) struct Looking {
     /// it.
     pub(crate) is_joining: bool,
     /// The leader that this server has just lost. The election does not wait for that server's vote.
-    lost: Option<Sid>,
+    lost_leader: Option<Sid>,
     /// The latest vote received from each other server, for status reports.
-    said: BTreeMap<Sid, VoteStatus>,
+    last_votes: BTreeMap<Sid, VoteStatus>,
     /// The next time to log that the election is still unfinished.
     report_at: Mono,
     report_ms: u64,
@@ -123,7 +123,7 @@ impl Looking {
         let mut looking = Self {
             me,
             own,
-            proposal: own_in(round, own, ensemble.votes_now(me)),
+            proposal: initial_vote(round, own, ensemble.is_committed_voter(me)),
             round,
             this_round: Tally::default(),
             settled: Tally::default(),
@@ -134,11 +134,11 @@ impl Looking {
             next_round_ms: NEXT_ROUND_MIN_MS,
             since: now,
             ignore_zxid,
-            votes: true,
+            has_vote: true,
             restored: None,
             is_joining: false,
-            lost: None,
-            said: BTreeMap::new(),
+            lost_leader: None,
+            last_votes: BTreeMap::new(),
             report_at: now.plus(REPORT_MIN_MS),
             report_ms: REPORT_MIN_MS,
             report_due: false,
@@ -148,14 +148,14 @@ impl Looking {
     }
 
     /// Records the leader that this server has just lost, so that the election does not wait for its vote.
-    pub(crate) fn has_lost(&mut self, leader: Option<Sid>) {
-        self.lost = leader;
+    pub(crate) fn set_lost_leader(&mut self, leader: Option<Sid>) {
+        self.lost_leader = leader;
     }
 
     /// Stops this server from supporting any candidate, for example because it may have lost acknowledged transactions.
     /// Not for joining members, which do support other candidates.
-    pub(crate) fn without_vote(&mut self) {
-        self.votes = false;
+    pub(crate) fn disable_voting(&mut self) {
+        self.has_vote = false;
     }
 
     pub(crate) fn round(&self) -> Round {
@@ -163,7 +163,7 @@ impl Looking {
     }
 
     /// Returns true, once per reporting interval, when the unfinished election should be logged.
-    pub(crate) fn report_is_due(&mut self) -> bool {
+    pub(crate) fn take_report_due(&mut self) -> bool {
         std::mem::take(&mut self.report_due)
     }
 
@@ -172,7 +172,7 @@ impl Looking {
     pub(crate) fn status(
         &self,
         ensemble: &Ensemble,
-        heard: &BTreeMap<Sid, Mono>,
+        last_contact: &BTreeMap<Sid, Mono>,
         started: Mono,
     ) -> ElectionStatus {
         let own = vote_status(self.proposal, ServerState::Looking, self.round);
@@ -180,12 +180,12 @@ impl Looking {
             let here = sid == self.me;
             VoterStatus {
                 sid,
-                here,
+                is_self: here,
                 vote: match here {
-                    true => self.votes.then_some(own),
-                    false => self.said.get(&sid).copied(),
+                    true => self.has_vote.then_some(own),
+                    false => self.last_votes.get(&sid).copied(),
                 },
-                heard_at: heard.get(&sid).copied().unwrap_or(started),
+                last_contact: last_contact.get(&sid).copied().unwrap_or(started),
             }
         };
         ElectionStatus {
@@ -211,22 +211,22 @@ impl Looking {
     ///
     /// False for a repeated vote. A server that cannot adopt the better vote replies to it, so the exchange would never
     /// end.
-    pub(crate) fn knows_better(&self, from: Sid, n: &Notification) -> bool {
+    pub(crate) fn should_send_better_vote(&self, from: Sid, n: &Notification) -> bool {
         let vote = Vote::from_wire(n.vote);
         let better = n.round == self.round && self.proposal.beats(&vote, self.ignore_zxid);
         better && !self.this_round.has(from, self.cast(vote))
     }
 
-    fn own_in(&self, round: Round, ensemble: &Ensemble) -> Vote {
-        own_in(
+    fn initial_vote(&self, round: Round, ensemble: &Ensemble) -> Vote {
+        initial_vote(
             round,
             self.own,
-            ensemble.votes_now(self.me) && !self.is_joining,
+            ensemble.is_committed_voter(self.me) && !self.is_joining,
         )
     }
 
-    fn cast(&self, vote: Vote) -> Cast {
-        Cast {
+    fn cast(&self, vote: Vote) -> CastVote {
+        CastVote {
             vote,
             round: self.round,
             state: ServerState::Looking,
@@ -235,9 +235,9 @@ impl Looking {
 
     /// Sends this server's proposal to all other voters and counts it in the local tally.
     fn broadcast(&mut self, ensemble: &Ensemble, out: &mut Outputs) {
-        let notification = self
-            .proposal
-            .notify(ServerState::Looking, self.round, ensemble.text());
+        let notification =
+            self.proposal
+                .to_notification(ServerState::Looking, self.round, ensemble.text());
         for to in ensemble.voters().filter(|sid| *sid != self.me) {
             out.push(Output::Notify {
                 to,
@@ -245,7 +245,7 @@ impl Looking {
             });
         }
         // #[gamma::skip(logical.and_to_or, reason = "who has no vote proposes nobody, and only voters are counted")]
-        if self.votes && ensemble.is_voter(self.me) {
+        if self.has_vote && ensemble.is_voter(self.me) {
             self.this_round.put(self.me, self.cast(self.proposal));
         }
     }
@@ -265,7 +265,11 @@ impl Looking {
         } else {
             self.this_round.has_quorum(ensemble, with)
         };
-        if quorum && self.this_round.is_unanimous(ensemble, with, self.lost) {
+        if quorum
+            && self
+                .this_round
+                .is_unanimous(ensemble, with, self.lost_leader)
+        {
             return Some(Outcome {
                 vote: self.proposal,
                 leader,
@@ -330,7 +334,8 @@ impl Looking {
         out: &mut Outputs,
     ) -> Option<Outcome> {
         let vote = Vote::from_wire(n.vote);
-        self.said.insert(from, vote_status(vote, n.state, n.round));
+        self.last_votes
+            .insert(from, vote_status(vote, n.state, n.round));
         let is_looking = n.state == ServerState::Looking;
         if is_looking {
             // A looking sender no longer follows the leader that it reported earlier.
@@ -338,7 +343,7 @@ impl Looking {
         }
         let electable = |sid: Sid| {
             let joining = !is_looking || joining_may_lead(n.round);
-            ensemble.votes_now(sid) || (joining && ensemble.is_voter(sid))
+            ensemble.is_committed_voter(sid) || (joining && ensemble.is_voter(sid))
         };
         let leader = vote
             .leader
@@ -346,7 +351,7 @@ impl Looking {
         // Join the sender's later round even though its vote has no electable candidate. Its support may be needed, and
         // it ignores votes from earlier rounds.
         if leader.is_none() && is_looking && n.round > self.round {
-            let own = self.own_in(n.round, ensemble);
+            let own = self.initial_vote(n.round, ensemble);
             self.enter_round(n.round, own, ensemble, now, out);
         }
         let leader = leader?;
@@ -376,7 +381,7 @@ impl Looking {
 
     fn next_round(&mut self, ensemble: &Ensemble, now: Mono, out: &mut Outputs) {
         let round = Round(self.round.0 + 1);
-        let own = self.own_in(round, ensemble);
+        let own = self.initial_vote(round, ensemble);
         self.enter_round(round, own, ensemble, now, out);
     }
 
@@ -408,7 +413,7 @@ impl Looking {
     ) -> Option<Outcome> {
         // Ignore a vote without a zxid: the length of the candidate's history is unknown.
         vote.zxid?;
-        if !self.votes {
+        if !self.has_vote {
             return None;
         }
         if round < self.round {
@@ -418,7 +423,7 @@ impl Looking {
             .restored
             .is_none_or(|epoch| vote.is_for_restored(epoch));
         if round > self.round {
-            let own = self.own_in(round, ensemble);
+            let own = self.initial_vote(round, ensemble);
             let better = may_adopt && vote.beats(&own, self.ignore_zxid);
             let proposal = if better { vote } else { own };
             self.enter_round(round, proposal, ensemble, now, out);
@@ -441,7 +446,7 @@ impl Looking {
         n: &Notification,
         ensemble: &Ensemble,
     ) -> Option<Outcome> {
-        let cast = Cast {
+        let cast = CastVote {
             vote,
             round: n.round,
             state: n.state,
@@ -453,7 +458,7 @@ impl Looking {
             // Require only a quorum of the committed config. If the leader never logged the reconfiguration that is
             // proposed here, no quorum of that config will ever follow it. If it did, the leader waits for that quorum
             // itself.
-            tally.says_it_leads(leader) && tally.has_quorum(&ensemble.without_proposed(), cast)
+            tally.claims_leadership(leader) && tally.has_quorum(&ensemble.without_proposed(), cast)
         };
         if n.round == self.round {
             self.this_round.put(from, cast);

@@ -10,13 +10,13 @@ use crate::ensemble::Ensemble;
 
 /// A vote, together with the election round and the state of the server that cast it.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Cast {
+pub(super) struct CastVote {
     pub(super) vote: Vote,
     pub(super) round: Round,
     pub(super) state: ServerState,
 }
 
-impl Cast {
+impl CastVote {
     /// Whether two votes agree. If either sender is looking, the whole vote and the round must be equal. Otherwise only
     /// leader and epoch are compared, because following and leading servers keep the zxid and round of the election in
     /// which each of them joined.
@@ -33,11 +33,11 @@ impl Cast {
 /// The latest vote of each server.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
-    casts: BTreeMap<Sid, Cast>,
+    casts: BTreeMap<Sid, CastVote>,
 }
 
 impl Tally {
-    pub(super) fn put(&mut self, sid: Sid, cast: Cast) {
+    pub(super) fn put(&mut self, sid: Sid, cast: CastVote) {
         self.casts.insert(sid, cast);
     }
 
@@ -46,7 +46,7 @@ impl Tally {
     }
 
     /// Whether the latest vote of `sid` agrees with `cast`.
-    pub(super) fn has(&self, sid: Sid, cast: Cast) -> bool {
+    pub(super) fn has(&self, sid: Sid, cast: CastVote) -> bool {
         let last = self.casts.get(&sid);
         last.is_some_and(|last| last.agrees(&cast))
     }
@@ -56,7 +56,7 @@ impl Tally {
         self.casts.clear();
     }
 
-    fn agreeing(&self, with: Cast) -> impl Iterator<Item = Sid> + '_ {
+    fn agreeing(&self, with: CastVote) -> impl Iterator<Item = Sid> + '_ {
         self.casts
             .iter()
             .filter(move |(_, c)| c.agrees(&with))
@@ -64,24 +64,29 @@ impl Tally {
     }
 
     /// Whether a quorum agrees with the vote `with`.
-    pub(super) fn has_quorum(&self, ensemble: &Ensemble, with: Cast) -> bool {
+    pub(super) fn has_quorum(&self, ensemble: &Ensemble, with: CastVote) -> bool {
         ensemble.is_quorum(self.agreeing(with))
     }
 
     /// Whether every voter other than `except` agrees with the vote `with`.
-    pub(super) fn is_unanimous(&self, ensemble: &Ensemble, with: Cast, but: Option<Sid>) -> bool {
-        let agreed: BTreeSet<Sid> = self.agreeing(with).chain(but).collect();
+    pub(super) fn is_unanimous(
+        &self,
+        ensemble: &Ensemble,
+        with: CastVote,
+        except: Option<Sid>,
+    ) -> bool {
+        let agreed: BTreeSet<Sid> = self.agreeing(with).chain(except).collect();
         ensemble.voters().all(|sid| agreed.contains(&sid))
     }
 
     /// Whether the latest vote of `sid` names another server that claims leadership.
     pub(super) fn follows_a_leader(&self, sid: Sid) -> bool {
         let leader = self.casts.get(&sid).and_then(|cast| cast.vote.leader);
-        leader.is_some_and(|leader| leader != sid && self.says_it_leads(leader))
+        leader.is_some_and(|leader| leader != sid && self.claims_leadership(leader))
     }
 
     /// Whether the latest vote of `leader` was sent in the LEADING state.
-    pub(super) fn says_it_leads(&self, leader: Sid) -> bool {
+    pub(super) fn claims_leadership(&self, leader: Sid) -> bool {
         self.casts
             .get(&leader)
             .is_some_and(|c| c.state == ServerState::Leading)

@@ -43,7 +43,12 @@ impl Vote {
     }
 
     /// Builds the election notification that carries this vote from a server in `state`.
-    pub(crate) fn notify(self, state: ServerState, round: Round, config: &str) -> Notification {
+    pub(crate) fn to_notification(
+        self,
+        state: ServerState,
+        round: Round,
+        config: &str,
+    ) -> Notification {
         let vote = WireVote {
             leader: self.leader,
             zxid: self.zxid,

@@ -14,9 +14,9 @@ const BACKOFF_DOUBLINGS_MAX: u32 = 4;
 
 /// The next leader, as chosen by a leadership transfer.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Next {
+pub(crate) enum Successor {
     /// `leader` takes over directly, without an election.
-    Designated {
+    Direct {
         /// The id of the next leader.
         leader: Sid,
         /// The cause to report for the change of leader.
@@ -33,60 +33,60 @@ pub(crate) enum Next {
 
 /// Election state that is kept across roles.
 #[derive(Debug)]
-pub(crate) struct Ballot {
+pub(crate) struct ElectionMemory {
     /// The vote that led to the current role. It is the reply to servers that are looking for a leader.
     pub(crate) vote: Vote,
     pub(crate) round: Round,
     /// The time of the last message from each server, not counting the connections of the current role.
-    pub(crate) heard: BTreeMap<Sid, Mono>,
+    pub(crate) last_contact: BTreeMap<Sid, Mono>,
     /// The leader whose connection was lost. Consumed by the next election.
     pub(crate) lost_leader: Option<Sid>,
     /// The latest notification from each voter that arrived while this server was waiting for its disk to drain.
     pub(crate) early_votes: BTreeMap<Sid, Notification>,
     /// The successor chosen by a leadership transfer. Consumed by the next election.
-    pub(crate) next: Option<Next>,
+    pub(crate) successor: Option<Successor>,
     /// The leader chosen by a reconfiguration, which takes over without an election.
-    pub(crate) designated: Option<Sid>,
+    pub(crate) reconfig_leader: Option<Sid>,
     /// The cause to report for the next election.
     pub(crate) cause: ElectionCause,
     /// True if this observer will connect directly to the leader next time, because no observer master could serve it.
     pub(crate) bypass_masters: bool,
     /// Number of consecutive roles that ended before this server began to serve.
     pub(crate) failed_attempts: u32,
-    pub(crate) standing_back: Option<StandingBack>,
+    pub(crate) abstention: Option<Abstention>,
 }
 
 /// A server that failed to lead abstains from voting for a while. Otherwise, if it has the best history, it could win
 /// every election even though no server can reach its quorum port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StandingBack {
+pub(crate) enum Abstention {
     /// The abstention timer has not started, because no other voter has voted yet.
     Waiting,
     /// This server abstains until this time. After that it votes again, because the others may need its vote.
     Until(Mono),
 }
 
-impl Ballot {
+impl ElectionMemory {
     /// Returns `base_ms` doubled for each failed attempt, up to a factor of 16.
     pub(crate) fn backoff_ms(&self, base_ms: u64) -> u64 {
         base_ms << self.failed_attempts.min(BACKOFF_DOUBLINGS_MAX)
     }
 }
 
-impl Default for Ballot {
+impl Default for ElectionMemory {
     fn default() -> Self {
         Self {
             vote: Vote::NOBODY,
             round: Round::default(),
-            heard: BTreeMap::new(),
+            last_contact: BTreeMap::new(),
             lost_leader: None,
             early_votes: BTreeMap::new(),
-            next: None,
-            designated: None,
+            successor: None,
+            reconfig_leader: None,
             cause: ElectionCause::Start,
             bypass_masters: false,
             failed_attempts: 0,
-            standing_back: None,
+            abstention: None,
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::status::PeerEvent;
 use crate::time::Now;
 
 fn same_quorum_address(a: &ServerSpec, b: &ServerSpec) -> bool {
-    a.quorum_places() == b.quorum_places()
+    a.quorum_addresses() == b.quorum_addresses()
 }
 
 /// Whether a history that ends at `last` can contain the proposal of `config`. The version that the first leader
@@ -30,9 +30,9 @@ impl Local {
 
     /// Records `next` as the last proposed config. A config that is not newer than the committed one withdraws the
     /// proposal.
-    pub(crate) fn see_config(&mut self, next: Membership, out: &mut Outputs) {
+    pub(crate) fn set_proposed_config(&mut self, next: Membership, out: &mut Outputs) {
         if self.reconfigurable() && self.ensemble.propose(next) {
-            self.tell_configs(out);
+            self.publish_configs(out);
         }
     }
 
@@ -41,7 +41,7 @@ impl Local {
     pub(super) fn drop_truncated_config(&mut self, last: Zxid, out: &mut Outputs) {
         let proposed = self.ensemble.proposed();
         if proposed.is_some_and(|next| !is_in_history(next, last)) {
-            self.see_config(self.ensemble.committed().clone(), out);
+            self.set_proposed_config(self.ensemble.committed().clone(), out);
         }
     }
 
@@ -54,12 +54,12 @@ impl Local {
         })
     }
 
-    fn tell_configs(&mut self, out: &mut Outputs) {
+    fn publish_configs(&mut self, out: &mut Outputs) {
         let Some(configs) = self.configs() else {
             return;
         };
         out.push(Output::Configs(Box::new(configs.clone())));
-        self.disk(DiskOp::Config(Box::new(configs)), None, out);
+        self.submit_to_disk(DiskOp::Config(Box::new(configs)), None, out);
     }
 
     /// Makes `next` the committed config, if it is newer. Returns true if this server must end its role, because the
@@ -79,10 +79,10 @@ impl Local {
         }
         let observed = self.ensemble.is_observer();
         let before = self.ensemble.activate(next);
-        self.tell_configs(out);
-        self.show_config(now);
+        self.publish_configs(out);
+        self.update_config_node(now);
         let config = self.ensemble.committed();
-        out.push(Output::Event(PeerEvent::ConfigInForce {
+        out.push(Output::Event(PeerEvent::ConfigActivated {
             version: config.version,
             members: config.lines().join(","),
         }));
@@ -91,7 +91,7 @@ impl Local {
         }
         let role_changes = observed != self.ensemble.is_observer();
         let Some((leader, zxid)) = designated else {
-            self.ballot.designated = None;
+            self.ballot.reconfig_leader = None;
             return role_changes || self.leader_is_gone(&before);
         };
         if self.ballot.vote.leader == Some(leader) {
@@ -103,7 +103,7 @@ impl Local {
             epoch: None,
         };
         self.ballot.round = Round(-1);
-        self.ballot.designated = Some(leader);
+        self.ballot.reconfig_leader = Some(leader);
         true
     }
 
@@ -124,7 +124,7 @@ impl Local {
 
     /// Chooses the leader for the config `next`: this server if it remains a voter at the same address, otherwise the
     /// voter of `next` that has acknowledged the highest zxid. Mirrors Apache's `Leader.getDesignatedLeader`.
-    pub(crate) fn designate(
+    pub(crate) fn choose_next_leader(
         &self,
         next: &Membership,
         acked: impl Iterator<Item = (Sid, Zxid)>,

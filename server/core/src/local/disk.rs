@@ -12,7 +12,7 @@ const APPEND_OVERHEAD: u64 = 256;
 
 /// An action to take once a disk operation, and hence every earlier one, is durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum After {
+pub(crate) enum OnDurable {
     /// The leader counts its own acknowledgement of this proposal.
     SelfAck(Zxid),
     /// The leader's `acceptedEpoch` is durable, so it can propose the epoch to its learners.
@@ -25,7 +25,7 @@ pub(crate) enum After {
     AckEpoch(LinkId),
 }
 
-impl After {
+impl OnDurable {
     /// Replaces `self` with `later` and returns true if both acknowledge proposals, since such acknowledgements are
     /// cumulative.
     pub(crate) fn absorb(&mut self, later: Self) -> bool {
@@ -44,11 +44,11 @@ impl After {
 
 /// The disk operations that the core has issued, and how many of them are durable.
 #[derive(Debug, Default)]
-pub(crate) struct Disk {
+pub(crate) struct DiskTracker {
     issued: u64,
     done: u64,
     /// Pending actions as (sequence number, role generation, action). Those of an earlier role are dropped.
-    waiting: VecDeque<(u64, u64, After)>,
+    waiting: VecDeque<(u64, u64, OnDurable)>,
     /// Log appends that are not yet durable, as (sequence number, zxid, memory in bytes).
     appends: VecDeque<(u64, Zxid, u64)>,
     /// Invariant: the sum of the memory of all `appends`.
@@ -57,12 +57,12 @@ pub(crate) struct Disk {
     busy_since: Option<Mono>,
 }
 
-impl Disk {
+impl DiskTracker {
     /// Issues a disk operation to the shell and returns its sequence number.
     pub(crate) fn submit(
         &mut self,
         op: DiskOp,
-        after: Option<(u64, After)>,
+        after: Option<(u64, OnDurable)>,
         now: Mono,
         out: &mut Outputs,
     ) -> DiskSeq {
@@ -82,7 +82,7 @@ impl Disk {
     }
 
     /// Marks all operations up to `through` as durable. Returns the actions that are now due for the current `role`.
-    pub(crate) fn done(&mut self, through: DiskSeq, role: u64, now: Mono) -> Vec<After> {
+    pub(crate) fn done(&mut self, through: DiskSeq, role: u64, now: Mono) -> Vec<OnDurable> {
         self.done = self.done.max(through.0);
         self.busy_since = (!self.is_idle()).then_some(now);
         while let Some((.., bytes)) = self.appends.pop_front_if(|(seq, ..)| *seq <= through.0) {

@@ -5,12 +5,12 @@ use std::collections::VecDeque;
 use zk_wire::Zxid;
 
 use crate::config::HistoryLimits;
-use crate::db::{Recent, keep_recent};
+use crate::db::{RecentTxn, keep_recent};
 
 /// The most recent transactions, including any uncommitted tail. Oldest first, without gaps within an epoch.
 #[derive(Debug)]
 pub(crate) struct History {
-    recent: VecDeque<Recent>,
+    recent: VecDeque<RecentTxn>,
     bytes: usize,
     max: HistoryLimits,
 }
@@ -30,7 +30,7 @@ pub(crate) enum SyncPlan {
 }
 
 impl History {
-    pub(crate) fn new(recent: VecDeque<Recent>, max: HistoryLimits) -> Self {
+    pub(crate) fn new(recent: VecDeque<RecentTxn>, max: HistoryLimits) -> Self {
         let mut history = Self {
             recent: VecDeque::new(),
             bytes: 0,
@@ -42,12 +42,12 @@ impl History {
         history
     }
 
-    pub(crate) fn push(&mut self, entry: Recent) {
+    pub(crate) fn push(&mut self, entry: RecentTxn) {
         keep_recent(&mut self.recent, &mut self.bytes, entry, self.max);
     }
 
     /// Removes the transactions after `to`.
-    pub(crate) fn cut(&mut self, to: Zxid) {
+    pub(crate) fn truncate(&mut self, to: Zxid) {
         while let Some(last) = self.recent.pop_back_if(|e| e.zxid() > to) {
             self.bytes -= last.memory();
         }
@@ -59,14 +59,14 @@ impl History {
     }
 
     /// Removes and returns all transactions.
-    pub(crate) fn take(&mut self) -> VecDeque<Recent> {
+    pub(crate) fn take(&mut self) -> VecDeque<RecentTxn> {
         self.bytes = 0;
         std::mem::take(&mut self.recent)
     }
 
     /// The zxid of the oldest transaction kept in memory.
     pub(crate) fn first(&self) -> Option<Zxid> {
-        self.recent.front().map(Recent::zxid)
+        self.recent.front().map(RecentTxn::zxid)
     }
 
     /// Whether the oldest transaction in memory is newer than `zxid`; false if there is none.
@@ -76,14 +76,14 @@ impl History {
     }
 
     /// Transactions after `zxid`.
-    pub(crate) fn after(&self, zxid: Zxid) -> impl Iterator<Item = &Recent> {
+    pub(crate) fn after(&self, zxid: Zxid) -> impl Iterator<Item = &RecentTxn> {
         let from = self.recent.partition_point(|e| e.zxid() <= zxid);
         self.recent.range(from..)
     }
 
-    fn knows(&self, zxid: Zxid) -> bool {
+    fn contains(&self, zxid: Zxid) -> bool {
         self.recent
-            .binary_search_by_key(&zxid, Recent::zxid)
+            .binary_search_by_key(&zxid, RecentTxn::zxid)
             .is_ok()
     }
 
@@ -92,7 +92,12 @@ impl History {
     /// `learner` is the last zxid that the learner has logged, committed or not, and `applied` is the zxid of this
     /// server's state. `truncates_across_epochs` says whether the learner can truncate its log and continue with a
     /// later epoch, which an Apache server cannot. Zab, synchronization phase; mirrors `LearnerHandler.syncFollower`.
-    pub(crate) fn sync_plan(&self, applied: Zxid, learner: Zxid, cuts_epochs: bool) -> SyncPlan {
+    pub(crate) fn sync_plan(
+        &self,
+        applied: Zxid,
+        learner: Zxid,
+        truncates_across_epochs: bool,
+    ) -> SyncPlan {
         if learner == applied {
             return SyncPlan::Diff;
         }
@@ -117,7 +122,7 @@ impl History {
         if learner < min || learner > max {
             return SyncPlan::Snap;
         }
-        if epoch_start || self.knows(learner) {
+        if epoch_start || self.contains(learner) {
             return SyncPlan::Diff;
         }
         // The learner's zxid is within the range but not in the history: it is an uncommitted proposal of an old
@@ -125,7 +130,7 @@ impl History {
         // #[gamma::skip(relational.lt_to_le, reason = "the learner is at no known entry")]
         let older = self.recent.partition_point(|e| e.zxid() < learner);
         let older = older.checked_sub(1).and_then(|at| self.recent.get(at));
-        match older.filter(|_| cuts_epochs) {
+        match older.filter(|_| truncates_across_epochs) {
             Some(keep) => SyncPlan::Trunc { keep: keep.zxid() },
             None => SyncPlan::Snap,
         }
@@ -140,7 +145,7 @@ mod tests {
 
     fn history(zxids: &[(u32, u32)]) -> History {
         let entry =
-            |&(epoch, counter): &(u32, u32)| Recent::new(Zxid::new(Epoch(epoch), counter), &[]);
+            |&(epoch, counter): &(u32, u32)| RecentTxn::new(Zxid::new(Epoch(epoch), counter), &[]);
         let max = HistoryLimits {
             len: 500,
             bytes: 32 << 20,
@@ -151,10 +156,10 @@ mod tests {
     #[test]
     fn large_transactions_push_out_others() {
         let mut h = history(&[(1, 1), (1, 2)]);
-        let large = |counter| Recent::new(Zxid::new(Epoch(1), counter), &vec![0; 10 << 20]);
+        let large = |counter| RecentTxn::new(Zxid::new(Epoch(1), counter), &vec![0; 10 << 20]);
         (3..=9).for_each(|counter| h.push(large(counter)));
         assert_eq!((h.recent.len(), h.bytes >> 20), (3, 30));
-        h.cut(Zxid::new(Epoch(1), 8));
+        h.truncate(Zxid::new(Epoch(1), 8));
         assert_eq!((h.recent.len(), h.bytes >> 20), (2, 20));
         assert_eq!(h.take().len(), 2);
         assert_eq!((h.first(), h.bytes), (None, 0));

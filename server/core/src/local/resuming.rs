@@ -4,14 +4,14 @@ use zk_wire::quorum::MoveId;
 use zk_wire::{Epoch, SessionId};
 
 use super::Local;
-use crate::request::clients::{Released, ResumeGuarantees};
+use crate::request::clients::{ReleasedRequests, ResumeGuarantees};
 use crate::time::Mono;
 
 /// State for resuming suspended client connections once a leader is established.
 #[derive(Debug, Default)]
 pub(crate) struct Resuming {
     /// Requests that no longer have to wait. They are handled before the current input ends.
-    pub(crate) released: Vec<Released>,
+    pub(crate) released: Vec<ReleasedRequests>,
     /// True if a leader was established during the current input, so suspended connections must be resumed.
     pub(crate) due: bool,
     /// The last epoch in which this server served. Invariant: when it began to serve, each open connection was its

@@ -10,7 +10,7 @@ const TICKS_MAX: u64 = 2;
 pub(crate) struct RoleChange {
     until: Mono,
     /// Whether the client connections have already been suspended for this role change.
-    pub(crate) holds: bool,
+    pub(crate) clients_suspended: bool,
 }
 
 impl RoleChange {
@@ -18,7 +18,7 @@ impl RoleChange {
     pub(crate) fn begin(now: Now, tick_ms: u64) -> Self {
         Self {
             until: now.mono.plus(TICKS_MAX * tick_ms),
-            holds: false,
+            clients_suspended: false,
         }
     }
 

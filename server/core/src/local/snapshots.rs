@@ -1,7 +1,7 @@
 //! Decides when a server writes its next snapshot.
 
 /// With a large tree, a snapshot may be postponed until the log has this many times `snapCount` transactions.
-const LONGEST: u64 = 3;
+const SNAP_COUNT_FACTOR_MAX: u64 = 3;
 
 /// Counts the transactions and bytes logged since the last snapshot began, or since startup.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ impl SnapshotSchedule {
             after: 0,
             random: seed | 1,
         };
-        schedule.begun();
+        schedule.reset();
         schedule
     }
 
@@ -45,13 +45,14 @@ impl SnapshotSchedule {
     /// of its size, so that it is not rewritten for a few changes, but not so long that replay after a restart gets
     /// slow.
     pub(super) fn is_due(&self, snapshot_len: u64) -> bool {
-        let is_long = self.bytes >= snapshot_len / 4 || self.txns > LONGEST * self.count;
+        let is_long =
+            self.bytes >= snapshot_len / 4 || self.txns > SNAP_COUNT_FACTOR_MAX * self.count;
         self.txns > self.after && is_long || self.bytes > self.bytes_max
     }
 
     /// Resets the counters when a snapshot begins. The next threshold is random, between half and all of `snapCount`,
     /// so that the members do not all write snapshots at once.
-    pub(super) fn begun(&mut self) {
+    pub(super) fn reset(&mut self) {
         (self.txns, self.bytes) = (0, 0);
         // Numerical Recipes' 64-bit LCG; the quality does not matter, the spread does.
         self.random = self
@@ -90,7 +91,7 @@ mod tests {
         assert!(!schedule.is_due(0));
         schedule.logged(1);
         assert!(schedule.is_due(u64::MAX));
-        schedule.begun();
+        schedule.reset();
         assert!(!schedule.is_due(0));
     }
 

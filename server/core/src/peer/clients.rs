@@ -11,7 +11,7 @@ use zk_wire::{SessionId, Xid};
 
 use super::{Peer, Role};
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
-use crate::request::clients::{NewClient, Returning, Submission};
+use crate::request::clients::{NewClient, ReconnectingClient, Submission};
 use crate::request::cost::{CHANGE, INPUT_BUDGET};
 use crate::status::{ClientLimit, PeerEvent};
 use crate::time::Now;
@@ -22,7 +22,7 @@ impl Peer {
     pub(super) fn client_connect(
         &mut self,
         conn: ConnId,
-        who: NewClient,
+        client: NewClient,
         request: &ConnectRequest,
         now: Now,
         out: &mut Outputs,
@@ -45,15 +45,15 @@ impl Peer {
             None
         };
         if let Some(why) = refused {
-            out.push(Output::CloseClient { conn, why });
+            out.push(Output::CloseClient { conn, reason: why });
             return Ok(());
         }
         let wanted = request.timeout_ms.max(local.cfg.session_timeout_min_ms);
         let timeout_ms = wanted.min(local.cfg.session_timeout_max_ms);
         match request.session {
-            None => self.new_session(conn, who, request.read_only, timeout_ms, now, out),
+            None => self.new_session(conn, client, request.read_only, timeout_ms, now, out),
             Some(session) => {
-                self.old_session(conn, who, request, session, timeout_ms, now, out);
+                self.reconnect_session(conn, client, request, session, timeout_ms, now, out);
                 Ok(())
             }
         }
@@ -62,7 +62,7 @@ impl Peer {
     fn new_session(
         &mut self,
         conn: ConnId,
-        who: NewClient,
+        client: NewClient,
         read_only: Option<bool>,
         timeout_ms: i32,
         now: Now,
@@ -71,19 +71,19 @@ impl Peer {
         let local = &mut self.local;
         // Without a quorum no global session can be created. A read-only client does not need one.
         let begins_locally = local.clients.is_read_only()
-            || local.cfg.sessions.local && local.cfg.membership.is_some();
+            || local.cfg.session_modes.local && local.cfg.membership.is_some();
         let known = local.db.session_count() + local.local_sessions.len();
-        if known >= local.cfg.limits.sessions && !who.is_super() {
+        if known >= local.cfg.limits.sessions && !client.is_super() {
             let limit = ClientLimit::Sessions;
             out.push(Output::Event(PeerEvent::LimitReached { limit }));
             let why = "the maximum number of sessions is reached (quorate.sessions.max)";
-            out.push(Output::CloseClient { conn, why });
+            out.push(Output::CloseClient { conn, reason: why });
             return Ok(());
         }
         let session = local.session_ids.next();
         local
             .clients
-            .connect(conn, who, session, timeout_ms, read_only, out);
+            .connect(conn, client, session, timeout_ms, read_only, out);
         if begins_locally {
             local.local_sessions.add(session, timeout_ms, now.mono);
             local.settle_session(conn, true, out);
@@ -118,10 +118,10 @@ impl Peer {
         clippy::too_many_arguments,
         reason = "what a first frame says, and the outputs"
     )]
-    fn old_session(
+    fn reconnect_session(
         &mut self,
         conn: ConnId,
-        who: NewClient,
+        client: NewClient,
         request: &ConnectRequest,
         session: SessionId,
         timeout_ms: i32,
@@ -130,9 +130,9 @@ impl Peer {
     ) {
         let local = &mut self.local;
         let read_only = local.clients.is_read_only();
-        if read_only && !local.may_read_alone(session) {
+        if read_only && !local.may_read_without_quorum(session) {
             let why = "a session with ephemeral nodes cannot continue on a read-only server";
-            out.push(Output::CloseClient { conn, why });
+            out.push(Output::CloseClient { conn, reason: why });
             return;
         }
         // Check the password before registering the connection, so that a wrong one cannot evict the session's owner.
@@ -141,13 +141,13 @@ impl Peer {
             out.push(Output::ToClient { conn, frame });
             out.push(Output::CloseClient {
                 conn,
-                why: "wrong session password",
+                reason: "wrong session password",
             });
             return;
         }
         local
             .clients
-            .connect(conn, who, session, timeout_ms, request.read_only, out);
+            .connect(conn, client, session, timeout_ms, request.read_only, out);
         if read_only && local.db.session_timeout_ms(session).is_some() {
             local.local_sessions.add(session, timeout_ms, now.mono);
         }
@@ -155,7 +155,7 @@ impl Peer {
         if !here {
             local.clients.begin_lease(conn);
         }
-        let returning = Returning {
+        let returning = ReconnectingClient {
             conn,
             session,
             timeout_ms,
@@ -169,10 +169,10 @@ impl Peer {
             }
             // A local session needs no revalidation, but requests from its previous connection may still be in flight.
             Role::Learner(learner) if here && !read_only => {
-                learner.return_local(returning, local, out);
+                learner.reopen_local_session(returning, local, out);
             }
             Role::Leading(leading) => {
-                leading.return_local(returning, local, now, out);
+                leading.reopen_local_session(returning, local, now, out);
             }
             Role::Draining | Role::Looking(_) | Role::Learner(_) => {
                 local.settle_session(conn, here, out);
@@ -188,12 +188,12 @@ impl Peer {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        self.local.clients.hears(conn);
-        self.take_frame(conn, frame, now, out)
+        self.local.clients.record_activity(conn);
+        self.route_frame(conn, frame, now, out)
     }
 
     /// Queues, defers or executes a client frame, whether newly arrived or released from a queue.
-    pub(super) fn take_frame(
+    pub(super) fn route_frame(
         &mut self,
         conn: ConnId,
         frame: ClientFrame,
@@ -208,14 +208,14 @@ impl Peer {
                 // During a role change the leader is still up and expiring sessions, so keep this one alive.
                 self.touch(session, timeout_ms, now);
             }
-            self.hold_frame(conn, frame, out);
+            self.queue_suspended_frame(conn, frame, out);
             return Ok(());
         }
         if !self.touch(session, timeout_ms, now) {
             // The session is closing and will take its connection with it, so send no reply.
             return Ok(());
         }
-        let Some(frame) = self.local.clients.hold(conn, frame, out) else {
+        let Some(frame) = self.local.clients.queue_if_blocked(conn, frame, out) else {
             return Ok(());
         };
         let local = &mut self.local;
@@ -268,11 +268,11 @@ impl Peer {
             instead = self.upgrade_if_due(conn, &frame, now, out)?;
         }
         let local = &mut self.local;
-        let Some(submission) = local.clients.frame(&local.db, conn, frame, out) else {
+        let Some(submission) = local.clients.handle_frame(&local.db, conn, frame, out) else {
             return Ok(());
         };
         if let Some(code) = instead {
-            local.say_instead(session, submission.xid, code);
+            local.override_error(session, submission.xid, code);
         }
         self.submit(submission, now, out)
     }
@@ -336,7 +336,7 @@ impl Peer {
         if !makes_ephemeral(request) {
             return Ok(None);
         }
-        if self.local.cfg.sessions.local_upgrading {
+        if self.local.cfg.session_modes.local_upgrading {
             if let Some((session, negotiated_ms)) = self.local.clients.session_of(conn)
                 && let Some(first_ms) = self.local.local_sessions.remove(session)
             {
@@ -385,7 +385,7 @@ impl Peer {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        self.local.clients.submitted(&self.local.db, &submission);
+        self.local.clients.enter_window(&self.local.db, &submission);
         match &mut self.role {
             Role::Leading(leading) => leading.submit(submission, &mut self.local, now, out),
             Role::Learner(learner) => {

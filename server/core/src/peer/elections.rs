@@ -14,34 +14,34 @@ use crate::zab::learner::Learner;
 use super::Peer;
 use super::role::Role;
 use crate::local::Local;
-use crate::local::ballot::{Next, StandingBack};
+use crate::local::ballot::{Abstention, Successor};
 
 /// Base time in ms for which a server that failed to lead abstains from voting. Backoff increases it.
-const STAND_BACK_MS: u64 = 500;
+const ABSTENTION_MS: u64 = 500;
 
 /// Maximum time in ms for which a server abstains. Kept short, because it delays an election that needs its vote.
-const STAND_BACK_MAX_MS: u64 = 1_000;
+const ABSTENTION_MAX_MS: u64 = 1_000;
 
 impl Peer {
     /// Leaves `Role::Draining` once the disk is idle: starts an election, or goes straight to the leader that a
     /// transfer or reconfiguration chose.
-    pub(super) fn look_when_drained(&mut self, now: Now, out: &mut Outputs) {
+    pub(super) fn elect_when_drained(&mut self, now: Now, out: &mut Outputs) {
         if !matches!(self.role, Role::Draining) || !self.local.disk.is_idle() || self.local.fenced {
             return;
         }
-        let successor = match self.local.ballot.next.take() {
-            Some(Next::Designated { leader, cause }) => {
+        let successor = match self.local.ballot.successor.take() {
+            Some(Successor::Direct { leader, cause }) => {
                 self.local.ballot.cause = cause;
-                self.follow_designated(leader, now, out);
+                self.begin_role_after_transfer(leader, now, out);
                 return;
             }
-            Some(Next::VoteFor { to, cause }) => {
+            Some(Successor::VoteFor { to, cause }) => {
                 self.local.ballot.cause = cause;
                 Some(to)
             }
             None => None,
         };
-        if let Some(leader) = self.local.ballot.designated.take() {
+        if let Some(leader) = self.local.ballot.reconfig_leader.take() {
             // Reuse the vote that `activate_config` recorded for the reconfiguration's leader.
             self.local.ballot.cause = ElectionCause::Reconfig;
             let outcome = Outcome {
@@ -54,7 +54,7 @@ impl Peer {
             return;
         }
         let local = &mut self.local;
-        let stands_back = local.ballot.standing_back.is_some();
+        let stands_back = local.ballot.abstention.is_some();
         let vote = match successor {
             _ if stands_back => Vote::NOBODY,
             Some(to) => local.transfer_vote(to),
@@ -69,16 +69,16 @@ impl Peer {
             local.cfg.bugs.vote_ignores_zxid(),
             out,
         );
-        looking.has_lost(local.ballot.lost_leader.take());
+        looking.set_lost_leader(local.ballot.lost_leader.take());
         looking.restored = local.restored.map(|state| state.epoch);
         // A joining server may already be a voter in a config that it has not received yet.
         let may_be_asked = local.ensemble.is_voter(local.cfg.sid)
             || local.cfg.joining == Some(MemberRole::Participant);
         if !local.has_vote() && may_be_asked || stands_back {
-            looking.without_vote();
+            looking.disable_voting();
         }
         local.ballot.round = looking.round();
-        Local::event_phase(ServerState::Looking, Phase::Election, None, out);
+        Local::report_phase(ServerState::Looking, Phase::Election, None, out);
         let outcome = looking.start(&local.ensemble, now.mono);
         self.role = Role::Looking(Box::new(looking));
         self.elected(outcome, now, out);
@@ -90,30 +90,31 @@ impl Peer {
     }
 
     /// The time at which this server's abstention ends; `None` if it is not abstaining or the timer has not started.
-    pub(super) fn stands_back_until(&self) -> Option<Mono> {
-        match (&self.role, self.local.ballot.standing_back) {
-            (Role::Looking(_), Some(StandingBack::Until(at))) => Some(at),
+    pub(super) fn abstention_deadline(&self) -> Option<Mono> {
+        match (&self.role, self.local.ballot.abstention) {
+            (Role::Looking(_), Some(Abstention::Until(at))) => Some(at),
             _ => None,
         }
     }
 
     /// Ends an expired abstention by starting a new election round, in which this server votes.
     pub(super) fn vote_again_if_due(&mut self, now: Now, out: &mut Outputs) {
-        if self.stands_back_until().is_some_and(|at| at <= now.mono) {
-            self.local.ballot.standing_back = None;
+        if self.abstention_deadline().is_some_and(|at| at <= now.mono) {
+            self.local.ballot.abstention = None;
             self.role = Role::Draining;
-            self.look_when_drained(now, out);
+            self.elect_when_drained(now, out);
         }
     }
 
     /// Periodically reports an election that has not produced a leader yet.
     pub(super) fn report_election(&mut self, now: Now, out: &mut Outputs) {
         if let Role::Looking(looking) = &mut self.role
-            && looking.report_is_due()
+            && looking.take_report_due()
         {
             let local = &self.local;
-            let election = looking.status(&local.ensemble, &local.ballot.heard, local.started);
-            out.push(Output::Event(PeerEvent::ElectionGoesOn {
+            let election =
+                looking.status(&local.ensemble, &local.ballot.last_contact, local.started);
+            out.push(Output::Event(PeerEvent::ElectionInProgress {
                 election: Box::new(election),
                 at: now.mono,
             }));
@@ -133,14 +134,14 @@ impl Peer {
         let took_ms = u64::try_from(now.mono.since(looking.since).as_millis()).unwrap_or(u64::MAX);
         let patience_ms = self.local.ticks(self.local.cfg.init_limit);
         let local = &self.local;
-        let election = looking.status(&local.ensemble, &local.ballot.heard, local.started);
+        let election = looking.status(&local.ensemble, &local.ballot.last_contact, local.started);
         let took = (took_ms, Some(Box::new(election)));
         self.begin_role(outcome, took, patience_ms, now, out);
     }
 
     /// Begins the role under `leader` after a leadership transfer, without an election. The round advances by one, so
     /// that the vote stays comparable. The timeout is `syncLimit`, instead of `initLimit` as after an election.
-    fn follow_designated(&mut self, leader: Sid, now: Now, out: &mut Outputs) {
+    fn begin_role_after_transfer(&mut self, leader: Sid, now: Now, out: &mut Outputs) {
         let local = &self.local;
         let vote = Vote {
             leader: Some(leader),
@@ -156,7 +157,7 @@ impl Peer {
         let patience_ms = local.ticks(local.cfg.sync_limit);
         self.begin_role(outcome, (0, None), patience_ms, now, out);
         if let Role::Learner(learner) = &mut self.role {
-            learner.knows_leader();
+            learner.set_leader_supports_transfer();
         }
     }
 
@@ -165,7 +166,7 @@ impl Peer {
         &mut self,
         outcome: Outcome,
         (took_ms, election): (u64, Option<Box<ElectionStatus>>),
-        patience_ms: u64,
+        timeout_ms: u64,
         now: Now,
         out: &mut Outputs,
     ) {
@@ -177,22 +178,22 @@ impl Peer {
         }));
         self.local.stop_read_only(out);
         let local = &mut self.local;
-        local.role_no += 1;
-        local.ballot.standing_back = None;
+        local.role_generation += 1;
+        local.ballot.abstention = None;
         local.ballot.vote = outcome.vote;
         // The leader that a reconfiguration chose is valid only with the vote recorded with it, which was just
         // replaced.
-        local.ballot.designated = None;
+        local.ballot.reconfig_leader = None;
         local.ballot.round = outcome.round;
         let leader = Some(outcome.leader);
         if outcome.leader == local.cfg.sid {
-            Local::event_phase(ServerState::Leading, Phase::Discovery, leader, out);
-            let leading = Leading::new(local, patience_ms, now, out);
+            Local::report_phase(ServerState::Leading, Phase::Discovery, leader, out);
+            let leading = Leading::new(local, timeout_ms, now, out);
             self.role = Role::Leading(Box::new(leading));
         } else {
             let state = self.learner_state();
-            Local::event_phase(state, Phase::Discovery, leader, out);
-            let learner = Learner::new(outcome.leader, patience_ms, &mut self.local, now, out);
+            Local::report_phase(state, Phase::Discovery, leader, out);
+            let learner = Learner::new(outcome.leader, timeout_ms, &mut self.local, now, out);
             self.role = Role::Learner(Box::new(learner));
         }
     }
@@ -206,7 +207,7 @@ impl Peer {
         now: Now,
         out: &mut Outputs,
     ) {
-        self.local.ballot.heard.insert(from, now.mono);
+        self.local.ballot.last_contact.insert(from, now.mono);
         let is_looking = n.state == ServerState::Looking;
         // The elected leader is looking again. End the role now, because its quorum connection may never be seen to
         // close.
@@ -217,21 +218,21 @@ impl Peer {
         {
             self.end_role("the elected server has given up leading", true, now, out);
         }
-        if self.adopt(n, now, out) {
+        if self.adopt_config(n, now, out) {
             return;
         }
         let state = self.state();
         let ballot = &mut self.local.ballot;
-        if ballot.standing_back == Some(StandingBack::Waiting)
+        if ballot.abstention == Some(Abstention::Waiting)
             && is_looking
             && self.local.ensemble.is_voter(from)
         {
-            let ms = ballot.backoff_ms(STAND_BACK_MS).min(STAND_BACK_MAX_MS);
-            ballot.standing_back = Some(StandingBack::Until(now.mono.plus(ms)));
+            let ms = ballot.backoff_ms(ABSTENTION_MS).min(ABSTENTION_MAX_MS);
+            ballot.abstention = Some(Abstention::Until(now.mono.plus(ms)));
         }
         let local = &self.local;
         let answer = |vote: Vote, round, out: &mut Outputs| {
-            let notification = vote.notify(state, round, local.ensemble.text());
+            let notification = vote.to_notification(state, round, local.ensemble.text());
             out.push(Output::Notify {
                 to: from,
                 notification,
@@ -251,7 +252,9 @@ impl Peer {
                     answer(looking.proposal(), looking.round(), out);
                     return;
                 }
-                if is_looking && (n.round < looking.round() || looking.knows_better(from, n)) {
+                if is_looking
+                    && (n.round < looking.round() || looking.should_send_better_vote(from, n))
+                {
                     answer(looking.proposal(), looking.round(), out);
                 }
                 looking.notification(from, n, &local.ensemble, now.mono, out)
@@ -271,7 +274,7 @@ impl Peer {
 
     /// Lets a looking server adopt a newer committed config from a notification. Returns true if the members changed:
     /// the election then restarts and the notification is dropped.
-    fn adopt(&mut self, n: &Notification, now: Now, out: &mut Outputs) -> bool {
+    fn adopt_config(&mut self, n: &Notification, now: Now, out: &mut Outputs) -> bool {
         let Role::Looking(looking) = &mut self.role else {
             return false;
         };
@@ -287,7 +290,7 @@ impl Peer {
             return false;
         }
         self.role = Role::Draining;
-        self.look_when_drained(now, out);
+        self.elect_when_drained(now, out);
         true
     }
 }

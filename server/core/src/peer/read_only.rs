@@ -19,7 +19,7 @@ use crate::status::PeerEvent;
 use crate::time::{Mono, Now};
 
 /// Minimum time in ms without a leader before read-only mode begins. If `tickTime` is longer, it applies instead.
-const PATIENCE_MIN_MS: u64 = 2000;
+const READ_ONLY_DELAY_MIN_MS: u64 = 2000;
 
 impl Peer {
     /// The time at which read-only mode will begin; `None` if it is disabled, already active or not applicable.
@@ -29,17 +29,17 @@ impl Peer {
         };
         let cfg = &self.local.cfg;
         // A server whose history is lost or damaged must not serve reads, because its state may be unlike any other's.
-        let wanted = cfg.sessions.read_only_mode
+        let wanted = cfg.session_modes.read_only_mode
             && self.local.has_vote()
             && !self.local.clients.is_read_only();
-        wanted.then(|| looking.since.plus(cfg.tick_ms.max(PATIENCE_MIN_MS)))
+        wanted.then(|| looking.since.plus(cfg.tick_ms.max(READ_ONLY_DELAY_MIN_MS)))
     }
 
     pub(super) fn serve_read_only_if_due(&mut self, now: Now, out: &mut Outputs) {
         if self.read_only_at().is_some_and(|at| at <= now.mono) {
             let local = &mut self.local;
             local.clients.set_read_only(true);
-            local.clients.close_those_content_to_read(&local.db, out);
+            local.clients.close_read_only_capable(&local.db, out);
             out.push(Output::Event(PeerEvent::ReadOnly { serving: true }));
         }
     }
@@ -47,7 +47,7 @@ impl Peer {
 
 impl Local {
     /// Whether the session may read without a quorum: it has no ephemeral nodes, so no lock can depend on it.
-    pub(super) fn may_read_alone(&self, session: SessionId) -> bool {
+    pub(super) fn may_read_without_quorum(&self, session: SessionId) -> bool {
         self.db.ephemerals_of(session).next().is_none()
     }
 
@@ -57,7 +57,7 @@ impl Local {
             return;
         }
         self.clients.set_read_only(false);
-        self.clients.close_visitors(out);
+        self.clients.close_read_only_connections(out);
         self.forget_local_sessions();
         out.push(Output::Event(PeerEvent::ReadOnly { serving: false }));
     }

@@ -31,9 +31,9 @@ impl Peer {
             phase,
             serving: local.serving,
             read_only: local.clients.is_read_only(),
-            has_vote: local.worth.history_state == HistoryState::Whole
+            has_vote: local.integrity.history_state == HistoryState::Whole
                 && local.ensemble.is_voter(local.cfg.sid),
-            history: local.worth.history_state,
+            history: local.integrity.history_state,
             joining: local.cfg.membership.is_some() && !local.ensemble.is_member(local.cfg.sid),
             leader,
             epoch: local.epochs.current,
@@ -47,7 +47,7 @@ impl Peer {
             ephemerals: local.db.ephemeral_count(),
             sessions: local.db.session_count(),
             local_sessions: local.local_sessions.len(),
-            connections: local.clients.open_count(),
+            connections: local.clients.established_count(),
             watches: local.clients.watch_count(),
             outstanding: local.clients.outstanding(),
             proposals_outstanding: leading.map_or(0, |l| l.proposals_outstanding()),
@@ -61,7 +61,7 @@ impl Peer {
                 Role::Learner(learner) => learner.observers(),
                 Role::Draining | Role::Looking(_) => Vec::new(),
             },
-            digest_mismatches: local.worth.mismatches,
+            digest_mismatches: local.integrity.mismatches,
             configs: local.configs(),
             leader_config: match &self.role {
                 Role::Learner(learner) => learner.leader_config.clone(),
@@ -69,7 +69,7 @@ impl Peer {
             },
             election: match &self.role {
                 Role::Looking(looking) => {
-                    Some(looking.status(&local.ensemble, &local.ballot.heard, local.started))
+                    Some(looking.status(&local.ensemble, &local.ballot.last_contact, local.started))
                 }
                 Role::Draining | Role::Leading(_) | Role::Learner(_) => None,
             },
@@ -111,7 +111,7 @@ impl Peer {
     }
 
     pub(crate) fn recent_digests(&self) -> impl Iterator<Item = (Zxid, u64)> {
-        self.local.worth.digests.iter().copied()
+        self.local.integrity.digests.iter().copied()
     }
 
     /// The server's database, for tests and tools that compare members.

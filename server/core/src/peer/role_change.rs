@@ -12,7 +12,7 @@ use crate::time::Now;
 impl Peer {
     /// Advances a pending role change: suspends the clients, and ends the old role once no write is in flight or the
     /// deadline has passed.
-    pub(super) fn turn(&mut self, now: Now, out: &mut Outputs) {
+    pub(super) fn advance_role_change(&mut self, now: Now, out: &mut Outputs) {
         let Some(mut role_change) = self.local.role_change else {
             return;
         };
@@ -20,8 +20,8 @@ impl Peer {
             self.local.role_change = None;
             return;
         }
-        if !role_change.holds {
-            role_change.holds = true;
+        if !role_change.clients_suspended {
+            role_change.clients_suspended = true;
             self.local.role_change = Some(role_change);
             self.suspend_clients(now, out);
         }

@@ -13,7 +13,7 @@ use zk_wire::{Acl, Id};
 use crate::config::AuthSettings;
 
 /// Schemes that authenticate a client, unlike `ip`. An `auth` ACL entry expands to the identities of these schemes.
-const AUTHENTICATING: [&str; 3] = ["digest", "x509", "sasl"];
+const AUTHENTICATED_SCHEMES: [&str; 3] = ["digest", "x509", "sasl"];
 
 /// Whether `acl` grants any of the permission bits `wanted` to one of `identities`.
 pub(crate) fn permits(
@@ -114,7 +114,7 @@ pub(super) fn authenticated<'a>(
     identities.iter().filter(|id| {
         id.scheme
             .as_deref()
-            .is_some_and(|s| AUTHENTICATING.contains(&s) && settings.schemes.contains(s))
+            .is_some_and(|s| AUTHENTICATED_SCHEMES.contains(&s) && settings.schemes.contains(s))
     })
 }
 

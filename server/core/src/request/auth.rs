@@ -12,25 +12,29 @@ use zk_wire::Id;
 use zk_wire::client::ClientInfo;
 
 use crate::config::AuthSettings;
-use crate::status::EnsembleName;
+use crate::status::EnsembleNameCheck;
 
 /// The scheme of the superuser identity, which passes every ACL check.
 const SUPER: &str = "super";
 
 /// The reason why an auth packet is rejected. The connection closes in each case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Refused {
+pub(crate) enum AuthRejection {
     /// Authentication failed, and the client receives `AuthFailed`.
-    Notification,
+    Failed,
     /// The client expects another ensemble. The connection closes without a reply, so that the client tries another
     /// server.
-    Untold,
+    WrongEnsemble,
 }
 
 /// Returns the identities of a new connection: its IP address, and those that the transport has authenticated.
-pub(crate) fn at_connect(settings: &AuthSettings, ip: &str, proven: Vec<Id>) -> Vec<Id> {
+pub(crate) fn initial_identities(
+    settings: &AuthSettings,
+    ip: &str,
+    transport_ids: Vec<Id>,
+) -> Vec<Id> {
     let mut ids = vec![Id::new("ip", ip)];
-    for id in proven {
+    for id in transport_ids {
         let is_super = id.scheme.as_deref() == Some("x509")
             && id.id.is_some()
             && id.id == settings.x509_super_user;
@@ -43,20 +47,20 @@ pub(crate) fn at_connect(settings: &AuthSettings, ip: &str, proven: Vec<Id>) -> 
 }
 
 /// Verifies an auth packet and returns the identities that it adds to the connection's current `identities`.
-pub(crate) fn add(
+pub(crate) fn authenticate(
     settings: &AuthSettings,
     scheme: Option<&str>,
     data: Option<&[u8]>,
     identities: &[Id],
-) -> Result<Vec<Id>, Refused> {
+) -> Result<Vec<Id>, AuthRejection> {
     let scheme = scheme
         .filter(|scheme| settings.schemes.contains(*scheme))
-        .ok_or(Refused::Notification)?;
+        .ok_or(AuthRejection::Failed)?;
     match scheme {
         "digest" => {
             let identity = settings
                 .digest_algorithm
-                .identity(data.ok_or(Refused::Notification)?);
+                .identity(data.ok_or(AuthRejection::Failed)?);
             let is_super = settings.credentials.is_super(&identity);
             let super_id = is_super.then(|| Id::new(SUPER, ""));
             Ok(super_id
@@ -72,36 +76,39 @@ pub(crate) fn add(
             if has {
                 Ok(Vec::new())
             } else {
-                Err(Refused::Notification)
+                Err(AuthRejection::Failed)
             }
         }
-        "ensemble" => match ensemble_named(settings, data) {
-            EnsembleName::Known | EnsembleName::Unchecked => Ok(Vec::new()),
-            EnsembleName::Other => Err(Refused::Untold),
+        "ensemble" => match check_ensemble_name(settings, data) {
+            EnsembleNameCheck::Matches | EnsembleNameCheck::Unchecked => Ok(Vec::new()),
+            EnsembleNameCheck::Mismatch => Err(AuthRejection::WrongEnsemble),
         },
         // `sasl` authenticates through its own opcode, not through auth packets.
-        _ => Err(Refused::Notification),
+        _ => Err(AuthRejection::Failed),
     }
 }
 
 /// Compares the ensemble name that a client expects with the configured names (`ensembleAuthName`).
-pub(crate) fn ensemble_named(settings: &AuthSettings, name: Option<&[u8]>) -> EnsembleName {
+pub(crate) fn check_ensemble_name(
+    settings: &AuthSettings,
+    name: Option<&[u8]>,
+) -> EnsembleNameCheck {
     let (Some(names), Some(name)) = (
         settings.ensemble_name.as_deref(),
         name.filter(|name| !name.is_empty()),
     ) else {
-        return EnsembleName::Unchecked;
+        return EnsembleNameCheck::Unchecked;
     };
     let mut names = names.split(',');
     if names.any(|known| known.trim().as_bytes() == name) {
-        EnsembleName::Known
+        EnsembleNameCheck::Matches
     } else {
-        EnsembleName::Other
+        EnsembleNameCheck::Mismatch
     }
 }
 
 /// Returns the identities of a user who has authenticated with SASL, including `super` for a configured superuser.
-pub(crate) fn of_sasl_user(settings: &AuthSettings, user: &str) -> Vec<Id> {
+pub(crate) fn sasl_identities(settings: &AuthSettings, user: &str) -> Vec<Id> {
     let is_super = settings.super_users.contains(user);
     let super_id = is_super.then(|| Id::new(SUPER, ""));
     [Id::new("sasl", user)]
@@ -112,11 +119,7 @@ pub(crate) fn of_sasl_user(settings: &AuthSettings, user: &str) -> Vec<Id> {
 
 /// Whether changing the settings from `before` to `now` revokes a client's superuser rights: its digest no longer
 /// grants them, and neither does a SASL identity.
-pub(crate) fn is_super_no_more(
-    before: &AuthSettings,
-    now: &AuthSettings,
-    identities: &[Id],
-) -> bool {
+pub(crate) fn loses_super(before: &AuthSettings, now: &AuthSettings, identities: &[Id]) -> bool {
     let names = |scheme: &'static str| {
         let of = identities.iter();
         let of = of.filter(move |id| id.scheme.as_deref() == Some(scheme));
@@ -136,14 +139,14 @@ pub(crate) fn without_super(identities: &[Id]) -> Arc<[Id]> {
 }
 
 /// Whether the client has an identity of a required scheme (`enforce.auth.schemes`). True if no scheme is required.
-pub(crate) fn is_enough(settings: &AuthSettings, identities: &[Id]) -> bool {
+pub(crate) fn satisfies_enforced_schemes(settings: &AuthSettings, identities: &[Id]) -> bool {
     let required = &settings.enforced_schemes;
     let counts = |id: &Id| id.scheme.as_ref().is_some_and(|s| required.contains(s));
     required.is_empty() || identities.iter().any(counts)
 }
 
 /// Formats identities for a whoAmI reply. Digest hashes are omitted, as are the names of schemes that are not enabled.
-pub(crate) fn shown(settings: &AuthSettings, identities: &[Id]) -> Vec<ClientInfo> {
+pub(crate) fn client_info(settings: &AuthSettings, identities: &[Id]) -> Vec<ClientInfo> {
     let show = |id: &Id| {
         let scheme = id.scheme.clone().unwrap_or_default();
         let name = id.id.as_deref().unwrap_or_default();

@@ -11,7 +11,6 @@ mod backlog;
 mod conn;
 mod credentials;
 mod fairness;
-mod hold;
 mod intake;
 mod large_read;
 mod lease;
@@ -19,6 +18,7 @@ mod limits;
 mod mistakes;
 mod reply;
 mod shared;
+mod suspension;
 mod traffic;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -28,19 +28,19 @@ use zk_wire::client::ConnectResponse;
 use zk_wire::{Id, SessionId};
 
 use audit::Auditor;
-use backlog::{Backlog, Totals};
-use conn::{Conn, Waiting};
-pub(crate) use conn::{Submission, Submitted};
+use backlog::{Backlog, BacklogTotals};
+use conn::{Conn, PendingRequest};
+pub(crate) use conn::{Submission, SubmissionKind};
 pub(crate) use fairness::WINDOW_EXPENSIVE;
 use fairness::{Deferred, Scheduler};
-pub(crate) use hold::{Released, Resume, ResumeGuarantees};
 use lease::{FrameKind, Renewals};
+pub(crate) use suspension::{HandshakeRetry, ReleasedRequests, ResumeGuarantees};
 
 use crate::bugs::Bugs;
 use crate::config::{AuthSettings, ClientLimits, HoldSettings, PeerConfig};
 use crate::db::Database;
 use crate::io::{ConnId, Output, Outputs, SESSION_ENDED};
-use crate::namespaces::Namespaces;
+use crate::namespaces::NamespaceCache;
 use crate::request::auth;
 use crate::sasl::{DigestMd5, NONCE_LEN, Service};
 use crate::time::Mono;
@@ -68,7 +68,7 @@ impl NewClient {
 
 /// A connection on which a client asks to continue an existing session.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Returning {
+pub(crate) struct ReconnectingClient {
     pub(crate) conn: ConnId,
     pub(crate) session: SessionId,
     /// The negotiated session timeout.
@@ -95,19 +95,19 @@ pub(crate) struct Clients {
     auditor: Auditor,
     /// Whether this server is in read-only mode, serving reads without a quorum.
     read_only: bool,
-    hold: HoldSettings,
+    suspension_limits: HoldSettings,
     /// Number and size of the frames in the backlogs of all connections.
-    held: Totals,
+    backlog_totals: BacklogTotals,
     /// Number of connections that have completed the session handshake.
-    open: u64,
+    established: u64,
     /// Number of queued and deferred requests over all connections.
-    waiting: u64,
+    pending_requests: u64,
     /// The earliest time at which a suspended connection times out.
-    hold_until: Option<Mono>,
+    next_suspension_deadline: Option<Mono>,
     renewals: Renewals,
     /// The time of the input that the core is handling.
     now: Mono,
-    namespaces: Namespaces,
+    namespaces: NamespaceCache,
     bugs: Bugs,
 }
 
@@ -126,19 +126,19 @@ impl Clients {
             scheduler: Scheduler::default(),
             large_reads: 0,
             auditor: Auditor {
-                on: config.audit,
+                enabled: config.audit,
                 settings: Arc::clone(&settings),
             },
             read_only: false,
-            hold: config.hold,
-            held: Totals::default(),
-            open: 0,
-            waiting: 0,
-            hold_until: None,
+            suspension_limits: config.hold,
+            backlog_totals: BacklogTotals::default(),
+            established: 0,
+            pending_requests: 0,
+            next_suspension_deadline: None,
             renewals: Renewals::default(),
             now,
             settings,
-            namespaces: Namespaces::default(),
+            namespaces: NamespaceCache::default(),
             bugs: config.bugs,
         }
     }
@@ -161,17 +161,17 @@ impl Clients {
     }
 
     /// Closes the connection of a session that has moved to another server.
-    pub(crate) fn leave_to_another(&mut self, session: SessionId, out: &mut Outputs) {
+    pub(crate) fn close_moved_session(&mut self, session: SessionId, out: &mut Outputs) {
         if let Some(conn) = self.by_session.get(&session).copied() {
             self.close(conn, "the session continued on another server", out);
         }
     }
 
     /// Number of connections that have completed the session handshake.
-    pub(crate) fn open_count(&self) -> u64 {
-        let open = || self.conns.values().filter(|c| c.open).count() as u64;
-        debug_assert_eq!(self.open, open());
-        self.open
+    pub(crate) fn established_count(&self) -> u64 {
+        let open = || self.conns.values().filter(|c| c.established).count() as u64;
+        debug_assert_eq!(self.established, open());
+        self.established
     }
 
     pub(crate) fn watch_count(&self) -> u64 {
@@ -199,8 +199,8 @@ impl Clients {
                 .map(|c| (c.queue.len() + c.deferred.frames.len()) as u64)
                 .sum::<u64>()
         };
-        debug_assert_eq!(self.waiting, waiting());
-        self.waiting
+        debug_assert_eq!(self.pending_requests, waiting());
+        self.pending_requests
     }
 
     /// Registers a new connection for a new or existing session, and closes the session's previous connection to this
@@ -208,7 +208,7 @@ impl Clients {
     pub(crate) fn connect(
         &mut self,
         id: ConnId,
-        who: NewClient,
+        client: NewClient,
         session: SessionId,
         timeout_ms: i32,
         read_only: Option<bool>,
@@ -221,21 +221,21 @@ impl Clients {
             ip,
             identities,
             nonce,
-        } = who;
+        } = client;
         let sasl = self.settings.credentials.sasl_users.is_some();
         let conn = Conn {
             session,
             timeout_ms,
-            identities: auth::at_connect(&self.settings, &ip, identities).into(),
+            identities: auth::initial_identities(&self.settings, &ip, identities).into(),
             sasl: sasl.then(|| Box::new(DigestMd5::new(Service::CLIENTS, nonce))),
             read_only,
-            open: false,
+            established: false,
             lease: None,
-            suspended: None,
+            suspended_until: None,
             move_id: None,
             moved: false,
             closing: false,
-            held: Backlog::default(),
+            backlog: Backlog::default(),
             deferred: Deferred::default(),
             queue: VecDeque::new(),
             behind_read: None,
@@ -246,8 +246,8 @@ impl Clients {
     /// Makes a connection wait for its createSession transaction before the handshake completes.
     pub(crate) fn await_session(&mut self, id: ConnId) {
         if let Some(conn) = self.conns.get_mut(&id) {
-            self.waiting += 1;
-            conn.queue.push_back(Waiting::Connect);
+            self.pending_requests += 1;
+            conn.queue.push_back(PendingRequest::Connect);
         }
     }
 
@@ -259,14 +259,14 @@ impl Clients {
     /// Completes the handshake of a connection that needs no createSession transaction: a reconnect, or a local
     /// session. Returns the frames that arrived in the meantime, for the caller to handle. If the session is not
     /// `valid`, reports it as expired and closes the connection.
-    pub(crate) fn renewed(
+    pub(crate) fn complete_handshake(
         &mut self,
         db: &Database,
         id: ConnId,
         valid: bool,
         out: &mut Outputs,
-    ) -> Option<Released> {
-        let conn = self.conns.get_mut(&id).filter(|c| !c.open)?;
+    ) -> Option<ReleasedRequests> {
+        let conn = self.conns.get_mut(&id).filter(|c| !c.established)?;
         if !valid {
             let frame = ConnectResponse::refusal(conn.read_only).encode();
             out.push(Output::ToClient { conn: id, frame });
@@ -287,32 +287,32 @@ impl Clients {
 
     /// Sends the connect response and marks the connection as established. Returns the frames that arrived during the
     /// handshake.
-    fn accept(&mut self, db: &Database, id: ConnId, out: &mut Outputs) -> Option<Released> {
+    fn accept(&mut self, db: &Database, id: ConnId, out: &mut Outputs) -> Option<ReleasedRequests> {
         let conn = self.conns.get_mut(&id)?;
-        conn.open = true;
-        self.open += 1;
-        let frame = reply::accepted(conn, self.read_only && conn.suspended.is_none());
-        let released = Released::frames(id, self.held.take(&mut conn.held));
+        conn.established = true;
+        self.established += 1;
+        let frame = reply::connect_response(conn, self.read_only && conn.suspended_until.is_none());
+        let released = ReleasedRequests::frames(id, self.backlog_totals.take(&mut conn.backlog));
         self.send(db, id, FrameKind::Reply, frame, out);
         Some(released)
     }
 
     /// Closes a connection after the frames already sent. Frames that are waiting for a lease renewal are dropped.
     pub(crate) fn close(&mut self, conn: ConnId, why: &'static str, out: &mut Outputs) {
-        out.push(Output::CloseClient { conn, why });
+        out.push(Output::CloseClient { conn, reason: why });
         self.drop_conn(conn, out);
     }
 
     /// Removes all state of a closed connection, including its watches.
     pub(crate) fn drop_conn(&mut self, id: ConnId, out: &mut Outputs) {
         if let Some(mut conn) = self.conns.remove(&id) {
-            self.auditor.left(&conn, out);
-            self.held.take(&mut conn.held);
+            self.auditor.connection_closed(&conn, out);
+            self.backlog_totals.take(&mut conn.backlog);
             if let Some(lease) = &mut conn.lease {
                 self.renewals.forget(id, lease);
             }
-            self.open -= u64::from(conn.open);
-            self.waiting -= (conn.queue.len() + conn.deferred.frames.len()) as u64;
+            self.established -= u64::from(conn.established);
+            self.pending_requests -= (conn.queue.len() + conn.deferred.frames.len()) as u64;
             self.scheduler.unschedule(id, &mut conn.deferred);
             if self.by_session.get(&conn.session) == Some(&id) {
                 self.by_session.remove(&conn.session);
@@ -323,14 +323,17 @@ impl Clients {
 
     pub(crate) fn close_all(&mut self, why: &'static str, out: &mut Outputs) {
         for (id, conn) in std::mem::take(&mut self.conns) {
-            self.auditor.left(&conn, out);
-            out.push(Output::CloseClient { conn: id, why });
+            self.auditor.connection_closed(&conn, out);
+            out.push(Output::CloseClient {
+                conn: id,
+                reason: why,
+            });
         }
         self.by_session.clear();
-        self.held = Totals::default();
+        self.backlog_totals = BacklogTotals::default();
         self.renewals = Renewals::default();
         self.scheduler = Scheduler::default();
-        (self.open, self.waiting) = (0, 0);
+        (self.established, self.pending_requests) = (0, 0);
         self.watches = WatchTable::default();
     }
 }

@@ -63,19 +63,23 @@ impl Estimator<'_> {
     /// Estimates the cost of a request, in time linear in the size of the request.
     pub(crate) fn cost(self, request: &Request) -> u64 {
         match request {
-            Request::Create { create, .. } => self.write(request, self.parent_check(&create.path)),
-            Request::Delete { path, .. } => self.write(request, self.parent_check(path)),
+            Request::Create { create, .. } => {
+                self.write_cost(request, self.parent_acl_cost(&create.path))
+            }
+            Request::Delete { path, .. } => self.write_cost(request, self.parent_acl_cost(path)),
             Request::SetData { path, .. } | Request::SetAcl { path, .. } => {
-                self.write(request, self.check(path))
+                self.write_cost(request, self.acl_cost(path))
             }
             Request::Multi(ops) => {
                 let each = ops.iter().map(|op| match op {
-                    MultiOp::Create { create, .. } => self.parent_check(&create.path),
-                    MultiOp::Delete { path, .. } => self.parent_check(path),
-                    MultiOp::SetData { path, .. } | MultiOp::Check { path, .. } => self.check(path),
+                    MultiOp::Create { create, .. } => self.parent_acl_cost(&create.path),
+                    MultiOp::Delete { path, .. } => self.parent_acl_cost(path),
+                    MultiOp::SetData { path, .. } | MultiOp::Check { path, .. } => {
+                        self.acl_cost(path)
+                    }
                 });
                 let checks = capped_sum(each, INPUT_BUDGET * 64);
-                self.write(request, ops.len() as u64 * CHANGE + checks)
+                self.write_cost(request, ops.len() as u64 * CHANGE + checks)
             }
             Request::Reconfig(_) | Request::Restore(_) => INPUT_BUDGET,
             Request::CloseSession => {
@@ -83,20 +87,20 @@ impl Estimator<'_> {
                 CHANGE + capped_sum(paths.map(|len| CHANGE + len as u64), INPUT_BUDGET * 8)
             }
             Request::Exists { path, .. } | Request::GetAllChildrenNumber { path } => {
-                path.len() as u64 + self.check(path)
+                path.len() as u64 + self.acl_cost(path)
             }
-            Request::GetData { path, .. } => self.data(path),
+            Request::GetData { path, .. } => self.data_cost(path),
             Request::GetChildren { path, .. } | Request::GetChildren2 { path, .. } => {
-                self.children(path)
+                self.children_cost(path)
             }
             Request::GetAcl { path } => {
-                let acl = self.db.node(path).and_then(|n| self.db.acl_in_place(&n));
+                let acl = self.db.node(path).and_then(|n| self.db.acl_ref(&n));
                 acl.map_or(0, acl_weight) * LOOKUP + acl_check(acl, self.identities)
             }
             Request::MultiRead(ops) => {
                 let each = ops.iter().map(|op| match op {
-                    ReadOp::GetData { path } => self.data(path),
-                    ReadOp::GetChildren { path } => self.children(path),
+                    ReadOp::GetData { path } => self.data_cost(path),
+                    ReadOp::GetChildren { path } => self.children_cost(path),
                 });
                 ops.len() as u64 * LOOKUP + capped_sum(each, LOCKED_READ_MAX)
             }
@@ -105,11 +109,11 @@ impl Estimator<'_> {
                 capped_sum(paths.map(|len| ENTRY + len as u64), LOCKED_READ_MAX)
             }
             Request::SetWatches(carried) => {
-                let lasting = carried
+                let persistent = carried
                     .persistent
                     .iter()
                     .flat_map(|p| [&p.exact, &p.recursive]);
-                let lists = lasting.chain([&carried.data, &carried.exist, &carried.child]);
+                let lists = persistent.chain([&carried.data, &carried.exist, &carried.child]);
                 lists.flatten().map(|path| LOOKUP + path.len() as u64).sum()
             }
             Request::Auth { auth, .. } => {
@@ -181,36 +185,36 @@ impl Estimator<'_> {
 
     /// Returns the cost of a write that does `work`. Includes the client's identities, which a learner forwards with
     /// each write.
-    fn write(self, request: &Request, work: u64) -> u64 {
+    fn write_cost(self, request: &Request, work: u64) -> u64 {
         CHANGE + work + self.txn_bytes(request) + identities_bytes(self.identities)
     }
 
     /// Returns the cost of the ACL check for `path`. Skips the lookup and returns 0 if no ACL in the tree is long
     /// enough to matter.
-    pub(crate) fn check(self, path: &str) -> u64 {
+    pub(crate) fn acl_cost(self, path: &str) -> u64 {
         if self.db.acl_weight_max() * self.identities.len() as u64 * COMPARISON <= CHANGE {
             return 0;
         }
-        let acl = self.db.node(path).and_then(|n| self.db.acl_in_place(&n));
+        let acl = self.db.node(path).and_then(|n| self.db.acl_ref(&n));
         acl_check(acl, self.identities)
     }
 
-    fn parent_check(self, path: &str) -> u64 {
-        parent_of(path).map_or(0, |(parent, _)| self.check(parent))
+    fn parent_acl_cost(self, path: &str) -> u64 {
+        parent_of(path).map_or(0, |(parent, _)| self.acl_cost(parent))
     }
 
-    fn data(self, path: &str) -> u64 {
-        self.check(path) + self.db.node(path).map_or(0, |node| node.data_len())
+    fn data_cost(self, path: &str) -> u64 {
+        self.acl_cost(path) + self.db.node(path).map_or(0, |node| node.data_len())
     }
 
-    fn children(self, path: &str) -> u64 {
-        let count = self.db.node(path).map_or(0, |node| node.head.children);
+    fn children_cost(self, path: &str) -> u64 {
+        let count = self.db.node(path).map_or(0, |node| node.header.children);
         let entries = u64::from(count) * ENTRY;
         let names = match entries {
             1..=LOCKED_READ_MAX => self.db.child_name_lens(path).sum::<usize>() as u64,
             _ => 0,
         };
-        self.check(path) + entries + names
+        self.acl_cost(path) + entries + names
     }
 }
 

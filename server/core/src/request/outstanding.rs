@@ -11,8 +11,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use zk_wire::{SessionId, StatPersisted, Zxid};
 
-use crate::db::{AclList, Database, node_digest, restated_digest};
-use crate::namespaces::first_part;
+use crate::db::{AclList, Database, digest_with_new_stat, node_digest};
+use crate::namespaces::namespace_of;
 use crate::status::PeerEvent;
 
 /// The state of a node once all outstanding proposals are applied.
@@ -25,7 +25,7 @@ pub(crate) struct FutureNode {
     pub(crate) is_ephemeral: bool,
     /// The sequence number for the next sequential child. Equals `cversion`, but wraps around when `cversion` stops at
     /// `i32::MAX`.
-    pub(crate) counter: i32,
+    pub(crate) next_sequence: i32,
     digest: u32,
 }
 
@@ -35,7 +35,7 @@ impl FutureNode {
         Self {
             data,
             acl,
-            counter: stat.cversion,
+            next_sequence: stat.cversion,
             stat,
             children: 0,
             is_ephemeral: false,
@@ -99,7 +99,7 @@ impl Outstanding {
 
     /// Records that a write to `path` exceeded a quota.
     pub(crate) fn note_over_quota(&mut self, path: &str) {
-        self.over_quota.extend(first_part(path).map(Arc::from));
+        self.over_quota.extend(namespace_of(path).map(Arc::from));
     }
 
     /// Returns the namespaces of the writes that have exceeded a quota since the last call.
@@ -136,11 +136,11 @@ impl Outstanding {
         db.node(key).map(|node| FutureNode {
             data: node.to_bytes(),
             acl: db.acl_of(&node),
-            stat: node.head.stat,
-            children: node.head.child_count(),
-            is_ephemeral: node.head.is_ephemeral,
-            counter: node.head.stat.cversion,
-            digest: node.head.digest,
+            stat: node.header.stat,
+            children: node.header.child_count(),
+            is_ephemeral: node.header.is_ephemeral,
+            next_sequence: node.header.stat.cversion,
+            digest: node.header.digest,
         })
     }
 
@@ -159,7 +159,7 @@ impl Outstanding {
         node: FutureNode,
         before: &StatPersisted,
     ) {
-        let after = restated_digest(path, node.digest, before, &node.stat);
+        let after = digest_with_new_stat(path, node.digest, before, &node.stat);
         self.set_with_digest(path, zxid, node, after);
     }
 
@@ -219,7 +219,7 @@ impl Outstanding {
     }
 
     /// Sets the savepoint to which [`Outstanding::roll_back`] returns.
-    pub(crate) fn begin(&mut self) {
+    pub(crate) fn set_savepoint(&mut self) {
         self.journal = Some(Journal {
             before: Vec::new(),
             touched: self.touched.len(),
@@ -228,7 +228,7 @@ impl Outstanding {
     }
 
     /// Keeps the changes made since the savepoint, and discards the undo log.
-    pub(crate) fn keep(&mut self) {
+    pub(crate) fn release_savepoint(&mut self) {
         self.journal = None;
     }
 
@@ -270,9 +270,9 @@ mod tests {
         let db = Database::new();
         let mut out = Outstanding::new(db.digest());
         let node = || FutureNode::new(None, None, StatPersisted::default());
-        out.begin();
+        out.set_savepoint();
         out.set("/kept", Zxid::new(Epoch(1), 1), node());
-        out.keep();
+        out.release_savepoint();
         let digest = out.digest();
         out.roll_back();
         assert!(out.node(&db, "/kept").is_some());

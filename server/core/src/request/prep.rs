@@ -32,7 +32,7 @@ const MULTI_WORK_MAX: u64 = 64 * INPUT_BUDGET;
 /// The context in which the leader prepares a write: the client, the transaction's zxid and time, and the
 /// configuration.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Asker<'a> {
+pub(crate) struct WriteContext<'a> {
     pub(crate) session: SessionId,
     /// The identities of the client's connection.
     pub(crate) auth: &'a [Id],
@@ -60,9 +60,7 @@ pub(crate) enum Write {
     /// Closes a session, at the client's request or on expiry.
     CloseSession,
     /// Deletes an empty container node or an expired TTL node.
-    DeleteContainer {
-        path: String,
-    },
+    DeleteContainer { path: String },
     /// A request that fails with this error regardless of the tree, such as one that cannot be decoded.
     Refused(ErrorCode),
 }
@@ -71,7 +69,7 @@ pub(crate) enum Write {
 #[derive(Debug)]
 pub(crate) enum Prepared {
     /// The transaction to propose. Its effects are recorded in the outstanding changes.
-    Noted(TxnBody),
+    Recorded(TxnBody),
     /// A closeSession with too many ephemeral nodes to list. Each server finds them when it applies the transaction, as
     /// Apache does with `closeSessionTxn.enabled=false`. Until then, the outstanding changes do not describe the future
     /// tree.
@@ -81,15 +79,15 @@ pub(crate) enum Prepared {
 /// Validates a write, builds its transaction, and records its effects in `outstanding`.
 pub(crate) fn prepare(
     db: &Database,
-    out: &mut Outstanding,
-    asker: Asker<'_>,
+    outstanding: &mut Outstanding,
+    context: WriteContext<'_>,
     write: &Write,
 ) -> Prepared {
     let work = 0;
     let mut prep = Prep {
         db,
-        out,
-        asker,
+        outstanding,
+        context,
         work,
     };
     let outcome = match write {
@@ -112,19 +110,19 @@ pub(crate) fn prepare(
         }
         Write::Client(Request::Reconfig(request)) => prep.reconfig(request),
         Write::Client(Request::Restore(body)) => prep.restore(body),
-        Write::DeleteContainer { path } => prep.cleanup(path),
+        Write::DeleteContainer { path } => prep.delete_container(path),
         // Reads have no transaction. A learner that forwards a read gets an error.
         Write::Client(_) => Err(ErrorCode::Unimplemented),
     };
-    Prepared::Noted(outcome.unwrap_or_else(|code| TxnBody::Error {
+    Prepared::Recorded(outcome.unwrap_or_else(|code| TxnBody::Error {
         code: code.to_wire(),
     }))
 }
 
 struct Prep<'a> {
     db: &'a Database,
-    out: &'a mut Outstanding,
-    asker: Asker<'a>,
+    outstanding: &'a mut Outstanding,
+    context: WriteContext<'a>,
     /// The accumulated cost of this write's ACL checks and quota recounts.
     work: u64,
 }
@@ -135,31 +133,33 @@ impl Prep<'_> {
     fn fits(&self, request: &Request) -> bool {
         let estimator = Estimator {
             db: self.db,
-            session: self.asker.session,
-            identities: self.asker.auth,
-            settings: &self.asker.cfg.auth,
+            session: self.context.session,
+            identities: self.context.auth,
+            settings: &self.context.cfg.auth,
         };
-        estimator.txn_bytes(request) <= self.asker.cfg.limits.txn_bytes
+        estimator.txn_bytes(request) <= self.context.cfg.limits.txn_bytes
     }
 
     fn refuse(&mut self, limit: Oversized) -> ErrorCode {
-        let session = self.asker.session;
-        self.out
+        let session = self.context.session;
+        self.outstanding
             .note_refused(PeerEvent::RequestRefused { session, limit });
         ErrorCode::BadArguments
     }
 
     fn node(&self, path: &str) -> Result<FutureNode, ErrorCode> {
-        self.out.node(self.db, path).ok_or(ErrorCode::NoNode)
+        self.outstanding
+            .node(self.db, path)
+            .ok_or(ErrorCode::NoNode)
     }
 
     fn require(&mut self, node: &FutureNode, wanted: i32) -> Result<(), ErrorCode> {
-        self.work += cost::acl_check(node.acl.as_deref(), self.asker.auth);
+        self.work += cost::acl_check(node.acl.as_deref(), self.context.auth);
         if acl::permits(
             node.acl.as_deref(),
             wanted,
-            self.asker.auth,
-            &self.asker.cfg.auth,
+            self.context.auth,
+            &self.context.cfg.auth,
         ) {
             Ok(())
         } else {
@@ -170,13 +170,13 @@ impl Prep<'_> {
     /// Records a quota violation for the metrics, and returns `checked` unchanged.
     fn note_quota(&mut self, path: &str, checked: Result<(), ErrorCode>) -> Result<(), ErrorCode> {
         if checked == Err(ErrorCode::QuotaExceeded) {
-            self.out.note_over_quota(path);
+            self.outstanding.note_over_quota(path);
         }
         checked
     }
 
     fn delete(&mut self, path: &str, version: i32) -> Result<TxnBody, ErrorCode> {
-        self.asker.session_check.write?;
+        self.context.session_check.write?;
         let (parent_path, _) = split(path)?;
         if BUILT_IN.contains(&path) {
             return Err(ErrorCode::BadArguments);
@@ -197,15 +197,16 @@ impl Prep<'_> {
 
     /// Records the deletion of a node, and updates its parent's pzxid and child count.
     fn remove(&mut self, path: &str, node: &FutureNode) {
-        let zxid = self.asker.zxid;
-        self.out.remove(path, zxid, node);
+        let zxid = self.context.zxid;
+        self.outstanding.remove(path, zxid, node);
         if let Some((parent_path, _)) = parent_of(path)
-            && let Some(mut parent) = self.out.node(self.db, parent_path)
+            && let Some(mut parent) = self.outstanding.node(self.db, parent_path)
         {
             let before = parent.stat;
             parent.children -= 1;
             parent.stat.pzxid = parent.stat.pzxid.max(zxid.to_wire());
-            self.out.set_stat(parent_path, zxid, parent, &before);
+            self.outstanding
+                .set_stat(parent_path, zxid, parent, &before);
         }
     }
 
@@ -215,13 +216,13 @@ impl Prep<'_> {
         data: Option<&Bytes>,
         version: i32,
     ) -> Result<TxnBody, ErrorCode> {
-        self.asker.session_check.write?;
+        self.context.session_check.write?;
         if !is_valid(path) {
             return Err(ErrorCode::BadArguments);
         }
         let node = self.node(path)?;
         self.require(&node, perms::WRITE)?;
-        if self.asker.cfg.kinds.enforce_quota {
+        if self.context.cfg.node_settings.enforce_quota {
             let checked = quota::check_set(self.db, path, node.data.as_ref(), data);
             self.note_quota(path, checked)?;
         }
@@ -240,9 +241,9 @@ impl Prep<'_> {
     ) -> TxnBody {
         node.data = data.cloned();
         node.stat.version = version;
-        node.stat.mzxid = self.asker.zxid.to_wire();
-        node.stat.mtime = self.asker.time_ms;
-        self.out.set(path, self.asker.zxid, node);
+        node.stat.mzxid = self.context.zxid.to_wire();
+        node.stat.mtime = self.context.time_ms;
+        self.outstanding.set(path, self.context.zxid, node);
         TxnBody::SetData {
             path: path.to_owned(),
             data: data.cloned(),
@@ -257,11 +258,11 @@ impl Prep<'_> {
         acl: Option<&[Acl]>,
         version: i32,
     ) -> Result<TxnBody, ErrorCode> {
-        self.asker.session_check.write?;
+        self.context.session_check.write?;
         if !is_valid(path) {
             return Err(ErrorCode::BadArguments);
         }
-        let list = acl::fix_up(acl, self.asker.auth, &self.asker.cfg.auth)?;
+        let list = acl::fix_up(acl, self.context.auth, &self.context.cfg.auth)?;
         let node = self.node(path)?;
         self.require(&node, perms::ADMIN)?;
         check_version(version, node.stat.aversion)?;
@@ -280,13 +281,14 @@ impl Prep<'_> {
         let before = node.stat;
         node.stat.aversion = version;
         node.acl = acl.as_deref().map(Arc::from);
-        self.out.set_stat(path, self.asker.zxid, node, &before);
+        self.outstanding
+            .set_stat(path, self.context.zxid, node, &before);
         let path = path.to_owned();
         TxnBody::SetAcl { path, acl, version }
     }
 
     /// Prepares a deleteContainer. The server issues it, so there is no session or ACL check.
-    fn cleanup(&mut self, path: &str) -> Result<TxnBody, ErrorCode> {
+    fn delete_container(&mut self, path: &str) -> Result<TxnBody, ErrorCode> {
         let (parent_path, _) = split(path)?;
         if BUILT_IN.contains(&path) {
             return Err(ErrorCode::BadArguments);
@@ -307,7 +309,7 @@ impl Prep<'_> {
     }
 
     fn check(&mut self, path: &str, version: i32) -> Result<TxnBody, ErrorCode> {
-        self.asker.session_check.write?;
+        self.context.session_check.write?;
         if !is_valid(path) {
             return Err(ErrorCode::BadArguments);
         }
@@ -323,26 +325,29 @@ impl Prep<'_> {
 
     fn close_session(&mut self) -> Prepared {
         let (mut paths, mut bytes) = (Vec::new(), TXN_FRAME_BYTES);
-        for path in self.out.ephemerals_of(self.db, self.asker.session) {
+        for path in self
+            .outstanding
+            .ephemerals_of(self.db, self.context.session)
+        {
             bytes += 4 + path.len() as u64;
-            if paths.len() == EPHEMERALS_LISTED_MAX || bytes > self.asker.cfg.limits.txn_bytes {
+            if paths.len() == EPHEMERALS_LISTED_MAX || bytes > self.context.cfg.limits.txn_bytes {
                 return Prepared::UnlistedClose;
             }
             paths.push(path);
         }
         paths.sort_unstable();
         for path in &paths {
-            if let Some(node) = self.out.node(self.db, path) {
+            if let Some(node) = self.outstanding.node(self.db, path) {
                 self.remove(path, &node);
             }
         }
-        Prepared::Noted(TxnBody::CloseSession { paths: Some(paths) })
+        Prepared::Recorded(TxnBody::CloseSession { paths: Some(paths) })
     }
 
     /// Prepares a multi atomically: each operation sees the effects of the earlier ones, and a failure rolls all of
     /// them back.
     fn multi(&mut self, ops: &[MultiOp]) -> Result<TxnBody, ErrorCode> {
-        self.out.begin();
+        self.outstanding.set_savepoint();
         let mut bodies = Vec::with_capacity(ops.len());
         let mut failed = None;
         for op in ops {
@@ -361,7 +366,7 @@ impl Prep<'_> {
                 Ok(body) => bodies.push(body),
                 // `MarshallingError` fails the whole request instead of becoming the result of one operation.
                 Err(ErrorCode::MarshallingError) => {
-                    self.out.roll_back();
+                    self.outstanding.roll_back();
                     return Err(ErrorCode::MarshallingError);
                 }
                 Err(code) => {
@@ -371,14 +376,14 @@ impl Prep<'_> {
             }
         }
         if let Some(code) = failed {
-            self.out.roll_back();
+            self.outstanding.roll_back();
             bodies.push(TxnBody::Error {
                 code: code.to_wire(),
             });
             let rest = ErrorCode::RuntimeInconsistency.to_wire();
             bodies.resize(ops.len(), TxnBody::Error { code: rest });
         } else {
-            self.out.keep();
+            self.outstanding.release_savepoint();
         }
         Ok(TxnBody::Multi(bodies))
     }

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use zk_wire::client::ErrorCode;
 
-use crate::db::{Database, Figures, Node};
+use crate::db::{Database, Node, QuotaValues};
 
 /// Checks that creating a node with `data` at `path` exceeds no hard quota.
 pub(super) fn check_create(
@@ -36,7 +36,7 @@ fn check(db: &Database, path: &str, count: i64, bytes: i64) -> Result<(), ErrorC
         return Ok(());
     };
     // A quota node that does not parse makes every create and setData in its subtree fail with `MarshallingError`.
-    let parse = |node: Node<'_>| Figures::parse(node.data()).ok_or(ErrorCode::MarshallingError);
+    let parse = |node: Node<'_>| QuotaValues::parse(node.data()).ok_or(ErrorCode::MarshallingError);
     let limits = parse(limits)?;
     let counts = count != 0 && limits.count().max(limits.count_hard()) > -1;
     let measures = bytes != 0 && limits.bytes().max(limits.bytes_hard()) > -1;

@@ -21,7 +21,7 @@ const MULTI_READ_WORK_MAX: u64 = 64 * cost::INPUT_BUDGET;
 
 /// The client that performs a read, and the settings that apply to the read.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Asker<'a> {
+pub(crate) struct ReadContext<'a> {
     pub(crate) session: SessionId,
     /// The client's identities at the time when the request was queued.
     pub(crate) identities: &'a [Id],
@@ -29,14 +29,14 @@ pub(crate) struct Asker<'a> {
     pub(crate) multi_read: MultiReadLimits,
 }
 
-impl Asker<'_> {
-    fn may(self, acl: Option<&[zk_wire::Acl]>, wanted: i32) -> bool {
+impl ReadContext<'_> {
+    fn is_permitted(self, acl: Option<&[zk_wire::Acl]>, wanted: i32) -> bool {
         acl::permits(acl, wanted, self.identities, self.settings)
     }
 }
 
 /// A one-shot watch that the caller must register for a read.
-pub(crate) struct WantedWatch<'a> {
+pub(crate) struct RequestedWatch<'a> {
     pub(crate) path: &'a str,
     pub(crate) registry: Registry,
 }
@@ -44,37 +44,41 @@ pub(crate) struct WantedWatch<'a> {
 /// The result of a read, and the watch to register, if any. A failed `exists` can still set a watch.
 pub(crate) struct ReadOutcome<'a> {
     pub(crate) reply: Result<Response, ErrorCode>,
-    pub(crate) watch: Option<WantedWatch<'a>>,
+    pub(crate) watch: Option<RequestedWatch<'a>>,
 }
 
 /// Executes a read against `db`. The caller registers the returned watch.
-pub(crate) fn read<'a>(db: &Database, asker: Asker<'_>, request: &'a Request) -> ReadOutcome<'a> {
+pub(crate) fn read<'a>(
+    db: &Database,
+    context: ReadContext<'_>,
+    request: &'a Request,
+) -> ReadOutcome<'a> {
     let plain = |reply| ReadOutcome { reply, watch: None };
     match request {
-        Request::Exists { path, watch } => exists(db, asker, path, *watch),
+        Request::Exists { path, watch } => exists(db, context, path, *watch),
         Request::GetData { path, watch } => {
-            let reply = readable(db, asker, path, perms::READ)
+            let reply = readable(db, context, path, perms::READ)
                 .map(|node| Response::Data(node.to_bytes(), node.stat()));
             watched(reply, path, *watch, Registry::Data)
         }
         Request::GetChildren { path, watch } => {
-            let reply = children(db, asker, path).map(|(names, _)| Response::Children(names));
+            let reply = children(db, context, path).map(|(names, _)| Response::Children(names));
             watched(reply, path, *watch, Registry::Child)
         }
         Request::GetChildren2 { path, watch } => {
-            let reply =
-                children(db, asker, path).map(|(names, stat)| Response::ChildrenStat(names, stat));
+            let reply = children(db, context, path)
+                .map(|(names, stat)| Response::ChildrenStat(names, stat));
             watched(reply, path, *watch, Registry::Child)
         }
-        Request::GetAcl { path } => plain(get_acl(db, asker, path)),
-        Request::MultiRead(ops) => plain(multi_read(db, asker, ops)),
+        Request::GetAcl { path } => plain(get_acl(db, context, path)),
+        Request::MultiRead(ops) => plain(multi_read(db, context, ops)),
         Request::GetEphemerals { prefix } => {
-            let paths = ephemerals(db, asker.session, prefix.as_deref());
+            let paths = ephemerals(db, context.session, prefix.as_deref());
             plain(Ok(Response::Children(paths.collect())))
         }
-        Request::GetAllChildrenNumber { path } => plain(all_children_number(db, asker, path)),
+        Request::GetAllChildrenNumber { path } => plain(all_children_number(db, context, path)),
         Request::WhoAmI => {
-            let shown = auth::shown(asker.settings, asker.identities);
+            let shown = auth::client_info(context.settings, context.identities);
             plain(Ok(Response::WhoAmI(shown)))
         }
         Request::Ping => plain(Ok(Response::Empty)),
@@ -99,12 +103,12 @@ pub(crate) fn read<'a>(db: &Database, asker: Asker<'_>, request: &'a Request) ->
 
 pub(super) fn readable<'a>(
     db: &'a Database,
-    asker: Asker<'_>,
+    context: ReadContext<'_>,
     path: &str,
     wanted: i32,
 ) -> Result<Node<'a>, ErrorCode> {
     let node = db.node(path).ok_or(ErrorCode::NoNode)?;
-    if asker.may(db.acl_in_place(&node), wanted) {
+    if context.is_permitted(db.acl_ref(&node), wanted) {
         Ok(node)
     } else {
         Err(ErrorCode::NoAuth)
@@ -118,44 +122,59 @@ fn watched(
     wanted: bool,
     registry: Registry,
 ) -> ReadOutcome<'_> {
-    let watch = (wanted && reply.is_ok()).then_some(WantedWatch { path, registry });
+    let watch = (wanted && reply.is_ok()).then_some(RequestedWatch { path, registry });
     ReadOutcome { reply, watch }
 }
 
 /// Executes `exists`. Unlike other reads, it sets its watch on a missing node too, to report the node's creation.
-fn exists<'a>(db: &Database, asker: Asker<'_>, path: &'a str, watch: bool) -> ReadOutcome<'a> {
+fn exists<'a>(
+    db: &Database,
+    context: ReadContext<'_>,
+    path: &'a str,
+    watch: bool,
+) -> ReadOutcome<'a> {
     if path.contains('\0') {
         let reply = Err(ErrorCode::BadArguments);
         return ReadOutcome { reply, watch: None };
     }
-    let reply = readable(db, asker, path, perms::READ).map(|n| Response::Stat(n.stat()));
-    let watch = (watch && reply != Err(ErrorCode::NoAuth)).then_some(WantedWatch {
+    let reply = readable(db, context, path, perms::READ).map(|n| Response::Stat(n.stat()));
+    let watch = (watch && reply != Err(ErrorCode::NoAuth)).then_some(RequestedWatch {
         path,
         registry: Registry::Data,
     });
     ReadOutcome { reply, watch }
 }
 
-fn children(db: &Database, asker: Asker<'_>, path: &str) -> Result<(Vec<String>, Stat), ErrorCode> {
-    let stat = readable(db, asker, path, perms::READ)?.stat();
+fn children(
+    db: &Database,
+    context: ReadContext<'_>,
+    path: &str,
+) -> Result<(Vec<String>, Stat), ErrorCode> {
+    let stat = readable(db, context, path, perms::READ)?.stat();
     Ok((db.children(path).collect(), stat))
 }
 
-fn get_acl(db: &Database, asker: Asker<'_>, path: &str) -> Result<Response, ErrorCode> {
-    let node = readable(db, asker, path, perms::READ | perms::ADMIN)?;
+fn get_acl(db: &Database, context: ReadContext<'_>, path: &str) -> Result<Response, ErrorCode> {
+    let node = readable(db, context, path, perms::READ | perms::ADMIN)?;
     let list = db.acl_of(&node);
     let stat = node.stat();
     Ok(match list.as_deref() {
         None => Response::Acl(vec![zk_wire::Acl::world(perms::ALL)], stat),
-        Some(list) if asker.may(Some(list), perms::ADMIN) => Response::Acl(list.to_vec(), stat),
+        Some(list) if context.is_permitted(Some(list), perms::ADMIN) => {
+            Response::Acl(list.to_vec(), stat)
+        }
         Some(list) => Response::Acl(acl::redact(list), stat),
     })
 }
 
 /// Executes a multiRead. Operations fail individually, including those beyond the default size limit. Exceeding a
 /// configured limit fails the whole request.
-fn multi_read(db: &Database, asker: Asker<'_>, ops: &[ReadOp]) -> Result<Response, ErrorCode> {
-    let limits = asker.multi_read;
+fn multi_read(
+    db: &Database,
+    context: ReadContext<'_>,
+    ops: &[ReadOp],
+) -> Result<Response, ErrorCode> {
+    let limits = context.multi_read;
     if limits.ops.is_some_and(|max| ops.len() as u64 > max) {
         return Err(ErrorCode::BadArguments);
     }
@@ -170,9 +189,9 @@ fn multi_read(db: &Database, asker: Asker<'_>, ops: &[ReadOp]) -> Result<Respons
         }
         let (ReadOp::GetData { path } | ReadOp::GetChildren { path }) = op;
         let node = db.node(path).ok_or(ErrorCode::NoNode)?;
-        let list = db.acl_in_place(&node);
-        work += cost::acl_check(list, asker.identities);
-        if !asker.may(list, perms::READ) {
+        let list = db.acl_ref(&node);
+        work += cost::acl_check(list, context.identities);
+        if !context.is_permitted(list, perms::READ) {
             return Err(ErrorCode::NoAuth);
         }
         let (len, first_max) = match op {
@@ -218,9 +237,13 @@ pub(super) fn ephemerals(
         .filter(move |path| all || path.starts_with(prefix))
 }
 
-fn all_children_number(db: &Database, asker: Asker<'_>, path: &str) -> Result<Response, ErrorCode> {
-    readable(db, asker, path, perms::READ)?;
-    let below = db.descendants(path);
+fn all_children_number(
+    db: &Database,
+    context: ReadContext<'_>,
+    path: &str,
+) -> Result<Response, ErrorCode> {
+    readable(db, context, path, perms::READ)?;
+    let below = db.descendant_count(path);
     // Apache stores the root as both "" and "/", and counts "/" as a descendant of "".
     let total = below + u64::from(path.is_empty());
     Ok(Response::Total(i32::try_from(total).unwrap_or(i32::MAX)))

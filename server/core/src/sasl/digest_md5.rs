@@ -51,7 +51,7 @@ const RESPONSE_MAX: usize = 4096;
 /// The reason why a DIGEST-MD5 exchange failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("SASL: {0}")]
-pub struct NotProven(&'static str);
+pub struct SaslError(&'static str);
 
 /// The result of a successful step on the server side of a DIGEST-MD5 exchange.
 #[derive(Debug, PartialEq, Eq)]
@@ -59,11 +59,11 @@ pub enum Step {
     /// The exchange continues: send this challenge to the client.
     Challenge(Bytes),
     /// The client has authenticated.
-    Proven {
+    Authenticated {
         /// The authenticated user name.
         user: String,
         /// The `rspauth` token for the client, which proves that the server knows the password too.
-        answer: Bytes,
+        final_token: Bytes,
     },
 }
 
@@ -102,7 +102,7 @@ impl DigestMd5 {
         &mut self,
         token: &[u8],
         users: &BTreeMap<String, Secret>,
-    ) -> Result<Step, NotProven> {
+    ) -> Result<Step, SaslError> {
         match std::mem::replace(&mut self.state, State::Over) {
             State::Fresh => {
                 self.state = State::Challenged;
@@ -113,13 +113,13 @@ impl DigestMd5 {
                 Ok(Step::Challenge(challenge.into()))
             }
             State::Challenged => verify(self.service, &self.nonce, token, users),
-            State::Over => Err(NotProven("the login has already ended")),
+            State::Over => Err(SaslError("the login has already ended")),
         }
     }
 }
 
 /// The inputs to the response hash other than the user's secret.
-struct Claim<'a> {
+struct DigestParams<'a> {
     nonce: &'a str,
     cnonce: &'a [u8],
     authzid: Option<&'a [u8]>,
@@ -131,9 +131,9 @@ fn verify(
     nonce: &str,
     token: &[u8],
     users: &BTreeMap<String, Secret>,
-) -> Result<Step, NotProven> {
+) -> Result<Step, SaslError> {
     if token.len() > RESPONSE_MAX {
-        return Err(NotProven("the response is too long"));
+        return Err(SaslError("the response is too long"));
     }
     let directives = parse(token)?;
     let get = |name: &str| directives.get(name).map(Vec::as_slice);
@@ -141,18 +141,18 @@ fn verify(
         if get(name) == Some(value) {
             Ok(())
         } else {
-            Err(NotProven(otherwise))
+            Err(SaslError(otherwise))
         }
     };
     if get("charset").is_some() {
         require("charset", b"utf-8", "the charset is not utf-8")?;
     }
-    let name = get("username").ok_or(NotProven("the username is missing"))?;
+    let name = get("username").ok_or(SaslError("the username is missing"))?;
     require("realm", service.realm.as_bytes(), "the realm is wrong")?;
     require("nonce", nonce.as_bytes(), "the nonce is wrong")?;
-    let cnonce = get("cnonce").ok_or(NotProven("the cnonce is missing"))?;
+    let cnonce = get("cnonce").ok_or(SaslError("the cnonce is missing"))?;
     if get("nc").is_some_and(|nc| !is_hex_one(nc)) {
-        return Err(NotProven("the nonce was used before"));
+        return Err(SaslError("the nonce was used before"));
     }
     if get("qop").is_some() {
         require(
@@ -163,10 +163,10 @@ fn verify(
     }
     let uri = service.digest_uri;
     require("digest-uri", uri.as_bytes(), "the service is wrong")?;
-    let response = get("response").ok_or(NotProven("the response is missing"))?;
+    let response = get("response").ok_or(SaslError("the response is missing"))?;
     let user = String::from_utf8_lossy(name).into_owned();
-    let password = users.get(&user).ok_or(NotProven("unknown user"))?;
-    let claim = Claim {
+    let password = users.get(&user).ok_or(SaslError("unknown user"))?;
+    let claim = DigestParams {
         nonce,
         cnonce,
         authzid: get("authzid"),
@@ -174,13 +174,13 @@ fn verify(
     };
     let secret = user_secret(&user, service.realm, &password.0);
     let expected = claim.response(&secret, "AUTHENTICATE");
-    if !same(expected.as_bytes(), response) {
-        return Err(NotProven("wrong response"));
+    if !constant_time_eq(expected.as_bytes(), response) {
+        return Err(SaslError("wrong response"));
     }
     let answer = format!("rspauth={}", claim.response(&secret, ""));
-    Ok(Step::Proven {
+    Ok(Step::Authenticated {
         user,
-        answer: answer.into(),
+        final_token: answer.into(),
     })
 }
 
@@ -196,26 +196,26 @@ impl Client {
     ///
     /// # Errors
     /// Fails if the challenge is malformed or too long, or if the user name or nonce contains a quote or backslash.
-    pub fn answer(
+    pub fn from_challenge(
         service: Service,
         user: &str,
         password: &Secret,
         challenge: &[u8],
         random: [u8; NONCE_LEN],
-    ) -> Result<Self, NotProven> {
+    ) -> Result<Self, SaslError> {
         if challenge.len() > RESPONSE_MAX {
-            return Err(NotProven("the challenge is too long"));
+            return Err(SaslError("the challenge is too long"));
         }
         let offered = parse(challenge)?;
         let nonce = offered
             .get("nonce")
-            .ok_or(NotProven("the nonce is missing"))?;
-        let nonce = std::str::from_utf8(nonce).map_err(|_| NotProven("the nonce is not text"))?;
+            .ok_or(SaslError("the nonce is missing"))?;
+        let nonce = std::str::from_utf8(nonce).map_err(|_| SaslError("the nonce is not text"))?;
         if nonce.contains(['"', '\\']) || user.contains(['"', '\\']) {
-            return Err(NotProven("there is a quote in a name or nonce"));
+            return Err(SaslError("there is a quote in a name or nonce"));
         }
         let cnonce = STANDARD.encode(random);
-        let claim = Claim {
+        let claim = DigestParams {
             nonce,
             cnonce: cnonce.as_bytes(),
             authzid: None,
@@ -244,20 +244,20 @@ impl Client {
     ///
     /// # Errors
     /// Fails if the token is malformed, or its `rspauth` is missing or wrong.
-    pub fn check(&self, last: &[u8]) -> Result<(), NotProven> {
-        let said = parse(last)?;
+    pub fn verify_server(&self, final_token: &[u8]) -> Result<(), SaslError> {
+        let said = parse(final_token)?;
         let proof = said
             .get("rspauth")
-            .ok_or(NotProven("the server did not prove its identity"))?;
-        if same(self.expected.as_bytes(), proof) {
+            .ok_or(SaslError("the server did not prove its identity"))?;
+        if constant_time_eq(self.expected.as_bytes(), proof) {
             Ok(())
         } else {
-            Err(NotProven("the server does not know the password"))
+            Err(SaslError("the server does not know the password"))
         }
     }
 }
 
-impl Claim<'_> {
+impl DigestParams<'_> {
     /// Computes the response value of RFC 2831. `method` is `AUTHENTICATE` for the client's response, and empty for the
     /// server's `rspauth`.
     fn response(&self, secret: &[u8], method: &str) -> String {
@@ -309,14 +309,14 @@ fn is_hex_one(text: &[u8]) -> bool {
 }
 
 /// Compares in constant time, so that timing does not reveal the position of a difference.
-fn same(a: &[u8], b: &[u8]) -> bool {
+fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && a.iter().zip(b).fold(0, |diff, (x, y)| diff | (x ^ y)) == 0
 }
 
 /// Parses `name=value` and `name="value"` directives, separated by commas or white space. Names are converted to
 /// lowercase.
-fn parse(token: &[u8]) -> Result<BTreeMap<String, Vec<u8>>, NotProven> {
-    let malformed = NotProven("the response is malformed");
+fn parse(token: &[u8]) -> Result<BTreeMap<String, Vec<u8>>, SaslError> {
+    let malformed = SaslError("the response is malformed");
     let is_space = |byte: &u8| matches!(byte, b' ' | b'\t' | b'\r' | b'\n');
     let mut out = BTreeMap::new();
     let mut bytes = token.iter().copied().peekable();
@@ -348,7 +348,7 @@ fn parse(token: &[u8]) -> Result<BTreeMap<String, Vec<u8>>, NotProven> {
             }
         }
         if out.insert(name.trim().to_owned(), value).is_some() {
-            return Err(NotProven("a directive occurs twice"));
+            return Err(SaslError("a directive occurs twice"));
         }
     }
 }
@@ -369,7 +369,7 @@ mod tests {
         let secret = |word: &str| Secret(word.to_owned());
         let answer = |password: &str| {
             let password = secret(password);
-            Client::answer(
+            Client::from_challenge(
                 Service::QUORUM,
                 "bob",
                 &password,
@@ -379,12 +379,16 @@ mod tests {
             .unwrap()
         };
         let client = answer("bobsecret");
-        let Ok(Step::Proven { user, answer: last }) = server.step(&client.token(), &users()) else {
+        let Ok(Step::Authenticated {
+            user,
+            final_token: last,
+        }) = server.step(&client.token(), &users())
+        else {
             panic!("not proven");
         };
         assert_eq!(user, "bob");
-        assert!(client.check(&last).is_ok());
-        assert!(answer("other").check(&last).is_err());
+        assert!(client.verify_server(&last).is_ok());
+        assert!(answer("other").verify_server(&last).is_err());
         let mut other = DigestMd5::new(Service::CLIENTS, [1; NONCE_LEN]);
         assert!(other.step(b"", &users()).is_ok());
         assert!(other.step(&client.token(), &users()).is_err());
@@ -400,7 +404,7 @@ mod tests {
     /// Checks the response and `rspauth` against the example in RFC 2831, section 4.
     #[test]
     fn the_example_of_the_rfc() {
-        let claim = Claim {
+        let claim = DigestParams {
             nonce: "OA6MG9tEQGm2hh",
             cnonce: b"OA6MHXh6VqTrRk",
             authzid: None,
@@ -432,7 +436,7 @@ mod tests {
             ("charset", "utf-8".to_owned()),
         ]);
         let wanted = changed.iter().find(|(name, _)| *name == "authzid");
-        let claim = Claim {
+        let claim = DigestParams {
             nonce: &nonce,
             cnonce: b"abc",
             authzid: wanted.map(|(_, value)| value.as_bytes()),
@@ -462,7 +466,7 @@ mod tests {
         let (mut exchange, challenge) = challenged();
         let token = answer(&challenge, "bobsecret", &[("authzid", "super")]);
         let step = exchange.step(&token, &users());
-        assert!(matches!(step, Ok(Step::Proven { user, .. }) if user == "bob"));
+        assert!(matches!(step, Ok(Step::Authenticated { user, .. }) if user == "bob"));
     }
 
     #[test]
@@ -470,7 +474,11 @@ mod tests {
         let (mut exchange, challenge) = challenged();
         assert!(challenge.starts_with(b"realm=\"zk-sasl-md5\",nonce=\"BwcH"));
         let token = answer(&challenge, "bobsecret", &[]);
-        let Ok(Step::Proven { user, answer }) = exchange.step(&token, &users()) else {
+        let Ok(Step::Authenticated {
+            user,
+            final_token: answer,
+        }) = exchange.step(&token, &users())
+        else {
             panic!("not proven");
         };
         assert_eq!(user, "bob");
@@ -531,9 +539,9 @@ mod tests {
         }
     }
 
-    fn client(user: &str, challenge: &[u8]) -> Result<Client, NotProven> {
+    fn client(user: &str, challenge: &[u8]) -> Result<Client, SaslError> {
         let password = Secret("bobsecret".to_owned());
-        Client::answer(Service::CLIENTS, user, &password, challenge, [2; NONCE_LEN])
+        Client::from_challenge(Service::CLIENTS, user, &password, challenge, [2; NONCE_LEN])
     }
 
     /// A quote in the user name or nonce would end the quoted value, and inject the rest as directives.

@@ -8,7 +8,7 @@ use super::{Owner, SessionTracker};
 
 /// The facts that the leader needs to recognize a write from a local session.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct LocalView {
+pub(crate) struct LocalSessionInfo {
     /// The leader's own server id.
     pub(crate) me: Sid,
     /// Whether local sessions are enabled.
@@ -30,7 +30,7 @@ pub(crate) struct SessionCheck {
 
 impl SessionCheck {
     /// The result for a live global session, which may do every kind of write.
-    pub(crate) const GOOD: Self = Self {
+    pub(crate) const ALLOWED: Self = Self {
         write: Ok(()),
         global: Ok(()),
         local_here: false,
@@ -38,15 +38,15 @@ impl SessionCheck {
 
     /// Checks `session` for a write that arrived through the server `owner`. A session without an owner is assigned to
     /// that server.
-    pub(crate) fn of(
+    pub(crate) fn evaluate(
         session: SessionId,
         owner: Owner,
         tracker: &mut SessionTracker,
-        local: LocalView,
+        local: LocalSessionInfo,
     ) -> Self {
-        let known = tracker.knows(session);
+        let known = tracker.contains(session);
         let global = tracker.check(session, owner);
-        let local_here = local.here && !known && owner == Owner::Here;
+        let local_here = local.here && !known && owner == Owner::Leader;
         // The leader does not track other servers' local sessions. Assume that an unknown session is one of those,
         // unless it ended recently or this server created its id.
         let elsewhere = local.enabled
@@ -95,14 +95,14 @@ mod tests {
     fn session_check(high_byte: i64, owner: Owner, enabled: bool, here: bool) -> SessionCheck {
         let mut tracker = SessionTracker::new(std::iter::empty(), 1000, Mono::from_ms(0));
         let me = Sid(3);
-        let local = LocalView { me, enabled, here };
-        SessionCheck::of(SessionId(high_byte << 56 | 7), owner, &mut tracker, local)
+        let local = LocalSessionInfo { me, enabled, here };
+        SessionCheck::evaluate(SessionId(high_byte << 56 | 7), owner, &mut tracker, local)
     }
 
     #[test]
     fn a_local_session_may_write_but_make_no_ephemeral() {
         let learner = Owner::Learner(LinkId(2));
-        let mine = session_check(3, Owner::Here, true, true);
+        let mine = session_check(3, Owner::Leader, true, true);
         assert_eq!(mine.write, Ok(()));
         let refused = Err(ErrorCode::EphemeralOnLocalSession);
         assert_eq!(mine.create(CreateOp::Create2, true), refused);
@@ -119,7 +119,7 @@ mod tests {
         for unknown in [
             session_check(3, learner, true, false),
             session_check(1, learner, false, false),
-            session_check(3, Owner::Here, false, false),
+            session_check(3, Owner::Leader, false, false),
         ] {
             assert_eq!(unknown.write, EXPIRED);
             assert_eq!(unknown.create(CreateOp::Create, true), EXPIRED);

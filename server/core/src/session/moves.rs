@@ -60,7 +60,7 @@ impl MoveTable {
     ///
     /// The merged table is complete for an epoch if the tables of a quorum are, because that quorum overlaps every
     /// quorum that acknowledged a move.
-    pub(crate) fn merged(
+    pub(crate) fn finish_merge(
         &mut self,
         epoch: Epoch,
         reports: &BTreeMap<zk_wire::Sid, Epoch>,
@@ -111,7 +111,7 @@ mod tests {
         for (reports, expected) in cases {
             let report = |(sid, since): &(i64, u32)| (Sid(*sid), Epoch(*since));
             let mut table = MoveTable::default();
-            table.merged(Epoch(9), &reports.iter().map(report).collect(), &ensemble);
+            table.finish_merge(Epoch(9), &reports.iter().map(report).collect(), &ensemble);
             assert_eq!(table.complete_since, Some(Epoch(expected)), "{reports:?}");
         }
     }

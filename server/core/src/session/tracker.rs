@@ -13,7 +13,7 @@ use crate::time::Mono;
 /// The server to which a session's client is connected. The leader accepts the session's writes only from this server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Owner {
-    Here,
+    Leader,
     /// A learner, identified by its connection to the leader, so that delayed requests on an older connection are
     /// refused.
     Learner(LinkId),
@@ -103,7 +103,7 @@ impl SessionTracker {
     }
 
     /// Whether the session is tracked, even if it is closing.
-    pub(crate) fn knows(&self, id: SessionId) -> bool {
+    pub(crate) fn contains(&self, id: SessionId) -> bool {
         self.sessions.contains_key(&id)
     }
 
@@ -160,7 +160,7 @@ impl SessionTracker {
 
     /// Transfers the sessions owned by a learner's closed link `from` to its new link `to`. Sessions that have moved to
     /// another server stay there.
-    pub(crate) fn pass_on(&mut self, from: LinkId, to: LinkId) {
+    pub(crate) fn reassign_link(&mut self, from: LinkId, to: LinkId) {
         for session in self.sessions.values_mut() {
             if session.owner == Some(Owner::Learner(from)) {
                 session.owner = Some(Owner::Learner(to));
@@ -220,7 +220,7 @@ mod tests {
     fn owners_and_closing() {
         let now = Mono::from_ms(0);
         let id = SessionId(1);
-        let (here, there) = (Owner::Here, Owner::Learner(LinkId(2)));
+        let (here, there) = (Owner::Leader, Owner::Learner(LinkId(2)));
         let mut tracker = SessionTracker::new([(id, 4000)].into_iter(), 1000, now);
         assert_eq!(tracker.check(id, here), Ok(()));
         assert_eq!(tracker.check(id, there), Err(ErrorCode::SessionMoved));
@@ -232,6 +232,6 @@ mod tests {
         assert!(!tracker.touch(id, 4000, now));
         tracker.remove(id);
         assert_eq!(tracker.next_deadline(), None);
-        assert!(tracker.has_ended(id) && !tracker.knows(id));
+        assert!(tracker.has_ended(id) && !tracker.contains(id));
     }
 }

@@ -1,7 +1,7 @@
 //! Restores a client's watches after a reconnect (setWatches and setWatches2), and finds the events that it has missed.
 //! Mirrors Apache's `DataTree.setWatches`.
 
-use zk_wire::client::{CarriedWatches, EventKind, WatcherEvent};
+use zk_wire::client::{EventKind, SetWatchesRequest, WatcherEvent};
 
 use super::modes::{Mode, Registry};
 use super::table::WatchTable;
@@ -15,12 +15,12 @@ pub(crate) fn catch_up(
     table: &mut WatchTable,
     db: &Database,
     conn: ConnId,
-    carried: &CarriedWatches,
+    carried: &SetWatchesRequest,
     mut may_read: impl FnMut(&Node<'_>) -> bool,
 ) -> Vec<WatcherEvent> {
     let since = carried.relative_zxid.to_wire();
     let mut events = Vec::new();
-    let mut tell = |kind, path: &str, node: Option<Node<'_>>| {
+    let mut push_event = |kind, path: &str, node: Option<Node<'_>>| {
         if node.is_none_or(|node| may_read(&node)) {
             let path = path.to_owned();
             events.push(WatcherEvent { kind, path });
@@ -29,34 +29,34 @@ pub(crate) fn catch_up(
     let mut watch = |registry, path: &str| table.add(conn, registry, Mode::Standard, path);
     for path in &carried.data {
         match db.node(path) {
-            None => tell(EventKind::NodeDeleted, path, None),
-            Some(node) if node.head.stat.mzxid > since => {
-                tell(EventKind::NodeDataChanged, path, Some(node))
+            None => push_event(EventKind::NodeDeleted, path, None),
+            Some(node) if node.header.stat.mzxid > since => {
+                push_event(EventKind::NodeDataChanged, path, Some(node))
             }
             Some(_) => watch(Registry::Data, path),
         }
     }
     for path in &carried.exist {
         match db.node(path) {
-            Some(node) => tell(EventKind::NodeCreated, path, Some(node)),
+            Some(node) => push_event(EventKind::NodeCreated, path, Some(node)),
             None => watch(Registry::Data, path),
         }
     }
     for path in &carried.child {
         match db.node(path) {
-            None => tell(EventKind::NodeDeleted, path, None),
-            Some(node) if node.head.stat.pzxid > since => {
-                tell(EventKind::NodeChildrenChanged, path, Some(node))
+            None => push_event(EventKind::NodeDeleted, path, None),
+            Some(node) if node.header.stat.pzxid > since => {
+                push_event(EventKind::NodeChildrenChanged, path, Some(node))
             }
             Some(_) => watch(Registry::Child, path),
         }
     }
-    if let Some(lasting) = &carried.persistent {
-        for path in &lasting.exact {
-            table.add_lasting(conn, Mode::Persistent, path);
+    if let Some(persistent) = &carried.persistent {
+        for path in &persistent.exact {
+            table.add_persistent(conn, Mode::Persistent, path);
         }
-        for path in &lasting.recursive {
-            table.add_lasting(conn, Mode::Recursive, path);
+        for path in &persistent.recursive {
+            table.add_persistent(conn, Mode::Recursive, path);
         }
     }
     events
@@ -75,11 +75,11 @@ mod tests {
         let mut table = WatchTable::default();
         let (here, gone) = (["/zookeeper".to_owned()], ["/gone".to_owned()]);
         let mut run = |data: &[String], exist: &[String], child: &[String]| {
-            let carried = CarriedWatches {
+            let carried = SetWatchesRequest {
                 data: data.to_vec(),
                 exist: exist.to_vec(),
                 child: child.to_vec(),
-                ..CarriedWatches::default()
+                ..SetWatchesRequest::default()
             };
             let events = catch_up(&mut table, &db, ConnId(1), &carried, |_| true);
             events.into_iter().map(|e| e.kind).collect::<Vec<_>>()
@@ -100,12 +100,12 @@ mod tests {
     fn lasting_watches_are_registered_and_nothing_else() {
         let db = Database::new();
         let mut table = WatchTable::default();
-        let carried = CarriedWatches {
+        let carried = SetWatchesRequest {
             persistent: Some(PersistentWatches {
                 exact: vec!["/a".into()],
                 recursive: vec!["/b".into()],
             }),
-            ..CarriedWatches::default()
+            ..SetWatchesRequest::default()
         };
         assert_eq!(catch_up(&mut table, &db, ConnId(1), &carried, |_| true), []);
         assert!(table.has(ConnId(1), WatcherType::Persistent, "/a"));

@@ -21,7 +21,7 @@ pub(crate) struct Notification {
 /// Triggers the watches for one change, and returns the notifications in the order in which they must be sent.
 pub(crate) fn fire(table: &mut WatchTable, change: &Change) -> Vec<Notification> {
     let mut out = Vec::new();
-    let mut tell = |conns: Vec<ConnId>, kind: EventKind, path: &str, acl: &AclList| {
+    let mut push_event = |conns: Vec<ConnId>, kind: EventKind, path: &str, acl: &AclList| {
         if !conns.is_empty() {
             out.push(Notification {
                 event: WatcherEvent {
@@ -36,7 +36,7 @@ pub(crate) fn fire(table: &mut WatchTable, change: &Change) -> Vec<Notification>
     let (path, parent_acl) = match change {
         Change::DataSet { path, acl, .. } => {
             let data = table.trigger(Registry::Data, path);
-            tell(data, EventKind::NodeDataChanged, path, acl);
+            push_event(data, EventKind::NodeDataChanged, path, acl);
             return out;
         }
         Change::Created {
@@ -46,7 +46,7 @@ pub(crate) fn fire(table: &mut WatchTable, change: &Change) -> Vec<Notification>
             ..
         } => {
             let data = table.trigger(Registry::Data, path);
-            tell(data, EventKind::NodeCreated, path, acl);
+            push_event(data, EventKind::NodeCreated, path, acl);
             (path, parent_acl)
         }
         Change::Deleted {
@@ -57,15 +57,15 @@ pub(crate) fn fire(table: &mut WatchTable, change: &Change) -> Vec<Notification>
             let data = table.trigger(Registry::Data, path);
             let mut child = table.trigger(Registry::Child, path);
             child.retain(|conn| data.binary_search(conn).is_err());
-            tell(data, EventKind::NodeDeleted, path, acl);
-            tell(child, EventKind::NodeDeleted, path, acl);
+            push_event(data, EventKind::NodeDeleted, path, acl);
+            push_event(child, EventKind::NodeDeleted, path, acl);
             (path, parent_acl)
         }
     };
     if let Some((parent, _)) = parent_of(path) {
         let parent = if parent.is_empty() { "/" } else { parent };
         let child = table.trigger(Registry::Child, parent);
-        tell(child, EventKind::NodeChildrenChanged, parent, parent_acl);
+        push_event(child, EventKind::NodeChildrenChanged, parent, parent_acl);
     }
     out
 }
@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn persistent_watches_fire_for_everything_and_stay() {
         let mut table = WatchTable::default();
-        table.add_lasting(A, Mode::Persistent, "/a");
+        table.add_persistent(A, Mode::Persistent, "/a");
         for _ in 0..2 {
             assert_eq!(
                 reported(&mut table, &created("/a/b")),
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn recursive_watches_never_fire_for_children() {
         let mut table = WatchTable::default();
-        table.add_lasting(A, Mode::Recursive, "/a");
+        table.add_persistent(A, Mode::Recursive, "/a");
         assert_eq!(
             reported(&mut table, &created("/a/b")),
             [(EventKind::NodeCreated, "/a/b".into())]

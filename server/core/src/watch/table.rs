@@ -256,7 +256,7 @@ impl WatchTable {
 
     /// Registers a persistent watch, as addWatch does. A recursive watch goes into the data registry only, any other
     /// into both.
-    pub(crate) fn add_lasting(&mut self, conn: ConnId, mode: Mode, path: &str) {
+    pub(crate) fn add_persistent(&mut self, conn: ConnId, mode: Mode, path: &str) {
         self.add(conn, Registry::Data, mode, path);
         if mode != Mode::Recursive {
             self.add(conn, Registry::Child, mode, path);
@@ -339,7 +339,7 @@ impl WatchTable {
     }
 
     /// Whether closed connections still have watches.
-    pub(crate) fn has_to_purge(&self) -> bool {
+    pub(crate) fn needs_purge(&self) -> bool {
         !self.closed.is_empty()
     }
 }

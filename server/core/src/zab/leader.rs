@@ -33,10 +33,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use zk_wire::quorum::{Packet, SessionPacket};
 use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
-use crate::heartbeat::Pulse;
+use crate::heartbeat::FailureDetector;
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
-use crate::local::disk::After;
+use crate::local::disk::OnDurable;
 use crate::status::{ElectionCause, LearnerStatus, Phase};
 use crate::time::{Mono, Now};
 use crate::zab::serve_learners::check_info;
@@ -44,10 +44,10 @@ use crate::zab::sessions::send_sessions;
 
 use backlog::Backlog;
 use broadcast::Broadcast;
-use comparison::Comparison;
+use comparison::DigestComparison;
 use confirmation::Confirmations;
 use epoch_acks::EpochAcks;
-use lag::Behind;
+use lag::LagReport;
 use late_promise::LatePromises;
 use link::{Link, LinkState};
 use step_down::fail;
@@ -121,7 +121,7 @@ pub(crate) struct Leading {
     /// The learner connections. Invariant: at most one link per server id is past ACKEPOCH (see `admission.rs`).
     links: BTreeMap<LinkId, Link>,
     /// The most recent link on which each learner reached the broadcast phase.
-    served: BTreeMap<Sid, LinkId>,
+    last_serving_links: BTreeMap<Sid, LinkId>,
     /// This server's current epoch and last zxid when it began to lead. Learners' histories are compared with this
     /// pair.
     history_at_start: (Epoch, Zxid),
@@ -131,28 +131,28 @@ pub(crate) struct Leading {
     stage_deadline: Mono,
     ping_at: Mono,
     quorum_check_at: Mono,
-    beat_at: Mono,
+    heartbeat_at: Mono,
     confirmations: Confirmations,
     /// The number of session reconnects in this epoch, used to generate `MoveId`s.
-    moves_counted: u64,
+    move_counter: u64,
     late_promises: LatePromises,
     transfer: Option<Transfer>,
     backlog: Backlog,
     /// Whether a leadership transfer was already attempted during the current disk stall.
     is_stepping_down: bool,
     /// The time of the last message from each learner whose link has closed.
-    gone: BTreeMap<Sid, Mono>,
-    comparison: Option<Comparison>,
+    disconnected: BTreeMap<Sid, Mono>,
+    comparison: Option<DigestComparison>,
 }
 
 impl Leading {
     /// Starts the discovery phase as the prospective leader. Discovery may take at most `timeout_ms`.
-    pub(crate) fn new(local: &mut Local, patience_ms: u64, now: Now, out: &mut Outputs) -> Self {
+    pub(crate) fn new(local: &mut Local, timeout_ms: u64, now: Now, out: &mut Outputs) -> Self {
         out.push(Output::QuorumPort { open: true });
-        let mut leading = Self::at(local, now, Self::first_stage(local, now));
-        let patience_ms = patience_ms.min(local.ballot.backoff_ms(DISCOVERY_MS));
-        leading.stage_deadline = now.mono.plus(patience_ms);
-        leading.promise(local, None, out);
+        let mut leading = Self::with_stage(local, now, Self::first_stage(local, now));
+        let timeout_ms = timeout_ms.min(local.ballot.backoff_ms(DISCOVERY_MS));
+        leading.stage_deadline = now.mono.plus(timeout_ms);
+        leading.count_for_epoch(local, None, out);
         leading
     }
 
@@ -169,26 +169,26 @@ impl Leading {
         }
     }
 
-    fn at(local: &Local, now: Now, stage: Stage) -> Self {
+    fn with_stage(local: &Local, now: Now, stage: Stage) -> Self {
         Self {
             me: local.cfg.sid,
             standalone: false,
             stage,
             links: BTreeMap::new(),
-            served: BTreeMap::new(),
+            last_serving_links: BTreeMap::new(),
             history_at_start: (local.epochs.current, local.last_logged),
             restored_into: epoch_after_restore(local, now),
             stage_deadline: now.mono.plus(local.ticks(local.cfg.init_limit)),
             ping_at: now.mono,
             quorum_check_at: now.mono,
-            beat_at: now.mono,
+            heartbeat_at: now.mono,
             confirmations: Confirmations::default(),
-            moves_counted: 0,
+            move_counter: 0,
             late_promises: LatePromises::default(),
             transfer: None,
             backlog: Backlog::default(),
             is_stepping_down: false,
-            gone: BTreeMap::new(),
+            disconnected: BTreeMap::new(),
             comparison: None,
         }
     }
@@ -207,7 +207,7 @@ impl Leading {
         let stage = Stage::Broadcast(Box::new(broadcast));
         Self {
             standalone: true,
-            ..Self::at(local, now, stage)
+            ..Self::with_stage(local, now, stage)
         }
     }
 
@@ -240,7 +240,7 @@ impl Leading {
 
     /// Whether commits or backlogged requests are left over because they exceeded the work budget of one input.
     pub(crate) fn has_work(&self, local: &Local) -> bool {
-        self.stage.broadcast().is_some_and(|b| b.has_commits_left) || self.can_work_off(local)
+        self.stage.broadcast().is_some_and(|b| b.has_commits_left) || self.can_drain_backlog(local)
     }
 
     pub(crate) fn deadline(&self, local: &Local) -> Option<Mono> {
@@ -253,7 +253,7 @@ impl Leading {
         Some(if self.standalone {
             at
         } else {
-            at.min(self.ping_at).min(self.beat_at)
+            at.min(self.ping_at).min(self.heartbeat_at)
         })
     }
 
@@ -264,7 +264,7 @@ impl Leading {
         let silent_at = now
             .mono
             .plus(local.ticks(local.cfg.init_limit + local.cfg.sync_limit));
-        let pulse = Pulse::new(&local.awake);
+        let pulse = FailureDetector::new(&local.awake);
         self.links.insert(id, Link::new(silent_at, pulse, now.mono));
     }
 
@@ -278,7 +278,8 @@ impl Leading {
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         let link = self.links.remove(&id);
-        self.gone.extend(link.iter().filter_map(Link::last_heard));
+        self.disconnected
+            .extend(link.iter().filter_map(Link::last_contact));
         self.unpark(id, out);
         let deposed = self.stage.broadcast().and_then(Broadcast::deposed_until);
         if deposed.is_some() {
@@ -289,8 +290,11 @@ impl Leading {
 
     fn drop_link(&mut self, id: LinkId, why: String, out: &mut Outputs) {
         if let Some(link) = self.links.remove(&id) {
-            self.gone.extend(link.last_heard());
-            out.push(Output::CloseLink { link: id, why });
+            self.disconnected.extend(link.last_contact());
+            out.push(Output::CloseLink {
+                link: id,
+                reason: why,
+            });
             self.unpark(id, out);
         }
     }
@@ -304,7 +308,7 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        self.hears(id, local, now);
+        self.record_activity(id, local, now);
         let Some(link) = self.links.get(&id) else {
             return Ok(());
         };
@@ -347,22 +351,22 @@ impl Leading {
     /// Runs the action `after`, whose disk write has become durable.
     pub(crate) fn durable(
         &mut self,
-        after: After,
+        after: OnDurable,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         match after {
-            After::EpochPromised(epoch) => {
+            OnDurable::EpochPromised(epoch) => {
                 self.epoch_promised(epoch, local, now, out);
                 Ok(())
             }
-            After::EpochBegun => {
+            OnDurable::EpochBegun => {
                 self.count_new_leader_ack(self.me, local, now, out);
                 Ok(())
             }
-            After::SelfAck(zxid) => self.acked(self.me, zxid, local, now, out),
-            After::Ack(..) | After::AckEpoch(_) => Ok(()),
+            OnDurable::SelfAck(zxid) => self.acked(self.me, zxid, local, now, out),
+            OnDurable::Ack(..) | OnDurable::AckEpoch(_) => Ok(()),
         }
     }
 
@@ -382,14 +386,14 @@ impl Leading {
             }
             local.last_served = now.mono;
             if b.has_commits_left {
-                self.commit_what_can_be(local, now, out)?;
+                self.commit_acked(local, now, out)?;
             }
-            if std::mem::take(&mut local.worth.differs) {
-                self.compare(local, now, out);
+            if std::mem::take(&mut local.integrity.has_unreported_mismatch) {
+                self.start_comparison(local, now, out);
             }
-            self.end_comparison(now, out);
+            self.check_comparison_timeout(now, out);
             self.check_transfer(local, now, out)?;
-            self.work_off(local, now, out)?;
+            self.drain_backlog(local, now, out)?;
             self.expire_sessions(local, now, out)?;
             self.cleanup(local, now, out)?;
         } else if self.stage_deadline <= now.mono {
@@ -399,8 +403,8 @@ impl Leading {
             );
             return Err(fail(why, local, out));
         }
-        if !self.standalone && self.beat_at <= now.mono {
-            self.beat(local, out)?;
+        if !self.standalone && self.heartbeat_at <= now.mono {
+            self.send_heartbeats(local, out)?;
             self.check_disk(local, now, out)?;
         }
         if !self.standalone && self.ping_at <= now.mono {
@@ -418,13 +422,13 @@ impl Leading {
         let sent = self.stage.broadcast().map(|b| (b.last(), b.committed()));
         let lag_ms = local.ticks(local.cfg.sync_limit);
         let zxid = local.last_logged.max(local.db.last_applied());
-        let judges = local.awake.judges();
+        let judges = local.awake.may_time_out();
         let mut dead = Vec::new();
         for (id, link) in &mut self.links {
             let lagging = link
                 .oldest_unacked
                 .is_some_and(|(_, at)| at.plus(lag_ms) <= now.mono);
-            if judges && link.silent_at <= now.mono {
+            if judges && link.timeout_at <= now.mono {
                 dead.push((*id, "it was silent for too long".to_owned()));
             } else if judges && lagging {
                 dead.push((
@@ -447,9 +451,9 @@ impl Leading {
     }
 
     /// Returns the time of the last message from each learner, including disconnected ones.
-    pub(crate) fn last_heard(&self) -> impl Iterator<Item = (Sid, Mono)> {
-        let gone = self.gone.iter().map(|(sid, at)| (*sid, *at));
-        gone.chain(self.links.values().filter_map(Link::last_heard))
+    pub(crate) fn last_contacts(&self) -> impl Iterator<Item = (Sid, Mono)> {
+        let gone = self.disconnected.iter().map(|(sid, at)| (*sid, *at));
+        gone.chain(self.links.values().filter_map(Link::last_contact))
     }
 
     /// Returns the ids of this server and of the followers that have completed synchronization.
@@ -473,14 +477,14 @@ impl Leading {
         }
         let why = "fewer followers than a quorum needs".to_owned();
         // Followers leave a deposed leader on purpose, so losing them does not count as a failure to lead.
-        Err(match self.serves_nobody() {
+        Err(match self.is_inactive() {
             true => RoleOver(why),
             false => fail(why, local, out),
         })
     }
 
     /// Ends the leader role: closes all learner links and returns the uncommitted proposals.
-    pub(crate) fn end(self, out: &mut Outputs) -> Vec<crate::db::Entry> {
+    pub(crate) fn end(self, out: &mut Outputs) -> Vec<crate::db::LogEntry> {
         out.push(Output::QuorumPort { open: false });
         for (id, link) in self.links {
             if link.is_serving() && link.has_extensions() {
@@ -488,7 +492,7 @@ impl Leading {
             }
             out.push(Output::CloseLink {
                 link: id,
-                why: "this server is no longer the leader".into(),
+                reason: "this server is no longer the leader".into(),
             });
         }
         if let Stage::Broadcast(b) = self.stage {
@@ -507,14 +511,14 @@ impl Leading {
         self.confirmations.syncs_len() + self.stage.broadcast().map_or(0, Broadcast::syncs_len)
     }
 
-    fn behind(&self, link: &Link, local: &Local) -> Behind {
+    fn lag_report(&self, link: &Link, local: &Local) -> LagReport {
         match self.stage.broadcast() {
             Some(b) if link.state == LinkState::Serving && link.observer => {
                 link.lag.of_observer(b.committed())
             }
             Some(b) if link.state == LinkState::Serving => link.lag.of_follower(b.last()),
-            Some(b) => link.lag.in_sync(b.last()),
-            None => link.lag.in_sync(local.history_last()),
+            Some(b) => link.lag.during_sync(b.last()),
+            None => link.lag.during_sync(local.history_last()),
         }
     }
 
@@ -525,7 +529,7 @@ impl Leading {
         };
         let status = |link: &Link| {
             let sid = link.sid?;
-            let behind = self.behind(link, local);
+            let behind = self.lag_report(link, local);
             Some(LearnerStatus {
                 sid,
                 voter: !link.observer && local.ensemble.is_voter(sid),
@@ -535,7 +539,7 @@ impl Leading {
                 lag_txns: behind.txns,
                 late_ms: behind.late_ms,
                 waits_since: behind.since,
-                sync: link.sent,
+                sync: link.sync_stats,
             })
         };
         self.links.values().filter_map(status).collect()

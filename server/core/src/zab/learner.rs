@@ -24,11 +24,11 @@ use zk_wire::membership::Membership;
 use zk_wire::quorum::Packet;
 use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
-use crate::db::{Database, Entry, Recovery};
-use crate::heartbeat::{Awake, Pulse};
+use crate::db::{Database, LogEntry, Recovery};
+use crate::heartbeat::{FailureDetector, LivenessClock};
 use crate::io::{ConnId, LinkId, Output, Outputs};
 use crate::local::Local;
-use crate::local::disk::After;
+use crate::local::disk::OnDurable;
 use crate::session::MoveTable;
 use crate::status::Phase;
 use crate::time::{Mono, Now};
@@ -39,11 +39,11 @@ use revalidations::Revalidations;
 
 /// History received from the leader during synchronization and not yet written to the log.
 #[derive(Debug, Default)]
-struct Incoming {
+struct IncomingHistory {
     /// The state received with SNAP, held until NEWLEADER installs it.
     snapshot: Option<Box<Database>>,
     /// Received proposals that are not logged yet, oldest first.
-    staged: VecDeque<Entry>,
+    staged: VecDeque<LogEntry>,
     /// The zxids of received commits that are not processed yet, oldest first.
     committed: VecDeque<Zxid>,
     /// Whether NEWLEADER has been received.
@@ -51,7 +51,7 @@ struct Incoming {
     /// The config that NEWLEADER carried.
     config: Option<Membership>,
     /// The leader named by the last reconfiguration committed during synchronization, and that reconfiguration's zxid.
-    designated: Option<(Sid, Zxid)>,
+    next_leader: Option<(Sid, Zxid)>,
 }
 
 /// The learner's progress through the phases of Zab.
@@ -72,19 +72,22 @@ enum Stage {
         waiting: VecDeque<Packet>,
     },
     /// Receiving the rest of the history, then NEWLEADER and UPTODATE.
-    Syncing { epoch: Epoch, incoming: Incoming },
+    Syncing {
+        epoch: Epoch,
+        incoming: IncomingHistory,
+    },
     /// In the broadcast phase, serving clients.
     Serving,
 }
 
 /// The requester of a sync that this learner has sent to the leader.
 #[derive(Debug, Clone, Copy)]
-enum Syncing {
+enum SyncWaiter {
     /// A client of this server that called `sync`.
     Client(ConnId),
     /// A reconnecting client, which resumes once the requests of its session's earlier connections are applied on this
     /// server.
-    Return(ConnId),
+    Reconnect(ConnId),
     /// An observer that forwarded a sync to this observer master.
     ObserverLink(LinkId),
     /// A lease renewal, sent as a sync because the leader does not support `SessionPacket::Renew`.
@@ -103,20 +106,20 @@ pub(crate) struct Learner {
     via_master: bool,
     stage: Stage,
     /// The time at which this role ends unless the leader sends something first.
-    silent_at: Mono,
+    timeout_at: Mono,
     /// Detects the leader's failure from missing heartbeats.
-    pulse: Pulse,
+    detector: FailureDetector,
     /// The time of the last data received from the leader, if any.
-    pub(crate) heard_at: Option<Mono>,
-    beat_at: Mono,
+    pub(crate) last_contact_at: Option<Mono>,
+    heartbeat_at: Mono,
     /// The last zxid to report in ACKEPOCH, captured when the epoch was accepted.
     last_zxid: Zxid,
     /// The proposals that are logged but not yet applied. Invariant: in zxid order, without gaps.
-    pending: VecDeque<Entry>,
+    pending: VecDeque<LogEntry>,
     /// Sessions that were active since the leader's last PING, with their timeouts in ms.
     touched: BTreeMap<SessionId, i32>,
     /// Syncs sent to the leader and not yet answered, oldest first.
-    syncs: VecDeque<Syncing>,
+    syncs: VecDeque<SyncWaiter>,
     /// Lease renewals sent to the leader and not yet answered, oldest first.
     renewals: VecDeque<Renewer>,
     /// Whether the leader confirms its leadership with a quorum before it answers syncs and lease renewals. Inferred
@@ -129,7 +132,7 @@ pub(crate) struct Learner {
     /// Whether the leader is known to support [`Packet::Transfer`].
     leader_supports_transfer: bool,
     /// The earliest time to report another digest mismatch to the leader.
-    differs_again_at: Mono,
+    next_mismatch_report_at: Mono,
     /// The observers that this follower serves; `None` unless it is acting as an observer master.
     observer_master: Option<ObserverMaster>,
     /// Number of redials in this role.
@@ -142,7 +145,7 @@ impl Learner {
     /// Starts following or observing `leader`. Connecting to it may take at most `timeout_ms`.
     pub(crate) fn new(
         leader: Sid,
-        patience_ms: u64,
+        timeout_ms: u64,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
@@ -156,7 +159,7 @@ impl Learner {
             link,
             leader,
             via_master,
-            patience_ms,
+            timeout_ms,
         });
         Self {
             link,
@@ -165,10 +168,10 @@ impl Learner {
             via_master,
             leader_config: None,
             stage: Stage::Connecting,
-            silent_at: now.mono.plus(patience_ms),
-            pulse: Pulse::new(&local.awake),
-            heard_at: None,
-            beat_at: local.awake.next_turn(),
+            timeout_at: now.mono.plus(timeout_ms),
+            detector: FailureDetector::new(&local.awake),
+            last_contact_at: None,
+            heartbeat_at: local.awake.next_wakeup(),
             last_zxid: local.last_logged,
             pending: VecDeque::new(),
             touched: BTreeMap::new(),
@@ -178,7 +181,7 @@ impl Learner {
             barrier_session: None,
             revalidations: Revalidations::default(),
             leader_supports_transfer: false,
-            differs_again_at: now.mono,
+            next_mismatch_report_at: now.mono,
             observer_master: None,
             redials: 0,
             redial_at: None,
@@ -213,11 +216,11 @@ impl Learner {
         self.link == link
     }
 
-    pub(crate) fn deadline(&self, awake: &Awake) -> Mono {
-        let silent_at = awake.judgement(self.silent_at);
-        let lost_at = self.pulse.lost_at(awake).unwrap_or(silent_at);
+    pub(crate) fn deadline(&self, clock: &LivenessClock) -> Mono {
+        let silent_at = clock.defer_timeout(self.timeout_at);
+        let lost_at = self.detector.lost_at(clock).unwrap_or(silent_at);
         let redial_at = self.redial_at.unwrap_or(silent_at);
-        self.beat_at.min(silent_at).min(lost_at).min(redial_at)
+        self.heartbeat_at.min(silent_at).min(lost_at).min(redial_at)
     }
 
     /// Whether this server is connected directly to the leader. If not, a lost connection only means that its observer
@@ -232,14 +235,14 @@ impl Learner {
     }
 
     /// Records that the leader supports [`Packet::Transfer`].
-    pub(crate) fn knows_leader(&mut self) {
+    pub(crate) fn set_leader_supports_transfer(&mut self) {
         self.leader_supports_transfer = true;
     }
 
     /// Whether the leader treats an ACK as covering all earlier proposals. Apache leaders need one ACK per proposal,
     /// and are recognized by sending no heartbeats.
     pub(crate) fn leader_takes_cumulative_acks(&self) -> bool {
-        self.pulse.last().is_some()
+        self.detector.last().is_some()
     }
 
     /// Ends the role if the leader has timed out, and otherwise sends heartbeats when they are due.
@@ -249,17 +252,17 @@ impl Learner {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let is_silent = self.silent_at <= now.mono && local.awake.judges();
+        let is_silent = self.timeout_at <= now.mono && local.awake.may_time_out();
         let why = if is_silent {
             format!(
                 "the leader was silent for too long, in phase {:?}",
                 self.phase()
             )
-        } else if self.pulse.is_lost(&local.awake) {
+        } else if self.detector.is_lost(&local.awake) {
             "no heartbeat from the leader within quorate.heartbeat.timeoutMs".to_owned()
         } else {
-            if self.beat_at <= now.mono {
-                self.beat(local, out);
+            if self.heartbeat_at <= now.mono {
+                self.send_heartbeats(local, out);
             }
             self.redial_if_due(local, now, out);
             return Ok(());
@@ -271,26 +274,26 @@ impl Learner {
     }
 
     /// Sends a heartbeat to the leader, if the leader sends heartbeats too, and to this server's observers.
-    fn beat(&mut self, local: &Local, out: &mut Outputs) {
-        self.beat_at = local.awake.next_turn();
+    fn send_heartbeats(&mut self, local: &Local, out: &mut Outputs) {
+        self.heartbeat_at = local.awake.next_wakeup();
         if !local.awake.has_heartbeats() {
             return;
         }
-        if let (Some(last), Stage::Serving) = (self.pulse.last(), &self.stage) {
+        if let (Some(last), Stage::Serving) = (self.detector.last(), &self.stage) {
             let packet = Packet::Heartbeat(local.heartbeat(last.stamp));
             let link = self.link;
             out.push(Output::ToLink { link, packet });
         }
-        self.beat_for_observers(local, out);
+        self.send_observer_heartbeats(local, out);
     }
 
     /// Restarts the timeouts of `link`, to the leader or to an observer, because data of any kind has arrived on it.
-    pub(crate) fn hears(&mut self, link: LinkId, local: &Local, now: Now) {
+    pub(crate) fn record_activity(&mut self, link: LinkId, local: &Local, now: Now) {
         if !self.is_link(link) {
-            self.hears_observer(link, local, now);
+            self.record_observer_activity(link, local, now);
             return;
         }
-        let level = match &self.stage {
+        let in_sync = match &self.stage {
             Stage::Serving => true,
             Stage::Syncing { incoming, .. } => incoming.new_leader,
             Stage::Connecting
@@ -299,14 +302,14 @@ impl Learner {
             | Stage::FirstSync { .. }
             | Stage::Truncating { .. } => false,
         };
-        let limit = if level {
+        let limit = if in_sync {
             local.cfg.sync_limit
         } else {
             local.cfg.init_limit
         };
-        self.silent_at = now.mono.plus(local.ticks(limit));
-        self.pulse.hears(&local.awake);
-        self.heard_at = Some(now.mono);
+        self.timeout_at = now.mono.plus(local.ticks(limit));
+        self.detector.record_activity(&local.awake);
+        self.last_contact_at = Some(now.mono);
     }
 
     /// Dispatches a packet from the leader to the handler for the current stage.
@@ -317,7 +320,7 @@ impl Learner {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        self.hears(self.link, local, now);
+        self.record_activity(self.link, local, now);
         match &mut self.stage {
             Stage::LeaderInfo => self.leader_info(packet, local, out),
             Stage::FirstSync { .. } => self.first_sync(packet, local, out),
@@ -351,11 +354,11 @@ impl Learner {
                 database.last_applied()
             )));
         }
-        self.silent_at = now.mono.plus(local.ticks(local.cfg.init_limit));
+        self.timeout_at = now.mono.plus(local.ticks(local.cfg.init_limit));
         local.moves = MoveTable::default();
-        let incoming = Incoming {
+        let incoming = IncomingHistory {
             snapshot: Some(database),
-            ..Incoming::default()
+            ..IncomingHistory::default()
         };
         self.stage = Stage::Syncing { epoch, incoming };
         Ok(())
@@ -369,14 +372,14 @@ impl Learner {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        local.reload(recovery, now, out);
+        local.adopt_truncated(recovery, now, out);
         let Stage::Truncating { epoch, waiting } = &mut self.stage else {
             return Ok(());
         };
         let (epoch, waiting) = (*epoch, std::mem::take(waiting));
         self.stage = Stage::Syncing {
             epoch,
-            incoming: Incoming::default(),
+            incoming: IncomingHistory::default(),
         };
         for packet in waiting {
             self.packet(packet, local, now, out)?;
@@ -385,16 +388,16 @@ impl Learner {
     }
 
     /// Sends the acknowledgement that waited for a disk write to become durable.
-    pub(crate) fn durable(&mut self, after: After, out: &mut Outputs) {
+    pub(crate) fn durable(&mut self, after: OnDurable, out: &mut Outputs) {
         match after {
-            After::Ack(link, zxid) => {
+            OnDurable::Ack(link, zxid) => {
                 out.push(Output::ToLink {
                     link,
                     packet: Packet::Ack(zxid),
                 });
             }
-            After::AckEpoch(_) => self.epoch_promised(out),
-            After::SelfAck(_) | After::EpochPromised(_) | After::EpochBegun => {}
+            OnDurable::AckEpoch(_) => self.epoch_promised(out),
+            OnDurable::SelfAck(_) | OnDurable::EpochPromised(_) | OnDurable::EpochBegun => {}
         }
     }
 
@@ -404,12 +407,12 @@ impl Learner {
         why: &str,
         link_is_open: bool,
         out: &mut Outputs,
-    ) -> VecDeque<Entry> {
+    ) -> VecDeque<LogEntry> {
         self.close_to_observers(out);
         if link_is_open && self.redial_at.is_none() {
             out.push(Output::CloseLink {
                 link: self.link,
-                why: why.to_owned(),
+                reason: why.to_owned(),
             });
         }
         self.pending

@@ -3,7 +3,7 @@
 use zk_wire::Sid;
 use zk_wire::quorum::{LearnerInfo, Packet};
 
-use crate::db::Entry;
+use crate::db::LogEntry;
 use crate::io::{Output, Outputs};
 use crate::local::Local;
 use crate::status::PeerEvent;
@@ -31,7 +31,7 @@ pub(super) fn check_info(
 
 /// Builds the COMMIT (for a follower) or INFORM (for an observer) of `entry`. For a reconfiguration, `leader` is the
 /// leader under the new config and selects the ANDACTIVATE variant.
-pub(super) fn commit_packet(entry: &Entry, observer: bool, leader: Option<Sid>) -> Packet {
+pub(super) fn commit_packet(entry: &LogEntry, observer: bool, leader: Option<Sid>) -> Packet {
     let zxid = entry.zxid();
     let txn = || entry.raw.clone();
     match (observer, leader) {

@@ -4,7 +4,7 @@
 use zk_wire::quorum::Packet;
 use zk_wire::{Sid, Zxid};
 
-use crate::db::Entry;
+use crate::db::LogEntry;
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::local::history::SyncPlan;
@@ -12,16 +12,16 @@ use crate::status::{PeerEvent, SyncKind, Synchronization};
 
 /// The parameters for sending the committed history to one learner.
 #[derive(Debug)]
-pub(super) struct Committed<'a> {
+pub(super) struct HistorySync<'a> {
     pub(super) link: LinkId,
     /// The last zxid in the learner's log.
     pub(super) last_zxid: Zxid,
     pub(super) plan: SyncPlan,
     /// Transactions read from the log on disk because they are no longer in memory, oldest first.
-    pub(super) from_disk: &'a [Entry],
+    pub(super) from_disk: &'a [LogEntry],
 }
 
-impl Committed<'_> {
+impl HistorySync<'_> {
     /// Queues the DIFF, TRUNC or SNAP and its transactions on the link. Returns the method used and the amount of data.
     pub(super) fn send(&self, local: &Local, out: &mut Outputs) -> Synchronization {
         let link = self.link;
@@ -46,7 +46,7 @@ impl Committed<'_> {
                 }
             }
             SyncPlan::Snap => {
-                let state = Box::new(local.history_state());
+                let state = Box::new(local.database_with_tail());
                 bytes = state.snapshot_len();
                 out.push(Output::SnapshotToLink { link, state });
             }
@@ -57,7 +57,11 @@ impl Committed<'_> {
             SyncPlan::Trunc { .. } => "TRUNC",
             SyncPlan::Snap => "SNAP",
         };
-        Synchronization { how, txns, bytes }
+        Synchronization {
+            method: how,
+            txns,
+            bytes,
+        }
     }
 }
 
@@ -70,6 +74,6 @@ pub(super) fn kind(plan: SyncPlan) -> SyncKind {
 }
 
 /// Emits the event that reports how the learner `sid` is synchronized.
-pub(super) fn note(sid: Sid, sync: Synchronization, out: &mut Outputs) {
+pub(super) fn report(sid: Sid, sync: Synchronization, out: &mut Outputs) {
     out.push(Output::Event(PeerEvent::Synchronized { sid, sync }));
 }

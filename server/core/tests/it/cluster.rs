@@ -4,15 +4,15 @@
 mod clients;
 mod disk;
 mod faults;
-mod moments;
+mod stepping;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use zk_core::{
     AuthSettings, Bugs, ConnId, Credentials, DiskOp, DiskSeq, ElectionCause, HistoryLimits, Input,
-    LinkId, Mono, NodeKinds, Now, Output, Outputs, Peer, PeerConfig, PeerEvent, ReconfigSettings,
-    RecoveryBuilder, SessionKinds,
+    LinkId, Mono, NodeSettings, Now, Output, Outputs, Peer, PeerConfig, PeerEvent,
+    ReconfigSettings, RecoveryBuilder, SessionModes,
 };
 use zk_wire::membership::{Membership, Role};
 use zk_wire::{Id, SessionId, Sid};
@@ -40,8 +40,8 @@ pub(crate) fn plain_config(sid: Sid, membership: Membership) -> PeerConfig {
         history: HistoryLimits::default(),
         seed: 1,
         auth: AuthSettings::default(),
-        sessions: SessionKinds::default(),
-        kinds: NodeKinds::default(),
+        session_modes: SessionModes::default(),
+        node_settings: NodeSettings::default(),
         audit: false,
         roll_over_at: zk_core::config::ROLL_OVER_AT,
         observer_masters: false,
@@ -65,7 +65,7 @@ struct Member {
 
 /// An event that a test client received from its server.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Got {
+pub(crate) enum ClientEvent {
     Frame(Bytes),
     Closed(&'static str),
 }
@@ -82,7 +82,7 @@ pub(crate) struct Cluster {
     now_ms: u64,
     next_link: u64,
     next_conn: u64,
-    pub(crate) inbox: BTreeMap<ConnId, Vec<Got>>,
+    pub(crate) inbox: BTreeMap<ConnId, Vec<ClientEvent>>,
     /// A readable log of packets and events, one per line.
     pub(crate) trace: Vec<String>,
     /// A log of the per-namespace read and write events, one per line.
@@ -97,9 +97,9 @@ pub(crate) struct Cluster {
     /// Reconfiguration settings for members that start later.
     pub(crate) reconfig: ReconfigSettings,
     /// Session settings for members that start later.
-    pub(crate) sessions: SessionKinds,
+    pub(crate) sessions: SessionModes,
     /// Node settings for members that start later.
-    pub(crate) kinds: NodeKinds,
+    pub(crate) kinds: NodeSettings,
     pub(crate) auth: AuthSettings,
     /// The `readOnly` flag in the connect requests of new clients.
     pub(crate) wants_read_only: bool,
@@ -130,7 +130,7 @@ pub(crate) struct Cluster {
     /// Client limits for members that start later.
     pub(crate) limits: zk_core::config::ClientLimits,
     /// The events received by the last client whose connect request got no response.
-    pub(crate) turned_away: Vec<Got>,
+    pub(crate) turned_away: Vec<ClientEvent>,
     /// Whether the test expects digest mismatches between members.
     pub(crate) may_differ: bool,
     /// Deliberate bugs that are injected into members that start later.
@@ -165,8 +165,8 @@ impl Cluster {
             autocreate: true,
             outside: Role::Participant,
             reconfig: ReconfigSettings::default(),
-            sessions: SessionKinds::default(),
-            kinds: NodeKinds::default(),
+            sessions: SessionModes::default(),
+            kinds: NodeSettings::default(),
             auth: AuthSettings::default(),
             wants_read_only: false,
             proven: Vec::new(),
@@ -216,8 +216,8 @@ impl Cluster {
             sync_limit: self.sync_limit,
             heartbeat_timeout_ms: self.heartbeat_timeout_ms,
             auth: self.auth.clone(),
-            sessions: self.sessions,
-            kinds: self.kinds,
+            session_modes: self.sessions,
+            node_settings: self.kinds,
             roll_over_at: self.roll_over_at,
             observer_masters: self.observer_masters,
             transfer: self.transfer && !self.like_apache.contains(&sid.0),
@@ -392,7 +392,7 @@ impl Cluster {
                         self.queue.push_back((to, input));
                     }
                 }
-                Output::CloseLink { link, why } => {
+                Output::CloseLink { link, reason: why } => {
                     self.trace.push(format!("{me} closes: {why}"));
                     if let Some((to, other, _)) = self.other_end(me, link) {
                         self.links.retain(|(_, a, _, b)| *a != other && *b != other);
@@ -401,11 +401,17 @@ impl Cluster {
                     }
                 }
                 Output::ToClient { conn, frame } => {
-                    self.inbox.entry(conn).or_default().push(Got::Frame(frame));
+                    self.inbox
+                        .entry(conn)
+                        .or_default()
+                        .push(ClientEvent::Frame(frame));
                 }
                 Output::Read(read) => self.queue.push_back((me, Input::ReadDone(read.run()))),
-                Output::CloseClient { conn, why } => {
-                    self.inbox.entry(conn).or_default().push(Got::Closed(why));
+                Output::CloseClient { conn, reason: why } => {
+                    self.inbox
+                        .entry(conn)
+                        .or_default()
+                        .push(ClientEvent::Closed(why));
                 }
                 Output::Event(PeerEvent::Phase {
                     state,
@@ -420,9 +426,9 @@ impl Cluster {
                 Output::Event(
                     event @ (PeerEvent::DigestMismatch { .. }
                     | PeerEvent::Outvoted { .. }
-                    | PeerEvent::NobodyIsRight { .. }),
+                    | PeerEvent::NoDigestQuorum { .. }),
                 ) if self.may_differ => self.trace.push(format!("{me}: {event:?}")),
-                Output::Event(PeerEvent::ElectionGoesOn { election, at }) => {
+                Output::Event(PeerEvent::ElectionInProgress { election, at }) => {
                     let s = at.since(election.since).as_secs();
                     self.trace
                         .push(format!("nobody is elected at {me} after {s} s"));
@@ -435,8 +441,8 @@ impl Cluster {
                     | PeerEvent::TransferFailed { .. }
                     | PeerEvent::TransferRefused { .. }
                     | PeerEvent::MayLeave
-                    | PeerEvent::Formed
-                    | PeerEvent::FormRefused { .. }
+                    | PeerEvent::Bootstrapped
+                    | PeerEvent::BootstrapRefused { .. }
                     | PeerEvent::LimitReached { .. }
                     | PeerEvent::RequestRefused { .. }
                     | PeerEvent::DiskTooSlow { .. }
@@ -451,7 +457,7 @@ impl Cluster {
                     self.traffic
                         .push(format!("{me} writes {namespace} {bytes}"));
                 }
-                Output::Event(PeerEvent::NamespaceGone { namespace }) => {
+                Output::Event(PeerEvent::NamespaceDeleted { namespace }) => {
                     self.traffic.push(format!("{me} loses {namespace}"));
                 }
                 Output::Event(_) | Output::Configs(_) | Output::Discard(_) => {}
@@ -529,7 +535,7 @@ impl Cluster {
     pub(crate) fn transfer(&mut self, sid: i64, to: Option<i64>) {
         let input = Input::Transfer {
             to: to.map(Sid),
-            patience_ms: 1000,
+            timeout_ms: 1000,
             cause: ElectionCause::Transfer,
         };
         self.give(Sid(sid), input);
@@ -538,7 +544,7 @@ impl Cluster {
 
     /// Bootstraps a server with an empty disk.
     pub(crate) fn form(&mut self, sid: i64) {
-        self.give(Sid(sid), Input::Form);
+        self.give(Sid(sid), Input::Bootstrap);
         self.settle();
     }
 

@@ -1,6 +1,6 @@
 //! Tests the automatic deletion of container and TTL nodes in an ensemble, including across leader changes.
 
-use zk_core::{ConnId, NodeKinds};
+use zk_core::{ConnId, NodeSettings};
 use zk_wire::Acl;
 use zk_wire::client::Request;
 use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL};
@@ -37,11 +37,11 @@ fn watch(path: &str) -> Request {
 /// Three members that delete containers every ten seconds, and a client of a follower.
 fn with_cleanup() -> (Cluster, ConnId) {
     let mut c = Cluster::new(THREE);
-    c.kinds = NodeKinds {
+    c.kinds = NodeSettings {
         extended_types: true,
         container_check_interval_ms: 10_000,
         containers_per_minute_max: 60,
-        ..NodeKinds::default()
+        ..NodeSettings::default()
     };
     for sid in [1, 2, 3] {
         c.start(sid);

@@ -1,10 +1,10 @@
 //! Tests that a leader's `syncLimit` timeouts fire at the exact millisecond.
 
 use zk_core::Input;
-use zk_wire::quorum::{Comparison, Packet};
+use zk_wire::quorum::{ComparisonPacket, Packet};
 
-use crate::asks::create;
-use crate::leading::three;
+use crate::helpers::create;
+use crate::leader::three;
 use crate::scripted::{SYNC_LIMIT, TICK_MS};
 
 const SYNC_MS: u64 = SYNC_LIMIT * TICK_MS;
@@ -32,10 +32,10 @@ fn a_follower_that_is_silent_or_does_not_acknowledge_is_dropped_at_sync_limit() 
 #[test]
 fn a_comparison_ends_at_sync_limit() {
     let (mut s, [one, _]) = three();
-    s.hears(one, Packet::Comparison(Comparison::Differs));
+    s.hears(one, Packet::Comparison(ComparisonPacket::Differs));
     s.run(SYNC_MS - 1);
-    assert_eq!(s.reported("NobodyIsRight"), 0);
+    assert_eq!(s.reported("NoDigestQuorum"), 0);
     s.now_ms += 1;
     s.give(Input::Tick);
-    assert_eq!(s.reported("NobodyIsRight"), 1);
+    assert_eq!(s.reported("NoDigestQuorum"), 1);
 }

@@ -3,8 +3,8 @@
 use zk_core::Mono;
 use zk_core::status::Synchronization;
 
-use crate::asks::{THREE, create, three};
 use crate::cluster::Cluster;
+use crate::helpers::{THREE, create, three};
 
 #[test]
 fn a_server_without_a_quorum_says_who_is_unreachable_at_intervals_that_grow() {
@@ -64,7 +64,11 @@ fn a_leader_knows_how_each_learner_was_synchronized() {
         let learner = learners.iter().find(|l| l.sid.0 == sid);
         learner.and_then(|l| l.sync).unwrap()
     };
-    let Synchronization { how, txns, bytes } = sync(1);
+    let Synchronization {
+        method: how,
+        txns,
+        bytes,
+    } = sync(1);
     assert_eq!((how, txns), ("DIFF", 4));
     assert!(bytes > 100, "{bytes}");
     assert_eq!(sync(2).txns, 0);

@@ -3,8 +3,8 @@
 use zk_core::PeerEvent;
 use zk_core::config::ClientLimits;
 
-use crate::asks::{THREE, create, three};
 use crate::cluster::Cluster;
+use crate::helpers::{THREE, create, three};
 
 fn step_downs(c: &Cluster, sid: i64) -> usize {
     let is_it = |event: &PeerEvent| matches!(event, PeerEvent::DiskTooSlow { .. });

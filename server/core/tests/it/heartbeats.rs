@@ -3,8 +3,8 @@
 use zk_core::Input;
 use zk_wire::client::Request;
 
-use crate::asks::{THREE, create, exists};
 use crate::cluster::Cluster;
+use crate::helpers::{THREE, create, exists};
 
 /// Three servers that give up on Apache's after ten seconds.
 fn patient(heartbeat_timeout_ms: u64) -> Cluster {

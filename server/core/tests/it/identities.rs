@@ -1,17 +1,17 @@
 //! Tests client authentication: its ordering with other requests, and the ACL checks on writes and watch notifications.
 
 use bytes::Bytes;
-use zk_core::sasl::{Client, Judged, Service};
-use zk_core::status::EnsembleName;
+use zk_core::sasl::{Client, SaslOutcome, Service};
+use zk_core::status::EnsembleNameCheck;
 use zk_core::{AuthSettings, ClientFrame, ConnId, Credentials, NONCE_LEN, PeerEvent, Secret};
 use zk_wire::client::{
-    CarriedWatches, EventKind, OpCode, ReplyHeader, Request, Response, WatcherEvent,
+    EventKind, OpCode, ReplyHeader, Request, Response, SetWatchesRequest, WatcherEvent,
 };
 use zk_wire::jute::Reader;
 use zk_wire::{Acl, Id, Xid};
 
-use crate::asks::{answer, create_with};
-use crate::cluster::{Cluster, Got};
+use crate::cluster::{ClientEvent, Cluster};
+use crate::helpers::{answer, create_with};
 
 const THREE: &str = "server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888";
 
@@ -93,7 +93,7 @@ fn who_am_i(c: &mut Cluster, sid: i64, conn: ConnId) -> Vec<(String, String)> {
 /// Events that came, and whether anything else did.
 fn events(c: &mut Cluster, conn: ConnId) -> Vec<(EventKind, String)> {
     let decode = |got| {
-        let Got::Frame(frame) = got else {
+        let ClientEvent::Frame(frame) = got else {
             panic!("closed")
         };
         let mut r = Reader::unlimited(frame);
@@ -234,12 +234,12 @@ fn carried_watches_report_nothing_about_nodes_that_the_client_may_not_read() {
         Some(zk_wire::client::request::PersistentWatches::default()),
     ] {
         let paths = vec!["/a".to_owned()];
-        let carried = CarriedWatches {
+        let carried = SetWatchesRequest {
             data: paths.clone(),
             exist: paths.clone(),
             child: paths,
             persistent,
-            ..CarriedWatches::default()
+            ..SetWatchesRequest::default()
         };
         for (conn, count) in [(stranger, 0), (owner, 3)] {
             c.send(follower, conn, -8, Request::SetWatches(carried.clone()));
@@ -366,8 +366,9 @@ fn a_name_that_sasl_proved_is_taken_as_it_is() {
     };
     let challenge = say(Bytes::new());
     let random = [2; NONCE_LEN];
-    let client = Client::answer(Service::CLIENTS, NAME, &secret(), &challenge, random).unwrap();
-    client.check(&say(client.token())).unwrap();
+    let client =
+        Client::from_challenge(Service::CLIENTS, NAME, &secret(), &challenge, random).unwrap();
+    client.verify_server(&say(client.token())).unwrap();
     let who = who_am_i(&mut c, follower, conn);
     assert!(
         who.contains(&("sasl".to_owned(), NAME.to_owned())),
@@ -394,17 +395,23 @@ fn a_name_that_the_shell_proved_counts_and_a_refusal_ends_the_connection() {
     };
     let challenge = Bytes::from_static(b"layers");
     assert_eq!(
-        judged(Judged::Challenge(challenge.clone())),
+        judged(SaslOutcome::Challenge(challenge.clone())),
         Some(challenge)
     );
     let user = "boss".to_owned();
-    assert_eq!(judged(Judged::Proven { user, answer: None }), None);
+    assert_eq!(
+        judged(SaslOutcome::Authenticated {
+            user,
+            final_token: None
+        }),
+        None
+    );
     let who = who_am_i(&mut c, follower, conn);
     for (scheme, name) in [("sasl", "boss"), ("super", "")] {
         let expected = (scheme.to_owned(), name.to_owned());
         assert!(who.contains(&expected), "{who:?}");
     }
-    let judged = Judged::Refused;
+    let judged = SaslOutcome::Refused;
     let xid = Xid(2);
     c.give_frame(follower, conn, ClientFrame::Sasl { xid, judged });
     assert_eq!(c.headers(conn), [(2, -115), CLOSED]);
@@ -422,7 +429,7 @@ fn a_refusal_is_forgiven_where_that_is_allowed_and_nothing_is_required() {
         settings.schemes.extend(sasl());
         let (mut c, follower) = three(settings);
         let (conn, _) = c.connect(follower, None);
-        let (xid, judged) = (Xid(2), Judged::Refused);
+        let (xid, judged) = (Xid(2), SaslOutcome::Refused);
         c.give_frame(follower, conn, ClientFrame::Sasl { xid, judged });
         assert_eq!(c.headers(conn), expected);
     }
@@ -437,8 +444,18 @@ fn who_wants_another_ensemble_is_sent_away_without_a_word_and_counted() {
     settings.schemes.insert("ensemble".to_owned());
     let (mut c, follower) = three(settings);
     for (scheme, name, answer, counted) in [
-        ("ensemble", "billing", (-4, 0), Some(EnsembleName::Known)),
-        ("ensemble", "users", CLOSED, Some(EnsembleName::Other)),
+        (
+            "ensemble",
+            "billing",
+            (-4, 0),
+            Some(EnsembleNameCheck::Matches),
+        ),
+        (
+            "ensemble",
+            "users",
+            CLOSED,
+            Some(EnsembleNameCheck::Mismatch),
+        ),
         ("digest", "billing", (-4, 0), None),
     ] {
         c.events.clear();
@@ -447,7 +464,7 @@ fn who_wants_another_ensemble_is_sent_away_without_a_word_and_counted() {
         assert_eq!(c.headers(conn), [answer], "{scheme} {name}");
         let mut named = Vec::new();
         for (_, event) in &c.events {
-            if let PeerEvent::EnsembleNamed { name } = event {
+            if let PeerEvent::EnsembleNameChecked { result: name } = event {
                 named.push(*name);
             }
         }

@@ -3,8 +3,8 @@
 use zk_core::Mono;
 use zk_core::status::LearnerStatus;
 
-use crate::asks::create;
 use crate::cluster::Cluster;
+use crate::helpers::create;
 
 const OBSERVED: &str = "server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888\n\
     server.4=d:2888:3888:observer";

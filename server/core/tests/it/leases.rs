@@ -3,15 +3,15 @@
 use zk_core::{ConnId, PeerEvent};
 use zk_wire::client::Request;
 
-use crate::asks::{THREE, create, exists, three};
-use crate::cluster::{Cluster, Got};
+use crate::cluster::{ClientEvent, Cluster};
+use crate::helpers::{THREE, create, exists, three};
 
 const STEP_MS: u64 = 50;
 const EPHEMERAL: i32 = 1;
 
 /// Test topologies: the lock holder's server id, whether observer masters are enabled, and the members that behave like
 /// Apache ZooKeeper.
-const PLACES: [(i64, bool, &[i64]); 6] = [
+const TOPOLOGIES: [(i64, bool, &[i64]); 6] = [
     (1, false, &[]),
     (4, false, &[]),
     (4, true, &[]),
@@ -72,7 +72,7 @@ fn silence_at_expiry(
         silent_ms += STEP_MS;
         for got in c.take(conn) {
             silent_ms = 0;
-            is_closed |= matches!(got, Got::Closed(_));
+            is_closed |= matches!(got, ClientEvent::Closed(_));
         }
     }
     panic!("the session never expires");
@@ -80,7 +80,7 @@ fn silence_at_expiry(
 
 #[test]
 fn a_server_whose_touches_are_lost_falls_silent_a_read_timeout_before_the_expiry() {
-    for place in PLACES {
+    for place in TOPOLOGIES {
         for timeout_ms in TIMEOUTS_MS {
             for flap_steps in [6, 18, u64::MAX] {
                 for request in [Request::Ping, exists("/lock", false)] {
@@ -98,7 +98,7 @@ fn a_server_whose_touches_are_lost_falls_silent_a_read_timeout_before_the_expiry
 
 #[test]
 fn the_pings_of_an_idle_client_are_answered_in_time() {
-    for place in PLACES {
+    for place in TOPOLOGIES {
         for timeout_ms in TIMEOUTS_MS {
             let (mut c, conn) = lock_holder(place, timeout_ms);
             for _ in 0..10 {

@@ -1,14 +1,16 @@
 //! Tests the limits on watches, sessions and reply sizes, and the errors that clients get when they exceed them.
 
 use zk_core::config::{ClientLimits, MultiReadLimits};
-use zk_core::{ConnId, SessionKinds};
+use zk_core::{ConnId, SessionModes};
 use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL};
-use zk_wire::client::{CarriedWatches, OpCode, ReadOp, ReadResult, ReplyHeader, Request, Response};
+use zk_wire::client::{
+    OpCode, ReadOp, ReadResult, ReplyHeader, Request, Response, SetWatchesRequest,
+};
 use zk_wire::jute::Reader;
 use zk_wire::{Acl, Id};
 
-use crate::asks::{THREE, create, exists};
-use crate::cluster::{Cluster, Got, NO_SESSION};
+use crate::cluster::{ClientEvent, Cluster, NO_SESSION};
+use crate::helpers::{THREE, create, exists};
 
 /// The xid of watch notifications.
 const EVENT: i32 = -1;
@@ -76,14 +78,14 @@ fn who_brings_more_watches_than_there_is_room_for_is_closed_and_loses_none_silen
     let mut c = few_watches();
     let (conn, _) = c.connect(1, None);
     let bring = |paths: &[&str]| {
-        Request::SetWatches(CarriedWatches {
+        Request::SetWatches(SetWatchesRequest {
             exist: paths.iter().map(|path| (*path).to_owned()).collect(),
-            ..CarriedWatches::default()
+            ..SetWatchesRequest::default()
         })
     };
     c.send(1, conn, -8, bring(&["/a", "/b", "/c"]));
     let why = "the limit of watches is reached (quorate.watches.bytesMax)";
-    assert_eq!(c.take(conn), [Got::Closed(why)]);
+    assert_eq!(c.take(conn), [ClientEvent::Closed(why)]);
     assert_eq!(c.status(1).watches, 0);
     assert_eq!(said(&c, "LimitReached { limit: Watches }"), 1);
     let (conn, _) = c.connect(1, None);
@@ -115,7 +117,7 @@ fn the_answer_to_a_short_multi_read_has_an_end() {
         path: "/large".into(),
     };
     c.send(1, conn, 2, Request::MultiRead(vec![get; 1000]));
-    let Some(Got::Frame(frame)) = c.take(conn).pop() else {
+    let Some(ClientEvent::Frame(frame)) = c.take(conn).pop() else {
         panic!("no answer");
     };
     let mut reader = Reader::unlimited(frame);
@@ -179,9 +181,9 @@ fn a_session_too_many_is_refused_and_an_old_one_comes_back() {
     for local in [false, true] {
         let mut c = Cluster::new(THREE);
         c.limits.sessions = 2;
-        c.sessions = SessionKinds {
+        c.sessions = SessionModes {
             local,
-            ..SessionKinds::default()
+            ..SessionModes::default()
         };
         (1..=3).for_each(|sid| c.start(sid));
         c.run(8000);
@@ -189,7 +191,7 @@ fn a_session_too_many_is_refused_and_an_old_one_comes_back() {
         let (second, _) = c.connect(1, None);
         assert_eq!(c.connect(1, None).1.session, NO_SESSION);
         let why = "the maximum number of sessions is reached (quorate.sessions.max)";
-        assert_eq!(c.turned_away, [Got::Closed(why)]);
+        assert_eq!(c.turned_away, [ClientEvent::Closed(why)]);
         assert_eq!(said(&c, "LimitReached { limit: Sessions }"), 1);
         let (_, again) = c.connect(1, Some(&first));
         assert_eq!(again.session, first.session);
@@ -217,9 +219,9 @@ fn watches_that_had_room_have_room_again_when_their_client_brings_them_along() {
         c.leave(1, first);
         let (second, _) = c.connect(1, None);
         let exist = vec!["/a".to_owned(), "/b".to_owned()];
-        let carried = CarriedWatches {
+        let carried = SetWatchesRequest {
             exist,
-            ..CarriedWatches::default()
+            ..SetWatchesRequest::default()
         };
         let came = ask(&mut c, second, -8, Request::SetWatches(carried));
         assert_eq!(came == [(-8, 0)], had_room, "{watches_bytes}");

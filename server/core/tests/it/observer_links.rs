@@ -3,12 +3,14 @@
 use bytes::Bytes;
 use zk_core::LinkId;
 use zk_wire::client::OpCode;
-use zk_wire::quorum::{Comparison, ForwardedRequest, LearnerInfo, MoveId, Packet, SessionPacket};
+use zk_wire::quorum::{
+    ComparisonPacket, ForwardedRequest, LearnerInfo, MoveId, Packet, SessionPacket,
+};
 use zk_wire::{Epoch, SessionId, Xid, Zxid};
 
-use crate::asks::THREE;
-use crate::learning::{learns, new_leader, says, serves};
-use crate::scripted::{Scripted, Setup, TICK_MS, info, older, process, z};
+use crate::helpers::THREE;
+use crate::learner::{learns, new_leader, says, serves};
+use crate::scripted::{ScriptedServer, Setup, TICK_MS, info, older, process, z};
 use crate::stray_packets::{BEAT, proposal};
 
 const SESSION: SessionId = SessionId(77);
@@ -21,14 +23,14 @@ fn setup(sid: i64, observer_masters: bool) -> Setup {
 }
 
 /// An observer connects, and says what it has.
-fn joins(s: &mut Scripted, info: LearnerInfo, last: Zxid) -> LinkId {
+fn joins(s: &mut ScriptedServer, info: LearnerInfo, last: Zxid) -> LinkId {
     let link = s.connects();
     s.hears(link, Packet::ObserverInfo(info));
     s.has(link, last);
     link
 }
 
-fn is_served(s: &mut Scripted, info: LearnerInfo) -> LinkId {
+fn is_served(s: &mut ScriptedServer, info: LearnerInfo) -> LinkId {
     let link = joins(s, info, Zxid::ZERO);
     s.serve(&[link]);
     s.said_to(link);
@@ -36,7 +38,7 @@ fn is_served(s: &mut Scripted, info: LearnerInfo) -> LinkId {
 }
 
 /// [`SESSION`] continues at this observer, and the leader agrees.
-fn session_comes(s: &mut Scripted, observer: LinkId, leader: LinkId) {
+fn session_comes(s: &mut ScriptedServer, observer: LinkId, leader: LinkId) {
     let (session, timeout_ms, valid) = (SESSION, 4000, true);
     s.hears(
         observer,
@@ -78,13 +80,14 @@ fn only_a_follower_that_is_set_to_do_so_serves_observers() {
 #[test]
 fn an_observer_that_has_more_waits_until_the_follower_has_it_too() {
     let (mut s, leader) = serves(setup(1, true));
-    let commit = |s: &mut Scripted, zxid| says(s, leader, [proposal(zxid), Packet::Commit(zxid)]);
+    let commit =
+        |s: &mut ScriptedServer, zxid| says(s, leader, [proposal(zxid), Packet::Commit(zxid)]);
     commit(&mut s, z(1, 1));
     let link = joins(&mut s, info(4), z(1, 2));
     assert!(matches!(s.said_to(link)[..], [Packet::LeaderInfo(_)]));
     commit(&mut s, z(1, 2));
     assert!(matches!(s.said_to(link).first(), Some(Packet::Diff(_))));
-    let synced = |s: &Scripted| s.peer.status().learners[0].synced;
+    let synced = |s: &ScriptedServer| s.peer.status().learners[0].synced;
     assert!(!synced(&s));
     s.serve(&[link]);
     assert!(synced(&s));
@@ -130,11 +133,11 @@ fn only_observers_that_know_them_get_heartbeats_and_comparisons() {
     setup.config.heartbeat_timeout_ms = 1000;
     let (mut s, leader) = serves(setup);
     let ours = LearnerInfo {
-        heartbeats: true,
+        supports_heartbeats: true,
         ..info(4)
     };
     let [ours, other] = [ours, older(5)].map(|info| is_served(&mut s, info));
-    let ask = Packet::Comparison(Comparison::Ask);
+    let ask = Packet::Comparison(ComparisonPacket::Ask);
     says(&mut s, leader, [ask.clone(), Packet::Heartbeat(BEAT)]);
     s.run(500);
     let said = s.said_to(ours);
@@ -201,7 +204,7 @@ fn an_observer_that_is_busy_with_a_long_packet_is_not_silent() {
     s.mute = vec![busy, silent];
     for _ in 0..40 {
         s.run(TICK_MS / 2);
-        s.give(zk_core::Input::LinkBytes { link: busy });
+        s.give(zk_core::Input::LinkProgress { link: busy });
         says(&mut s, leader, [Packet::Ping { zxid: z(1, 0) }]);
     }
     assert_eq!([busy, silent].map(|link| s.has_closed(link)), [false, true]);

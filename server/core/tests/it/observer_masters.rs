@@ -1,7 +1,7 @@
 //! Tests ensembles whose observers replicate from a follower (an observer master) instead of the leader.
 
-use crate::asks::{create, exists};
-use crate::cluster::{Cluster, Got};
+use crate::cluster::{ClientEvent, Cluster};
+use crate::helpers::{create, exists};
 
 const OBSERVED: &str = "server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888\n\
     server.4=d:2888:3888:observer\nserver.5=e:2888:3888:observer";
@@ -116,7 +116,9 @@ fn a_follower_lets_go_of_a_client_that_went_to_its_observer() {
     assert_eq!(renewed.session, session.session);
     assert_eq!(
         c.take(old),
-        [Got::Closed("the session continued on another server")]
+        [ClientEvent::Closed(
+            "the session continued on another server"
+        )]
     );
     c.send(1, old, 1, create("/late", 0));
     c.send(4, new, 1, exists("/late", false));

@@ -6,8 +6,8 @@ use zk_core::{ConnId, PeerEvent};
 use zk_wire::client::{MultiOp, Request};
 use zk_wire::{Acl, Id};
 
-use crate::asks::{THREE, create, create_with, exists};
-use crate::cluster::{Cluster, Got};
+use crate::cluster::{ClientEvent, Cluster};
+use crate::helpers::{THREE, create, create_with, exists};
 
 const EPHEMERAL: i32 = 1;
 
@@ -109,7 +109,7 @@ fn a_login_beyond_the_limit_of_identities_closes_its_connection() {
     }
     c.run(0);
     let why = "it has too many identities, or too long ones";
-    assert_eq!(c.take(conn).pop(), Some(Got::Closed(why)));
+    assert_eq!(c.take(conn).pop(), Some(ClientEvent::Closed(why)));
     assert_eq!(refusals(&c), [Oversized::Identities]);
 }
 

@@ -8,13 +8,13 @@ use zk_wire::quorum::{Heartbeat, LearnerInfo, Packet};
 use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, Id, Sid, Zxid};
 
-use crate::asks::{THREE, create};
-use crate::leading::{proposals, proposes, sync, three};
-use crate::scripted::{SYNC_LIMIT, Scripted, Setup, TICK_MS, info, older, z};
+use crate::helpers::{THREE, create};
+use crate::leader::{proposals, proposes, sync, three};
+use crate::scripted::{SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, info, older, z};
 
 const SYNC_MS: u64 = SYNC_LIMIT * TICK_MS;
 
-fn fifth_of_five() -> Scripted {
+fn fifth_of_five() -> ScriptedServer {
     let members = format!("{THREE}\nserver.4=d:2888:3888\nserver.5=e:2888:3888");
     Setup::new(5, &members).start()
 }
@@ -28,7 +28,7 @@ fn promised(sid: i64, epoch: u32) -> LearnerInfo {
 
 fn with_heartbeats(sid: i64) -> LearnerInfo {
     LearnerInfo {
-        heartbeats: true,
+        supports_heartbeats: true,
         ..info(sid)
     }
 }
@@ -96,7 +96,7 @@ fn uncommitted_proposals_go_to_a_joining_follower_and_not_to_an_observer() {
     let said = s.said_to(observer);
     assert!(matches!(said.last(), Some(Packet::NewLeader { .. })));
     assert_eq!(proposals(&said), []);
-    let both = |event: &PeerEvent| matches!(event, PeerEvent::SyncsUnderWay { count: 2, .. });
+    let both = |event: &PeerEvent| matches!(event, PeerEvent::SyncsInProgress { count: 2, .. });
     assert!(s.events.iter().any(both), "{:?}", s.events);
 }
 

@@ -1,17 +1,17 @@
 //! Tests read-only mode, in which a server without a quorum serves reads to clients that allow it.
 
-use zk_core::SessionKinds;
+use zk_core::SessionModes;
 use zk_wire::client::{ReadOp, Request};
 
-use crate::asks::{THREE, create, exists};
-use crate::cluster::{Cluster, Got};
+use crate::cluster::{ClientEvent, Cluster};
+use crate::helpers::{THREE, create, exists};
 
 /// Three members that elected the third, and serve reads alone.
 fn three() -> Cluster {
     let mut c = Cluster::new(THREE);
-    c.sessions = SessionKinds {
+    c.sessions = SessionModes {
         read_only_mode: true,
-        ..SessionKinds::default()
+        ..SessionModes::default()
     };
     for sid in [1, 2, 3] {
         c.start(sid);
@@ -44,8 +44,9 @@ fn a_client_that_is_content_to_read_comes_back_with_its_session() {
     c.run(1900);
     assert_eq!(c.take(held), [], "there may be a leader soon");
     c.run(200);
-    let called =
-        Got::Closed("this server is in read-only mode, and the client can reconnect to read");
+    let called = ClientEvent::Closed(
+        "this server is in read-only mode, and the client can reconnect to read",
+    );
     assert_eq!(c.take(held), [called]);
     assert_eq!(c.take(writes), [], "who wants to write waits on");
     let (conn, again) = c.connect(1, Some(&session));
@@ -66,7 +67,7 @@ fn a_client_that_is_content_to_read_comes_back_with_its_session() {
     }
     c.start(2);
     c.run(2000);
-    let found = Got::Closed("this server has found a leader, so read-only mode ended");
+    let found = ClientEvent::Closed("this server has found a leader, so read-only mode ended");
     assert_eq!(c.take(conn), [found]);
     let (conn, back) = c.connect(1, Some(&session));
     assert_eq!(
@@ -93,7 +94,7 @@ fn whoever_may_hold_a_lock_never_hears_that_its_session_lives() {
     );
     c.connect(1, Some(&session));
     let why = "a session with ephemeral nodes cannot continue on a read-only server";
-    assert_eq!(c.turned_away, [Got::Closed(why)]);
+    assert_eq!(c.turned_away, [ClientEvent::Closed(why)]);
 }
 
 #[test]
@@ -111,10 +112,10 @@ fn a_new_session_reads_alone_where_sessions_are_not_local() {
 #[test]
 fn a_leader_whose_followers_have_disconnected_hands_out_no_session() {
     let mut c = Cluster::new(THREE);
-    c.sessions = SessionKinds {
+    c.sessions = SessionModes {
         read_only_mode: true,
         local: true,
-        ..SessionKinds::default()
+        ..SessionModes::default()
     };
     (1..=3).for_each(|sid| c.start(sid));
     c.run(3000);
@@ -124,7 +125,7 @@ fn a_leader_whose_followers_have_disconnected_hands_out_no_session() {
     c.connect(3, None);
     assert_eq!(
         c.turned_away,
-        [Got::Closed("this leader has lost its quorum")]
+        [ClientEvent::Closed("this leader has lost its quorum")]
     );
     c.run(4000);
     assert_eq!(c.connect(3, None).1.read_only, Some(true));

@@ -6,8 +6,8 @@ use zk_wire::client::{OpCode, Request, Response};
 use zk_wire::data::perms;
 use zk_wire::{Acl, Id};
 
-use crate::asks::{answer, create, create_with, exists, three};
 use crate::cluster::Cluster;
+use crate::helpers::{answer, create, create_with, exists, three};
 
 /// The digest identity of `u:p`. `HIDDEN` is its masked form, which clients without the admin permission see.
 const U: &str = "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=";

@@ -8,8 +8,8 @@ use zk_wire::client::{ConnectResponse, Request};
 use zk_wire::membership::Membership;
 use zk_wire::{Sid, election::ServerState};
 
-use crate::asks::{create, exists};
 use crate::cluster::{Cluster, NO_SESSION};
+use crate::helpers::{create, exists};
 
 const ADDED: &str = "server.4=d:2888:3888:participant;2181";
 
@@ -298,7 +298,7 @@ fn a_whole_config_needs_its_quorum_connected() {
 #[test]
 fn the_first_leader_names_the_config_if_configured_to() {
     let mut c = Cluster::new(&lines(&[1, 2, 3]));
-    c.reconfig.first_version = true;
+    c.reconfig.versions_initial_config = true;
     for sid in [1, 2, 3] {
         c.start(sid);
     }

@@ -2,8 +2,8 @@
 
 use zk_wire::Zxid;
 
-use crate::asks::{THREE, create, exists, three};
 use crate::cluster::{Cluster, Disk};
+use crate::helpers::{THREE, create, exists, three};
 
 /// An ensemble with the nodes `/old` and `/new`, and a restored backup that has only the first.
 fn backed_up() -> (Cluster, Disk) {

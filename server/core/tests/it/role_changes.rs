@@ -2,13 +2,13 @@
 
 use zk_core::{Input, LinkId};
 use zk_wire::membership::Membership;
-use zk_wire::quorum::{Packet, SessionPacket, Transfer};
+use zk_wire::quorum::{Packet, SessionPacket, TransferPacket};
 use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, Sid, Zxid};
 
-use crate::asks::{THREE, exists};
-use crate::learning::{new_leader, says, with_client};
-use crate::scripted::{Scripted, Setup, TICK_MS, entry, z};
+use crate::helpers::{THREE, exists};
+use crate::learner::{new_leader, says, with_client};
+use crate::scripted::{ScriptedServer, Setup, TICK_MS, entry, z};
 
 const OBSERVER: &str = "server.4=d:2888:3888:observer";
 const VOTER: &str = "server.4=d:2888:3888";
@@ -32,7 +32,7 @@ fn activate(zxid: Zxid, lines: &str, leader: i64) -> Packet {
 }
 
 /// The server that it dialed last synchronizes it in this epoch.
-fn synchronized(s: &mut Scripted, epoch: u32) -> LinkId {
+fn synchronized(s: &mut ScriptedServer, epoch: u32) -> LinkId {
     let (link, _) = *s.dialed.last().unwrap();
     s.give(Input::LeaderConnected { link });
     let diff = Packet::Diff(s.peer.status().zxid_logged);
@@ -56,7 +56,7 @@ fn a_new_role_waits_for_writes_under_way_only_once_and_only_where_clients_are_su
         let mut setup = fourth();
         setup.config.hold.time_max_ms = time_max_ms;
         let (mut s, link, client) = with_client(setup);
-        s.asks(client, 1, crate::asks::create("/a", 0));
+        s.asks(client, 1, crate::helpers::create("/a", 0));
         let both = [activate(z(1, 2), VOTER, 3), activate(z(1, 3), OBSERVER, 3)];
         says(&mut s, link, both.into_iter().take(changes));
         assert_eq!(!s.has_closed(link), waits, "{time_max_ms} {changes}");
@@ -88,19 +88,19 @@ fn a_connection_resumes_under_a_successor_without_a_move_table_only_if_the_epoch
 #[test]
 fn an_observer_that_has_not_taken_up_its_vote_refuses_the_leadership() {
     let (mut s, link, client) = with_client(fourth());
-    s.asks(client, 1, crate::asks::create("/a", 0));
-    let offer = Packet::Transfer(Transfer::Offer(z(1, 2)));
+    s.asks(client, 1, crate::helpers::create("/a", 0));
+    let offer = Packet::Transfer(TransferPacket::Offer(z(1, 2)));
     says(&mut s, link, [activate(z(1, 2), VOTER, 3), offer]);
     assert_eq!(
         s.said_to(link).pop(),
-        Some(Packet::Transfer(Transfer::Refused))
+        Some(Packet::Transfer(TransferPacket::Refused))
     );
 }
 
 #[test]
 fn a_new_leader_is_followed_at_once_whatever_is_under_way() {
     let (mut s, link, client) = with_client(fourth());
-    s.asks(client, 1, crate::asks::create("/a", 0));
+    s.asks(client, 1, crate::helpers::create("/a", 0));
     says(&mut s, link, [activate(z(1, 2), VOTER, 2)]);
     assert!(s.has_closed(link));
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use zk_core::db::Entry;
+use zk_core::db::LogEntry;
 use zk_core::{
     ClientFrame, ConnId, DiskOp, DiskSeq, HistoryState, Input, LinkId, Mono, NONCE_LEN, Now,
     Output, Outputs, Peer, PeerConfig, PeerEvent, RecoveryBuilder,
@@ -29,7 +29,7 @@ pub(crate) fn z(epoch: u32, counter: u32) -> Zxid {
 }
 
 /// A transaction; one that changes nothing has an error as its body.
-pub(crate) fn entry(zxid: Zxid, body: TxnBody) -> Entry {
+pub(crate) fn entry(zxid: Zxid, body: TxnBody) -> LogEntry {
     let header = TxnHeader {
         session: SessionId(1),
         xid: Xid(0),
@@ -41,13 +41,13 @@ pub(crate) fn entry(zxid: Zxid, body: TxnBody) -> Entry {
         body,
         digest: None,
     };
-    Entry {
+    LogEntry {
         raw: txn.encode(),
         txn,
     }
 }
 
-pub(crate) fn no_change(zxid: Zxid) -> Entry {
+pub(crate) fn no_change(zxid: Zxid) -> LogEntry {
     entry(zxid, TxnBody::Error { code: -1 })
 }
 
@@ -67,7 +67,7 @@ pub(crate) fn info(sid: i64) -> LearnerInfo {
         sid: Sid(sid),
         config_version: 0,
         supports_transfer: true,
-        heartbeats: false,
+        supports_heartbeats: false,
         instance: None,
     }
 }
@@ -103,18 +103,18 @@ impl Setup {
         }
     }
 
-    pub(crate) fn start(self) -> Scripted {
+    pub(crate) fn start(self) -> ScriptedServer {
         let epoch = self.log.last().map_or(Epoch(0), |last| last.epoch());
         let mut builder = RecoveryBuilder::new();
         for zxid in self.log {
-            let Entry { txn, raw } = no_change(zxid);
+            let LogEntry { txn, raw } = no_change(zxid);
             builder.txn(txn, raw).unwrap();
         }
         let mut recovery = builder.finish(epoch, epoch);
         recovery.history_state = self.history_state;
         let voters = self.config.membership.iter().flat_map(Membership::voters);
         let me = self.config.sid;
-        let mut s = Scripted {
+        let mut s = ScriptedServer {
             others: voters.filter(|sid| *sid != me).collect(),
             now_ms: 0,
             peer: Peer::new(self.config, recovery, at(0)),
@@ -146,7 +146,7 @@ fn at(ms: u64) -> Now {
 }
 
 /// The server under test, with a record of its outputs.
-pub(crate) struct Scripted {
+pub(crate) struct ScriptedServer {
     pub(crate) peer: Peer,
     pub(crate) now_ms: u64,
     /// Ids of the other voters.
@@ -169,7 +169,7 @@ pub(crate) struct Scripted {
     frames: BTreeMap<ConnId, Vec<Bytes>>,
 }
 
-impl Scripted {
+impl ScriptedServer {
     /// The server hears this, and what answers itself.
     pub(crate) fn give(&mut self, input: Input) {
         self.give_at_once([input]);
@@ -222,7 +222,7 @@ impl Scripted {
                 Output::SnapshotToLink { link, state } => {
                     self.said.push((link, Packet::Snap(state.last_applied())))
                 }
-                Output::CloseLink { link, why } => self.closed.push((link, why)),
+                Output::CloseLink { link, reason: why } => self.closed.push((link, why)),
                 Output::DialLeader { link, leader, .. } => self.dialed.push((link, leader)),
                 Output::Notify { notification, .. } => self.votes.push(notification),
                 Output::ToClient { conn, frame } => {

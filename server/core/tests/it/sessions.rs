@@ -1,11 +1,11 @@
 //! Tests local sessions, their upgrade to global sessions, and sessions that reconnect or move to another server.
 
-use zk_core::{ConnId, SessionKinds};
+use zk_core::{ConnId, SessionModes};
 use zk_wire::Acl;
 use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL};
 use zk_wire::client::{ConnectResponse, MultiOp, Request};
 
-use crate::cluster::{Cluster, Got, NO_SESSION};
+use crate::cluster::{ClientEvent, Cluster, NO_SESSION};
 
 const FOUR: &str = "server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888\nserver.4=d:2888:3888:observer";
 
@@ -48,7 +48,7 @@ fn sync() -> Request {
     Request::Sync { path }
 }
 
-fn four(sessions: SessionKinds) -> Cluster {
+fn four(sessions: SessionModes) -> Cluster {
     let mut c = Cluster::new(FOUR);
     c.sessions = sessions;
     for sid in [1, 2, 3, 4] {
@@ -59,13 +59,13 @@ fn four(sessions: SessionKinds) -> Cluster {
     c
 }
 
-const LOCAL: SessionKinds = SessionKinds {
+const LOCAL: SessionModes = SessionModes {
     local: true,
     local_upgrading: false,
     read_only_mode: false,
 };
 
-const UPGRADING: SessionKinds = SessionKinds {
+const UPGRADING: SessionModes = SessionModes {
     local_upgrading: true,
     ..LOCAL
 };
@@ -128,7 +128,7 @@ fn the_timeout_of_a_local_session_counts_from_the_answer_to_its_reconnect() {
         slow.iter().for_each(|sid| c.resume(*sid, |_| {}));
         c.run(5900);
         let got = c.take(new);
-        assert!(matches!(got[..], [Got::Frame(_)]), "{sid}: {got:?}");
+        assert!(matches!(got[..], [ClientEvent::Frame(_)]), "{sid}: {got:?}");
     }
 }
 
@@ -143,7 +143,7 @@ fn the_clock_of_its_server_ends_a_local_session() {
             c.run(1000);
             c.send(sid, pinging, -2, Request::Ping);
         }
-        assert_eq!(c.take(silent), [Got::Closed("the session ended")]);
+        assert_eq!(c.take(silent), [ClientEvent::Closed("the session ended")]);
         assert_eq!(c.take(pinging).len(), 10);
     }
     assert_eq!(counter(&c), start);
@@ -154,7 +154,10 @@ fn a_local_session_ends_with_the_leader_under_which_it_began() {
     let mut c = four(LOCAL);
     let (conn, session) = c.connect(1, None);
     c.kill(3);
-    assert_eq!(c.take(conn), [Got::Closed("this server lost its leader")]);
+    assert_eq!(
+        c.take(conn),
+        [ClientEvent::Closed("this server lost its leader")]
+    );
     c.run(3000);
     assert!(refused(&c.connect(1, Some(&session)).1));
 }
@@ -222,13 +225,13 @@ fn a_session_upgraded_once_stays_and_expires_by_the_leader() {
     assert_eq!(c.status(2).ephemerals, 1);
     c.take(conn);
     c.run(9000);
-    assert_eq!(c.take(conn), [Got::Closed("the session ended")]);
+    assert_eq!(c.take(conn), [ClientEvent::Closed("the session ended")]);
     assert_eq!((c.status(2).ephemerals, c.status(2).sessions), (0, 0));
 }
 
 #[test]
 fn a_wrong_password_costs_its_owner_nothing() {
-    for (kinds, sid) in [(SessionKinds::default(), 1), (LOCAL, 1), (LOCAL, 3)] {
+    for (kinds, sid) in [(SessionModes::default(), 1), (LOCAL, 1), (LOCAL, 3)] {
         let mut c = four(kinds);
         let (conn, session) = c.connect(sid, None);
         let thief = ConnectResponse {
@@ -242,7 +245,7 @@ fn a_wrong_password_costs_its_owner_nothing() {
 }
 
 fn moved_away(from: i64) -> (Cluster, ConnId, ConnId, ConnectResponse) {
-    let mut c = four(SessionKinds::default());
+    let mut c = four(SessionModes::default());
     let (old, session) = c.connect(from, None);
     c.send(from, old, 1, create("/e", 1));
     assert_eq!(c.headers(old), [(1, 0)]);
@@ -265,7 +268,9 @@ fn the_old_connection_of_a_moved_session_reads_on_a_follower_but_not_on_the_lead
         }
         assert_eq!(
             c.take(old),
-            [Got::Closed("the session continued on another server")],
+            [ClientEvent::Closed(
+                "the session continued on another server"
+            )],
             "{from}"
         );
         c.send(2, new, 1, exists("/m"));
@@ -293,7 +298,7 @@ fn a_write_behind_the_end_of_its_session_is_not_taken_for_that_of_a_local_one() 
 /// The wall clock of these servers shows 1,000,000 ms when they start, and every other one 0.
 #[test]
 fn ids_of_sessions_come_from_the_wall_clock() {
-    let mut c = four(SessionKinds::default());
+    let mut c = four(SessionModes::default());
     let clock = |session: ConnectResponse| (session.session.0 >> 16) & 0xff_ffff_ffff;
     assert_eq!(clock(c.connect(1, None).1), 1_000_000);
     c.kill(1);
@@ -307,13 +312,13 @@ fn a_close_on_the_old_connection_closes_the_moved_session() {
         let (mut c, old, new, session) = moved_away(from);
         c.send(from, old, 2, Request::CloseSession);
         assert_eq!(c.headers(old), [(2, 0), (i32::MIN, 0)]);
-        assert_eq!(c.take(new), [Got::Closed("the session ended")]);
+        assert_eq!(c.take(new), [ClientEvent::Closed("the session ended")]);
         assert!(refused(&c.connect(2, Some(&session)).1));
     }
 }
 
-fn read_only(local: bool) -> SessionKinds {
-    SessionKinds {
+fn read_only(local: bool) -> SessionModes {
+    SessionModes {
         local,
         local_upgrading: local,
         read_only_mode: true,
@@ -365,7 +370,7 @@ fn a_member_without_quorum_serves_reads_to_those_who_ask() {
     c.run(3000);
     assert_eq!(
         c.take(last),
-        [Got::Closed(
+        [ClientEvent::Closed(
             "this server has found a leader, so read-only mode ended"
         )]
     );
@@ -373,7 +378,7 @@ fn a_member_without_quorum_serves_reads_to_those_who_ask() {
     assert!(status.serving && !status.read_only && status.local_sessions == 0);
     assert_eq!(
         c.take(held),
-        [crate::held::MOVED],
+        [crate::suspended_connections::MOVED],
         "it waited until there was a leader"
     );
     let (_, session) = c.connect(1, None);
@@ -382,7 +387,7 @@ fn a_member_without_quorum_serves_reads_to_those_who_ask() {
 
 #[test]
 fn read_only_mode_turns_away_who_needs_the_others() {
-    let mut c = four(SessionKinds::default());
+    let mut c = four(SessionModes::default());
     let (conn, global) = c.connect(1, None);
     c.send(1, conn, 1, create("/lock", 1));
     assert_eq!(c.headers(conn), [(1, 0)]);
@@ -404,8 +409,12 @@ fn read_only_mode_turns_away_who_needs_the_others() {
     assert_eq!(
         refusals,
         [
-            Got::Closed("this server is in read-only mode, which the client does not accept"),
-            Got::Closed("a session with ephemeral nodes cannot continue on a read-only server"),
+            ClientEvent::Closed(
+                "this server is in read-only mode, which the client does not accept"
+            ),
+            ClientEvent::Closed(
+                "a session with ephemeral nodes cannot continue on a read-only server"
+            ),
         ]
     );
 }
@@ -416,7 +425,7 @@ fn sessions_of_server_255_own_their_ephemerals() {
     [255, 1001].into_iter().for_each(|sid| c.start(sid));
     c.run(3000);
     let (conn, _) = c.connect(255, None);
-    c.send(255, conn, 1, crate::asks::create("/a", 1));
+    c.send(255, conn, 1, crate::helpers::create("/a", 1));
     assert_eq!(c.status(1001).ephemerals, 1);
     c.send(255, conn, 2, Request::CloseSession);
     c.run(100);

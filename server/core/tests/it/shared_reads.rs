@@ -6,15 +6,15 @@ use zk_wire::Xid;
 use zk_wire::client::Request;
 use zk_wire::quorum::Packet;
 
-use crate::asks::{THREE, create, exists};
-use crate::scripted::{Scripted, Setup, TICK_MS, info};
+use crate::helpers::{THREE, create, exists};
+use crate::scripted::{ScriptedServer, Setup, TICK_MS, info};
 
 fn frame(request: &Request) -> ClientFrame {
     ClientFrame::decode(request.encode_with_header(Xid(9)), 1 << 20).unwrap()
 }
 
 /// A leader with one client, which has created `/a`.
-fn leader() -> (Scripted, Vec<LinkId>, ConnId) {
+fn leader() -> (ScriptedServer, Vec<LinkId>, ConnId) {
     let mut s = Setup::new(3, THREE).start();
     let links = s.leads(&[info(1), info(2)]);
     let conn = s.client();
@@ -24,7 +24,7 @@ fn leader() -> (Scripted, Vec<LinkId>, ConnId) {
     (s, links, conn)
 }
 
-fn is_shared(s: &Scripted, conn: ConnId, request: &Request) -> bool {
+fn is_shared(s: &ScriptedServer, conn: ConnId, request: &Request) -> bool {
     let now = Mono::from_ms(s.now_ms);
     s.peer.read_shared(now, conn, &frame(request)).is_some()
 }
@@ -113,7 +113,7 @@ fn a_read_that_moves_the_deadline_of_its_session_is_not_shared() {
 
 #[test]
 fn nothing_is_shared_after_a_close_a_move_or_the_loss_of_the_quorum() {
-    let ends: [fn(&mut Scripted, &[LinkId], ConnId); 3] = [
+    let ends: [fn(&mut ScriptedServer, &[LinkId], ConnId); 3] = [
         |s, _, conn| s.asks(conn, 2, Request::CloseSession),
         |s, links, _| {
             let (session, timeout_ms) = s.peer.database().sessions().next().unwrap();

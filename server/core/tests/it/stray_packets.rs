@@ -3,13 +3,13 @@
 use zk_core::{HistoryState, Input, LinkId};
 use zk_wire::client::Request;
 use zk_wire::election::ServerState;
-use zk_wire::quorum::{Heartbeat, Packet, Transfer};
+use zk_wire::quorum::{Heartbeat, Packet, TransferPacket};
 use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, Sid, Xid, Zxid};
 
-use crate::asks::{THREE, create};
-use crate::learning::{learns, new_leader, reconfig, says, serves};
-use crate::scripted::{Scripted, Setup, entry, no_change, z};
+use crate::helpers::{THREE, create};
+use crate::learner::{learns, new_leader, reconfig, says, serves};
+use crate::scripted::{ScriptedServer, Setup, entry, no_change, z};
 
 pub(crate) const BEAT: Heartbeat = Heartbeat {
     stamp: 7,
@@ -17,11 +17,11 @@ pub(crate) const BEAT: Heartbeat = Heartbeat {
     timeout_ms: 1000,
 };
 
-fn follower() -> (Scripted, LinkId) {
+fn follower() -> (ScriptedServer, LinkId) {
     serves(Setup::new(1, THREE))
 }
 
-fn observer() -> (Scripted, LinkId) {
+fn observer() -> (ScriptedServer, LinkId) {
     serves(Setup::new(
         4,
         &format!("{THREE}\nserver.4=d:2888:3888:observer"),
@@ -47,7 +47,7 @@ fn packets_for_the_other_role_are_ignored() {
         (observer(), proposal(zxid)),
         (observer(), Packet::Commit(zxid)),
         (observer(), Packet::CommitAndActivate { zxid, leader }),
-        (follower(), Packet::Transfer(Transfer::Follow(Sid(9)))),
+        (follower(), Packet::Transfer(TransferPacket::Follow(Sid(9)))),
     ];
     for ((mut s, link), packet) in cases {
         says(&mut s, link, [packet.clone()]);
@@ -107,14 +107,23 @@ fn a_commit_that_comes_twice_changes_nothing() {
 fn the_leadership_is_accepted_only_by_a_voter_that_has_all_and_nothing_uncommitted() {
     let (begin, first) = (z(1, 0), z(1, 1));
     let cases = [
-        (follower(), None, begin, Transfer::Accepted),
-        (follower(), None, first, Transfer::Refused),
-        (follower(), Some(proposal(first)), first, Transfer::Refused),
-        (observer(), None, begin, Transfer::Refused),
+        (follower(), None, begin, TransferPacket::Accepted),
+        (follower(), None, first, TransferPacket::Refused),
+        (
+            follower(),
+            Some(proposal(first)),
+            first,
+            TransferPacket::Refused,
+        ),
+        (observer(), None, begin, TransferPacket::Refused),
     ];
     for ((mut s, link), before, offered, answer) in cases {
         says(&mut s, link, before);
-        says(&mut s, link, [Packet::Transfer(Transfer::Offer(offered))]);
+        says(
+            &mut s,
+            link,
+            [Packet::Transfer(TransferPacket::Offer(offered))],
+        );
         assert_eq!(s.said_to(link).last(), Some(&Packet::Transfer(answer)));
     }
 }
@@ -127,7 +136,7 @@ fn a_new_epoch_of_the_same_leader_is_no_leadership_transfer() {
         says(
             &mut s,
             link,
-            [Packet::Transfer(Transfer::Follow(Sid(leader)))],
+            [Packet::Transfer(TransferPacket::Follow(Sid(leader)))],
         );
         let (link, _) = *s.dialed.last().unwrap();
         s.give(Input::LeaderConnected { link });
@@ -209,7 +218,7 @@ fn a_request_is_not_answered_by_another_transaction_of_its_session() {
         let Some(Packet::Request(begins)) = s.said_to(link).pop() else {
             panic!("the leader is asked for a session");
         };
-        let commit = |s: &mut Scripted, zxid, xid, body| {
+        let commit = |s: &mut ScriptedServer, zxid, xid, body| {
             let mut txn = entry(zxid, body).txn;
             (txn.header.session, txn.header.xid) = (begins.session, Xid(xid));
             let txn = txn.encode();

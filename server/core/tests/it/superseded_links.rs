@@ -5,10 +5,10 @@ use zk_core::LinkId;
 use zk_wire::Zxid;
 use zk_wire::quorum::{LearnerInfo, Packet};
 
-use crate::asks::THREE;
-use crate::scripted::{Scripted, Setup, info, older, process, z};
+use crate::helpers::THREE;
+use crate::scripted::{ScriptedServer, Setup, info, older, process, z};
 
-fn leader_of(first: LearnerInfo) -> (Scripted, LinkId) {
+fn leader_of(first: LearnerInfo) -> (ScriptedServer, LinkId) {
     let mut s = Setup::new(3, THREE).start();
     let link = s.leads(&[first, info(2)])[0];
     (s, link)

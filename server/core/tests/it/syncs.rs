@@ -2,8 +2,8 @@
 
 use zk_wire::client::Request;
 
-use crate::asks::{create, exists, three};
 use crate::cluster::Cluster;
+use crate::helpers::{create, exists, three};
 
 pub(crate) fn sync() -> Request {
     let path = Some("/".to_owned());

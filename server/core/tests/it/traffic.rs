@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use zk_wire::client::{ReadOp, Request};
 
-use crate::asks::{THREE, create, exists};
 use crate::cluster::Cluster;
+use crate::helpers::{THREE, create, exists};
 
 /// What was said since this was asked last.
 fn said(c: &mut Cluster) -> Vec<String> {

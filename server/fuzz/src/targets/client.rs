@@ -5,8 +5,8 @@ use bytes::{Bytes, BytesMut};
 use zk_core::ClientFrame;
 use zk_wire::client::request::{NO_TTL, PersistentWatches, ReconfigRequest};
 use zk_wire::client::{
-    CarriedWatches, ConnectRequest, ConnectResponse, CreateOp, CreateRequest, MultiOp, OpCode,
-    ReadOp, ReplyHeader, Request, Response, WatcherEvent,
+    ConnectRequest, ConnectResponse, CreateOp, CreateRequest, MultiOp, OpCode, ReadOp, ReplyHeader,
+    Request, Response, SetWatchesRequest, WatcherEvent,
 };
 use zk_wire::data::Acl;
 use zk_wire::frame::take_frame;
@@ -93,13 +93,13 @@ pub(crate) fn requests() -> Vec<Request> {
         ttl_ms: 1000,
         ..create.clone()
     };
-    let carried = CarriedWatches {
+    let carried = SetWatchesRequest {
         data: vec![path()],
         persistent: Some(PersistentWatches {
             exact: vec![path()],
             recursive: vec!["/".to_owned()],
         }),
-        ..CarriedWatches::default()
+        ..SetWatchesRequest::default()
     };
     let quota = CreateRequest {
         path: "/zookeeper/quota/a/zookeeper_limits".to_owned(),

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_server::config::{Flags, Settings};
+use quorate_server::config::{JvmFlags, Settings};
 
 use super::{joined, pieces};
 use crate::Target;
@@ -27,7 +27,7 @@ fn zoo_cfg(data: &[u8]) {
         "{flags} -Djava.security.auth.login.config={}",
         at("jaas").display()
     );
-    let flags = Flags::collect(|name| (name == "SERVER_JVMFLAGS").then(|| flags.clone()));
+    let flags = JvmFlags::collect(|name| (name == "SERVER_JVMFLAGS").then(|| flags.clone()));
     if let Err(why) = Settings::load(Path::new(&at("zoo.cfg")), None, &flags) {
         assert!(!why.to_string().is_empty(), "a refusal says why");
     }

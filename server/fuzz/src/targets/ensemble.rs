@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use zk_wire::election::{InitialMessage, Notification};
 use zk_wire::membership::{Membership, ServerSpec};
-use zk_wire::quorum::{From, Packet};
+use zk_wire::quorum::{Packet, PacketSource};
 
 use super::FIELD_LEN_MAX;
 use crate::Target;
@@ -35,9 +35,9 @@ fn quorum(data: &[u8]) {
     };
     let side = || {
         if side % 2 == 0 {
-            From::Leader
+            PacketSource::Leader
         } else {
-            From::Learner
+            PacketSource::Learner
         }
     };
     let mut stream = BytesMut::from(data);

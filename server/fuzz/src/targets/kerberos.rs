@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use zk_kerberos::testing::MadeUp;
+use zk_kerberos::testing::KerberosFixture;
 use zk_kerberos::{
-    Accepted, Answer, BadKeytab, CONFOUNDER_LEN, Keytab, Question, Refused, Replays, Service,
-    accept, connect,
+    AcceptStep, Accepted, BadKeytab, CONFOUNDER_LEN, KerberosError, Keytab, ReplayCache, Service,
+    TicketRequest, accept, connect,
 };
 
 use super::{joined, pieces};
@@ -22,7 +22,7 @@ const PRINCIPALS_MAX: usize = 10;
 pub(crate) const KEYTAB: Target = Target {
     name: "keytab",
     run: keytab,
-    seeds: || vec![MadeUp::at(NOW).keytab],
+    seeds: || vec![KerberosFixture::at(NOW).keytab],
 };
 
 /// Fuzzes the acceptor with a client's tokens. The first token is tried both raw and as the plaintext authenticator of
@@ -46,24 +46,24 @@ fn keytab(data: &[u8]) {
     };
     for principal in keytab.principals().take(PRINCIPALS_MAX) {
         let found = keytab.check(principal);
-        let is_there = !matches!(found, Err(BadKeytab::NotThere { .. }));
+        let is_there = !matches!(found, Err(BadKeytab::PrincipalNotFound { .. }));
         assert!(is_there, "{principal} is in the file");
     }
 }
 
 /// Takes a first token, as the service that the ticket is for.
-fn begin(made_up: &MadeUp, token: &[u8]) -> Result<(Accepted, Vec<u8>), Refused> {
+fn begin(made_up: &KerberosFixture, token: &[u8]) -> Result<(Accepted, Vec<u8>), KerberosError> {
     let keytab = Keytab::read(&made_up.keytab).expect("a keytab of our own is read");
     let service = Service {
         principal: &made_up.service,
         keytab: &keytab,
-        replays: &Replays::default(),
+        replays: &ReplayCache::default(),
     };
     accept(token, service, NOW, [7; CONFOUNDER_LEN])
 }
 
 fn login(data: &[u8]) {
-    let made_up = MadeUp::at(NOW);
+    let made_up = KerberosFixture::at(NOW);
     let tokens = pieces(data);
     let Some((first, further)) = tokens.split_first() else {
         return;
@@ -74,7 +74,7 @@ fn login(data: &[u8]) {
         };
         assert!(!answer.is_empty(), "there is always something to say");
         for token in further {
-            if !matches!(login.step(token), Ok(Answer::Token(_))) {
+            if !matches!(login.step(token), Ok(AcceptStep::Token(_))) {
                 break;
             }
         }
@@ -82,7 +82,7 @@ fn login(data: &[u8]) {
 }
 
 fn login_seeds() -> Vec<Vec<u8>> {
-    let made_up = MadeUp::at(NOW);
+    let made_up = KerberosFixture::at(NOW);
     let authenticator = made_up.authenticator(NOW);
     let whole = made_up.first_token(&authenticator);
     let with_more = |first: Vec<u8>| joined(&[first.into(), Bytes::new(), whole.clone().into()]);
@@ -90,38 +90,38 @@ fn login_seeds() -> Vec<Vec<u8>> {
 }
 
 fn answers(data: &[u8]) {
-    let made_up = MadeUp::at(NOW);
+    let made_up = KerberosFixture::at(NOW);
     let answers = pieces(data);
     let Some((of_kdc, of_server)) = answers.split_first() else {
         return;
     };
-    if let Err(why) = asked(&made_up, |question| question.answered(of_kdc).map(drop)) {
+    if let Err(why) = asked(&made_up, |question| question.parse_reply(of_kdc).map(drop)) {
         assert!(!why.to_string().is_empty(), "a refusal says why");
     }
     let (mut login, _) = connect(&made_up.ticket, NOW, [2; CONFOUNDER_LEN], [9; 4]);
     for answer in of_server {
-        if login.answer(answer).is_err() {
+        if login.step(answer).is_err() {
             break;
         }
     }
 }
 
 /// Does something with a question to the KDC.
-fn asked<T>(made_up: &MadeUp, act: impl FnOnce(&Question) -> T) -> T {
+fn asked<T>(made_up: &KerberosFixture, act: impl FnOnce(&TicketRequest) -> T) -> T {
     let keytab = Keytab::read(&made_up.keytab).expect("a keytab of our own is read");
     let own = &made_up.service;
-    let question = Question::new(own, own, &keytab, NOW, [1; CONFOUNDER_LEN], [2; 4]);
+    let question = TicketRequest::new(own, own, &keytab, NOW, [1; CONFOUNDER_LEN], [2; 4]);
     act(&question.expect("the keytab has the key"))
 }
 
 fn answers_seeds() -> Vec<Vec<u8>> {
-    let made_up = MadeUp::at(NOW);
+    let made_up = KerberosFixture::at(NOW);
     let (mut login, token) = connect(&made_up.ticket, NOW, [2; CONFOUNDER_LEN], [9; 4]);
     let (mut accepted, proof) = begin(&made_up, &token).expect("a good ticket is taken");
     let mut answers = vec![asked(&made_up, |question| question.message.clone()), proof];
-    let next = answers.last().map(|proof| login.answer(proof));
+    let next = answers.last().map(|proof| login.step(proof));
     if let Some(Ok(next)) = next
-        && let Ok(Answer::Token(layers)) = accepted.step(&next)
+        && let Ok(AcceptStep::Token(layers)) = accepted.step(&next)
     {
         answers.push(layers);
     }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use zk_core::{
     AuthSettings, Bugs, ClientFrame, ConnId, Credentials, HistoryLimits, Input, Mono, NONCE_LEN,
-    NodeKinds, Now, Output, Outputs, Peer, PeerConfig, RecoveryBuilder, Secret, SessionKinds,
+    NodeSettings, Now, Output, Outputs, Peer, PeerConfig, RecoveryBuilder, Secret, SessionModes,
 };
 use zk_wire::client::ConnectRequest;
 use zk_wire::{Epoch, Sid, Xid};
@@ -23,12 +23,12 @@ pub(crate) const SERVER: Target = Target {
 
 const CONN: ConnId = ConnId(1);
 
-struct Alone {
+struct StandaloneServer {
     peer: Peer,
     now_ms: u64,
 }
 
-impl Alone {
+impl StandaloneServer {
     fn new() -> Self {
         let now = Now {
             mono: Mono::from_ms(0),
@@ -46,10 +46,10 @@ impl Alone {
         };
         let config = PeerConfig {
             auth,
-            kinds: NodeKinds {
+            node_settings: NodeSettings {
                 extended_types: true,
                 enforce_quota: true,
-                ..NodeKinds::default()
+                ..NodeSettings::default()
             },
             ..plain_config()
         };
@@ -106,7 +106,7 @@ impl Alone {
 }
 
 fn server(data: &[u8]) {
-    let mut alone = Alone::new();
+    let mut alone = StandaloneServer::new();
     let mut frames = pieces(data).into_iter();
     let Some(Ok(request)) = frames.next().map(ConnectRequest::decode) else {
         return;
@@ -153,8 +153,8 @@ fn plain_config() -> PeerConfig {
         history: HistoryLimits::default(),
         seed: 1,
         auth: AuthSettings::default(),
-        sessions: SessionKinds::default(),
-        kinds: NodeKinds::default(),
+        session_modes: SessionModes::default(),
+        node_settings: NodeSettings::default(),
         roll_over_at: zk_core::config::ROLL_OVER_AT,
         observer_masters: false,
         transfer: true,

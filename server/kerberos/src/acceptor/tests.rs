@@ -4,7 +4,7 @@
 use super::*;
 use crate::initiator::{authenticator, connect, request};
 use crate::kdc::Credential;
-use crate::testing::{Issued, issued, keytab, keytab_entry};
+use crate::testing::{TicketSpec, issue_ticket, keytab, keytab_entry};
 
 const NOW: Duration = Duration::from_secs(1_800_000_000);
 
@@ -16,7 +16,7 @@ fn name(text: &str) -> Principal {
 struct Server {
     principal: Principal,
     keytab: Keytab,
-    replays: Replays,
+    replays: ReplayCache,
 }
 
 impl Server {
@@ -27,11 +27,11 @@ impl Server {
         Self {
             keytab: Keytab::read(&keytab(&[entry])).unwrap(),
             principal,
-            replays: Replays::default(),
+            replays: ReplayCache::default(),
         }
     }
 
-    fn accept(&self, token: &[u8], now: Duration) -> Result<(Accepted, Vec<u8>), Refused> {
+    fn accept(&self, token: &[u8], now: Duration) -> Result<(Accepted, Vec<u8>), KerberosError> {
         let service = Service {
             principal: &self.principal,
             keytab: &self.keytab,
@@ -42,7 +42,7 @@ impl Server {
 }
 
 fn ticket(enctype: Enctype) -> Credential {
-    issued(&Issued::new(enctype, NOW))
+    issue_ticket(&TicketSpec::new(enctype, NOW))
 }
 
 #[test]
@@ -52,22 +52,25 @@ fn both_sides_prove_themselves() {
         let server = Server::new(enctype);
         let (mut client, token) = connect(&ticket(enctype), NOW, [2; 16], [9; 4]);
         let (mut accepted, proof) = server.accept(&token, NOW).unwrap();
-        assert!(!client.is_proven());
-        let answer = client.answer(&proof).unwrap();
-        assert!(client.is_proven() && answer.is_empty());
-        let Answer::Token(layers) = accepted.step(&answer).unwrap() else {
+        assert!(!client.is_acceptor_authenticated());
+        let answer = client.step(&proof).unwrap();
+        assert!(client.is_acceptor_authenticated() && answer.is_empty());
+        let AcceptStep::Token(layers) = accepted.step(&answer).unwrap() else {
             panic!("nothing was chosen yet");
         };
-        let chosen = client.answer(&layers).unwrap();
-        assert_eq!(accepted.step(&chosen), Ok(Answer::Proven(name("bob@R"))));
+        let chosen = client.step(&layers).unwrap();
+        assert_eq!(
+            accepted.step(&chosen),
+            Ok(AcceptStep::Authenticated(name("bob@R")))
+        );
     }
 }
 
 #[track_caller]
-fn refused(change: impl FnOnce(&mut Issued), now: Duration, part: &str) {
-    let mut wish = Issued::new(Enctype::Aes256Sha1, NOW);
+fn refused(change: impl FnOnce(&mut TicketSpec), now: Duration, part: &str) {
+    let mut wish = TicketSpec::new(Enctype::Aes256Sha1, NOW);
     change(&mut wish);
-    let (_, token) = connect(&issued(&wish), NOW, [2; 16], [9; 4]);
+    let (_, token) = connect(&issue_ticket(&wish), NOW, [2; 16], [9; 4]);
     let server = Server::new(Enctype::Aes256Sha1);
     let why = server.accept(&token, now).unwrap_err().to_string();
     assert!(why.contains(part), "{why}");
@@ -91,7 +94,7 @@ fn what_is_over_early_or_not_for_this_server_is_refused() {
         "no matching key of zookeeper/h@R",
     );
     refused(
-        |t| t.enctype_said = 23,
+        |t| t.claimed_enctype = 23,
         NOW,
         "encrypted with rc4-hmac, which is not supported",
     );
@@ -103,7 +106,7 @@ fn a_login_is_good_once() {
     let (_, token) = connect(&ticket(Enctype::Aes256Sha1), NOW, [2; 16], [9; 4]);
     server.accept(&token, NOW).unwrap();
     let again = server.accept(&token, NOW).unwrap_err();
-    assert_eq!(again, Refused::Replayed("bob@R".to_owned()));
+    assert_eq!(again, KerberosError::Replayed("bob@R".to_owned()));
 }
 
 #[test]
@@ -113,7 +116,7 @@ fn nobody_shows_a_ticket_under_another_name_or_realm() {
         let shown = authenticator(&name(liar), NOW, 1);
         let token = request(&ticket(Enctype::Aes256Sha1), &shown, [2; 16]);
         let why = server.accept(&token, NOW).unwrap_err();
-        assert_eq!(why, Refused::NotTheOwner, "{liar}");
+        assert_eq!(why, KerberosError::ClientMismatch, "{liar}");
     }
 }
 
@@ -138,8 +141,11 @@ fn damaged_tokens_prove_nothing() {
     for at in 0..proof.len() {
         let mut damaged = proof.clone();
         damaged[at] ^= 1;
-        let answer = client.answer(&damaged);
-        assert!(answer.is_err() || client.is_proven(), "{at}");
+        let answer = client.step(&damaged);
+        assert!(
+            answer.is_err() || client.is_acceptor_authenticated(),
+            "{at}"
+        );
     }
     assert!(
         accepted.step(&token).is_err(),

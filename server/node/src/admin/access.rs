@@ -15,36 +15,36 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use axum::http::{HeaderMap, StatusCode, header};
 use zk_wire::Id;
 
-use super::failure::Refusal;
+use super::failure::RequestRejection;
 use super::token;
 use crate::config::PageLogin;
 use crate::context::ServerContext;
 
 /// The condition under which a class of caller may use an admin route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum May {
+pub enum Grant {
     /// Allowed from any address.
     Always,
     /// Allowed only for local callers (trusted loopback or admin token).
-    Here,
+    LocalOnly,
     /// Allowed unless `quorate.page.login=required`.
-    Open,
+    IfLoginOptional,
     /// Allowed for local callers, and for remote callers unless `quorate.page.login=required`.
-    OpenOrHere,
+    IfLoginOptionalOrLocal,
     /// Always denied.
     Never,
 }
 
-impl May {
+impl Grant {
     /// Whether access is allowed for a local or remote caller under the given `quorate.page.login` setting.
     #[must_use]
-    pub fn holds(self, here: bool, login: PageLogin) -> bool {
+    pub fn allows(self, is_local: bool, login: PageLogin) -> bool {
         let open = login == PageLogin::Optional;
         match self {
             Self::Always => true,
-            Self::Here => here,
-            Self::Open => open,
-            Self::OpenOrHere => open || here,
+            Self::LocalOnly => is_local,
+            Self::IfLoginOptional => open,
+            Self::IfLoginOptionalOrLocal => open || is_local,
             Self::Never => false,
         }
     }
@@ -54,9 +54,9 @@ impl May {
     pub fn name(self) -> &'static str {
         match self {
             Self::Always => "yes",
-            Self::Here => "here",
-            Self::Open => "open",
-            Self::OpenOrHere => "open, here",
+            Self::LocalOnly => "here",
+            Self::IfLoginOptional => "open",
+            Self::IfLoginOptionalOrLocal => "open, here",
             Self::Never => "no",
         }
     }
@@ -64,58 +64,58 @@ impl May {
 
 /// The access policy of an admin route: one grant per class of caller. The superuser is always allowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Who {
+pub struct AccessPolicy {
     /// Grant for callers without a login.
-    pub nobody: May,
+    pub anonymous: Grant,
     /// Grant for callers with any digest login.
-    pub somebody: May,
+    pub authenticated: Grant,
     /// Grant for logins to which the ACL of `/` gives all permissions by name.
-    pub named: May,
+    pub root_admin: Grant,
 }
 
-impl Who {
+impl AccessPolicy {
     /// Policy for routes that reveal no more than the metrics do.
-    pub(super) const ANYONE: Self = Self::all(May::Always);
+    pub(super) const ANYONE: Self = Self::all(Grant::Always);
 
     /// Policy for routes that reveal clients, sessions, paths or settings. They are open, as in Apache ZooKeeper,
     /// unless `quorate.page.login=required`.
-    pub(super) const LOOKERS: Self = Self {
-        named: May::Always,
-        ..Self::all(May::Open)
+    pub(super) const INSPECT: Self = Self {
+        root_admin: Grant::Always,
+        ..Self::all(Grant::IfLoginOptional)
     };
 
     /// Policy for routes that reset statistics. Local scripts can still call them when a login is required.
-    pub(super) const COUNTERS: Self = Self {
-        named: May::Always,
-        ..Self::all(May::OpenOrHere)
+    pub(super) const RESET_STATS: Self = Self {
+        root_admin: Grant::Always,
+        ..Self::all(Grant::IfLoginOptionalOrLocal)
     };
 
     /// Policy for routes that show znodes. A login is required, and the znodes' ACLs decide what it can see.
-    pub(super) const READERS: Self = Self {
-        nobody: May::Never,
-        ..Self::LOOKERS
+    pub(super) const READ_ZNODES: Self = Self {
+        anonymous: Grant::Never,
+        ..Self::INSPECT
     };
 
     /// Policy for routes that export or replace the whole tree, bypassing znode ACLs.
-    pub(super) const NAMED: Self = Self {
-        named: May::Always,
-        ..Self::all(May::Never)
+    pub(super) const ROOT_ADMIN: Self = Self {
+        root_admin: Grant::Always,
+        ..Self::all(Grant::Never)
     };
 
     /// Policy for leadership transfer, which changes the leader but no data or configuration.
-    pub(super) const HERE_OR_NAMED: Self = Self {
-        named: May::Always,
-        ..Self::all(May::Here)
+    pub(super) const LOCAL_OR_ROOT_ADMIN: Self = Self {
+        root_admin: Grant::Always,
+        ..Self::all(Grant::LocalOnly)
     };
 
     /// Policy for routes that modify the server or the ensemble.
-    pub(super) const HERE_OR_SUPER: Self = Self::all(May::Here);
+    pub(super) const LOCAL_OR_SUPER: Self = Self::all(Grant::LocalOnly);
 
-    const fn all(may: May) -> Self {
+    const fn all(may: Grant) -> Self {
         Self {
-            nobody: may,
-            somebody: may,
-            named: may,
+            anonymous: may,
+            authenticated: may,
+            root_admin: may,
         }
     }
 }
@@ -126,62 +126,62 @@ pub(super) struct Identities(pub(super) Vec<Id>);
 
 /// Checks a request against an access policy. Rejects it with 401 if the login is missing or malformed, and with 403 if
 /// the login lacks the privilege.
-pub(super) async fn admit(
+pub(super) async fn authorize(
     context: &ServerContext,
-    who: Who,
+    policy: AccessPolicy,
     from: SocketAddr,
     headers: &HeaderMap,
-) -> Result<Identities, Refusal> {
+) -> Result<Identities, RequestRejection> {
     const SUPER: &str = "Not authorized: log in as the superuser";
     const NAMED: &str = "Not authorized: log in as the superuser, or as a user whom the ACL of / grants all \
                          permissions";
     let admin = context.settings.admin.as_ref();
     let trusts_loopback = admin.is_some_and(|admin| admin.trusts_loopback);
-    let here =
-        trusts_loopback && is_here(from, headers) || token::is_shown(headers, &context.admin_token);
+    let here = trusts_loopback && is_direct_loopback(from, headers)
+        || token::is_presented(headers, &context.admin_token);
     // If loopback is untrusted (the server expects proxies), even resetting statistics requires a credential.
-    let is_open = trusts_loopback || who != Who::COUNTERS;
+    let is_open = trusts_loopback || policy != AccessPolicy::RESET_STATS;
     let login = admin
         .filter(|_| is_open)
         .map_or(PageLogin::Required, |admin| admin.page_login);
-    if who.nobody.holds(here, login) {
+    if policy.anonymous.allows(here, login) {
         return Ok(Identities(Vec::new()));
     }
     let identities = identities(context, headers)?;
     let is_super = |id: &Id| id.scheme.as_deref() == Some("super");
-    if who.somebody.holds(here, login) || identities.iter().any(is_super) {
+    if policy.authenticated.allows(here, login) || identities.iter().any(is_super) {
         return Ok(Identities(identities));
     }
-    if !who.named.holds(here, login) {
-        return Err(Refusal::new(StatusCode::FORBIDDEN, SUPER));
+    if !policy.root_admin.allows(here, login) {
+        return Err(RequestRejection::new(StatusCode::FORBIDDEN, SUPER));
     }
     let asked = identities.clone();
-    let question = move |peer: &zk_core::Peer| peer.is_named_for_all_at_root(&asked);
-    match context.queries.ask(question).await {
+    let question = move |peer: &zk_core::Peer| peer.is_root_admin(&asked);
+    match context.queries.inspect(question).await {
         Some(true) => Ok(Identities(identities)),
-        Some(false) => Err(Refusal::new(StatusCode::FORBIDDEN, NAMED)),
+        Some(false) => Err(RequestRejection::new(StatusCode::FORBIDDEN, NAMED)),
         None => {
             let why = "the server is shutting down";
-            Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why))
+            Err(RequestRejection::new(StatusCode::SERVICE_UNAVAILABLE, why))
         }
     }
 }
 
 /// Whether a request comes from the loopback address and has no header that marks it as forwarded by a proxy.
-fn is_here(from: SocketAddr, headers: &HeaderMap) -> bool {
-    const OF_PROXIES: [&str; 4] = ["forwarded", "x-forwarded-for", "x-real-ip", "via"];
+fn is_direct_loopback(from: SocketAddr, headers: &HeaderMap) -> bool {
+    const PROXY_HEADERS: [&str; 4] = ["forwarded", "x-forwarded-for", "x-real-ip", "via"];
     // Not all of 127.0.0.0/8: Istio's sidecar forwards remote requests from 127.0.0.6, without a proxy header.
     const LOCAL: [IpAddr; 2] = [
         IpAddr::V4(Ipv4Addr::LOCALHOST),
         IpAddr::V6(Ipv6Addr::LOCALHOST),
     ];
     LOCAL.contains(&from.ip().to_canonical())
-        && !OF_PROXIES.iter().any(|name| headers.contains_key(*name))
+        && !PROXY_HEADERS.iter().any(|name| headers.contains_key(*name))
 }
 
 /// Parses the `Authorization` header into at least one identity, or rejects the request with 401.
-fn identities(context: &ServerContext, headers: &HeaderMap) -> Result<Vec<Id>, Refusal> {
-    let refused = |why| Refusal::new(StatusCode::UNAUTHORIZED, why);
+fn identities(context: &ServerContext, headers: &HeaderMap) -> Result<Vec<Id>, RequestRejection> {
+    let refused = |why| RequestRejection::new(StatusCode::UNAUTHORIZED, why);
     let Some(value) = headers.get(header::AUTHORIZATION) else {
         return Err(refused("Auth info is missing for the command"));
     };
@@ -195,7 +195,7 @@ fn identities(context: &ServerContext, headers: &HeaderMap) -> Result<Vec<Id>, R
     }
     let id = auth.digest_algorithm.identity(credential.trim().as_bytes());
     let mut out = Vec::new();
-    if context.in_force().settings.credentials.is_super(&id) {
+    if context.active_settings().settings.credentials.is_super(&id) {
         out.push(Id::new("super", ""));
     }
     out.push(Id::new("digest", &id));
@@ -216,9 +216,16 @@ mod tests {
             ("192.0.2.1:1", false),
             ("127.0.0.6:1", false),
         ] {
-            assert_eq!(is_here(from.parse().unwrap(), &headers), here, "{from}");
+            assert_eq!(
+                is_direct_loopback(from.parse().unwrap(), &headers),
+                here,
+                "{from}"
+            );
         }
         headers.insert("x-forwarded-for", header::HeaderValue::from_static("::1"));
-        assert!(!is_here("127.0.0.1:1".parse().unwrap(), &headers));
+        assert!(!is_direct_loopback(
+            "127.0.0.1:1".parse().unwrap(),
+            &headers
+        ));
     }
 }

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 
 use axum::http::{HeaderMap, StatusCode, header};
 
-use crate::observability::audit::{AUTHENTICATE, Asked, Audit, Outcome};
+use crate::observability::audit::{AUTHENTICATE, Audit, Outcome, SessionlessRequest};
 
 /// The scheme and user name from an `Authorization` header. Never holds the password.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub(super) struct Login {
 
 /// Writes an audit record for a completed request if its route is audited (`operation` is set) or its login was
 /// rejected.
-pub(super) fn tell(
+pub(super) fn record(
     audit: &Audit,
     from: SocketAddr,
     login: Option<Login>,
@@ -29,13 +29,13 @@ pub(super) fn tell(
     let operation = operation.or((login.is_some() && is_refused).then_some(AUTHENTICATE));
     if let Some(operation) = operation {
         let Login { scheme, user } = login.unwrap_or_default();
-        let asked = || Asked {
+        let asked = || SessionlessRequest {
             ip: from.ip().to_canonical(),
             user,
             operation,
             scheme,
         };
-        audit.asked(asked, outcome(status));
+        audit.record_sessionless(asked, outcome(status));
     }
 }
 

@@ -19,7 +19,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 
-use self::snapshot::{Limiter, Snapshots};
+use self::snapshot::{IntervalLimiter, SnapshotLimits};
 use super::json::Json;
 use super::routes;
 use crate::context::ServerContext;
@@ -27,7 +27,7 @@ use crate::net::client_port::NOT_SERVING;
 use crate::restore::Restorer;
 
 /// Commands that also work while the server is not serving clients.
-const ALWAYS: [&str; 6] = [
+const AVAILABLE_WHEN_NOT_SERVING: [&str; 6] = [
     "environment",
     "get_trace_mask",
     "monitor",
@@ -38,14 +38,14 @@ const ALWAYS: [&str; 6] = [
 
 /// State shared by the `/commands/*` handlers.
 #[derive(Debug, Clone)]
-pub(super) struct Shared {
+pub(super) struct CommandState {
     context: Arc<ServerContext>,
-    snapshots: Arc<Snapshots>,
+    snapshots: Arc<SnapshotLimits>,
     restorer: Restorer,
-    restores: Arc<Limiter>,
+    restores: Arc<IntervalLimiter>,
 }
 
-impl Shared {
+impl CommandState {
     pub(super) fn new(restorer: Restorer) -> Self {
         Self {
             context: restorer.port.context.clone(),
@@ -58,40 +58,49 @@ impl Shared {
 
 /// Returns the handler for the command `name` when it is called as `alias`. An empty `name` selects the index of all
 /// commands, and a path parameter in braces selects the handler for unknown commands.
-pub(super) fn answer_to(shared: &Shared, name: &'static str, asked: &'static str) -> MethodRouter {
+pub(super) fn handler(
+    shared: &CommandState,
+    name: &'static str,
+    alias: &'static str,
+) -> MethodRouter {
     let answer = match name {
         "" => get(index),
         "restore" => post(restore::post),
         name if name.starts_with('{') => get(unknown).post(unknown),
         name => get(
-            move |State(shared): State<Shared>,
+            move |State(shared): State<CommandState>,
                   Query(arguments): Query<HashMap<String, String>>| async move {
-                command(&shared, name, asked, &arguments).await
+                command(&shared, name, alias, &arguments).await
             },
         ),
     };
     answer.with_state(shared.clone())
 }
 
-async fn index(State(shared): State<Shared>) -> Html<String> {
+async fn index(State(shared): State<CommandState>) -> Html<String> {
     let admin = shared.context.settings.admin.as_ref();
-    Html(listed(admin.map_or("", |admin| &admin.command_url)))
+    Html(index_html(admin.map_or("", |admin| &admin.command_url)))
 }
 
-fn listed(url: &str) -> String {
+fn index_html(url: &str) -> String {
     let line = |name: &str| format!("<a href=\"{url}/{name}\">{name}</a>\n<br/>\n");
     routes::commands().map(line).collect()
 }
 
 async fn unknown(Path(asked): Path<String>) -> Response {
-    refused(StatusCode::OK, &asked, &format!("Unknown command: {asked}"))
+    error_response(StatusCode::OK, &asked, &format!("Unknown command: {asked}"))
 }
 
 /// The fields of a command's JSON response, in order. The envelope appends `command`, and then `error` unless the
 /// command has set that field itself.
-pub(super) type Members = Vec<(String, Json)>;
+pub(super) type ResponseFields = Vec<(String, Json)>;
 
-fn answer(status: StatusCode, mut members: Members, name: &str, error: Option<&str>) -> Response {
+fn json_response(
+    status: StatusCode,
+    mut members: ResponseFields,
+    name: &str,
+    error: Option<&str>,
+) -> Response {
     let is_set = members.iter().any(|(key, _)| key == "error");
     members.push(("command".into(), Json::text(name)));
     if !is_set {
@@ -102,43 +111,43 @@ fn answer(status: StatusCode, mut members: Members, name: &str, error: Option<&s
 }
 
 /// Builds the JSON response of a command that failed or was rejected.
-pub(super) fn refused(status: StatusCode, name: &str, error: &str) -> Response {
-    answer(status, Vec::new(), name, Some(error))
+pub(super) fn error_response(status: StatusCode, name: &str, error: &str) -> Response {
+    json_response(status, Vec::new(), name, Some(error))
 }
 
 async fn command(
-    shared: &Shared,
+    shared: &CommandState,
     name: &'static str,
-    asked: &str,
+    alias: &str,
     arguments: &HashMap<String, String>,
 ) -> Response {
     let context = &shared.context;
     context.refresh().await;
     let published = context.published();
     let serving = published.status.serving || published.status.read_only;
-    if !ALWAYS.contains(&name) && !serving {
-        return refused(StatusCode::OK, asked, NOT_SERVING);
+    if !AVAILABLE_WHEN_NOT_SERVING.contains(&name) && !serving {
+        return error_response(StatusCode::OK, alias, NOT_SERVING);
     }
     if name == "snapshot" {
         return snapshot::take(context, &shared.snapshots, arguments).await;
     }
-    match members(context, name, arguments).await {
-        Some(members) => answer(StatusCode::OK, members, name, None),
-        None => refused(StatusCode::OK, name, NOT_SERVING),
+    match execute(context, name, arguments).await {
+        Some(members) => json_response(StatusCode::OK, members, name, None),
+        None => error_response(StatusCode::OK, name, NOT_SERVING),
     }
 }
 
 /// Runs a command and returns the fields of its response, or `None` if the core has stopped.
-async fn members(
+async fn execute(
     context: &ServerContext,
     name: &str,
     arguments: &HashMap<String, String>,
-) -> Option<Members> {
+) -> Option<ResponseFields> {
     Some(match name {
         "configuration" => server::configuration(context),
         "connection_stat_reset" => {
             context.reset_connections();
-            Members::new()
+            ResponseFields::new()
         }
         "connections" => connections::all(context),
         "dirs" => server::dirs(context).await,
@@ -159,7 +168,7 @@ async fn members(
         "set_trace_mask" => server::set_trace_mask(context, arguments),
         "stat_reset" => {
             context.reset_server();
-            Members::new()
+            ResponseFields::new()
         }
         "stats" => {
             let mut members = server::stats(context).await;
@@ -173,7 +182,7 @@ async fn members(
         "watches_by_path" => lists::watches_by_path(context).await?,
         "zabstate" => members::zab_state(context),
         // `ruok` and `observer_connection_stat_reset` return no fields of their own.
-        _ => Members::new(),
+        _ => ResponseFields::new(),
     })
 }
 
@@ -183,7 +192,7 @@ mod tests {
 
     #[test]
     fn commands_are_listed_below_their_path() {
-        let text = listed("/commands");
+        let text = index_html("/commands");
         let first = "<a href=\"/commands/configuration\">configuration</a>\n<br/>\n";
         assert!(text.starts_with(first), "{text}");
         assert_eq!(text.matches("<br/>").count(), 28);

@@ -35,7 +35,7 @@ fn voter_page(voter: &VoterStatus, at: Mono) -> VoterPage {
 
 pub(super) fn synchronization_page(sync: Synchronization) -> SynchronizationPage {
     SynchronizationPage {
-        how: sync.how.to_owned(),
+        how: sync.method.to_owned(),
         txns: sync.txns,
         bytes: sync.bytes,
     }

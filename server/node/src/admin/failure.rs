@@ -11,19 +11,22 @@ use crate::context::ServerContext;
 
 /// The JSON body of an error response.
 #[derive(Debug, Serialize)]
-struct Failure {
+struct ErrorBody {
     error: String,
 }
 
 /// Builds an error response with the body `{"error": "..."}`.
 pub(super) fn failure(status: StatusCode, error: impl Into<String>) -> Response {
     let error = error.into();
-    (status, Json(Failure { error })).into_response()
+    (status, Json(ErrorBody { error })).into_response()
 }
 
 /// Returns a 409 response if the request names an instance id other than this process's, which means that the server
 /// has restarted since the caller read its status.
-pub(super) fn restarted(context: &ServerContext, instance_id: Option<&str>) -> Option<Response> {
+pub(super) fn reject_stale_instance(
+    context: &ServerContext,
+    instance_id: Option<&str>,
+) -> Option<Response> {
     let why = "this server has restarted since its status was read; read the status again";
     let is_other = instance_id.is_some_and(|instance_id| instance_id != context.instance_id);
     is_other.then(|| failure(StatusCode::CONFLICT, why))
@@ -31,14 +34,17 @@ pub(super) fn restarted(context: &ServerContext, instance_id: Option<&str>) -> O
 
 /// The HTTP status and message with which the admin port rejects a request before its handler runs.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Refusal {
+pub(super) struct RequestRejection {
     pub(super) status: StatusCode,
-    pub(super) why: Cow<'static, str>,
+    pub(super) reason: Cow<'static, str>,
 }
 
-impl Refusal {
-    pub(super) fn new(status: StatusCode, why: impl Into<Cow<'static, str>>) -> Self {
-        let why = why.into();
-        Self { status, why }
+impl RequestRejection {
+    pub(super) fn new(status: StatusCode, reason: impl Into<Cow<'static, str>>) -> Self {
+        let why = reason.into();
+        Self {
+            status,
+            reason: why,
+        }
     }
 }

@@ -11,9 +11,9 @@ use axum::response::Response;
 
 use super::access::{self, Identities};
 use super::audit;
-use super::failure::Refusal;
-use super::sites::{self, Names};
-use super::way::Way;
+use super::cross_site::{self, KnownHosts};
+use super::failure::RequestRejection;
+use super::router::AdminRoute;
 use crate::context::ServerContext;
 
 /// The `Content-Security-Policy` header. It allows only the same-origin resources that the web UI needs.
@@ -24,36 +24,48 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 #[derive(Debug, Clone)]
 pub(super) struct Guard {
     context: Arc<ServerContext>,
-    names: Arc<Names>,
-    way: Way,
+    names: Arc<KnownHosts>,
+    route: AdminRoute,
 }
 
 impl Guard {
-    pub(super) fn new(context: Arc<ServerContext>, names: Arc<Names>, way: Way) -> Self {
+    pub(super) fn new(
+        context: Arc<ServerContext>,
+        names: Arc<KnownHosts>,
+        route: AdminRoute,
+    ) -> Self {
         Self {
             context,
             names,
-            way,
+            route,
         }
     }
 
-    async fn admit(&self, from: SocketAddr, request: &Parts) -> Result<Identities, Refusal> {
+    async fn admit(
+        &self,
+        from: SocketAddr,
+        request: &Parts,
+    ) -> Result<Identities, RequestRejection> {
         let Self {
             context,
             names,
-            way,
+            route: way,
         } = self;
-        sites::check(context, names, way.called, request)?;
-        if let Some(why) = context.reading.why_not().filter(|_| !way.early) {
-            return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why));
+        cross_site::check(context, names, way.host_policy, request)?;
+        if let Some(why) = context
+            .load_progress
+            .unavailable_reason()
+            .filter(|_| !way.available_while_loading)
+        {
+            return Err(RequestRejection::new(StatusCode::SERVICE_UNAVAILABLE, why));
         }
-        access::admit(context, way.who, from, &request.headers).await
+        access::authorize(context, way.access, from, &request.headers).await
     }
 }
 
 /// Middleware that runs the handler only if the request passes the access checks, and then writes the audit record if
 /// one is due.
-pub(super) async fn pass(
+pub(super) async fn enforce(
     State(guard): State<Guard>,
     ConnectInfo(from): ConnectInfo<SocketAddr>,
     request: Request,
@@ -66,15 +78,21 @@ pub(super) async fn pass(
             parts.extensions.insert(identities);
             next.run(Request::from_parts(parts, body)).await
         }
-        Err(refusal) => guard.way.refused(refusal),
+        Err(refusal) => guard.route.rejection_response(refusal),
     };
     let audit = &guard.context.telemetry.audit;
-    audit::tell(audit, from, login, guard.way.reported, response.status());
+    audit::record(
+        audit,
+        from,
+        login,
+        guard.route.audit_operation,
+        response.status(),
+    );
     response
 }
 
 /// Adds the browser security headers: content security policy, and no framing, sniffing, referrer or caching.
-pub(super) async fn protected(mut response: Response) -> Response {
+pub(super) async fn add_security_headers(mut response: Response) -> Response {
     let fixed = [
         (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),

@@ -5,8 +5,8 @@
 //! source addresses, and timeouts apply to reading a request and to stalled writes. The handlers themselves limit how
 //! long they run and how long a stream lasts.
 
-mod timely;
-mod watched;
+mod body_deadline;
+mod write_timeout;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -26,14 +26,14 @@ use tower::Service;
 use tracing::debug;
 
 use crate::context::ServerContext;
-use crate::net::door::{Door, Place};
-use crate::net::tls::{Contexts, TlsAcceptor};
+use crate::net::connection_limiter::{ConnectionLimiter, ConnectionSlot};
+use crate::net::tls::{ReloadableTls, TlsAcceptor};
 use crate::observability::metrics::{Counter, Limit};
-use timely::Timely;
-use watched::Watched;
+use body_deadline::DeadlineBody;
+use write_timeout::WriteTimeoutStream;
 
 /// Idle timeout of the metrics port if the admin port is disabled and `admin.idleTimeout` does not apply.
-const PATIENCE: Duration = Duration::from_secs(30);
+const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum size of the request line and headers, in bytes.
 const HEAD_LEN_MAX: usize = 64 * 1024;
@@ -42,12 +42,12 @@ const HEAD_LEN_MAX: usize = 64 * 1024;
 const HTTPS_ONLY: &str = "this port speaks HTTPS only (admin.forceHttps)\n";
 
 /// State shared by all connections of one HTTP port.
-struct Port {
-    door: Arc<Door>,
+struct HttpPort {
+    limiter: Arc<ConnectionLimiter>,
     /// Timeout for reading a request and for stalled writes (`admin.idleTimeout`).
-    patience: Duration,
+    idle_timeout: Duration,
     /// The TLS configuration, or `None` if the port speaks only plain HTTP.
-    https: Option<Arc<Contexts>>,
+    https: Option<Arc<ReloadableTls>>,
     /// The router for HTTPS connections.
     app: Router,
     /// The router for plain HTTP connections. With `admin.forceHttps` it rejects every request.
@@ -66,7 +66,7 @@ pub(super) async fn serve(
     app: Router,
 ) -> std::io::Result<()> {
     let admin = context.settings.admin.as_ref();
-    let mut port = Port::new("admin port", context, app);
+    let mut port = HttpPort::new("admin port", context, app);
     port.https = context.admin_tls.get().cloned();
     if admin.is_some_and(|admin| admin.https.forced) {
         port.plain = Router::new().fallback(async || (StatusCode::BAD_REQUEST, HTTPS_ONLY));
@@ -83,41 +83,41 @@ pub(super) async fn serve_metrics(
     listener: TcpListener,
     app: Router,
 ) -> std::io::Result<()> {
-    accept_all(Port::new("metrics port", context, app), listener).await
+    accept_all(HttpPort::new("metrics port", context, app), listener).await
 }
 
-async fn accept_all(port: Port, listener: TcpListener) -> std::io::Result<()> {
+async fn accept_all(port: HttpPort, listener: TcpListener) -> std::io::Result<()> {
     let port = Arc::new(port);
     loop {
-        let (stream, address, place) = port.door.next(&listener).await;
+        let (stream, address, place) = port.limiter.accept_with_slot(&listener).await;
         let (port, place) = (port.clone(), Arc::new(place));
         tokio::spawn(async move {
-            let served = port.greet(stream, address, &place);
-            match place.while_kept(served).await {
+            let served = port.serve_connection(stream, address, &place);
+            match place.until_evicted(served).await {
                 Some(Ok(())) => {}
-                Some(Err(why)) => debug!("{}: {address}: {why}", port.door.name),
+                Some(Err(why)) => debug!("{}: {address}: {why}", port.limiter.name),
                 None => debug!(
                     "{}: {address}: closed to make room for another connection",
-                    port.door.name
+                    port.limiter.name
                 ),
             }
         });
     }
 }
 
-impl Port {
+impl HttpPort {
     /// Creates a port that speaks only plain HTTP.
     fn new(name: &'static str, context: &ServerContext, app: Router) -> Self {
         let admin = context.settings.admin.as_ref();
         // Finalize the router once here, so that axum does not repeat that work for each request.
         let app: Router = app.with_state(());
         Self {
-            door: Door::new(
+            limiter: ConnectionLimiter::new(
                 name,
                 Limit::AdminConnections,
                 context.metrics.limits.clone(),
             ),
-            patience: admin.map_or(PATIENCE, |admin| admin.idle_timeout),
+            idle_timeout: admin.map_or(DEFAULT_IDLE_TIMEOUT, |admin| admin.idle_timeout),
             https: None,
             plain: app.clone(),
             app,
@@ -127,18 +127,18 @@ impl Port {
 
     /// Detects from the first byte whether the client speaks TLS, and serves the connection. An error is the reason why
     /// the connection ended early.
-    async fn greet(
+    async fn serve_connection(
         &self,
         stream: TcpStream,
         address: SocketAddr,
-        place: &Arc<Place>,
+        permit: &Arc<ConnectionSlot>,
     ) -> Result<(), String> {
         stream.set_nodelay(true).map_err(|e| e.to_string())?;
         let Some(contexts) = &self.https else {
-            return self.converse(&self.plain, stream, address, place).await;
+            return self.serve_http(&self.plain, stream, address, permit).await;
         };
         let mut first = [0];
-        let peeked = timeout(self.patience, stream.peek(&mut first)).await;
+        let peeked = timeout(self.idle_timeout, stream.peek(&mut first)).await;
         let len = peeked.map_err(|_| "the client sent nothing in time")?;
         if len.map_err(|e| e.to_string())? == 0 {
             return Ok(());
@@ -146,44 +146,44 @@ impl Port {
         let [first] = first;
         if !TlsAcceptor::is_tls(first) {
             self.insecure.inc();
-            return self.converse(&self.plain, stream, address, place).await;
+            return self.serve_http(&self.plain, stream, address, permit).await;
         }
         match contexts.accept(stream).await {
             Ok(accepted) => {
                 let stream = accepted.stream;
-                self.converse(&self.app, stream, address, place).await
+                self.serve_http(&self.app, stream, address, permit).await
             }
             Err(refusal) => {
                 let line = format_args!(
                     "{}: connection from {address} refused: {refusal}",
-                    self.door.name
+                    self.limiter.name
                 );
                 let ip = address.ip().to_canonical();
-                self.door.refused.warn(Some(ip), line);
+                self.limiter.refused.warn(Some(ip), line);
                 Err("the TLS handshake failed".into())
             }
         }
     }
 
     /// Serves HTTP/1.1 requests on the stream until the connection closes.
-    async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
+    async fn serve_http<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         app: &Router,
         stream: S,
         address: SocketAddr,
-        place: &Arc<Place>,
+        permit: &Arc<ConnectionSlot>,
     ) -> Result<(), String> {
         let service = service_fn(|request: Request<Incoming>| {
-            let mut request = request.map(|body| Timely::new(body, self.patience));
+            let mut request = request.map(|body| DeadlineBody::new(body, self.idle_timeout));
             request.extensions_mut().insert(ConnectInfo(address));
             // An axum router is always ready, so `poll_ready` can be skipped.
             app.clone().call(request)
         });
-        let stream = Watched::new(stream, place.clone(), self.patience);
+        let stream = WriteTimeoutStream::new(stream, permit.clone(), self.idle_timeout);
         http1::Builder::new()
             .timer(TokioTimer::new())
             // This timeout also runs between requests, so it closes idle keep-alive connections.
-            .header_read_timeout(self.patience)
+            .header_read_timeout(self.idle_timeout)
             .max_buf_size(HEAD_LEN_MAX)
             .serve_connection(TokioIo::new(stream), service)
             .await

@@ -8,21 +8,21 @@ use std::time::Duration;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
-use quorate_telemetry::{BadLevels, Levels};
+use quorate_telemetry::{Levels, ParseLevelsError};
 use serde::{Deserialize, Serialize};
 
 use super::failure::failure;
 use crate::context::ServerContext;
 
 /// Default duration of a log level override, in seconds.
-const SECONDS: u64 = 600;
+const DEFAULT_SECONDS: u64 = 600;
 
 /// Maximum duration of a log level override, in seconds.
 const SECONDS_MAX: u64 = 86_400;
 
 /// Query parameters of `POST /v1/log/level`.
 #[derive(Debug, Deserialize)]
-pub(super) struct Asked {
+pub(super) struct LogLevelParams {
     level: Option<String>,
     seconds: Option<u64>,
 }
@@ -30,7 +30,7 @@ pub(super) struct Asked {
 /// The response of `/v1/log/level`: the log levels currently in effect.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Page {
+struct LogLevelResponse {
     level: String,
     /// Origin of the current log levels: `start`, `settings` or `request`.
     source: &'static str,
@@ -44,11 +44,11 @@ pub(super) async fn get(State(context): State<Arc<ServerContext>>) -> Response {
 }
 
 fn page(context: &ServerContext) -> Response {
-    let in_force = context.telemetry.log.in_force();
-    let page = Page {
+    let in_force = context.telemetry.log.active_levels();
+    let page = LogLevelResponse {
         level: in_force.levels,
         source: in_force.source.name(),
-        seconds_left: in_force.left.map(|left| left.as_secs()),
+        seconds_left: in_force.remaining.map(|left| left.as_secs()),
     };
     (StatusCode::OK, Json(page)).into_response()
 }
@@ -56,30 +56,30 @@ fn page(context: &ServerContext) -> Response {
 /// Overrides the log levels for a limited time. A request without `level` cancels all overrides.
 pub(super) async fn post(
     State(context): State<Arc<ServerContext>>,
-    Query(asked): Query<Asked>,
+    Query(asked): Query<LogLevelParams>,
 ) -> Response {
-    let seconds = asked.seconds.unwrap_or(SECONDS);
+    let seconds = asked.seconds.unwrap_or(DEFAULT_SECONDS);
     if !(1..=SECONDS_MAX).contains(&seconds) {
         let why = format!("seconds: {seconds} is out of range; write 1 to {SECONDS_MAX}");
         return failure(StatusCode::BAD_REQUEST, why);
     }
     let Some(text) = asked.level else {
-        context.telemetry.log.end_all();
+        context.telemetry.log.clear_override();
         return page(&context);
     };
     let levels: Levels = match text.parse() {
         Ok(levels) => levels,
         Err(e) => {
-            let e: BadLevels = e;
+            let e: ParseLevelsError = e;
             return failure(StatusCode::BAD_REQUEST, format!("level: {e}"));
         }
     };
     let time = Duration::from_secs(seconds);
-    let number = context.telemetry.log.ask(levels, time);
+    let number = context.telemetry.log.start_override(levels, time);
     let log = context.telemetry.log.clone();
     tokio::spawn(async move {
         tokio::time::sleep(time).await;
-        log.end(number);
+        log.end_override(number);
     });
     page(&context)
 }

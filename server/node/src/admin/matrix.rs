@@ -19,30 +19,30 @@ use zk_core::{DigestAlgorithm, Peer};
 use zk_wire::data::perms;
 use zk_wire::{Acl, Id};
 
-use super::routes::WAYS;
-use super::sites::Called;
-use super::way::{self, Way};
+use super::cross_site::HostPolicy;
+use super::router::{self, AdminRoute};
+use super::routes::ROUTES;
 use crate::clock::Clock;
-use crate::config::{Flags, PageLogin, Settings};
+use crate::config::{JvmFlags, PageLogin, Settings};
 use crate::context::ServerContext;
 use crate::disk::{self, DiskQueue};
-use crate::driver::query::Queries;
+use crate::driver::query::QuerySender;
 use crate::driver::{self, Driver, QUEUE_LEN};
 use crate::lifecycle::peer_config::peer_config;
-use crate::net::client_port::{self, ClientPort, Speaks};
+use crate::net::client_port::{self, ClientPort, ListenerMode};
 use crate::net::messages::PeerMessage;
 use crate::observability::telemetry::Telemetry;
-use zk_client::{Client, Connect, CreateMode, Options};
+use zk_client::{Client, ConnectString, CreateMode, Options};
 
 /// Timeout of every wait in these tests. Only a failing test reaches it.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-const HERE: &str = "127.0.0.1:1";
-const ELSEWHERE: &str = "192.0.2.7:1";
+const LOCAL: &str = "127.0.0.1:1";
+const REMOTE: &str = "192.0.2.7:1";
 
 const SUPER: &str = "super:pw";
-const NAMED: &str = "boss:pw";
-const KNOWN: &str = "alice:pw";
+const ROOT_ADMIN: &str = "boss:pw";
+const ORDINARY_USER: &str = "alice:pw";
 
 /// An in-process standalone server. Tests call its admin router directly, without a socket, so they can choose the
 /// source address of each request.
@@ -72,17 +72,18 @@ impl Server {
             id(SUPER).id.unwrap(),
         );
         std::fs::write(&file, text).unwrap();
-        let settings = Settings::load(&file, None, &Flags::default()).unwrap();
+        let settings = Settings::load(&file, None, &JvmFlags::default()).unwrap();
         let clock = Clock::start();
         let storage = disk::lock(&settings).unwrap();
         let runtime = Handle::current();
-        let telemetry = Telemetry::start(&settings, None, Log::unread(), clock, &runtime).unwrap();
-        let (queries, asked) = Queries::channel();
+        let telemetry =
+            Telemetry::start(&settings, None, Log::detached(), clock, &runtime).unwrap();
+        let (queries, asked) = QuerySender::channel();
         let context = Arc::new(ServerContext::new(clock, settings, queries, telemetry));
         let settings = &context.settings;
-        let opened = disk::read(storage, settings, clock, &context.reading).unwrap();
+        let opened = disk::read(storage, settings, clock, &context.load_progress).unwrap();
         let peer = Peer::new(peer_config(clock, settings), opened.recovery, clock.now());
-        context.begin(peer.status());
+        context.finish_loading(peer.status());
         let (to_core, clients) = mpsc::channel(QUEUE_LEN);
         let (peers_to_core, peers) = mpsc::channel(QUEUE_LEN);
         let (stop, stopped) = watch::channel(false);
@@ -101,9 +102,13 @@ impl Server {
             queries: asked,
             stop: stopped,
         };
-        tokio::spawn(client_port::run(port.clone(), listener, Speaks::Plain));
+        tokio::spawn(client_port::run(
+            port.clone(),
+            listener,
+            ListenerMode::Plain,
+        ));
         let server = Self {
-            app: way::router(port),
+            app: router::admin_router(port),
             client,
             stop,
             queue,
@@ -120,36 +125,40 @@ impl Server {
     /// core.
     async fn wait_serving(&self) {
         let serves = async {
-            while !self.ask(HERE, "GET", "/readyz", &[]).await.is_success() {
+            while !self
+                .request(LOCAL, "GET", "/readyz", &[])
+                .await
+                .is_success()
+            {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, serves).await.unwrap();
+        tokio::time::timeout(TIMEOUT, serves).await.unwrap();
     }
 
     /// Grants `boss` all permissions on `/`, and creates the node `/own`, which only `alice` can access.
-    async fn fill(&self) {
+    async fn set_up_acls(&self) {
         let (client, _notices) = Client::start(Options {
-            connect: Connect::parse(&self.client.to_string()).unwrap(),
-            timeout: PATIENCE,
+            connect: ConnectString::parse(&self.client.to_string()).unwrap(),
+            timeout: TIMEOUT,
             read_only: false,
             tls: None,
         });
-        assert!(client.connected(PATIENCE).await);
+        assert!(client.wait_connected(TIMEOUT).await);
         let all = |id: Id| Acl {
             perms: perms::ALL,
             id,
         };
-        let root = vec![all(id(NAMED)), Acl::world(perms::ALL)];
+        let root = vec![all(id(ROOT_ADMIN)), Acl::world(perms::ALL)];
         client.set_acl("/", root, -1).await.unwrap();
-        let own = vec![all(id(KNOWN))];
+        let own = vec![all(id(ORDINARY_USER))];
         let mode = CreateMode::Persistent;
         client.create("/own", None, own, mode).await.unwrap();
         client.close().await.unwrap();
     }
 
     /// Sends a request from the source address `from` with the given headers, and returns the response status.
-    async fn ask(
+    async fn request(
         &self,
         from: &str,
         method: &str,
@@ -180,36 +189,36 @@ fn id(login: &str) -> Id {
 }
 
 /// Returns a concrete request path for a route, with its path parameters filled in.
-fn path(way: &Way) -> String {
+fn path(way: &AdminRoute) -> String {
     let path = way.path().replace("{file}", "page.css");
     path.replace("{command}", "nosuch")
 }
 
 /// Whether the response status shows that the request passed the access checks.
-fn is_in(status: StatusCode) -> bool {
+fn was_admitted(status: StatusCode) -> bool {
     ![401, 403, 415, 421].contains(&status.as_u16())
 }
 
-async fn everybody_tries(login: PageLogin, lines: &str) {
+async fn check_access_matrix(login: PageLogin, lines: &str) {
     let server = Server::start(lines).await;
-    server.fill().await;
-    for way in WAYS {
-        for (from, here) in [(HERE, true), (ELSEWHERE, false)] {
-            let (path, who) = (path(way), way.who);
-            let holds = |may: super::May| may.holds(here, login);
+    server.set_up_acls().await;
+    for way in ROUTES {
+        for (from, here) in [(LOCAL, true), (REMOTE, false)] {
+            let (path, who) = (path(way), way.access);
+            let holds = |may: super::Grant| may.allows(here, login);
             for (header, expected, refusal) in [
-                (None, holds(who.nobody), 401),
-                (Some("ip"), holds(who.nobody), 401),
-                (Some("nosuch super:pw"), holds(who.nobody), 401),
-                (Some("digest made:up"), holds(who.somebody), 403),
-                (Some("digest super:wrong"), holds(who.somebody), 403),
-                (Some("digest alice:pw"), holds(who.somebody), 403),
-                (Some("digest boss:pw"), holds(who.named), 403),
+                (None, holds(who.anonymous), 401),
+                (Some("ip"), holds(who.anonymous), 401),
+                (Some("nosuch super:pw"), holds(who.anonymous), 401),
+                (Some("digest made:up"), holds(who.authenticated), 403),
+                (Some("digest super:wrong"), holds(who.authenticated), 403),
+                (Some("digest alice:pw"), holds(who.authenticated), 403),
+                (Some("digest boss:pw"), holds(who.root_admin), 403),
                 (Some("digest super:pw"), true, 0),
             ] {
                 let headers: Vec<_> = header.map(|h| ("authorization", h)).into_iter().collect();
-                let status = server.ask(from, way.method, &path, &headers).await;
-                let as_listed = is_in(status) == expected && (expected || status == refusal);
+                let status = server.request(from, way.method, &path, &headers).await;
+                let as_listed = was_admitted(status) == expected && (expected || status == refusal);
                 assert!(as_listed, "{way:?} {login:?} {from} {header:?}: {status}");
             }
         }
@@ -219,18 +228,18 @@ async fn everybody_tries(login: PageLogin, lines: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_is_let_in_is_in_the_list() {
-    everybody_tries(PageLogin::Optional, "").await;
+    check_access_matrix(PageLogin::Optional, "").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_is_let_in_is_in_the_list_where_a_login_is_required() {
-    everybody_tries(PageLogin::Required, "quorate.page.login=required\n").await;
+    check_access_matrix(PageLogin::Required, "quorate.page.login=required\n").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_are_shown_as_their_acls_say() {
     let server = Server::start("").await;
-    server.fill().await;
+    server.set_up_acls().await;
     for (login, status) in [
         ("digest made:up", 403),
         ("digest boss:pw", 403),
@@ -238,7 +247,7 @@ async fn nodes_are_shown_as_their_acls_say() {
         ("digest super:pw", 200),
     ] {
         let login = [("authorization", login)];
-        let answer = server.ask(ELSEWHERE, "GET", "/v1/znodes?path=/own", &login);
+        let answer = server.request(REMOTE, "GET", "/v1/znodes?path=/own", &login);
         assert_eq!(answer.await, status, "{login:?}");
     }
     server.stop().await;
@@ -248,11 +257,14 @@ async fn nodes_are_shown_as_their_acls_say() {
 async fn pages_of_other_sites_get_nothing_and_do_nothing() {
     let server = Server::start("quorate.admin.hosts=zk.example.com\n").await;
     let login = (header::AUTHORIZATION.as_str(), "digest super:pw");
-    for way in WAYS {
+    for way in ROUTES {
         let path = path(way);
         let ask = async |lines: &[(&str, &str)]| {
             let lines: Vec<_> = lines.iter().copied().chain([login]).collect();
-            server.ask(HERE, way.method, &path, &lines).await.as_u16()
+            server
+                .request(LOCAL, way.method, &path, &lines)
+                .await
+                .as_u16()
         };
         for foreign in [
             ("origin", "http://evil.example"),
@@ -270,13 +282,13 @@ async fn pages_of_other_sites_get_nothing_and_do_nothing() {
         let status = ask(&link).await;
         assert_eq!(
             status != 403,
-            way.called == Called::Linked,
+            way.host_policy == HostPolicy::Linkable,
             "{way:?}: {status}"
         );
         let status = ask(&[("host", "evil.example:8080")]).await;
         assert_eq!(
             status != 421,
-            way.called == Called::AnyName,
+            way.host_policy == HostPolicy::AnyHost,
             "{way:?}: {status}"
         );
         assert_ne!(ask(&[("host", "zk.example.com")]).await, 421, "{way:?}");

@@ -8,13 +8,13 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
 
-use super::failure::{failure, restarted};
-use crate::migration::{self, Action, Refused};
+use super::failure::{failure, reject_stale_instance};
+use crate::migration::{self, Action, MigrationActionError};
 use crate::net::client_port::ClientPort;
 
 /// Query parameters of `POST /v1/migration`.
 #[derive(Debug, Deserialize)]
-pub(super) struct Asked {
+pub(super) struct MigrationParams {
     action: Action,
     #[serde(rename = "life")]
     instance_id: Option<String>,
@@ -24,31 +24,35 @@ pub(super) struct Asked {
 
 /// The success response of `POST /v1/migration`, which reports whether the server is about to restart.
 #[derive(Debug, Serialize)]
-struct Done {
+struct MigrationResponse {
     restarts: bool,
 }
 
 /// Handles `POST /v1/migration`, and schedules a restart if the action changed this server's vote.
 pub(super) async fn post(
     State(port): State<Arc<ClientPort>>,
-    Query(asked): Query<Asked>,
+    Query(asked): Query<MigrationParams>,
 ) -> Response {
-    if let Some(refusal) = restarted(&port.context, asked.instance_id.as_deref()) {
+    if let Some(refusal) = reject_stale_instance(&port.context, asked.instance_id.as_deref()) {
         return refusal;
     }
     // Spawn a task, so that a client disconnect cannot cancel the action between the disk write and the restart.
     let done = tokio::spawn(async move {
         let generation = i64::from(asked.generation);
-        let restarts = migration::carry_out(&port, asked.action, generation).await?;
+        let restarts = migration::execute_action(&port, asked.action, generation).await?;
         if restarts {
             port.context.restart_soon();
         }
-        Ok(Done { restarts })
+        Ok(MigrationResponse { restarts })
     });
     match done.await {
         Ok(Ok(done)) => Json(done).into_response(),
-        Ok(Err(e @ Refused::Barrier(_))) => failure(StatusCode::SERVICE_UNAVAILABLE, e.to_string()),
-        Ok(Err(e @ Refused::Disk(_))) => failure(StatusCode::INTERNAL_SERVER_ERROR, e.to_string()),
+        Ok(Err(e @ MigrationActionError::Barrier(_))) => {
+            failure(StatusCode::SERVICE_UNAVAILABLE, e.to_string())
+        }
+        Ok(Err(e @ MigrationActionError::Disk(_))) => {
+            failure(StatusCode::INTERNAL_SERVER_ERROR, e.to_string())
+        }
         Ok(Err(e)) => failure(StatusCode::CONFLICT, e.to_string()),
         Err(_) => failure(
             StatusCode::SERVICE_UNAVAILABLE,

@@ -17,7 +17,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 
-use self::overview::Overviews;
+use self::overview::OverviewCache;
 use crate::config::PageLogin;
 use crate::context::ServerContext;
 use crate::net::client_port::ClientPort;
@@ -52,23 +52,23 @@ const FILES: [(&str, &str, &str); 8] = [
 
 /// State shared by the handlers of the web UI.
 #[derive(Debug)]
-pub(super) struct Shared {
+pub(super) struct UiState {
     clients: Arc<ClientPort>,
     login: PageLogin,
-    overviews: Overviews,
-    streams: stream::Places,
-    visits: znodes::Places,
+    overviews: OverviewCache,
+    stream_permits: stream::StreamPermits,
+    znode_permits: znodes::ZnodePermits,
 }
 
-impl Shared {
+impl UiState {
     pub(super) fn new(clients: Arc<ClientPort>) -> Self {
         let admin = clients.context.settings.admin.as_ref();
         Self {
             login: admin.map_or(PageLogin::Required, |admin| admin.page_login),
             clients,
-            overviews: Overviews::default(),
-            streams: stream::places(),
-            visits: znodes::places(),
+            overviews: OverviewCache::default(),
+            stream_permits: stream::permits(),
+            znode_permits: znodes::permits(),
         }
     }
 
@@ -88,7 +88,7 @@ pub(super) async fn root(headers: HeaderMap) -> Response {
 }
 
 /// Serves the HTML document of the web UI.
-pub(super) async fn page(State(shared): State<Arc<Shared>>) -> Response {
+pub(super) async fn page(State(shared): State<Arc<UiState>>) -> Response {
     let kind = [(header::CONTENT_TYPE, "text/html; charset=utf-8")];
     (kind, page_text(shared.login)).into_response()
 }

@@ -26,7 +26,7 @@ pub(super) const BODY_LEN_MAX: usize = 64 * 1024;
 /// The JSON body of `POST /v1/reconfig`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-struct Asked {
+struct ReconfigBody {
     /// The expected config version in hexadecimal; `None` applies the change unconditionally.
     from_version: Option<String>,
     /// The `server.N=..` lines of the members to add or change.
@@ -37,7 +37,7 @@ struct Asked {
 
 /// The success response of `POST /v1/reconfig`: the new config.
 #[derive(Debug, Serialize)]
-struct Done {
+struct ReconfigResponse {
     /// The new config version in hexadecimal.
     version: String,
     /// The lines of the new config.
@@ -66,25 +66,25 @@ pub(super) async fn post(
         return failure(StatusCode::SERVICE_UNAVAILABLE, why);
     }
     match change_members(&port, change).await {
-        Ok(config) => done(&config),
+        Ok(config) => success_response(&config),
         Err(InProcessError::Code(code)) => {
             let version = port.context.ensemble().map_or(0, |(_, m)| m.version);
-            failure(StatusCode::CONFLICT, explained(code, version))
+            failure(StatusCode::CONFLICT, explain_error(code, version))
         }
-        Err(e @ InProcessError::NotAsked(_)) => {
+        Err(e @ InProcessError::NotSent(_)) => {
             failure(StatusCode::SERVICE_UNAVAILABLE, e.to_string())
         }
         Err(e @ InProcessError::Unknown(_)) => failure(StatusCode::GATEWAY_TIMEOUT, e.to_string()),
     }
 }
 
-fn done(config: &[u8]) -> Response {
+fn success_response(config: &[u8]) -> Response {
     let members = std::str::from_utf8(config).map(Membership::parse);
     let Ok(Ok(members)) = members else {
         let why = "the members were changed, but the new config cannot be read: see /v1/status";
         return failure(StatusCode::INTERNAL_SERVER_ERROR, why);
     };
-    let done = Done {
+    let done = ReconfigResponse {
         version: format!("{:x}", members.version),
         members: members.lines(),
     };
@@ -95,7 +95,7 @@ fn done(config: &[u8]) -> Response {
 fn parse(body: &[u8]) -> Result<ReconfigRequest, String> {
     const FORM: &str = "write for example {\"fromVersion\": \"100000005\", \"joining\": \
                         [\"server.4=host:2888:3888:participant;2181\"], \"leaving\": [2]}";
-    let asked: Asked = serde_json::from_slice(body).map_err(|e| format!("{e}; {FORM}"))?;
+    let asked: ReconfigBody = serde_json::from_slice(body).map_err(|e| format!("{e}; {FORM}"))?;
     if asked.joining.is_empty() && asked.leaving.is_empty() {
         return Err(format!("joining and leaving are both empty; {FORM}"));
     }
@@ -155,7 +155,7 @@ fn check_line(line: &str) -> Result<(), String> {
 }
 
 /// Formats the ZooKeeper error code of a failed reconfiguration as its name plus a suggested remedy.
-fn explained(code: i32, version: i64) -> String {
+fn explain_error(code: i32, version: i64) -> String {
     let Some(code) = ErrorCode::from_wire(code) else {
         return format!("error {code}");
     };
@@ -243,11 +243,11 @@ mod tests {
 
     #[test]
     fn errors_have_a_name_and_a_remedy() {
-        let why = explained(ErrorCode::BadVersion.to_wire(), 0x1f);
+        let why = explain_error(ErrorCode::BadVersion.to_wire(), 0x1f);
         assert!(
             why.starts_with("BadVersion: ") && why.contains("1f"),
             "{why}"
         );
-        assert_eq!(explained(-9999, 0), "error -9999");
+        assert_eq!(explain_error(-9999, 0), "error -9999");
     }
 }

@@ -5,78 +5,87 @@
 use axum::extract::DefaultBodyLimit;
 use axum::routing::{get, post};
 
-use super::access::Who;
-use super::sites::Called;
-use super::way::Way;
-use super::{form, log_level, migration, page, reconfig, restore, transfer};
+use super::access::AccessPolicy;
+use super::cross_site::HostPolicy;
+use super::router::AdminRoute;
+use super::{bootstrap, log_level, migration, page, reconfig, restore, transfer};
 
 /// The catch-all path for unknown commands.
 const UNKNOWN: &str = "/{command}";
 
 /// The `/metrics` route, which is served on both the admin port and the metrics port.
-pub(super) const METRICS: Way = Way::get("/metrics", Who::ANYONE, "metrics for Prometheus", |s| {
-    get(super::metrics_page).with_state(s.context())
-})
-.called(Called::AnyName)
-.early();
+pub(super) const METRICS: AdminRoute = AdminRoute::get(
+    "/metrics",
+    AccessPolicy::ANYONE,
+    "metrics for Prometheus",
+    |s| get(super::metrics_page).with_state(s.context()),
+)
+.with_host_policy(HostPolicy::AnyHost)
+.available_while_loading();
 
 /// All routes of the admin port. Apache's commands come last, sorted by name.
-pub static WAYS: &[Way] = &[
-    Way::get(
+pub static ROUTES: &[AdminRoute] = &[
+    AdminRoute::get(
         "/livez",
-        Who::ANYONE,
+        AccessPolicy::ANYONE,
         "liveness: whether the server responds",
         |s| get(super::livez).with_state(s.context()),
     )
-    .called(Called::AnyName)
-    .early(),
-    Way::get(
+    .with_host_policy(HostPolicy::AnyHost)
+    .available_while_loading(),
+    AdminRoute::get(
         "/readyz",
-        Who::ANYONE,
+        AccessPolicy::ANYONE,
         "readiness: whether the server takes clients",
         |s| get(super::readyz).with_state(s.context()),
     )
-    .called(Called::AnyName)
-    .early(),
+    .with_host_policy(HostPolicy::AnyHost)
+    .available_while_loading(),
     METRICS,
-    Way::get("/v1/status", Who::ANYONE, "role, zxids, members", |s| {
-        get(super::status::status).with_state(s.context())
-    })
-    .early(),
-    Way::get("/v1/log/level", Who::ANYONE, "shows the log levels", |s| {
-        get(log_level::get).with_state(s.context())
-    }),
-    Way::post(
+    AdminRoute::get(
+        "/v1/status",
+        AccessPolicy::ANYONE,
+        "role, zxids, members",
+        |s| get(super::status::status).with_state(s.context()),
+    )
+    .available_while_loading(),
+    AdminRoute::get(
         "/v1/log/level",
-        Who::HERE_OR_SUPER,
+        AccessPolicy::ANYONE,
+        "shows the log levels",
+        |s| get(log_level::get).with_state(s.context()),
+    ),
+    AdminRoute::post(
+        "/v1/log/level",
+        AccessPolicy::LOCAL_OR_SUPER,
         "setLogLevel",
         "changes the log levels for a limited time",
         |s| post(log_level::post).with_state(s.context()),
     ),
-    Way::post(
+    AdminRoute::post(
         "/v1/leader/transfer",
-        Who::HERE_OR_NAMED,
+        AccessPolicy::LOCAL_OR_ROOT_ADMIN,
         "transferLead",
         "transfers the leadership",
         |s| post(transfer::post).with_state(s.context()),
     ),
-    Way::post(
+    AdminRoute::post(
         "/v1/form",
-        Who::HERE_OR_SUPER,
+        AccessPolicy::LOCAL_OR_SUPER,
         "formEnsemble",
         "lets a server with an empty data directory vote, to bootstrap an ensemble",
-        |s| post(form::post).with_state(s.context()),
+        |s| post(bootstrap::post).with_state(s.context()),
     ),
-    Way::post(
+    AdminRoute::post(
         "/v1/migration",
-        Who::HERE_OR_SUPER,
+        AccessPolicy::LOCAL_OR_SUPER,
         "moveVote",
         "moves a vote between an old server and this one, in a migration",
         |s| post(migration::post).with_state(s.clients.clone()),
     ),
-    Way::post(
+    AdminRoute::post(
         "/v1/reconfig",
-        Who::HERE_OR_SUPER,
+        AccessPolicy::LOCAL_OR_SUPER,
         "changeMembers",
         "changes the members",
         |s| {
@@ -85,263 +94,269 @@ pub static WAYS: &[Way] = &[
                 .with_state(s.clients.clone())
         },
     ),
-    Way::post(
+    AdminRoute::post(
         "/v1/restore",
-        Who::HERE_OR_SUPER,
+        AccessPolicy::LOCAL_OR_SUPER,
         "restoreSubtree",
         "restores the subtree that a local process has put into the data directory",
         |s| post(restore::post).with_state(s.restorer.clone()),
     ),
-    Way::get("/", Who::ANYONE, "redirects browsers to the page", |_| {
-        get(page::root)
-    })
-    .called(Called::Linked),
-    Way::get("/ui", Who::ANYONE, "the page, without data", |s| {
+    AdminRoute::get(
+        "/",
+        AccessPolicy::ANYONE,
+        "redirects browsers to the page",
+        |_| get(page::root),
+    )
+    .with_host_policy(HostPolicy::Linkable),
+    AdminRoute::get("/ui", AccessPolicy::ANYONE, "the page, without data", |s| {
         get(page::page).with_state(s.page.clone())
     })
-    .called(Called::Linked),
-    Way::get("/ui/{file}", Who::ANYONE, "its scripts and styles", |_| {
-        get(page::file)
-    }),
-    Way::get(
+    .with_host_policy(HostPolicy::Linkable),
+    AdminRoute::get(
+        "/ui/{file}",
+        AccessPolicy::ANYONE,
+        "its scripts and styles",
+        |_| get(page::file),
+    ),
+    AdminRoute::get(
         "/v1/overview",
-        Who::LOOKERS,
+        AccessPolicy::INSPECT,
         "the data that the page shows",
         |s| get(page::overview).with_state(s.page.clone()),
     ),
-    Way::get(
+    AdminRoute::get(
         "/v1/overview/stream",
-        Who::LOOKERS,
+        AccessPolicy::INSPECT,
         "the same data, sent every second",
         |s| get(page::stream).with_state(s.page.clone()),
     ),
-    Way::get(
+    AdminRoute::get(
         "/v1/znodes",
-        Who::READERS,
+        AccessPolicy::READ_ZNODES,
         "a znode, as far as its ACL lets the user read it",
         |s| get(page::znodes).with_state(s.page.clone()),
     ),
-    Way::command("", &["/"], Who::ANYONE, "names of the commands"),
-    Way::command(
+    AdminRoute::command("", &["/"], AccessPolicy::ANYONE, "names of the commands"),
+    AdminRoute::command(
         UNKNOWN,
         &[],
-        Who::ANYONE,
+        AccessPolicy::ANYONE,
         "answers that the command does not exist",
     ),
-    Way::command(
+    AdminRoute::command(
         "/configuration",
         &["/conf", "/config"],
-        Who::LOOKERS,
+        AccessPolicy::INSPECT,
         "ports, directories, limits",
     ),
-    Way::command(
+    AdminRoute::command(
         "/connection_stat_reset",
         &["/crst"],
-        Who::COUNTERS,
+        AccessPolicy::RESET_STATS,
         "resets the statistics of the connections",
     ),
-    Way::command(
+    AdminRoute::command(
         "/connections",
         &["/cons"],
-        Who::LOOKERS,
+        AccessPolicy::INSPECT,
         "every client connection",
     ),
-    Way::command(
+    AdminRoute::command(
         "/dirs",
         &[],
-        Who::ANYONE,
+        AccessPolicy::ANYONE,
         "size of the two data directories",
     ),
-    Way::command(
+    AdminRoute::command(
         "/dump",
         &[],
-        Who::LOOKERS,
+        AccessPolicy::INSPECT,
         "sessions and their ephemeral nodes",
     ),
-    Way::command(
+    AdminRoute::command(
         "/environment",
         &["/env", "/envi"],
-        Who::LOOKERS,
+        AccessPolicy::INSPECT,
         "environment of the server process",
     ),
-    Way::command(
+    AdminRoute::command(
         "/get_trace_mask",
         &["/gtmk"],
-        Who::ANYONE,
+        AccessPolicy::ANYONE,
         "the trace mask, which has no effect",
     ),
-    Way::command("/hash", &[], Who::ANYONE, "digests of the tree"),
-    Way::command(
+    AdminRoute::command("/hash", &[], AccessPolicy::ANYONE, "digests of the tree"),
+    AdminRoute::command(
         "/initial_configuration",
         &["/icfg"],
-        Who::LOOKERS,
+        AccessPolicy::INSPECT,
         "`zoo.cfg` of a standalone server, secrets hidden",
     ),
-    Way::command(
+    AdminRoute::command(
         "/is_read_only",
         &["/isro"],
-        Who::ANYONE,
+        AccessPolicy::ANYONE,
         "whether the server is in read-only mode",
     ),
-    Way::command(
+    AdminRoute::command(
         "/last_snapshot",
         &["/lsnp"],
-        Who::ANYONE,
+        AccessPolicy::ANYONE,
         "zxid and time of the last snapshot",
     ),
-    Way::command("/leader", &["/lead"], Who::ANYONE, "who leads"),
-    Way::command("/monitor", &["/mntr"], Who::ANYONE, "all metrics"),
-    Way::command(
+    AdminRoute::command("/leader", &["/lead"], AccessPolicy::ANYONE, "who leads"),
+    AdminRoute::command("/monitor", &["/mntr"], AccessPolicy::ANYONE, "all metrics"),
+    AdminRoute::command(
         "/observer_connection_stat_reset",
         &["/orst"],
-        Who::COUNTERS,
+        AccessPolicy::RESET_STATS,
         "nothing",
     ),
-    Way::command(
+    AdminRoute::command(
         "/observers",
         &["/obsr"],
-        Who::ANYONE,
+        AccessPolicy::ANYONE,
         "the observers that follow the leader directly",
     ),
-    Way::command(
+    AdminRoute::command(
         "/restore",
         &["/rest"],
-        Who::NAMED,
+        AccessPolicy::ROOT_ADMIN,
         "replaces the whole tree",
     )
-    .posted()
-    .reported("restore"),
-    Way::command(
+    .with_post_method()
+    .audited_as("restore"),
+    AdminRoute::command(
         "/ruok",
         &[],
-        Who::ANYONE,
+        AccessPolicy::ANYONE,
         "answers that the server serves clients",
     ),
-    Way::command(
+    AdminRoute::command(
         "/server_stats",
         &["/srvr"],
-        Who::ANYONE,
+        AccessPolicy::ANYONE,
         "counts, latencies, sizes",
     ),
-    Way::command(
+    AdminRoute::command(
         "/set_trace_mask",
         &["/stmk"],
-        Who::COUNTERS,
+        AccessPolicy::RESET_STATS,
         "sets the trace mask, which has no effect",
     ),
-    Way::command(
+    AdminRoute::command(
         "/snapshot",
         &["/snap"],
-        Who::NAMED,
+        AccessPolicy::ROOT_ADMIN,
         "a snapshot of the whole tree",
     )
-    .reported("snapshot"),
-    Way::command(
+    .audited_as("snapshot"),
+    AdminRoute::command(
         "/stat_reset",
         &["/srst"],
-        Who::COUNTERS,
+        AccessPolicy::RESET_STATS,
         "resets the statistics of the server",
     ),
-    Way::command(
+    AdminRoute::command(
         "/stats",
         &["/stat"],
-        Who::LOOKERS,
+        AccessPolicy::INSPECT,
         "counts, and every connection",
     ),
-    Way::command(
+    AdminRoute::command(
         "/system_properties",
         &["/sysp"],
-        Who::LOOKERS,
+        AccessPolicy::INSPECT,
         "settings as properties, secrets hidden",
     ),
-    Way::command(
+    AdminRoute::command(
         "/voting_view",
         &[],
-        Who::ANYONE,
+        AccessPolicy::ANYONE,
         "the voters and their addresses",
     ),
-    Way::command(
+    AdminRoute::command(
         "/watch_summary",
         &["/wchs"],
-        Who::LOOKERS,
+        AccessPolicy::INSPECT,
         "number of watches, connections and paths",
     ),
-    Way::command(
+    AdminRoute::command(
         "/watches",
         &["/wchc"],
-        Who::LOOKERS,
+        AccessPolicy::INSPECT,
         "watched paths by session",
     ),
-    Way::command(
+    AdminRoute::command(
         "/watches_by_path",
         &["/wchp"],
-        Who::LOOKERS,
+        AccessPolicy::INSPECT,
         "sessions by watched path",
     ),
-    Way::command(
+    AdminRoute::command(
         "/zabstate",
         &[],
-        Who::ANYONE,
+        AccessPolicy::ANYONE,
         "state of the election and synchronization, and zxid",
     ),
 ];
 
 /// Returns the names of all Apache admin commands in sorted order, without aliases.
 pub(super) fn commands() -> impl Iterator<Item = &'static str> {
-    let names = WAYS.iter().filter_map(Way::command_name);
+    let names = ROUTES.iter().filter_map(AdminRoute::command_name);
     names.filter(|name| !name.is_empty() && *name != UNKNOWN.trim_start_matches('/'))
 }
 
 /// A four-letter word. These commands arrive on the client port without authentication.
 #[derive(Debug, Clone, Copy)]
-pub struct Word {
+pub struct FourLetterWordInfo {
     /// The command as a client sends it, such as `ruok`.
     pub name: &'static str,
     /// Whether the command is enabled even if `4lw.commands.whitelist` does not list it.
     pub always: bool,
     /// The description of the command in docs/security.md.
-    pub what: &'static str,
+    pub description: &'static str,
 }
 
-impl Word {
-    const fn listed(name: &'static str, what: &'static str) -> Self {
+impl FourLetterWordInfo {
+    const fn if_whitelisted(name: &'static str, description: &'static str) -> Self {
         Self {
             name,
             always: false,
-            what,
+            description,
         }
     }
 }
 
 /// All four-letter words of Apache ZooKeeper.
-pub static WORDS: &[Word] = &[
-    Word::listed("conf", "ports, directories, limits, members"),
-    Word::listed("cons", "every client connection"),
-    Word::listed("crst", "resets the statistics of the connections"),
-    Word::listed("dirs", "size of the two data directories"),
-    Word::listed("dump", "sessions, ephemerals, connections"),
-    Word::listed("envi", "environment of the server process"),
-    Word::listed("gtmk", "the trace mask, which has no effect"),
-    Word::listed("hash", "digests of the tree"),
-    Word::listed("isro", "whether the server is in read-only mode"),
-    Word::listed("mntr", "all metrics"),
-    Word::listed("ruok", "answers that the server runs"),
-    Word::listed("srst", "resets the statistics of the server"),
-    Word {
+pub static FOUR_LETTER_WORDS: &[FourLetterWordInfo] = &[
+    FourLetterWordInfo::if_whitelisted("conf", "ports, directories, limits, members"),
+    FourLetterWordInfo::if_whitelisted("cons", "every client connection"),
+    FourLetterWordInfo::if_whitelisted("crst", "resets the statistics of the connections"),
+    FourLetterWordInfo::if_whitelisted("dirs", "size of the two data directories"),
+    FourLetterWordInfo::if_whitelisted("dump", "sessions, ephemerals, connections"),
+    FourLetterWordInfo::if_whitelisted("envi", "environment of the server process"),
+    FourLetterWordInfo::if_whitelisted("gtmk", "the trace mask, which has no effect"),
+    FourLetterWordInfo::if_whitelisted("hash", "digests of the tree"),
+    FourLetterWordInfo::if_whitelisted("isro", "whether the server is in read-only mode"),
+    FourLetterWordInfo::if_whitelisted("mntr", "all metrics"),
+    FourLetterWordInfo::if_whitelisted("ruok", "answers that the server runs"),
+    FourLetterWordInfo::if_whitelisted("srst", "resets the statistics of the server"),
+    FourLetterWordInfo {
         always: true,
-        ..Word::listed("srvr", "counts, latencies, role")
+        ..FourLetterWordInfo::if_whitelisted("srvr", "counts, latencies, role")
     },
-    Word::listed("stat", "the same, and every connection"),
-    Word::listed("stmk", "sets the trace mask, which has no effect"),
-    Word::listed("wchc", "watched paths by session"),
-    Word::listed("wchp", "sessions by watched path"),
-    Word::listed("wchs", "number of watches, connections and paths"),
+    FourLetterWordInfo::if_whitelisted("stat", "the same, and every connection"),
+    FourLetterWordInfo::if_whitelisted("stmk", "sets the trace mask, which has no effect"),
+    FourLetterWordInfo::if_whitelisted("wchc", "watched paths by session"),
+    FourLetterWordInfo::if_whitelisted("wchp", "sessions by watched path"),
+    FourLetterWordInfo::if_whitelisted("wchs", "number of watches, connections and paths"),
 ];
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::May;
+    use crate::admin::Grant;
     use crate::config::PageLogin;
 
     /// Returns the body rows of the table in docs/security.md whose header row starts with `head`.
@@ -353,36 +368,40 @@ mod tests {
 
     #[test]
     fn the_page_about_security_says_who_may_use_what() {
-        let row = |way: &Way| {
-            let (path, who) = (way.path(), way.who);
-            let [nobody, somebody, named] = [who.nobody, who.somebody, who.named].map(May::name);
-            let (method, what) = (way.method, way.what);
+        let row = |way: &AdminRoute| {
+            let (path, who) = (way.path(), way.access);
+            let [nobody, somebody, named] =
+                [who.anonymous, who.authenticated, who.root_admin].map(Grant::name);
+            let (method, what) = (way.method, way.description);
             format!("| `{method} {path}` | {nobody} | {somebody} | {named} | yes | {what} |")
         };
-        let listed: Vec<String> = WAYS.iter().map(row).collect();
+        let listed: Vec<String> = ROUTES.iter().map(row).collect();
         assert_eq!(
             documented("| way in | no login"),
             listed,
             "{}",
             listed.join("\n")
         );
-        let row = |word: &Word| {
+        let row = |word: &FourLetterWordInfo| {
             let when = if word.always { "always" } else { "if listed" };
-            format!("| `{}` | {when} | {} |", word.name, word.what)
+            format!("| `{}` | {when} | {} |", word.name, word.description)
         };
-        let listed: Vec<String> = WORDS.iter().map(row).collect();
+        let listed: Vec<String> = FOUR_LETTER_WORDS.iter().map(row).collect();
         assert_eq!(documented("| word"), listed, "{}", listed.join("\n"));
     }
 
     #[test]
     fn what_changes_something_is_reported_and_not_for_everybody() {
-        for way in WAYS.iter().filter(|way| way.method == "POST") {
-            assert!(!way.who.nobody.holds(false, PageLogin::Optional), "{way:?}");
+        for way in ROUTES.iter().filter(|way| way.method == "POST") {
             assert!(
-                !way.who.somebody.holds(false, PageLogin::Optional),
+                !way.access.anonymous.allows(false, PageLogin::Optional),
                 "{way:?}"
             );
-            assert!(way.reported.is_some(), "{way:?}");
+            assert!(
+                !way.access.authenticated.allows(false, PageLogin::Optional),
+                "{way:?}"
+            );
+            assert!(way.audit_operation.is_some(), "{way:?}");
         }
         assert!(commands().is_sorted());
     }

@@ -12,12 +12,12 @@ use zk_wire::membership::Membership;
 
 use super::election::{election_page, synchronization_page};
 use crate::context::ServerContext;
-use crate::lifecycle::reload::InForce;
+use crate::lifecycle::reload::ActiveSettings;
 
 /// The response of `/v1/status` while the server is still loading its data directory.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct ReadingPage {
+struct LoadingPage {
     /// A message that explains why the full status is not available yet.
     error: String,
     version: &'static str,
@@ -33,11 +33,11 @@ struct ReadingPage {
 
 pub(super) async fn status(State(context): State<Arc<ServerContext>>) -> Response {
     context.refresh().await;
-    let Some(error) = context.reading.why_not() else {
+    let Some(error) = context.load_progress.unavailable_reason() else {
         return Json(status_page(&context)).into_response();
     };
-    let (nodes_read, txns_read) = context.reading.so_far();
-    let page = ReadingPage {
+    let (nodes_read, txns_read) = context.load_progress.counts();
+    let page = LoadingPage {
         error,
         version: env!("CARGO_PKG_VERSION"),
         instance_id: context.instance_id.clone(),
@@ -99,7 +99,7 @@ pub(super) fn status_page(context: &ServerContext) -> StatusPage {
         watches: s.watches,
         outstanding: s.outstanding,
         config,
-        settings: settings_page(&context.in_force()),
+        settings: settings_page(&context.active_settings()),
         learners: if leads {
             s.learners.iter().map(learner).collect()
         } else {
@@ -135,7 +135,7 @@ fn config_page(membership: &Membership, proposed: Option<&Membership>) -> Config
     }
 }
 
-fn settings_page(in_force: &InForce) -> Option<SettingsPage> {
+fn settings_page(in_force: &ActiveSettings) -> Option<SettingsPage> {
     Some(SettingsPage {
         revision: in_force.settings.revision.clone()?,
         refused: in_force.refused.as_ref().map(|refusal| RefusalPage {

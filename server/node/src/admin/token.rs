@@ -39,7 +39,7 @@ pub fn read(data_dir: &Path) -> io::Result<String> {
 }
 
 /// Whether the request presents `token` as its bearer token.
-pub(super) fn is_shown(headers: &HeaderMap, token: &str) -> bool {
+pub(super) fn is_presented(headers: &HeaderMap, token: &str) -> bool {
     let shown = headers
         .get(header::AUTHORIZATION)
         .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));

@@ -24,7 +24,7 @@ const DEADLINE_MAX_MS: u64 = 10_000;
 /// Query parameters of `POST /v1/leader/transfer`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Asked {
+pub(super) struct TransferParams {
     target: Option<i64>,
     deadline_ms: Option<u64>,
 }
@@ -32,7 +32,7 @@ pub(super) struct Asked {
 /// The response body of `POST /v1/leader/transfer`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Outcome {
+struct TransferResponse {
     /// The id of the new leader; `None` if the transfer failed.
     leader: Option<i64>,
     /// The reason why the transfer failed.
@@ -42,20 +42,20 @@ struct Outcome {
 /// Handles `POST /v1/leader/transfer`, and responds with 409 if the transfer fails.
 pub(super) async fn post(
     State(context): State<Arc<ServerContext>>,
-    Query(asked): Query<Asked>,
+    Query(asked): Query<TransferParams>,
 ) -> Response {
     let deadline_ms = asked
         .deadline_ms
         .unwrap_or(DEADLINE_MS)
         .min(DEADLINE_MAX_MS);
-    let patience = Duration::from_millis(deadline_ms);
-    let outcome = transfer::run(&context, asked.target.map(Sid), patience).await;
+    let timeout = Duration::from_millis(deadline_ms);
+    let outcome = transfer::run(&context, asked.target.map(Sid), timeout).await;
     let status = if outcome.is_ok() {
         StatusCode::OK
     } else {
         StatusCode::CONFLICT
     };
-    let outcome = Outcome {
+    let outcome = TransferResponse {
         leader: outcome.as_ref().ok().map(|sid| sid.0),
         error: outcome.err(),
     };

@@ -7,16 +7,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
-use quorate_backup::{Archive, BackupError, Keys, Observation, Options, Proof, Server, Store};
+use quorate_backup::{
+    Archive, BackupError, BackupOptions, BackupSource, Keys, Observation, ReadBack, Store,
+};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{info, warn};
 use zk_storage::{Fs, StdFs, StorageError};
 
-use super::page::{self, AgentState, Request};
-use super::server::Asked;
-use super::{Failure, arguments, keys, open, print, until_interrupted};
+use super::server::ServerEndpoint;
+use super::status_api::{self, AgentState, UploadRequest};
+use super::{BackupCommandError, arguments, keys, open, print, until_interrupted};
 use crate::config::bind;
 use crate::lifecycle::shutdown;
 use crate::net::listen::listen;
@@ -29,12 +31,12 @@ const REQUESTS_MAX: usize = 16;
 /// The delay before retrying a failed pass. It doubles with each failure, up to `--log-every`.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The delay before retrying a read-back whose failure the next pass cannot repair by replacing an object.
-const PROOF_PAUSE: Duration = Duration::from_secs(600);
+const READ_BACK_RETRY_DELAY: Duration = Duration::from_secs(600);
 /// The timeout for the final upload at shutdown, which must finish within the kubelet's termination grace period.
-const STOP_MAX: Duration = Duration::from_secs(20);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum time to wait for the server's log files to catch up with its committed zxid before a pass fails.
-const LOGGED_MAX: Duration = Duration::from_secs(4);
-const LOGGED_POLL: Duration = Duration::from_millis(200);
+const LOG_LAG_TIMEOUT: Duration = Duration::from_secs(4);
+const LOG_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The interval between two listings of the store, which find lost and expired objects.
 const AUDIT_EVERY: Duration = Duration::from_secs(600);
 /// The maximum number of attempts with `--once`, which retries after transient errors and lost objects.
@@ -83,23 +85,23 @@ pub struct RunArguments {
 
 /// The state of a running backup agent.
 struct Agent {
-    asked: Asked,
-    reported: Arc<AgentState>,
+    endpoint: ServerEndpoint,
+    state: Arc<AgentState>,
     store: Store,
     keys: Option<Arc<Keys>>,
-    server: Server,
-    options: Options,
+    server: BackupSource,
+    options: BackupOptions,
     /// `None` until the backup's metadata has been read.
     archive: Option<Archive>,
-    proof: Option<JoinHandle<Result<Proof, BackupError>>>,
-    proof_after: Instant,
+    read_back: Option<JoinHandle<Result<ReadBack, BackupError>>>,
+    next_read_back: Instant,
     /// The error message of the last read-back, if it failed.
-    unproven: Option<String>,
+    read_back_error: Option<String>,
     /// The backoff delay to use after the next failed pass.
     retry_pause: Duration,
 }
 
-pub(super) async fn run(arguments: RunArguments) -> Result<(), Failure> {
+pub(super) async fn run(arguments: RunArguments) -> Result<(), BackupCommandError> {
     let store = open(&arguments.url)?;
     let keys = keys(arguments.key_file.as_ref())?;
     let data_dir =
@@ -109,27 +111,31 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), Failure> {
         })?;
     let _lock = lock(&data_dir)?;
     let reported = Arc::new(AgentState::new(store.url()));
-    let (requests, asked) = mpsc::channel(REQUESTS_MAX);
+    let (requests, request_receiver) = mpsc::channel(REQUESTS_MAX);
     if let Some(at) = arguments.listen {
         let listener = listen(&bind(&at.ip().to_string(), at.port()), BACKLOG).await?;
-        tokio::spawn(page::serve(listener, reported.clone(), requests.clone()));
+        tokio::spawn(status_api::serve(
+            listener,
+            reported.clone(),
+            requests.clone(),
+        ));
     }
     let host = rustix::system::uname();
     let mut agent = Agent {
-        asked: match (arguments.admin, arguments.server) {
-            (Some(admin), _) => Asked::Admin(admin),
-            (None, server) => Asked::Client(server.unwrap_or_default()),
+        endpoint: match (arguments.admin, arguments.server) {
+            (Some(admin), _) => ServerEndpoint::Admin(admin),
+            (None, server) => ServerEndpoint::Client(server.unwrap_or_default()),
         },
-        reported,
+        state: reported,
         store,
         keys,
-        server: Server {
+        server: BackupSource {
             data_dir,
             log_dir: arguments.data_log_dir,
             host: host.nodename().to_string_lossy().into_owned(),
             process: (nonce::fresh().iter().take(8).map(|b| format!("{b:02x}"))).collect(),
         },
-        options: Options {
+        options: BackupOptions {
             log_every: arguments.log_every,
             snapshot_every: arguments.snapshot_every,
             audit_every: AUDIT_EVERY,
@@ -137,14 +143,14 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), Failure> {
             after_restore: arguments.after_restore,
         },
         archive: None,
-        proof: None,
-        proof_after: Instant::now(),
-        unproven: None,
+        read_back: None,
+        next_read_back: Instant::now(),
+        read_back_error: None,
         retry_pause: RETRY_PAUSE,
     };
     if !arguments.once {
         // Pass the sender too, so that the request channel stays open even without an HTTP listener.
-        return agent.run(asked, requests).await;
+        return agent.run(request_receiver, requests).await;
     }
     let outcome = until_interrupted(agent.once()).await;
     agent.stop(None).await;
@@ -153,7 +159,7 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), Failure> {
 
 /// Locks the data directory against a second agent. The server's own lock is on a subdirectory, so they do not
 /// conflict.
-fn lock(data_dir: &Path) -> Result<Option<std::fs::File>, Failure> {
+fn lock(data_dir: &Path) -> Result<Option<std::fs::File>, BackupCommandError> {
     match StdFs.lock_dir(data_dir) {
         Ok(Some(lock)) => Ok(Some(lock)),
         Ok(None) => Err(StorageError::Locked {
@@ -172,24 +178,24 @@ fn lock(data_dir: &Path) -> Result<Option<std::fs::File>, Failure> {
 
 impl Agent {
     /// Queries the server for its committed zxid, and brings the backup up to that zxid.
-    async fn pass(&mut self) -> Result<&mut Archive, Failure> {
+    async fn pass(&mut self) -> Result<&mut Archive, BackupCommandError> {
         let archive = match &mut self.archive {
             Some(archive) => archive,
             none => {
                 let (store, keys) = (self.store.clone(), self.keys.clone());
                 let opened = Archive::open(store, keys, self.server.clone(), self.options).await?;
-                self.reported.update(&opened);
+                self.state.update(&opened);
                 none.insert(opened)
             }
         };
-        let seen = self.asked.ask().await?;
-        let end = Instant::now() + LOGGED_MAX;
+        let seen = self.endpoint.query().await?;
+        let end = Instant::now() + LOG_LAG_TIMEOUT;
         loop {
             let outcome = archive.pass(&seen).await;
-            self.reported.update(archive);
+            self.state.update(archive);
             match outcome {
                 Err(BackupError::LogBehind { .. }) if Instant::now() < end => {
-                    sleep(LOGGED_POLL).await
+                    sleep(LOG_POLL_INTERVAL).await
                 }
                 Err(error) => return Err(error.into()),
                 Ok(()) => return Ok(archive),
@@ -199,28 +205,30 @@ impl Agent {
 
     /// Runs one pass, publishes its outcome, and returns the time of the next pass. Returns an error only if it is
     /// fatal.
-    async fn turn(&mut self) -> Result<Instant, Failure> {
+    async fn run_and_report_pass(&mut self) -> Result<Instant, BackupCommandError> {
         let began = Instant::now();
-        let may_prove = self.proof.is_none() && began >= self.proof_after;
+        let may_prove = self.read_back.is_none() && began >= self.next_read_back;
         let (error, next) = match self.pass().await {
             Ok(archive) => {
-                let proof = may_prove.then(|| archive.proof()).flatten();
+                let proof = may_prove.then(|| archive.read_back_if_due()).flatten();
                 if let Some(proof) = proof {
-                    self.proof = Some(tokio::spawn(proof));
+                    self.read_back = Some(tokio::spawn(proof));
                 }
                 self.retry_pause = RETRY_PAUSE;
-                (self.unproven.clone(), began + self.options.log_every)
+                (self.read_back_error.clone(), began + self.options.log_every)
             }
-            Err(Failure::Backup(e)) if e.is_fatal() => return Err(e.into()),
+            Err(BackupCommandError::Backup(e)) if e.is_fatal() => return Err(e.into()),
             // No backoff: a failed server query sends no requests to the object store.
-            Err(e @ Failure::Server(_)) => (Some(e.to_string()), Instant::now() + RETRY_PAUSE),
+            Err(e @ BackupCommandError::Server(_)) => {
+                (Some(e.to_string()), Instant::now() + RETRY_PAUSE)
+            }
             Err(e) => {
                 let pause = self.retry_pause.min(self.options.log_every);
                 self.retry_pause = pause * 2;
                 (Some(e.to_string()), Instant::now() + pause)
             }
         };
-        if self.reported.count_pass(error.clone()) {
+        if self.state.count_pass(error.clone()) {
             match error {
                 Some(error) => warn!("{error}; trying again"),
                 None => info!("{} is up to date", self.store.url()),
@@ -231,37 +239,37 @@ impl Agent {
 
     async fn run(
         mut self,
-        mut asked: mpsc::Receiver<Request>,
-        _open: mpsc::Sender<Request>,
-    ) -> Result<(), Failure> {
+        mut requests: mpsc::Receiver<UploadRequest>,
+        _open: mpsc::Sender<UploadRequest>,
+    ) -> Result<(), BackupCommandError> {
         let mut next = Instant::now();
-        let mut stop = pin!(shutdown::requested());
+        let mut stop = pin!(shutdown::wait_for_signal());
         loop {
             let mut waiting = Vec::new();
             tokio::select! {
                 stopped = &mut stop => break stopped?,
                 () = sleep_until(next) => {}
-                Some(request) = asked.recv() => waiting.push(request),
-                proof = ended(&mut self.proof) => {
-                    self.proof = None;
-                    self.record_proof(proof).await;
+                Some(request) = requests.recv() => waiting.push(request),
+                proof = join_read_back(&mut self.read_back) => {
+                    self.read_back = None;
+                    self.record_read_back(proof).await;
                     continue;
                 }
             }
             // One pass serves all upload requests that arrived before it starts.
-            while let Ok(request) = asked.try_recv() {
+            while let Ok(request) = requests.try_recv() {
                 waiting.push(request);
             }
             tokio::select! {
                 stopped = &mut stop => break stopped?,
-                turned = self.turn() => next = turned?,
+                turned = self.run_and_report_pass() => next = turned?,
             }
             for request in waiting {
                 // The HTTP client may have disconnected.
                 request.send(()).ok();
             }
         }
-        let seen = self.asked.ask().await;
+        let seen = self.endpoint.query().await;
         let seen = seen.inspect_err(|e| warn!("the last transactions are not in the backup: {e}"));
         self.stop(seen.ok().as_ref()).await;
         Ok(())
@@ -272,38 +280,38 @@ impl Agent {
         let Some(archive) = self.archive else {
             return;
         };
-        match timeout(STOP_MAX, archive.close(seen)).await {
+        match timeout(SHUTDOWN_TIMEOUT, archive.close(seen)).await {
             Ok(Ok(())) => {}
             Ok(Err(e)) => warn!("{e}; the next start uploads the rest"),
             Err(_) => warn!("the store did not answer in time; the next start uploads the rest"),
         }
     }
 
-    async fn record_proof(&mut self, proof: Result<Proof, BackupError>) {
+    async fn record_read_back(&mut self, proof: Result<ReadBack, BackupError>) {
         let Some(archive) = &mut self.archive else {
             return;
         };
-        if let Ok(Proof { zxid, .. }) = &proof {
+        if let Ok(ReadBack { zxid, .. }) = &proof {
             info!("the backup was read back, and is right up to {zxid}");
         }
-        let error = archive.record_proof(proof).await.err();
-        self.reported.update(archive);
+        let error = archive.record_read_back(proof).await.err();
+        self.state.update(archive);
         if error.as_ref().is_some_and(|e| e.lost_object().is_none()) {
-            self.proof_after = Instant::now() + PROOF_PAUSE;
+            self.next_read_back = Instant::now() + READ_BACK_RETRY_DELAY;
         }
-        self.unproven = error.map(|e| format!("the backup was read back: {e}"));
-        if let Some(why) = &self.unproven {
+        self.read_back_error = error.map(|e| format!("the backup was read back: {e}"));
+        if let Some(why) = &self.read_back_error {
             warn!("{why}");
-            self.reported.set_error(Some(why.clone()));
+            self.state.set_error(Some(why.clone()));
         }
     }
 
     /// Implements `--once`: backs up everything that is committed now, and verifies it if a read-back is due.
-    async fn once(&mut self) -> Result<(), Failure> {
+    async fn once(&mut self) -> Result<(), BackupCommandError> {
         let mut attempts = 1;
         loop {
             match self.attempt().await {
-                Err(Failure::Backup(e))
+                Err(BackupCommandError::Backup(e))
                     if attempts < ATTEMPTS_MAX
                         && (e.is_transient() || e.lost_object().is_some()) =>
                 {
@@ -315,11 +323,11 @@ impl Agent {
         }
     }
 
-    async fn attempt(&mut self) -> Result<(), Failure> {
+    async fn attempt(&mut self) -> Result<(), BackupCommandError> {
         let url = self.store.url().to_owned();
         let archive = self.pass().await?;
-        if let Some(proof) = archive.proof() {
-            archive.record_proof(proof.await).await?;
+        if let Some(proof) = archive.read_back_if_due() {
+            archive.record_read_back(proof.await).await?;
         }
         if let Some((_, zxid)) = archive.catalog().recovery_point() {
             print(&format!("{url} is complete up to {zxid}"));
@@ -329,9 +337,9 @@ impl Agent {
 }
 
 /// Waits for the read-back task to finish. Never completes if there is no task.
-async fn ended(
-    task: &mut Option<JoinHandle<Result<Proof, BackupError>>>,
-) -> Result<Proof, BackupError> {
+async fn join_read_back(
+    task: &mut Option<JoinHandle<Result<ReadBack, BackupError>>>,
+) -> Result<ReadBack, BackupError> {
     match task {
         Some(task) => task.await?,
         None => std::future::pending().await,

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use jiff::Timestamp;
-use quorate_backup::{Change, Operation, Start};
+use quorate_backup::{Change, Continuity, Operation};
 
-use super::{Failure, arguments, print, read, reader};
+use super::{BackupCommandError, arguments, print, read_catalog, reader};
 
 /// The arguments of `quorate backup history`.
 #[derive(Debug, Args)]
@@ -27,9 +27,9 @@ pub struct HistoryArguments {
     key_file: Option<PathBuf>,
 }
 
-pub(super) async fn run(arguments: HistoryArguments) -> Result<(), Failure> {
+pub(super) async fn run(arguments: HistoryArguments) -> Result<(), BackupCommandError> {
     let reader = reader(&arguments.url, arguments.key_file.as_ref())?;
-    let catalog = read(&reader.store).await?;
+    let catalog = read_catalog(&reader.store).await?;
     let (path, limit) = (&arguments.path, arguments.limit as usize);
     let changes = quorate_backup::changes(&reader, &catalog, path, arguments.since, limit).await?;
     drop(reader);
@@ -50,13 +50,13 @@ pub(super) async fn run(arguments: HistoryArguments) -> Result<(), Failure> {
         let is_in_range = oldest.is_none_or(|change| change.zxid < zxid)
             && arguments.since.is_none_or(|since| since <= time);
         match snapshot.start {
-            Start::Gap if is_in_range => print(&format!(
+            Continuity::Gap if is_in_range => print(&format!(
                 "the changes just before {zxid}, at {time}, are missing"
             )),
-            Start::Fork if is_in_range => print(&format!(
+            Continuity::Fork if is_in_range => print(&format!(
                 "the ensemble was restored before {zxid}, at {time}"
             )),
-            Start::Gap | Start::Fork | Start::Continued => {}
+            Continuity::Gap | Continuity::Fork | Continuity::Continued => {}
         }
     }
     Ok(())

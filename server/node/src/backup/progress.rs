@@ -13,13 +13,13 @@ use super::print;
 const LINE_EVERY: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
-pub(super) struct Bar {
+pub(super) struct DownloadProgress {
     /// The current progress bar, and the time at which it started or last printed a progress line.
     current: Mutex<Option<(ProgressBar, Instant)>>,
 }
 
-impl Progress for Bar {
-    fn chosen(&self, zxid: Zxid, reason: Option<&str>) {
+impl Progress for DownloadProgress {
+    fn target_resolved(&self, zxid: Zxid, reason: Option<&str>) {
         self.clear();
         match reason {
             Some(reason) => print(&format!("{reason}; choosing the state after {zxid}")),
@@ -52,7 +52,7 @@ impl Progress for Bar {
     }
 }
 
-impl Bar {
+impl DownloadProgress {
     /// Drops the current progress bar, which erases it from the terminal if it is unfinished.
     fn clear(&self) {
         *self.current.lock().unwrap_or_else(PoisonError::into_inner) = None;

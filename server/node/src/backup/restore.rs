@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use clap::Args;
 use jiff::Timestamp;
-use quorate_backup::{BackupError, Origin, Restored, Target, has_data};
+use quorate_backup::{BackupError, RestoreTarget, Restored, StateSource, has_data};
 use zk_storage::restored;
 use zk_wire::Zxid;
 
-use super::{Failure, arguments, print, reader, subtree, until_interrupted};
+use super::{BackupCommandError, arguments, print, reader, subtree, until_interrupted};
 use crate::restore::staged::StagedRequest;
 
 /// The arguments of `quorate restore`.
@@ -61,9 +61,9 @@ pub struct RestoreArguments {
     pod_name: Option<String>,
 }
 
-pub(super) async fn run(arguments: RestoreArguments) -> Result<(), Failure> {
+pub(super) async fn run(arguments: RestoreArguments) -> Result<(), BackupCommandError> {
     if let (Some(path), Some(data_dir)) = (arguments.path.clone(), &arguments.data_dir) {
-        let reading = quorate_backup::read_state(origin(&arguments)?, target(&arguments));
+        let reading = quorate_backup::read_state(restore_source(&arguments)?, target(&arguments));
         let state = download(reading).await?;
         let request = StagedRequest {
             path,
@@ -77,29 +77,29 @@ pub(super) async fn run(arguments: RestoreArguments) -> Result<(), Failure> {
         .ok_or_else(|| std::io::Error::other("give --to or --path"))?;
     if !arguments.bootstrap {
         let restored = restore(&arguments, &to).await?;
-        print(&reported(&restored, &to));
+        print(&summary_text(&restored, &to));
         return Ok(());
     }
-    if let Some(why) = needless(arguments.pod_name.as_deref(), &to)? {
+    if let Some(why) = skip_reason(arguments.pod_name.as_deref(), &to)? {
         print(&format!("nothing is restored: {why}"));
         return Ok(());
     }
     let part = restored::begin(&to)?;
     let done = restore(&arguments, &part).await?;
     restored::publish(&to)?;
-    print(&reported(&done, &restored::path(&to)));
+    print(&summary_text(&done, &restored::path(&to)));
     Ok(())
 }
 
 /// Returns the reason why `--bootstrap` should skip the restore, or `None` if it should restore.
-fn needless(pod: Option<&str>, to: &Path) -> Result<Option<String>, BackupError> {
+fn skip_reason(pod: Option<&str>, to: &Path) -> Result<Option<String>, BackupError> {
     if let Some(pod) = pod.filter(|pod| !pod.ends_with("-0")) {
         return Ok(Some(format!("{pod} gets its data from the other servers")));
     }
     let to_show = to.display();
     Ok(if has_data(to)? {
         Some(format!("{to_show} has data"))
-    } else if restored::is_there(to)? {
+    } else if restored::exists(to)? {
         Some(format!("{to_show} has a restored state"))
     } else {
         None
@@ -108,17 +108,19 @@ fn needless(pod: Option<&str>, to: &Path) -> Result<Option<String>, BackupError>
 
 /// Runs a download that is safe to repeat. After a signal or a transient error, the error tells the user to run it
 /// again.
-async fn download<T>(work: impl Future<Output = Result<T, BackupError>>) -> Result<T, Failure> {
+async fn download<T>(
+    work: impl Future<Output = Result<T, BackupError>>,
+) -> Result<T, BackupCommandError> {
     let advise = |error: BackupError| match error.is_transient() {
-        true => Failure::Download(error),
+        true => BackupCommandError::Download(error),
         false => error.into(),
     };
     until_interrupted(async { work.await.map_err(advise) }).await
 }
 
-async fn restore(arguments: &RestoreArguments, to: &Path) -> Result<Restored, Failure> {
+async fn restore(arguments: &RestoreArguments, to: &Path) -> Result<Restored, BackupCommandError> {
     let restored = download(quorate_backup::restore(
-        origin(arguments)?,
+        restore_source(arguments)?,
         target(arguments),
         to,
     ))
@@ -130,20 +132,19 @@ async fn restore(arguments: &RestoreArguments, to: &Path) -> Result<Restored, Fa
     Ok(restored)
 }
 
-fn target(arguments: &RestoreArguments) -> Target {
+fn target(arguments: &RestoreArguments) -> RestoreTarget {
     match (arguments.at, arguments.zxid) {
-        (Some(at), _) => Target::Time(at),
-        (None, Some(zxid)) => Target::Zxid(zxid),
-        (None, None) => {
-            (arguments.before_delete.clone()).map_or(Target::Newest, Target::BeforeDelete)
-        }
+        (Some(at), _) => RestoreTarget::Time(at),
+        (None, Some(zxid)) => RestoreTarget::Zxid(zxid),
+        (None, None) => (arguments.before_delete.clone())
+            .map_or(RestoreTarget::Newest, RestoreTarget::BeforeDelete),
     }
 }
 
 /// Classifies the source argument: a backup URL, a local backup directory, a snapshot file, or a server's data
 /// directory.
-fn origin(arguments: &RestoreArguments) -> Result<Origin, BackupError> {
-    let backup = |url: &str| reader(url, arguments.key_file.as_ref()).map(Origin::Backup);
+fn restore_source(arguments: &RestoreArguments) -> Result<StateSource, BackupError> {
+    let backup = |url: &str| reader(url, arguments.key_file.as_ref()).map(StateSource::Backup);
     if arguments.url.contains("://") {
         return backup(&arguments.url);
     }
@@ -157,19 +158,19 @@ fn origin(arguments: &RestoreArguments) -> Result<Origin, BackupError> {
         .iter()
         .any(|name| path.join(name).is_dir())
     {
-        let url = url::Url::from_directory_path(&path).map_err(|()| BackupError::Address {
+        let url = url::Url::from_directory_path(&path).map_err(|()| BackupError::InvalidUrl {
             url: arguments.url.clone(),
-            why: "it has no absolute path".into(),
+            reason: "it has no absolute path".into(),
         })?;
         return backup(url.as_str());
     }
     if path.is_file() {
-        return Ok(Origin::Snapshot(path));
+        return Ok(StateSource::Snapshot(path));
     }
-    Ok(Origin::Server(path, arguments.data_log_dir.clone()))
+    Ok(StateSource::Server(path, arguments.data_log_dir.clone()))
 }
 
-fn reported(restored: &Restored, to: &Path) -> String {
+fn summary_text(restored: &Restored, to: &Path) -> String {
     let Restored {
         through,
         at,
@@ -191,7 +192,7 @@ mod tests {
     #[test]
     fn an_init_container_restores_once_and_in_the_first_pod_only() {
         let dir = tempfile::tempdir().unwrap();
-        let needless = |pod| needless(pod, dir.path()).unwrap();
+        let needless = |pod| skip_reason(pod, dir.path()).unwrap();
         assert_eq!(needless(None), None);
         assert_eq!(needless(Some("demo-voter-0")), None);
         assert!(needless(Some("demo-voter-1")).is_some());

@@ -15,15 +15,15 @@ use crate::status::{self, StatusError};
 use quorate_dns::ResolveError;
 
 /// The timeout for a `srvr` query, including the name lookup and connection.
-const ANSWER_MAX: Duration = Duration::from_secs(5);
+const SRVR_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of bytes read from a `srvr` response.
-const ANSWER_LEN_MAX: u64 = 64 << 10;
+const RESPONSE_LEN_MAX: u64 = 64 << 10;
 /// ZooKeeper's default client port, used if an address has no port.
-const PORT: u16 = 2181;
+const DEFAULT_PORT: u16 = 2181;
 
 /// The address at which the agent queries the server for its committed zxid.
 #[derive(Debug, Clone)]
-pub(super) enum Asked {
+pub(super) enum ServerEndpoint {
     /// The admin port of a Quorate server, as `http://HOST:PORT`.
     Admin(String),
     /// A client port as `HOST:PORT`, queried with the four-letter word `srvr`.
@@ -32,7 +32,7 @@ pub(super) enum Asked {
 
 /// An error from querying the server: it is unreachable, is not serving, or sent an unusable response.
 #[derive(Debug, Error)]
-pub(super) enum AskError {
+pub(super) enum ServerQueryError {
     #[error("{0:?} is not an address; write HOST:PORT")]
     Address(String),
     #[error(transparent)]
@@ -51,11 +51,11 @@ pub(super) enum AskError {
     Task(#[from] tokio::task::JoinError),
 }
 
-fn host_and_port(text: &str) -> Result<(&str, u16), AskError> {
-    let bad = || AskError::Address(text.to_owned());
+fn host_and_port(text: &str) -> Result<(&str, u16), ServerQueryError> {
+    let bad = || ServerQueryError::Address(text.to_owned());
     let (host, port) = match text.rsplit_once(':') {
         Some((host, port)) if !host.ends_with(':') => (host, port.parse().map_err(|_| bad())?),
-        _ => (text, PORT),
+        _ => (text, DEFAULT_PORT),
     };
     let host = host.trim_start_matches('[').trim_end_matches(']');
     if host.is_empty() {
@@ -65,17 +65,17 @@ fn host_and_port(text: &str) -> Result<(&str, u16), AskError> {
 }
 
 /// Resolves the URL of an admin port to `IP:PORT`.
-pub(super) async fn admin_address(url: &str) -> Result<String, AskError> {
+pub(super) async fn admin_address(url: &str) -> Result<String, ServerQueryError> {
     let address = url.trim_start_matches("http://").trim_end_matches('/');
     let (host, port) = host_and_port(address)?;
-    let found = quorate_dns::addresses(host, port).await?;
+    let found = quorate_dns::resolve(host, port).await?;
     let first = found.first().map(ToString::to_string);
-    first.ok_or_else(|| AskError::Address(url.to_owned()))
+    first.ok_or_else(|| ServerQueryError::Address(url.to_owned()))
 }
 
-impl Asked {
+impl ServerEndpoint {
     /// Queries the server for its last committed zxid and, on the admin port, its ensemble id and tree digest.
-    pub(super) async fn ask(&self) -> Result<Observation, AskError> {
+    pub(super) async fn query(&self) -> Result<Observation, ServerQueryError> {
         let asked_at = Timestamp::now();
         match self {
             Self::Admin(url) => {
@@ -85,7 +85,7 @@ impl Asked {
                 let serves = page.get("serving").and_then(serde_json::Value::as_bool);
                 let committed = text("zxidCommitted").and_then(|z| arguments::zxid(z).ok());
                 match committed.filter(|_| serves == Some(true)) {
-                    None => Err(AskError::NotServing(url.clone())),
+                    None => Err(ServerQueryError::NotServing(url.clone())),
                     Some(committed) => Ok(Observation {
                         committed,
                         asked_at,
@@ -97,8 +97,8 @@ impl Asked {
                 }
             }
             Self::Client(at) => {
-                let answer = timeout(ANSWER_MAX, srvr(at)).await;
-                let silent = |_| AskError::Io {
+                let answer = timeout(SRVR_TIMEOUT, srvr(at)).await;
+                let silent = |_| ServerQueryError::Io {
                     at: at.clone(),
                     source: std::io::ErrorKind::TimedOut.into(),
                 };
@@ -113,10 +113,10 @@ impl Asked {
     }
 }
 
-async fn srvr(at: &str) -> Result<String, AskError> {
+async fn srvr(at: &str) -> Result<String, ServerQueryError> {
     let (host, port) = host_and_port(at)?;
-    let addresses = quorate_dns::addresses(host, port).await?;
-    let failed = |source| AskError::Io {
+    let addresses = quorate_dns::resolve(host, port).await?;
+    let failed = |source| ServerQueryError::Io {
         at: at.to_owned(),
         source,
     };
@@ -125,7 +125,7 @@ async fn srvr(at: &str) -> Result<String, AskError> {
         stream.write_all(b"srvr").await?;
         let mut answer = String::new();
         stream
-            .take(ANSWER_LEN_MAX)
+            .take(RESPONSE_LEN_MAX)
             .read_to_string(&mut answer)
             .await?;
         std::io::Result::Ok(answer)
@@ -135,16 +135,16 @@ async fn srvr(at: &str) -> Result<String, AskError> {
 
 /// Parses the last applied zxid from a `srvr` response. A server with a leader applies only committed transactions, so
 /// this fails if the server is read-only or not serving.
-fn committed(at: &str, answer: &str) -> Result<Zxid, AskError> {
+fn committed(at: &str, answer: &str) -> Result<Zxid, ServerQueryError> {
     if answer.contains("not currently serving") {
-        return Err(AskError::NotServing(at.to_owned()));
+        return Err(ServerQueryError::NotServing(at.to_owned()));
     }
     if answer.lines().any(|line| line.trim() == "Mode: read-only") {
-        return Err(AskError::ReadOnly(at.to_owned()));
+        return Err(ServerQueryError::ReadOnly(at.to_owned()));
     }
     let line = answer.lines().find_map(|line| line.strip_prefix("Zxid: "));
     let zxid = line.and_then(|text| arguments::zxid(text.trim()).ok());
-    zxid.ok_or_else(|| AskError::Answer {
+    zxid.ok_or_else(|| ServerQueryError::Answer {
         at: at.to_owned(),
         answer: answer.chars().take(200).collect(),
     })
@@ -161,9 +161,9 @@ mod tests {
             "Zookeeper version: 3.9.4\nSent: 1\nOutstanding: 0\nZxid: 0x100000003\nMode: leader\n";
         assert_eq!(of(page).unwrap(), Zxid::from_u64(0x1_0000_0003));
         let idle = of("This ZooKeeper instance is not currently serving requests\n");
-        assert!(matches!(idle, Err(AskError::NotServing(_))));
+        assert!(matches!(idle, Err(ServerQueryError::NotServing(_))));
         let cut_off = of("Zxid: 0x100000003\nMode: read-only\n");
-        assert!(matches!(cut_off, Err(AskError::ReadOnly(_))));
+        assert!(matches!(cut_off, Err(ServerQueryError::ReadOnly(_))));
         let closed = of("srvr is not executed because it is not in the whitelist.\n");
         assert!(closed.unwrap_err().to_string().contains("whitelist"));
         assert_eq!(host_and_port("zk-1").unwrap(), ("zk-1", 2181));

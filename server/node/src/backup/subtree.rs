@@ -8,15 +8,15 @@ use quorate_backup::BackupError;
 use tokio::task::spawn_blocking;
 use zk_core::Database;
 
-use super::server::{self, AskError};
-use super::{Failure, print};
+use super::server::{self, ServerQueryError};
+use super::{BackupCommandError, print};
 use crate::admin::token;
 use crate::restore::Summary;
-use crate::restore::staged::{Staged, StagedRequest};
+use crate::restore::staged::{StagedRequest, StagingDir};
 use crate::status;
 
 /// The timeout for the restore request. It only guards against a hung server, which otherwise times out its own writes.
-const ANSWER_MAX: Duration = Duration::from_secs(3600);
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Stages the subtree, asks the server to restore or preview it, and prints the server's summary.
 pub(super) async fn restore(
@@ -24,14 +24,14 @@ pub(super) async fn restore(
     request: StagedRequest,
     data_dir: &Path,
     admin: &str,
-) -> Result<(), Failure> {
+) -> Result<(), BackupCommandError> {
     let address = server::admin_address(admin).await?;
     let (path, zxid) = (&request.path, state.last_applied());
     let failed = |source| BackupError::File {
         path: data_dir.to_owned(),
         source,
     };
-    let staged = Staged::open(data_dir).map_err(failed)?;
+    let staged = StagingDir::open(data_dir).map_err(failed)?;
     staged
         .put(&state.only_subtree(path), &request)
         .map_err(failed)?;
@@ -41,12 +41,17 @@ pub(super) async fn restore(
         read => Some(read?),
     };
     let asked = spawn_blocking(move || {
-        status::request(&address, "POST /v1/restore", token.as_deref(), ANSWER_MAX)
+        status::request(
+            &address,
+            "POST /v1/restore",
+            token.as_deref(),
+            RESTORE_TIMEOUT,
+        )
     });
     let answer = asked
         .await
-        .map_err(AskError::from)?
-        .map_err(AskError::from)?;
+        .map_err(ServerQueryError::from)?
+        .map_err(ServerQueryError::from)?;
     if let Some(why) = answer.get("error").and_then(|why| why.as_str()) {
         return Err(io::Error::other(why).into());
     }

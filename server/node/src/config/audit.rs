@@ -20,12 +20,12 @@ pub struct AuditSettings {
 /// Reads the audit settings. Returns `None` unless `audit.enable=true`.
 pub(super) fn read(r: &Reader) -> Result<Option<AuditSettings>, ConfigError> {
     const FILE: &str = "quorate.audit.file";
-    let on = r.flag("audit.enable", false)?;
+    let on = r.boolean("audit.enable", false)?;
     let file = r.absolute_path(FILE, "/data/audit.log")?;
     if !on && file.is_some() {
         let why =
             "no audit log is written without audit.enable=true; add that line, or remove this one";
-        return Err(r.bad(FILE, why));
+        return Err(r.invalid(FILE, why));
     }
     let settings = AuditSettings {
         file,
@@ -40,10 +40,10 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::Flags;
+    use crate::config::JvmFlags;
 
     fn settings(text: &str) -> Result<Option<AuditSettings>, String> {
-        let reader = Reader::new(Path::new("zoo.cfg"), text, &Flags::default());
+        let reader = Reader::new(Path::new("zoo.cfg"), text, &JvmFlags::default());
         read(&reader).map_err(|e| e.to_string())
     }
 

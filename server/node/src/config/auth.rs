@@ -13,18 +13,18 @@ use base64::engine::general_purpose::STANDARD;
 use zk_core::{AuthSettings, Credentials, DigestAlgorithm, Secret};
 
 use super::error::ConfigError;
-use super::flags::Flags;
+use super::flags::JvmFlags;
 use super::jaas::{self, JAAS_LEN_MAX, JaasError, Section};
 use super::kerberos::{self, ClientKerberos, LearnerKerberos, ServiceKerberos};
 use super::password_files::{self, USERS_DIR_KEY};
 use super::reader::Reader;
-use crate::text_file::text_of;
+use crate::text_file::decode_text;
 
 /// The configuration key for the path of the JAAS file, which defines the SASL users.
 pub const JAAS_KEY: &str = "java.security.auth.login.config";
 
 /// Prefixes of the keys that determine which SASL credentials are loaded and how they are used.
-const ABOUT_USERS: [&str; 5] = [
+const SASL_USER_KEY_PREFIXES: [&str; 5] = [
     JAAS_KEY,
     USERS_DIR_KEY,
     "SASLAuthenticationProvider.superPassword",
@@ -34,8 +34,10 @@ const ABOUT_USERS: [&str; 5] = [
 
 /// Whether `key` (without the `zookeeper.` prefix) affects the SASL users of clients or servers.
 #[must_use]
-pub fn is_about_users(key: &str) -> bool {
-    ABOUT_USERS.iter().any(|start| key.starts_with(start))
+pub fn affects_sasl_users(key: &str) -> bool {
+    SASL_USER_KEY_PREFIXES
+        .iter()
+        .any(|start| key.starts_with(start))
 }
 
 /// The contents of the credential files, kept so that a reload can detect changes.
@@ -54,7 +56,7 @@ impl LoginFiles {
     ///
     /// # Errors
     /// Fails if a file cannot be read, or if a password file is malformed.
-    pub fn read(path: &Path, flags: &Flags, text: &str) -> Result<Self, ConfigError> {
+    pub fn read(path: &Path, flags: &JvmFlags, text: &str) -> Result<Self, ConfigError> {
         let r = Reader::new(path, text, flags);
         Ok(Self {
             jaas: jaas_text(&r)?.map(|(_, text)| Secret(text)),
@@ -95,20 +97,20 @@ pub(super) fn read(r: &Reader, has_secure_port: bool) -> Result<AuthSettings, Co
         .filter(|(rest, _)| rest.is_empty() || rest.starts_with('.'))
         .map(|(_, value)| value.value.clone());
     Ok(AuthSettings {
-        enforced_schemes: enforced(r, &schemes)?,
+        enforced_schemes: enforced_schemes(r, &schemes)?,
         schemes,
         credentials: Credentials {
             super_digests: super_digests(r)?,
             sasl_users: sasl_users(r)?,
         },
         digest_algorithm: digest_algorithm(r)?,
-        allow_sasl_failed: r.flag("allowSaslFailedClients", false)?,
+        allow_sasl_failed: r.boolean("allowSaslFailedClients", false)?,
         super_users: super_users.collect(),
         any_sasl_user: text("letAnySaslUserDoX"),
         x509_super_user: text("X509AuthenticationProvider.superUser"),
         ensemble_name: text("ensembleAuthName"),
         skip_acl,
-        eager_acl_check: r.flag("enableEagerACLCheck", false)?,
+        eager_acl_check: r.boolean("enableEagerACLCheck", false)?,
     })
 }
 
@@ -116,8 +118,8 @@ pub(super) fn read(r: &Reader, has_secure_port: bool) -> Result<AuthSettings, Co
 /// `quorate.operatorDigest`. The last lists two digests while the Kubernetes operator rotates its password.
 fn super_digests(r: &Reader) -> Result<Vec<Secret>, ConfigError> {
     const OPERATOR: &str = "quorate.operatorDigest";
-    let of_people = r.text("DigestAuthenticationProvider.superDigest");
-    if of_people.is_some_and(|digest| !digest.contains(':')) {
+    let configured_digest = r.text("DigestAuthenticationProvider.superDigest");
+    if configured_digest.is_some_and(|digest| !digest.contains(':')) {
         r.warn(
             "DigestAuthenticationProvider.superDigest has no colon, so nobody can log in as the superuser; \
              write super:<base64 of the hash of super:password>",
@@ -132,9 +134,9 @@ fn super_digests(r: &Reader) -> Result<Vec<Secret>, ConfigError> {
     if !of_operator.iter().all(is_digest) {
         let why = "write USER:<base64 of the hash of USER:PASSWORD>, as in superDigest; separate several \
                    users by commas";
-        return Err(r.bad(OPERATOR, why));
+        return Err(r.invalid(OPERATOR, why));
     }
-    let all = of_people.into_iter().chain(of_operator);
+    let all = configured_digest.into_iter().chain(of_operator);
     let mut digests: Vec<Secret> = all.map(|digest| Secret(digest.to_owned())).collect();
     if let Some(Secret(password)) = password_files::super_password(r)? {
         let login = format!("super:{password}");
@@ -145,7 +147,7 @@ fn super_digests(r: &Reader) -> Result<Vec<Secret>, ConfigError> {
 
 fn schemes(r: &Reader, has_secure_port: bool) -> Result<BTreeSet<String>, ConfigError> {
     let mut schemes = BTreeSet::from(["ip".to_owned()]);
-    if r.flag("DigestAuthenticationProvider.enabled", true)? {
+    if r.boolean("DigestAuthenticationProvider.enabled", true)? {
         schemes.insert("digest".into());
     }
     for (name, value) in r.with_prefix("authProvider.") {
@@ -170,14 +172,17 @@ fn schemes(r: &Reader, has_secure_port: bool) -> Result<BTreeSet<String>, Config
     }
     if let Some(scheme) = r.text("ssl.authProvider").filter(|s| *s != "x509") {
         let why = format!("{scheme} cannot check certificates, only x509 can; remove the line");
-        return Err(r.bad("ssl.authProvider", why));
+        return Err(r.invalid("ssl.authProvider", why));
     }
     Ok(schemes)
 }
 
-fn enforced(r: &Reader, schemes: &BTreeSet<String>) -> Result<BTreeSet<String>, ConfigError> {
-    let sasl_required = r.flag("sessionRequireClientSASLAuth", false)?;
-    let enabled = r.flag("enforce.auth.enabled", false)?;
+fn enforced_schemes(
+    r: &Reader,
+    schemes: &BTreeSet<String>,
+) -> Result<BTreeSet<String>, ConfigError> {
+    let sasl_required = r.boolean("sessionRequireClientSASLAuth", false)?;
+    let enabled = r.boolean("enforce.auth.enabled", false)?;
     let listed = r.text("enforce.auth.schemes").unwrap_or_default();
     let (out, blamed) = if sasl_required {
         let sasl = BTreeSet::from(["sasl".to_owned()]);
@@ -190,7 +195,7 @@ fn enforced(r: &Reader, schemes: &BTreeSet<String>) -> Result<BTreeSet<String>, 
     };
     if out.is_empty() {
         let why = "no scheme is enforced; add for example enforce.auth.schemes=sasl";
-        return Err(r.bad("enforce.auth.enabled", why));
+        return Err(r.invalid("enforce.auth.enabled", why));
     }
     match out.iter().find(|s| !schemes.contains(*s)) {
         None => Ok(out),
@@ -199,7 +204,7 @@ fn enforced(r: &Reader, schemes: &BTreeSet<String>) -> Result<BTreeSet<String>, 
                 "no provider for {unknown} is registered; add for example \
                  authProvider.sasl={PROVIDER_PACKAGE}SASLAuthenticationProvider"
             );
-            Err(r.bad(blamed, why))
+            Err(r.invalid(blamed, why))
         }
     }
 }
@@ -211,7 +216,7 @@ fn digest_algorithm(r: &Reader) -> Result<DigestAlgorithm, ConfigError> {
         Some("SHA-256") => Ok(DigestAlgorithm::Sha256),
         Some("SHA-384") => Ok(DigestAlgorithm::Sha384),
         Some("SHA-512") => Ok(DigestAlgorithm::Sha512),
-        Some(_) => Err(r.bad(key, "write SHA1, SHA-256, SHA-384 or SHA-512")),
+        Some(_) => Err(r.invalid(key, "write SHA1, SHA-256, SHA-384 or SHA-512")),
     }
 }
 
@@ -219,16 +224,16 @@ fn digest_algorithm(r: &Reader) -> Result<DigestAlgorithm, ConfigError> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerAuthSettings {
     /// The credentials for outbound connections. `None` unless `quorum.auth.learnerRequireSasl` is set.
-    pub dialing: Option<Dialing>,
+    pub outbound: Option<OutboundPeerAuth>,
     /// `quorum.auth.serverRequireSasl`: whether connecting servers must authenticate.
     pub required: bool,
     /// The credentials against which connecting servers are verified.
-    pub accepting: Accepting,
+    pub inbound: InboundPeerAuth,
 }
 
 /// The credentials with which this server authenticates to other servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Dialing {
+pub enum OutboundPeerAuth {
     /// A DIGEST-MD5 user name and password.
     DigestMd5(String, Secret),
     /// A Kerberos service ticket, obtained with this server's keytab.
@@ -237,7 +242,7 @@ pub enum Dialing {
 
 /// The mechanism and credentials used to authenticate servers that connect to this server.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Accepting {
+pub enum InboundPeerAuth {
     /// DIGEST-MD5, with the accepted passwords by user name.
     DigestMd5(BTreeMap<String, Secret>),
     /// Kerberos, accepting tickets issued for the given service principal.
@@ -249,37 +254,37 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerAuthSettings>, ConfigE
     const ENABLE: &str = "quorum.auth.enableSasl";
     const LEARNER: &str = "quorum.auth.learnerRequireSasl";
     const SERVER: &str = "quorum.auth.serverRequireSasl";
-    let enabled = r.flag(ENABLE, false)?;
-    let (learner, server) = (r.flag(LEARNER, false)?, r.flag(SERVER, false)?);
+    let enabled = r.boolean(ENABLE, false)?;
+    let (learner, server) = (r.boolean(LEARNER, false)?, r.boolean(SERVER, false)?);
     if server && !learner {
-        return Err(r.bad(
+        return Err(r.invalid(
             SERVER,
             "add quorum.auth.learnerRequireSasl=true, which it needs",
         ));
     }
     if learner && !enabled {
-        return Err(r.bad(LEARNER, "add quorum.auth.enableSasl=true, which it needs"));
+        return Err(r.invalid(LEARNER, "add quorum.auth.enableSasl=true, which it needs"));
     }
     if !enabled {
         return Ok(None);
     }
     let Some((path, text)) = jaas_text(r)? else {
         let why = "no users are configured; add java.security.auth.login.config=<JAAS file>";
-        return Err(r.bad(ENABLE, why));
+        return Err(r.invalid(ENABLE, why));
     };
-    let wrong = |e: JaasError| e.of(&path);
+    let wrong = |e: JaasError| e.into_config_error(&path);
     let key = "quorum.auth.server.saslLoginContext";
     let section = r.text(key).unwrap_or("QuorumServer");
     let Some(found) = jaas::section(&text, section).map_err(wrong)? else {
         let why = format!("{} has no section {section}", path.display());
-        return Err(r.bad(ENABLE, why));
+        return Err(r.invalid(ENABLE, why));
     };
     let accepting = match &found.kerberos {
         Some(reported) => {
             let service = kerberos::service(r, reported).map_err(wrong)?;
-            Accepting::Kerberos(Arc::new(service))
+            InboundPeerAuth::Kerberos(Arc::new(service))
         }
-        None => Accepting::DigestMd5(found.users),
+        None => InboundPeerAuth::DigestMd5(found.users),
     };
     let key = "quorum.auth.learner.saslLoginContext";
     let section = r.text(key).unwrap_or("QuorumLearner");
@@ -288,9 +293,9 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerAuthSettings>, ConfigE
     let dialing = match (&found.kerberos, found.login) {
         (Some(reported), _) if learner => {
             let learner = kerberos::learner(r, reported).map_err(wrong)?;
-            Some(Dialing::Kerberos(Arc::new(learner)))
+            Some(OutboundPeerAuth::Kerberos(Arc::new(learner)))
         }
-        (_, Some((name, password))) => Some(Dialing::DigestMd5(name, password)),
+        (_, Some((name, password))) => Some(OutboundPeerAuth::DigestMd5(name, password)),
         _ => None,
     };
     if learner && dialing.is_none() {
@@ -298,12 +303,12 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerAuthSettings>, ConfigE
             "section {section} of {} has no username and password",
             path.display()
         );
-        return Err(r.bad(LEARNER, why));
+        return Err(r.invalid(LEARNER, why));
     }
     Ok(Some(PeerAuthSettings {
-        dialing: dialing.filter(|_| learner),
+        outbound: dialing.filter(|_| learner),
         required: server,
-        accepting,
+        inbound: accepting,
     }))
 }
 
@@ -321,17 +326,17 @@ fn jaas_text(r: &Reader) -> Result<Option<(PathBuf, String)>, ConfigError> {
             op: "read the file that java.security.auth.login.config names",
             source,
         })?;
-    Ok(Some((path, text_of(&raw))))
+    Ok(Some((path, decode_text(&raw))))
 }
 
 /// Returns the path of the JAAS file and its section for client logins (`Server` by default), or `None` if no JAAS file
 /// is configured.
-fn of_clients(r: &Reader) -> Result<Option<(PathBuf, Option<Section>)>, ConfigError> {
+fn client_login_section(r: &Reader) -> Result<Option<(PathBuf, Option<Section>)>, ConfigError> {
     let Some((path, text)) = jaas_text(r)? else {
         return Ok(None);
     };
     let name = r.text("sasl.serverconfig").unwrap_or("Server");
-    let section = jaas::section(&text, name).map_err(|e| e.of(&path))?;
+    let section = jaas::section(&text, name).map_err(|e| e.into_config_error(&path))?;
     Ok(Some((path, section)))
 }
 
@@ -340,14 +345,14 @@ fn of_clients(r: &Reader) -> Result<Option<(PathBuf, Option<Section>)>, ConfigEr
 fn sasl_users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, ConfigError> {
     let super_password = r.text("SASLAuthenticationProvider.superPassword");
     let of_directory = password_files::users(r)?;
-    let mut users = match (of_clients(r)?, of_directory.is_some()) {
+    let mut users = match (client_login_section(r)?, of_directory.is_some()) {
         (Some((_, Some(section))), _) if section.kerberos.is_none() => section.users,
         (Some((path, Some(_))), true) => {
             let why = format!(
                 "clients log in with Kerberos, as {} says, and cannot use passwords too; remove one of the two",
                 path.display()
             );
-            return Err(r.bad(USERS_DIR_KEY, why));
+            return Err(r.invalid(USERS_DIR_KEY, why));
         }
         (_, true) => BTreeMap::new(),
         (Some((path, None)), false) => {
@@ -370,7 +375,7 @@ fn sasl_users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, ConfigErro
 /// Reads the Kerberos settings for client logins. Returns `None` if the JAAS file does not configure Kerberos for
 /// clients.
 pub(super) fn read_kerberos(r: &Reader) -> Result<Option<Arc<ClientKerberos>>, ConfigError> {
-    let Some((path, Some(section))) = of_clients(r)? else {
+    let Some((path, Some(section))) = client_login_section(r)? else {
         return Ok(None);
     };
     let reported = section.kerberos.as_ref();

@@ -19,7 +19,7 @@ use zk_wire::properties::{self, Property};
 use super::listeners;
 use super::members_file;
 use super::settings::{Mode, Settings};
-use crate::text_file::text_of;
+use crate::text_file::decode_text;
 
 /// Writes membership changes to this server's configuration files.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub struct ConfigFiles {
     /// The absolute path of `zoo.cfg`.
     path: PathBuf,
     /// `quorate.members.file`. If set, it is written instead of `zoo.cfg` and the dynamic files.
-    members: Option<PathBuf>,
+    members_file: Option<PathBuf>,
     sid: Sid,
     /// The version of the newest committed config on disk.
     version: i64,
@@ -47,7 +47,7 @@ fn next_path(path: &Path) -> PathBuf {
 /// Reads the last proposed config. Returns `None` if its file is missing, unreadable or invalid.
 pub(super) fn read_next(path: &Path) -> Option<Membership> {
     let raw = fs::read(next_path(path)).ok()?;
-    Membership::parse(&text_of(&raw)).ok()
+    Membership::parse(&decode_text(&raw)).ok()
 }
 
 /// Replaces a file atomically and durably (write a temporary file, fsync, rename, fsync the directory).
@@ -69,7 +69,10 @@ pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
 
 /// Whether a `zoo.cfg` property must be removed when the membership moves to a dynamic file. `client` is the client
 /// address in this server's `server.N` line.
-fn is_of_members(Property { key, value, .. }: &Property, client: Option<&HostPort>) -> bool {
+fn is_membership_property(
+    Property { key, value, .. }: &Property,
+    client: Option<&HostPort>,
+) -> bool {
     match key.as_str() {
         "clientPort" => client.is_some(),
         "clientPortAddress" => client.is_some_and(|client| !listeners::narrows(value, client)),
@@ -86,10 +89,10 @@ fn is_of_members(Property { key, value, .. }: &Property, client: Option<&HostPor
 }
 
 /// Returns the text of `zoo.cfg` with the membership lines removed and a `dynamicConfigFile` line appended.
-fn pointing_to(text: &str, dynamic: &Path, client: Option<&HostPort>) -> String {
-    let gone: Vec<(usize, usize)> = properties::spans(text)
+fn rewrite_static_config(text: &str, dynamic: &Path, client: Option<&HostPort>) -> String {
+    let gone: Vec<(usize, usize)> = properties::parse_with_end_lines(text)
         .into_iter()
-        .filter(|(property, _)| is_of_members(property, client))
+        .filter(|(property, _)| is_membership_property(property, client))
         .map(|(property, last)| (property.line, last))
         .collect();
     let mut out = String::new();
@@ -113,7 +116,7 @@ impl ConfigFiles {
         };
         Some(Self {
             path: std::path::absolute(&settings.path).ok()?,
-            members: settings.members_from.file().map(Path::to_owned),
+            members_file: settings.membership_source.file().map(Path::to_owned),
             sid: *sid,
             version: membership.version,
         })
@@ -124,7 +127,7 @@ impl ConfigFiles {
     /// # Errors
     /// Fails if a file cannot be written or removed.
     pub fn write(&mut self, configs: &Configs) -> io::Result<()> {
-        if let Some(file) = &self.members {
+        if let Some(file) = &self.members_file {
             members_file::write(file, configs, self.version)?;
             self.version = self.version.max(configs.committed.version);
             return Ok(());
@@ -148,7 +151,7 @@ impl ConfigFiles {
         let mut lines = config.lines();
         lines.sort_unstable();
         replace(&dynamic, &lines.join("\n"))?;
-        let text = text_of(&fs::read(&self.path)?);
+        let text = decode_text(&fs::read(&self.path)?);
         let had_members = properties::parse(&text)
             .iter()
             .any(|property| property.key.starts_with("server."));
@@ -157,7 +160,7 @@ impl ConfigFiles {
         }
         let own = config.servers.get(&self.sid);
         let client = own.and_then(|spec| spec.client.as_ref());
-        replace(&self.path, &pointing_to(&text, &dynamic, client))?;
+        replace(&self.path, &rewrite_static_config(&text, &dynamic, client))?;
         info!("wrote the new members to {}", dynamic.display());
         Ok(())
     }
@@ -166,7 +169,7 @@ impl ConfigFiles {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Flags;
+    use crate::config::JvmFlags;
 
     const LINES: &str = "server.2=b:1:2:participant\nserver.1=a:1:2:participant;0.0.0.0:2183";
 
@@ -199,7 +202,7 @@ mod tests {
         );
         fs::write(&path, &text).unwrap();
         fs::write(dir.path().join("myid"), "1").unwrap();
-        let load = || Settings::load(&path, None, &Flags::default()).unwrap();
+        let load = || Settings::load(&path, None, &JvmFlags::default()).unwrap();
         let mut files = ConfigFiles::new(&load()).unwrap();
         files.write(&configs(0, Some(0x1_0000_0005))).unwrap();
         assert_eq!(
@@ -251,7 +254,7 @@ mod tests {
         );
         fs::write(&path, text).unwrap();
         fs::write(dir.path().join("myid"), "1").unwrap();
-        let load = || Settings::load(&path, None, &Flags::default()).unwrap();
+        let load = || Settings::load(&path, None, &JvmFlags::default()).unwrap();
         let mut files = ConfigFiles::new(&load()).unwrap();
         files.write(&configs(7, None)).unwrap();
         let settings = load();
@@ -271,7 +274,7 @@ mod tests {
         fs::write(&path, text).unwrap();
         fs::write(dir.path().join("myid"), "1").unwrap();
         let refused = || {
-            let error = Settings::load(&path, None, &Flags::default()).unwrap_err();
+            let error = Settings::load(&path, None, &JvmFlags::default()).unwrap_err();
             let said = error.to_string();
             assert!(said.contains(dynamic.to_str().unwrap()), "{said}");
             assert!(said.contains("copy"), "{said}");

@@ -31,7 +31,7 @@ struct Statement {
     is_chained: bool,
 }
 
-fn is_of_name(c: &char) -> bool {
+fn is_name_char(c: &char) -> bool {
     c.is_ascii_alphanumeric() || *c == '_'
 }
 
@@ -39,7 +39,7 @@ fn is_of_name(c: &char) -> bool {
 fn assignment(word: &str) -> Option<(&str, &str, bool)> {
     let (target, value) = word.split_once('=')?;
     let name = target.strip_suffix('+').unwrap_or(target);
-    (!name.is_empty() && name.chars().all(|c| is_of_name(&c))).then_some((
+    (!name.is_empty() && name.chars().all(|c| is_name_char(&c))).then_some((
         name,
         value,
         name != target,
@@ -173,7 +173,7 @@ impl<'a> Shell<'a> {
                     None => self.value(&inner),
                 }
             }
-            None => match std::iter::from_fn(|| input.next_if(is_of_name)).collect::<String>() {
+            None => match std::iter::from_fn(|| input.next_if(is_name_char)).collect::<String>() {
                 name if name.is_empty() => Some("$".to_owned()),
                 name => self.value(&name),
             },

@@ -18,7 +18,7 @@ pub enum ConfigError {
         source: std::io::Error,
     },
     /// A line of a configuration file has an invalid value.
-    #[error("{}:{line}: {key}={value}: {why}", path.display())]
+    #[error("{}:{line}: {key}={value}: {reason}", path.display())]
     BadValue {
         /// The configuration file that contains the invalid value.
         path: PathBuf,
@@ -29,10 +29,10 @@ pub enum ConfigError {
         /// The value as written in the file, with secrets redacted.
         value: String,
         /// The problem and how to fix it.
-        why: String,
+        reason: String,
     },
     /// A `-D` system property has an invalid value.
-    #[error("{variable}: -D{name}={value}: {why}")]
+    #[error("{variable}: -D{name}={value}: {reason}")]
     BadFlag {
         /// The environment variable or script that defines the system property.
         variable: &'static str,
@@ -41,17 +41,17 @@ pub enum ConfigError {
         /// The property value, with secrets redacted.
         value: String,
         /// The problem and how to fix it.
-        why: String,
+        reason: String,
     },
     /// The JAAS file is invalid.
-    #[error("{}:{line}: {why}", path.display())]
+    #[error("{}:{line}: {reason}", path.display())]
     Jaas {
         /// The path of the JAAS file.
         path: PathBuf,
         /// The 1-based line number.
         line: usize,
         /// The problem and how to fix it.
-        why: String,
+        reason: String,
     },
     /// A required key is not set.
     #[error("{}: {key} is not set; {remedy}", path.display())]
@@ -64,28 +64,28 @@ pub enum ConfigError {
         remedy: &'static str,
     },
     /// Settings contradict each other.
-    #[error("{}: {why}", path.display())]
+    #[error("{}: {reason}", path.display())]
     Contradiction {
         /// The file that contains the conflicting settings.
         path: PathBuf,
         /// The conflict and how to resolve it.
-        why: String,
+        reason: String,
     },
     /// The file named by `dynamicConfigFile` is unreadable or invalid.
     #[error("{source}; copy {} from another member, where it is the same", path.display())]
-    Members {
+    DynamicConfig {
         /// The path of the dynamic configuration file.
         path: PathBuf,
         /// The error from reading or parsing the dynamic configuration file.
         source: Box<ConfigError>,
     },
     /// The file named by `quorate.members.file` is invalid.
-    #[error("{}: {why}; remove this file to use the server lines of zoo.cfg", path.display())]
+    #[error("{}: {reason}; remove this file to use the server lines of zoo.cfg", path.display())]
     MembersFile {
         /// The path of the members file.
         path: PathBuf,
         /// The reason why the members file was rejected.
-        why: String,
+        reason: String,
     },
     /// The value of `--pod-host` is neither a host name nor an IP address.
     #[error(
@@ -96,12 +96,12 @@ pub enum ConfigError {
         host: String,
     },
     /// The `myid` file is missing, malformed or belongs to another server, or the pod name yields no valid id.
-    #[error("{}: {why}", path.display())]
+    #[error("{}: {reason}", path.display())]
     MyId {
         /// The path of the `myid` file.
         path: PathBuf,
         /// The problem and how to fix it.
-        why: String,
+        reason: String,
     },
     /// No `server.N` line matches this server's id.
     #[error("{}: there is no server.{sid} line for the id in {}; {remedy}", path.display(), myid.display())]
@@ -123,7 +123,7 @@ impl ConfigError {
     pub fn exit_code(&self) -> i32 {
         match self {
             Self::NotAMember { .. } => 1,
-            Self::Members { source, .. } => source.exit_code(),
+            Self::DynamicConfig { source, .. } => source.exit_code(),
             Self::Io { .. }
             | Self::BadValue { .. }
             | Self::BadFlag { .. }

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use super::env_file::{Shell, UNKNOWN};
 use super::error::ConfigError;
-use super::reader::{Reader, bare};
+use super::reader::{Reader, unprefixed};
 use super::settings::read_text;
 
 /// The scripts in the directory of `zoo.cfg` that Apache's start scripts source, in order.
@@ -30,7 +30,7 @@ const JAVA_ONLY: [&str; 11] = [
 
 /// Prefixes of security-related keys. Startup fails if the `-D` value of such a key cannot be evaluated and the key is
 /// not set elsewhere.
-const PROTECTIONS: [&str; 9] = [
+const SECURITY_KEY_PREFIXES: [&str; 9] = [
     "admin.",
     "authProvider.",
     "enforce.auth.",
@@ -47,7 +47,7 @@ const VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
 
 /// A Java system property, defined as `-Dname=value`.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Flag {
+pub struct SystemProperty {
     /// The environment variable or script that defines the property.
     pub variable: &'static str,
     /// The property name as written, including any `zookeeper.` prefix.
@@ -57,7 +57,7 @@ pub struct Flag {
 }
 
 /// Omits the value, which may be a password.
-impl std::fmt::Debug for Flag {
+impl std::fmt::Debug for SystemProperty {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "-D{} in {}", self.name, self.variable)
     }
@@ -65,21 +65,21 @@ impl std::fmt::Debug for Flag {
 
 /// The JVM options that Apache's start scripts would pass to the server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Flags {
+pub struct JvmFlags {
     /// The `-D` properties in command-line order. Later definitions override earlier ones.
-    pub(super) definitions: Vec<Flag>,
+    pub(super) definitions: Vec<SystemProperty>,
     /// The source file and name of each `-D` property that only a real shell could evaluate.
     unevaluated: Vec<(&'static str, String)>,
     warnings: Vec<String>,
 }
 
-impl Flags {
+impl JvmFlags {
     /// Collects the JVM flags from `zookeeper-env.sh` and `java.env` in the directory of `config`, and from the
     /// environment. The environment takes precedence.
     ///
     /// # Errors
     /// Fails if one of the scripts exists but cannot be read.
-    pub fn beside(config: &Path) -> Result<Self, ConfigError> {
+    pub fn load(config: &Path) -> Result<Self, ConfigError> {
         let directory = std::path::absolute(config).unwrap_or_else(|_| config.to_owned());
         let directory = directory.parent().unwrap_or(config);
         let mut files = Vec::new();
@@ -113,7 +113,7 @@ impl Flags {
                 let names = text
                     .split("-D")
                     .skip(1)
-                    .filter_map(|rest| rest.split(|c: char| !is_of_name(c)).next());
+                    .filter_map(|rest| rest.split(|c: char| !is_name_char(c)).next());
                 flags.unevaluated.extend(
                     names
                         .filter(|name| name.contains('.'))
@@ -156,7 +156,7 @@ impl Flags {
                 let (name, value) = (name.replace(UNKNOWN, ""), unquoted(value).to_owned());
                 match word.contains(UNKNOWN) {
                     true => self.unevaluated.push((variable, name)),
-                    false => self.definitions.push(Flag {
+                    false => self.definitions.push(SystemProperty {
                         variable,
                         name,
                         value,
@@ -174,23 +174,23 @@ impl Flags {
     ///
     /// # Errors
     /// Fails if a security-related property could not be evaluated and `r` has no other value for it.
-    pub(super) fn judge(&self, r: &Reader) -> Result<Vec<String>, ConfigError> {
+    pub(super) fn check_ignored(&self, r: &Reader) -> Result<Vec<String>, ConfigError> {
         let mut warnings = self.warnings.clone();
         for (file, name) in self
             .unevaluated
             .iter()
-            .filter(|(_, name)| r.raw(bare(name)).is_none())
+            .filter(|(_, name)| r.raw(unprefixed(name)).is_none())
         {
             let why = format!(
                 "-D{name} depends on a command, a condition or an unknown variable; set {} in zoo.cfg",
-                bare(name)
+                unprefixed(name)
             );
-            if PROTECTIONS
+            if SECURITY_KEY_PREFIXES
                 .iter()
-                .any(|start| bare(name).starts_with(start))
+                .any(|start| unprefixed(name).starts_with(start))
             {
                 let path = r.path().with_file_name(file);
-                return Err(ConfigError::Contradiction { path, why });
+                return Err(ConfigError::Contradiction { path, reason: why });
             }
             warnings.push(format!("{file}: ignored: {why}"));
         }
@@ -198,7 +198,7 @@ impl Flags {
     }
 }
 
-fn is_of_name(c: char) -> bool {
+fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || "._-".contains(c)
 }
 
@@ -263,7 +263,7 @@ mod tests {
 
     #[track_caller]
     fn check(server: &str, all: &str, expected: &[(&str, &str)]) {
-        let flags = Flags::collect(|name| match name {
+        let flags = JvmFlags::collect(|name| match name {
             "SERVER_JVMFLAGS" => Some(server.to_owned()),
             "JVMFLAGS" => Some(all.to_owned()),
             _ => None,
@@ -298,10 +298,10 @@ mod tests {
 
     /// Evaluates `text` as `java.env` with `config` as `zoo.cfg`. Returns the properties and warnings, or the error
     /// message.
-    fn of_file(text: &str, config: &str) -> Result<(Vec<String>, Vec<String>), String> {
+    fn evaluate_java_env(text: &str, config: &str) -> Result<(Vec<String>, Vec<String>), String> {
         let environment = |name: &str| (name == "ZOOCFGDIR").then(|| "/conf".to_owned());
-        let flags = Flags::with_files(&[("java.env", text.to_owned())], environment);
-        let warnings = flags.judge(&Reader::new(Path::new("zoo.cfg"), config, &flags));
+        let flags = JvmFlags::with_files(&[("java.env", text.to_owned())], environment);
+        let warnings = flags.check_ignored(&Reader::new(Path::new("zoo.cfg"), config, &flags));
         let definitions = flags
             .definitions
             .iter()
@@ -318,7 +318,11 @@ mod tests {
             "JVMFLAGS=-Dold.one=1\nexport A=1 JVMFLAGS=\"-Xmx$(size \"a b\")m -Da.b=/conf/x\"' -Dc.d=e'",
         ] {
             let expected = ["a.b=/conf/x", "c.d=e"].map(str::to_owned).to_vec();
-            assert_eq!(of_file(text, ""), Ok((expected, Vec::new())), "{text}");
+            assert_eq!(
+                evaluate_java_env(text, ""),
+                Ok((expected, Vec::new())),
+                "{text}"
+            );
         }
     }
 
@@ -333,12 +337,13 @@ mod tests {
             format!("JVMFLAGS=\"{flag}=$(cat x)\""),
             format!("JVMFLAGS=\"{flag}=$SET_BY_ANOTHER_SCRIPT\""),
         ] {
-            let error = of_file(&text, "").unwrap_err();
+            let error = evaluate_java_env(&text, "").unwrap_err();
             assert!(
                 error.starts_with(&format!("java.env: {flag} depends")),
                 "{text}: {error}"
             );
-            let (definitions, _) = of_file(&text, "sessionRequireClientSASLAuth=true").unwrap();
+            let (definitions, _) =
+                evaluate_java_env(&text, "sessionRequireClientSASLAuth=true").unwrap();
             assert!(definitions.is_empty(), "{text}");
         }
     }
@@ -347,7 +352,7 @@ mod tests {
     fn what_has_no_effect_is_named() {
         let text =
             "JMXPORT=1\n. /etc/more\nJVMFLAGS=\"-javaagent:/a.jar=secret -Djute.maxbuffer=`size`\"";
-        let warnings = of_file(text, "").unwrap().1.join("\n");
+        let warnings = evaluate_java_env(text, "").unwrap().1.join("\n");
         for part in [
             "JMXPORT",
             "line 2",

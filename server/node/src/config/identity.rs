@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use zk_wire::Sid;
 
 use super::error::ConfigError;
-use crate::text_file::text_of;
+use crate::text_file::decode_text;
 
 /// The identity of a StatefulSet pod, whose server id is derived from its ordinal.
 #[derive(Debug, Clone)]
@@ -57,11 +57,11 @@ pub(crate) fn my_id(data_dir: &Path, pod: Option<&PodIdentity>) -> Result<Sid, C
     let path = data_dir.join("myid");
     let bad = |why: String| ConfigError::MyId {
         path: path.clone(),
-        why,
+        reason: why,
     };
     let expected = pod.map(PodIdentity::sid).transpose().map_err(bad)?;
     let text = match std::fs::read(&path) {
-        Ok(bytes) => text_of(&bytes),
+        Ok(bytes) => decode_text(&bytes),
         Err(e) if e.kind() == ErrorKind::NotFound => {
             return expected.ok_or_else(|| {
                 bad("the file is missing; create it with the id of this server, the N of its server.N line"
@@ -100,17 +100,17 @@ pub(crate) fn my_id(data_dir: &Path, pod: Option<&PodIdentity>) -> Result<Sid, C
 ///
 /// # Errors
 /// Fails if the file cannot be written.
-pub fn settle_my_id(data_dir: &Path, sid: Sid) -> Result<(), ConfigError> {
+pub fn persist_my_id(data_dir: &Path, sid: Sid) -> Result<(), ConfigError> {
     let path = data_dir.join("myid");
     if path.exists() {
         Ok(())
     } else {
-        write_once(&path, &format!("{sid}\n"))
+        write_atomically(&path, &format!("{sid}\n"))
     }
 }
 
 /// Writes a small file atomically and durably, so that a crash never leaves it partially written.
-fn write_once(path: &Path, content: &str) -> Result<(), ConfigError> {
+fn write_atomically(path: &Path, content: &str) -> Result<(), ConfigError> {
     let failed = |op| {
         move |source| ConfigError::Io {
             path: path.to_owned(),
@@ -157,7 +157,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         assert!(my_id(dir.path(), None).is_err());
         let sid = my_id(dir.path(), Some(&pod("zoo-2"))).unwrap();
-        settle_my_id(dir.path(), sid).unwrap();
+        persist_my_id(dir.path(), sid).unwrap();
         assert_eq!(
             std::fs::read_to_string(dir.path().join("myid")).unwrap(),
             "3\n"

@@ -40,23 +40,23 @@ pub(super) struct JaasError {
     /// The 1-based line number.
     pub(super) line: usize,
     /// The problem and how to fix it.
-    pub(super) why: String,
+    pub(super) reason: String,
 }
 
 impl JaasError {
     /// Converts this error into a `ConfigError` for the JAAS file at `path`.
-    pub(super) fn of(self, path: &Path) -> ConfigError {
+    pub(super) fn into_config_error(self, path: &Path) -> ConfigError {
         ConfigError::Jaas {
             path: path.to_owned(),
             line: self.line,
-            why: self.why,
+            reason: self.reason,
         }
     }
 }
 
 /// The options of a `Krb5LoginModule` entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Krb5 {
+pub(super) struct Krb5Options {
     /// The 1-based line number of the login module entry.
     pub(super) line: usize,
     /// The `useKeyTab` option.
@@ -75,7 +75,7 @@ pub(super) struct Section {
     /// The `username` and `password` options, with which this server authenticates to other servers.
     pub(super) login: Option<(String, Secret)>,
     /// The Kerberos options. As in Apache, Kerberos takes precedence over DIGEST-MD5.
-    pub(super) kerberos: Option<Krb5>,
+    pub(super) kerberos: Option<Krb5Options>,
 }
 
 /// Parses the JAAS file `text` and returns the named section, or `None` if there is no such section.
@@ -83,7 +83,7 @@ pub(super) struct Section {
 /// # Errors
 /// Fails on a syntax error, on a name in the wrong letter case, or if the section uses an unsupported login module.
 pub(super) fn section(text: &str, section: &str) -> Result<Option<Section>, JaasError> {
-    let Some(found) = module(text, section)? else {
+    let Some(found) = parse_section(text, section)? else {
         return Ok(None);
     };
     Ok(Some(Section {
@@ -97,7 +97,7 @@ pub(super) fn section(text: &str, section: &str) -> Result<Option<Section>, Jaas
 const OPTIONS: [&str; 5] = ["username", "password", "useKeyTab", "keyTab", "principal"];
 
 /// Returns the correct spelling if `option` differs from a known option only in letter case.
-fn miswritten(option: &str) -> Option<&'static str> {
+fn correct_case(option: &str) -> Option<&'static str> {
     let is = |known: &str| option.eq_ignore_ascii_case(known) && option != known;
     let start = option.get(..USER_PREFIX.len());
     if start.is_some_and(|start| start.eq_ignore_ascii_case(USER_PREFIX) && start != USER_PREFIX) {
@@ -106,31 +106,31 @@ fn miswritten(option: &str) -> Option<&'static str> {
     OPTIONS.into_iter().find(|known| is(known))
 }
 
-fn letter_case(line: usize, right: &str) -> JaasError {
+fn wrong_case_error(line: usize, right: &str) -> JaasError {
     let why = format!("names are case-sensitive; write {right}");
-    JaasError { line, why }
+    JaasError { line, reason: why }
 }
 
 /// The combined options of all login modules in one section.
 #[derive(Default)]
-struct Module {
+struct ModuleOptions {
     /// The error for the first option written in the wrong letter case.
-    miswritten: Option<JaasError>,
+    case_error: Option<JaasError>,
     users: BTreeMap<String, Secret>,
     username: Option<String>,
     password: Option<Secret>,
-    kerberos: Option<Krb5>,
+    kerberos: Option<Krb5Options>,
 }
 
-fn module(text: &str, section: &str) -> Result<Option<Module>, JaasError> {
+fn parse_section(text: &str, section: &str) -> Result<Option<ModuleOptions>, JaasError> {
     let mut tokens = Tokens::new(text);
     let (mut found, mut resembling) = (None, None);
     while let Some(name) = tokens.next()? {
         if name != section && name.eq_ignore_ascii_case(section) {
-            resembling.get_or_insert(letter_case(tokens.line, section));
+            resembling.get_or_insert(wrong_case_error(tokens.line, section));
         }
         tokens.expect("{")?;
-        let mut users = Module::default();
+        let mut users = ModuleOptions::default();
         let mut other_module = None;
         loop {
             let module = tokens.word("a login module, or }")?;
@@ -156,9 +156,9 @@ fn module(text: &str, section: &str) -> Result<Option<Module>, JaasError> {
                     "{module} is not supported; write {DIGEST_MODULE} required user_<name>=\"<password>\"; \
                      for DIGEST-MD5, or {KERBEROS_MODULE} for Kerberos"
                 );
-                return Err(JaasError { line, why });
+                return Err(JaasError { line, reason: why });
             }
-            if let Some(miswritten) = users.miswritten.take() {
+            if let Some(miswritten) = users.case_error.take() {
                 return Err(miswritten);
             }
             found.get_or_insert(users);
@@ -170,7 +170,7 @@ fn module(text: &str, section: &str) -> Result<Option<Module>, JaasError> {
     }
 }
 
-fn module_options(tokens: &mut Tokens<'_>, into: &mut Module) -> Result<(), JaasError> {
+fn module_options(tokens: &mut Tokens<'_>, into: &mut ModuleOptions) -> Result<(), JaasError> {
     loop {
         let option = tokens.word("an option, or ;")?;
         if option == ";" {
@@ -179,8 +179,8 @@ fn module_options(tokens: &mut Tokens<'_>, into: &mut Module) -> Result<(), Jaas
         let line = tokens.line;
         tokens.expect("=")?;
         let value = tokens.word("a value")?;
-        if let Some(right) = miswritten(&option) {
-            into.miswritten.get_or_insert(letter_case(line, right));
+        if let Some(right) = correct_case(&option) {
+            into.case_error.get_or_insert(wrong_case_error(line, right));
         }
         if let Some(user) = option.strip_prefix(USER_PREFIX) {
             into.users.insert(user.to_owned(), Secret(value));
@@ -213,10 +213,10 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    fn bad(&self, why: impl Into<String>) -> JaasError {
+    fn error(&self, why: impl Into<String>) -> JaasError {
         JaasError {
             line: self.line,
-            why: why.into(),
+            reason: why.into(),
         }
     }
 
@@ -237,7 +237,7 @@ impl<'a> Tokens<'a> {
                 self.advance(len);
             } else if self.rest.starts_with("/*") {
                 let Some(len) = self.rest.find("*/") else {
-                    return Err(self.bad("a comment is not closed; write */"));
+                    return Err(self.error("a comment is not closed; write */"));
                 };
                 self.advance(len + 2);
             } else {
@@ -283,13 +283,13 @@ impl<'a> Tokens<'a> {
                 out.push(c);
             }
         }
-        Err(self.bad(format!("a value is not closed; write {quote}")))
+        Err(self.error(format!("a value is not closed; write {quote}")))
     }
 
     fn word(&mut self, what: &str) -> Result<String, JaasError> {
         match self.next()? {
             Some(word) => Ok(word),
-            None => Err(self.bad(format!("the file ends too early; expected {what}"))),
+            None => Err(self.error(format!("the file ends too early; expected {what}"))),
         }
     }
 
@@ -298,7 +298,7 @@ impl<'a> Tokens<'a> {
             return Ok(());
         }
         // Leave the unexpected token out of the message, because it may be a password.
-        Err(self.bad(format!("expected {sign}")))
+        Err(self.error(format!("expected {sign}")))
     }
 }
 
@@ -330,7 +330,7 @@ mod tests {
             useKeyTab=true storeKey=true debug=false\n  keyTab=\"/etc/zk.keytab\" \
             principal=\"zookeeper/h@R\";\n};";
         let found = section(TEXT, "Server").unwrap().unwrap();
-        let expected = Krb5 {
+        let expected = Krb5Options {
             line: 2,
             uses_keytab: true,
             keytab: Some("/etc/zk.keytab".to_owned()),
@@ -360,7 +360,7 @@ mod tests {
         ] {
             let error = section(text, "Server").unwrap_err();
             assert_eq!(error.line, line, "{text}");
-            assert!(error.why.contains(part), "{text}: {}", error.why);
+            assert!(error.reason.contains(part), "{text}: {}", error.reason);
         }
     }
 
@@ -374,7 +374,7 @@ mod tests {
         ] {
             let error = section(&text(options), "Server").unwrap_err();
             assert_eq!(error.line, 3, "{options}");
-            assert!(error.why.contains(right), "{}", error.why);
+            assert!(error.reason.contains(right), "{}", error.reason);
             assert_eq!(section(&text(options), "Other"), Ok(None));
         }
     }
@@ -391,7 +391,11 @@ mod tests {
         ] {
             let text = format!("Server {{\n {DIGEST_MODULE} required\n {options}\n}};");
             let error = section(&text, "Server").unwrap_err();
-            assert!(!error.why.contains("hush"), "{options}: {}", error.why);
+            assert!(
+                !error.reason.contains("hush"),
+                "{options}: {}",
+                error.reason
+            );
         }
     }
 }

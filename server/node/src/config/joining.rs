@@ -34,7 +34,7 @@ pub(super) fn own_line(
     role: Role,
     members: &Membership,
 ) -> Result<ServerSpec, ConfigError> {
-    check(host)?;
+    check_host(host)?;
     let lines = || members.servers.values();
     let peers = common(lines().map(|line| (line.quorum_port, line.election_port)));
     let (quorum_port, election_port) = peers.unwrap_or(PEER_PORTS);
@@ -48,7 +48,7 @@ pub(super) fn own_line(
         host: host.to_owned(),
         quorum_port,
         election_port,
-        more: Vec::new(),
+        extra_addresses: Vec::new(),
         role,
         client: client.map(|port| HostPort {
             host: "0.0.0.0".into(),
@@ -58,7 +58,7 @@ pub(super) fn own_line(
 }
 
 /// Checks that `host` is a valid host name or IP address, because it is sent to the other servers.
-fn check(host: &str) -> Result<(), ConfigError> {
+fn check_host(host: &str) -> Result<(), ConfigError> {
     let of_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     let is_name = !host.is_empty() && host.len() <= HOST_LEN_MAX && host.chars().all(of_name);
     if is_name || host.parse::<Ipv6Addr>().is_ok() {
@@ -74,10 +74,10 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::Flags;
+    use crate::config::JvmFlags;
 
     fn line(config: &str, host: &str, members: &str) -> Result<String, ConfigError> {
-        let r = Reader::new(Path::new("zoo.cfg"), config, &Flags::default());
+        let r = Reader::new(Path::new("zoo.cfg"), config, &JvmFlags::default());
         let members = Membership::parse(members).unwrap();
         own_line(&r, host, Role::Participant, &members).map(|line| line.to_string())
     }

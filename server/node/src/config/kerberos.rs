@@ -10,7 +10,7 @@ use zk_kerberos::{KEYTAB_LEN_MAX, Keytab, NameRules, Principal};
 use zk_wire::membership::HostPort;
 
 use super::error::ConfigError;
-use super::jaas::{JaasError, Krb5};
+use super::jaas::{JaasError, Krb5Options};
 use super::krb5_conf::Krb5Conf;
 use super::reader::Reader;
 
@@ -39,11 +39,11 @@ pub struct LearnerKerberos {
     pub own: ServiceKerberos,
     /// `quorum.auth.kerberos.servicePrincipal`: the service principal of the other servers. `_HOST` stands for each
     /// server's host name.
-    pub peers: String,
+    pub peer_principal: String,
     /// The KDCs of this server's realm.
     pub kdcs: Vec<HostPort>,
     /// The path of the `krb5.conf` file that lists the KDCs, for error messages.
-    pub kdcs_from: PathBuf,
+    pub krb5_conf_path: PathBuf,
 }
 
 impl ServiceKerberos {
@@ -51,7 +51,7 @@ impl ServiceKerberos {
     ///
     /// # Errors
     /// Fails if the keytab is unreadable, malformed or has no usable key for the principal.
-    pub fn keys(&self) -> Result<Keytab, String> {
+    pub fn read_keytab(&self) -> Result<Keytab, String> {
         let path = self.keytab.display();
         let mut raw = zeroize::Zeroizing::new(Vec::new());
         let read = |file: std::fs::File| {
@@ -73,25 +73,25 @@ impl ServiceKerberos {
 }
 
 /// Resolves and validates the principal and keytab given in a `Krb5LoginModule` entry.
-pub(super) fn service(r: &Reader, reported: &Krb5) -> Result<ServiceKerberos, JaasError> {
+pub(super) fn service(r: &Reader, options: &Krb5Options) -> Result<ServiceKerberos, JaasError> {
     let bad = |why: String| JaasError {
-        line: reported.line,
-        why,
+        line: options.line,
+        reason: why,
     };
     let missing = |what: &str| bad(format!("Krb5LoginModule has no {what}"));
-    if !reported.uses_keytab {
+    if !options.uses_keytab {
         return Err(missing(
             "useKeyTab=true; a server cannot type in a password",
         ));
     }
-    let keytab = reported
+    let keytab = options
         .keytab
         .as_deref()
         .map(|path| path.strip_prefix("FILE:").unwrap_or(path));
     let keytab = keytab.filter(|path| !path.is_empty());
     let keytab = keytab.ok_or_else(|| missing("keyTab=\"/path/of/zookeeper.keytab\""))?;
     let example = "principal=\"zookeeper/host.example.com@EXAMPLE.COM\"";
-    let mut principal = reported.principal.clone().ok_or_else(|| missing(example))?;
+    let mut principal = options.principal.clone().ok_or_else(|| missing(example))?;
     if !principal.contains('@') {
         let conf = Krb5Conf::read(r).map_err(bad)?;
         let realm = conf.default_realm.ok_or_else(|| {
@@ -107,7 +107,7 @@ pub(super) fn service(r: &Reader, reported: &Krb5) -> Result<ServiceKerberos, Ja
         principal: principal.parse().map_err(|e| bad(format!("{e}")))?,
         keytab: r.path().parent().unwrap_or(Path::new("")).join(keytab),
     };
-    service.keys().map_err(bad)?;
+    service.read_keytab().map_err(bad)?;
     Ok(service)
 }
 
@@ -115,36 +115,36 @@ pub(super) fn service(r: &Reader, reported: &Krb5) -> Result<ServiceKerberos, Ja
 pub(super) fn clients(
     r: &Reader,
     path: &Path,
-    reported: &Krb5,
+    options: &Krb5Options,
 ) -> Result<ClientKerberos, ConfigError> {
     const RULES: &str = "security.auth_to_local";
-    let service = service(r, reported).map_err(|e| e.of(path))?;
+    let service = service(r, options).map_err(|e| e.into_config_error(path))?;
     // `krb5.conf` is optional here. Without it, the realm of this server's principal is the default realm.
     let conf = Krb5Conf::read(r).unwrap_or_default();
-    let ours = &service.principal.realm;
-    let realm = conf.default_realm.as_ref().unwrap_or(ours);
-    let without_host = r.flag("kerberos.removeHostFromPrincipal", false)?;
-    let without_realm = r.flag("kerberos.removeRealmFromPrincipal", false)?;
+    let service_realm = &service.principal.realm;
+    let realm = conf.default_realm.as_ref().unwrap_or(service_realm);
+    let without_host = r.boolean("kerberos.removeHostFromPrincipal", false)?;
+    let without_realm = r.boolean("kerberos.removeRealmFromPrincipal", false)?;
     // Linux distributions ship a `krb5.conf` with a placeholder `default_realm`, so warn about a mismatch.
-    if realm != ours && (without_host || without_realm) {
+    if realm != service_realm && (without_host || without_realm) {
         r.warn(format!(
-            "{} has default_realm = {realm}, but this server is in realm {ours}: names of {ours} are not \
-             shortened; correct default_realm, or add a rule for {ours} to {RULES}",
+            "{} has default_realm = {realm}, but this server is in realm {service_realm}: names of {service_realm} are not \
+             shortened; correct default_realm, or add a rule for {service_realm} to {RULES}",
             conf.path.display()
         ));
     }
     let rules = r.text(RULES).unwrap_or("DEFAULT");
     let names = NameRules::read(rules, realm, !without_host, !without_realm);
-    let names = names.map_err(|e| r.bad(RULES, e.to_string()))?;
+    let names = names.map_err(|e| r.invalid(RULES, e.to_string()))?;
     Ok(ClientKerberos { service, names })
 }
 
 /// Builds the Kerberos settings with which this server authenticates to other servers.
-pub(super) fn learner(r: &Reader, reported: &Krb5) -> Result<LearnerKerberos, JaasError> {
-    let own = service(r, reported)?;
+pub(super) fn learner(r: &Reader, options: &Krb5Options) -> Result<LearnerKerberos, JaasError> {
+    let own = service(r, options)?;
     let bad = |why: String| JaasError {
-        line: reported.line,
-        why,
+        line: options.line,
+        reason: why,
     };
     let conf = Krb5Conf::read(r).map_err(bad)?;
     let realm = &own.principal.realm;
@@ -159,16 +159,16 @@ pub(super) fn learner(r: &Reader, reported: &Krb5) -> Result<LearnerKerberos, Ja
     let peers = r.text("quorum.auth.kerberos.servicePrincipal");
     Ok(LearnerKerberos {
         own,
-        peers: peers.unwrap_or("zkquorum/localhost").to_owned(),
+        peer_principal: peers.unwrap_or("zkquorum/localhost").to_owned(),
         kdcs,
-        kdcs_from: conf.path,
+        krb5_conf_path: conf.path,
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::auth;
-    use super::super::flags::Flags;
+    use super::super::flags::JvmFlags;
     use super::*;
 
     /// A keytab with one key for the principal `zookeeper/h@R`.
@@ -189,7 +189,7 @@ mod tests {
             "java.security.auth.login.config=jaas.conf\njava.security.krb5.conf={}\n{more}",
             conf.display()
         );
-        let reader = Reader::new(&dir.path().join("zoo.cfg"), &text, &Flags::default());
+        let reader = Reader::new(&dir.path().join("zoo.cfg"), &text, &JvmFlags::default());
         let found = auth::read_kerberos(&reader).map_err(|e| e.to_string())?;
         Ok(found.unwrap().as_ref().clone())
     }

@@ -5,7 +5,7 @@
 
 mod table;
 
-use table::{GUARDED, HEADINGS, NO_MEANING, NOT_YET, OBEYED};
+use table::{HEADINGS, NOT_APPLICABLE, REJECTED, SUPPORTED, UNIMPLEMENTED};
 
 /// The sources from which Apache ZooKeeper reads a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,15 +24,15 @@ pub(super) enum Scope {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Support {
     /// The key is implemented.
-    Obeyed,
+    Supported,
     /// The key tunes something that exists only in the Java server. Holds the explanation.
-    NoMeaning(&'static str),
+    NotApplicable(&'static str),
     /// The key is not implemented yet. Holds the explanation, and the value that matches Quorate's behavior and so
     /// causes no warning.
-    NotYet(&'static str, &'static str),
+    Unimplemented(&'static str, &'static str),
     /// The key enables a security feature that Quorate lacks, so values other than `false` are rejected. Holds the
     /// explanation.
-    Guarded(&'static str),
+    Rejected(&'static str),
 }
 
 /// An entry in the catalog of configuration keys.
@@ -53,18 +53,18 @@ pub(super) fn all() -> impl Iterator<Item = Key> {
         scope,
         support,
     };
-    let obeyed = OBEYED
+    let obeyed = SUPPORTED
         .iter()
-        .map(move |(name, scope)| key(*name, *scope, Support::Obeyed));
-    let without = NO_MEANING
+        .map(move |(name, scope)| key(*name, *scope, Support::Supported));
+    let without = NOT_APPLICABLE
         .iter()
-        .map(move |(name, scope, why)| key(*name, *scope, Support::NoMeaning(why)));
-    let not_yet = NOT_YET
+        .map(move |(name, scope, why)| key(*name, *scope, Support::NotApplicable(why)));
+    let not_yet = UNIMPLEMENTED
         .iter()
-        .map(move |(name, scope, off, why)| key(*name, *scope, Support::NotYet(why, off)));
-    let guarded = GUARDED
+        .map(move |(name, scope, off, why)| key(*name, *scope, Support::Unimplemented(why, off)));
+    let guarded = REJECTED
         .iter()
-        .map(move |(name, scope, why)| key(*name, *scope, Support::Guarded(why)));
+        .map(move |(name, scope, why)| key(*name, *scope, Support::Rejected(why)));
     obeyed.chain(without).chain(not_yet).chain(guarded)
 }
 
@@ -78,15 +78,15 @@ pub(super) fn find(name: &str) -> Option<Key> {
 
 /// Suggests the intended key for the unknown key `name`, if `name` has the wrong letter case or is a heading from
 /// Apache's administrator's guide.
-pub(super) fn meant_by(name: &str) -> Option<String> {
+pub(super) fn suggest(name: &str) -> Option<String> {
     let heading = HEADINGS.iter().find(|(heading, _)| *heading == name);
     let below = heading.map(|(_, key)| (*key).to_owned());
-    below.or_else(|| in_other_case(name))
+    below.or_else(|| correct_case(name))
 }
 
 /// Prefixes of keys for which the wrong letter case is an error, not a warning. Ignoring such a key could make a member
 /// run standalone or disable a security feature.
-const NEVER_PASSED_OVER: [&str; 10] = [
+const CRITICAL_KEY_PREFIXES: [&str; 10] = [
     "server.",
     "group.",
     "weight.",
@@ -100,18 +100,18 @@ const NEVER_PASSED_OVER: [&str; 10] = [
 ];
 
 /// Returns the correct spelling if `name` is a membership or security key in the wrong letter case.
-pub(super) fn miswritten(name: &str) -> Option<String> {
+pub(super) fn correct_critical_case(name: &str) -> Option<String> {
     let begins = |key: &&str| {
         let start = name.get(..key.len());
         start.is_some_and(|start| start.eq_ignore_ascii_case(key))
     };
-    if find(name).is_some() || !NEVER_PASSED_OVER.iter().any(begins) {
+    if find(name).is_some() || !CRITICAL_KEY_PREFIXES.iter().any(begins) {
         return None;
     }
-    in_other_case(name)
+    correct_case(name)
 }
 
-fn in_other_case(name: &str) -> Option<String> {
+fn correct_case(name: &str) -> Option<String> {
     all().find_map(|key| {
         let family = key.name.strip_suffix('N').filter(|f| f.ends_with('.'));
         let (known, rest) = match family {
@@ -132,11 +132,11 @@ mod tests {
     #[test]
     fn keys_are_found_with_their_families() {
         let support = |name| find(name).map(|key| key.support);
-        assert_eq!(support("dataDir"), Some(Support::Obeyed));
-        assert_eq!(support("server.3"), Some(Support::Obeyed));
-        assert_eq!(support("authProvider.sasl"), Some(Support::Obeyed));
-        assert_eq!(support("ssl.crl"), Some(Support::Obeyed));
-        assert!(matches!(support("ssl.ocsp"), Some(Support::Guarded(_))));
+        assert_eq!(support("dataDir"), Some(Support::Supported));
+        assert_eq!(support("server.3"), Some(Support::Supported));
+        assert_eq!(support("authProvider.sasl"), Some(Support::Supported));
+        assert_eq!(support("ssl.crl"), Some(Support::Supported));
+        assert!(matches!(support("ssl.ocsp"), Some(Support::Rejected(_))));
         assert_eq!(support("fooBar"), None);
         assert_eq!(support("serverish"), None);
     }
@@ -155,7 +155,7 @@ mod tests {
                 Some("request_throttle_max_requests"),
             ),
         ] {
-            assert_eq!(meant_by(name).as_deref(), right, "{name}");
+            assert_eq!(suggest(name).as_deref(), right, "{name}");
         }
         for (heading, key) in HEADINGS {
             assert!(find(heading).is_none() && find(key).is_some(), "{heading}");
@@ -173,9 +173,9 @@ mod tests {
             ("servers", None),
             ("ticktime", None),
         ] {
-            assert_eq!(miswritten(name).as_deref(), right, "{name}");
+            assert_eq!(correct_critical_case(name).as_deref(), right, "{name}");
         }
-        for key in NEVER_PASSED_OVER {
+        for key in CRITICAL_KEY_PREFIXES {
             assert!(all().any(|known| known.name.starts_with(key)), "{key}");
         }
     }
@@ -207,10 +207,10 @@ mod tests {
                     Scope::Both => "`-Dzookeeper.`, `-D`",
                 };
                 let here = match key.support {
-                    Support::Obeyed => "obeyed",
-                    Support::NoMeaning(_) => "without meaning",
-                    Support::NotYet(..) => "not yet",
-                    Support::Guarded(_) => "refused",
+                    Support::Supported => "obeyed",
+                    Support::NotApplicable(_) => "without meaning",
+                    Support::Unimplemented(..) => "not yet",
+                    Support::Rejected(_) => "refused",
                 };
                 (key.name, (outside, here))
             })

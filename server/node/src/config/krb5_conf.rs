@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use zk_wire::membership::HostPort;
 
 use super::reader::Reader;
-use crate::text_file::text_of;
+use crate::text_file::decode_text;
 
 /// The default location of `krb5.conf`.
 const PATH: &str = "/etc/krb5.conf";
@@ -70,20 +70,20 @@ impl Krb5Conf {
                     "cannot read {path}, which lists the KDCs: {e}; set {KEY} to use another file"
                 )
             })?;
-            files.extend(found.take(&text)?);
+            files.extend(found.merge(&text)?);
         }
         Ok(found)
     }
 
     /// Merges the settings in `text` into `self` and returns the paths of the files that `text` includes.
-    fn take(&mut self, text: &str) -> Result<Vec<PathBuf>, String> {
+    fn merge(&mut self, text: &str) -> Result<Vec<PathBuf>, String> {
         let mut included = Vec::new();
         let (mut section, mut realm) = ("", None);
         for line in text.lines().map(str::trim) {
             if let Some(file) = line.strip_prefix("include ") {
                 included.push(PathBuf::from(file.trim()));
             } else if let Some(dir) = line.strip_prefix("includedir ") {
-                included.extend(files_of(Path::new(dir.trim()))?);
+                included.extend(included_files(Path::new(dir.trim()))?);
             } else if let Some(name) = line.strip_prefix('[') {
                 section = name.trim_end_matches([']', '*']);
                 realm = None;
@@ -115,12 +115,12 @@ fn text(path: &Path) -> std::io::Result<String> {
     std::fs::File::open(path)?
         .take(LEN_MAX)
         .read_to_end(&mut raw)?;
-    Ok(text_of(&raw))
+    Ok(decode_text(&raw))
 }
 
 /// Lists the files that an `includedir` directive includes. As in MIT Kerberos, a file name must end in `.conf` or
 /// consist of letters, digits, `-` and `_`.
-fn files_of(dir: &Path) -> Result<Vec<PathBuf>, String> {
+fn included_files(dir: &Path) -> Result<Vec<PathBuf>, String> {
     let list = || -> std::io::Result<Vec<PathBuf>> {
         let entries = std::fs::read_dir(dir)?.take(FILES_MAX);
         entries.map(|entry| Ok(entry?.path())).collect()
@@ -167,7 +167,7 @@ mod tests {
             kdc = no\n[realms]\n A.B = {\n  kdc = k1.a.b\n  admin_server = x\n  kdc=k2:1088\n }\n \
             C = {\n kdc = [::1]\n kdc = tcp/[::1]:99\n kdc = https://proxy/x\n }\n[domain_realm]\n .a.b = A.B\n";
         let mut conf = Krb5Conf::default();
-        assert_eq!(conf.take(text), Ok(Vec::new()));
+        assert_eq!(conf.merge(text), Ok(Vec::new()));
         assert_eq!(conf.default_realm.as_deref(), Some("A.B"));
         let expected = [
             ("A.B", vec!["k1.a.b:88", "k2:1088"]),
@@ -193,8 +193,8 @@ mod tests {
         write("two", "[realms]\nR = {\nkdc = k\n}\n");
         let main = format!("includedir {}\n", dir.path().display());
         let mut conf = Krb5Conf::default();
-        for file in conf.take(&main).unwrap() {
-            conf.take(&text(&file).unwrap()).unwrap();
+        for file in conf.merge(&main).unwrap() {
+            conf.merge(&text(&file).unwrap()).unwrap();
         }
         assert_eq!(conf.default_realm.as_deref(), Some("R"));
         assert_eq!(conf.kdcs["R"], [kdc("k").unwrap()]);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use zk_core::config::MultiReadLimits;
 
 use super::error::ConfigError;
-use super::reader::{Instead, Reader};
+use super::reader::{Fallback, Reader};
 use super::settings::{Mode, ms, to_usize};
 
 /// Upper limit of `jute.maxbuffer` in bytes, because a frame length must fit a positive `i32`. Users set larger values
@@ -18,7 +18,7 @@ const MAXBUFFER_MAX: i64 = 0x7fff_0000;
 const EXTRA_MIN: i64 = 1024;
 
 /// A `jute.maxbuffer` below this many bytes causes a warning, because ordinary client requests may not fit.
-const MAXBUFFER_USUAL: i64 = 1024;
+const MAXBUFFER_WARN_BELOW: i64 = 1024;
 
 /// The client port limits that need a restart to change. Reloadable limits are in `RuntimeSettings`.
 #[derive(Debug, Clone, PartialEq)]
@@ -122,11 +122,11 @@ pub struct SessionWeights {
 impl Limits {
     pub(super) fn read(r: &Reader, mode: &Mode) -> Result<Self, ConfigError> {
         let maxbuffer = maxbuffer(r)?;
-        let extra = r.corrected(
+        let extra = r.int_or_fallback(
             "jute.maxbuffer.extrasize",
             maxbuffer.max(EXTRA_MIN),
             EXTRA_MIN..=i64::from(i32::MAX),
-            Instead::Lowest,
+            Fallback::Minimum,
         )?;
         Ok(Self {
             outstanding_max: outstanding(r, mode)?,
@@ -139,7 +139,7 @@ impl Limits {
             },
             large_requests: LargeRequests {
                 threshold: r.count_or_off("largeRequestThreshold", -1, "-1")?,
-                max_bytes: r.at_least("largeRequestMaxBytes", 100 << 20, 1, Instead::Default)?,
+                max_bytes: r.at_least("largeRequestMaxBytes", 100 << 20, 1, Fallback::Default)?,
             },
             connections: connections(r)?,
             handshakes_max: r
@@ -157,8 +157,8 @@ impl Limits {
 fn maxbuffer(r: &Reader) -> Result<i64, ConfigError> {
     const KEY: &str = "jute.maxbuffer";
     let range = 1..=i64::from(i32::MAX);
-    let len = r.corrected(KEY, 0xf_ffff, range, Instead::Default)?;
-    if len < MAXBUFFER_USUAL {
+    let len = r.int_or_fallback(KEY, 0xf_ffff, range, Fallback::Default)?;
+    if len < MAXBUFFER_WARN_BELOW {
         r.warn(format!(
             "{KEY}={len}: very low, in bytes; the server disconnects clients that send longer requests"
         ));
@@ -172,9 +172,9 @@ fn requests(r: &Reader) -> Result<RequestThrottle, ConfigError> {
         max: r
             .count_or_off("request_throttle_max_requests", 0, "0")?
             .map(to_usize),
-        drop_stale: r.flag("request_throttle_drop_stale", true)?,
-        stale_by_latency: r.flag("request_stale_latency_check", false)?,
-        stale_by_connection: r.flag("request_stale_connection_check", true)?,
+        drop_stale: r.boolean("request_throttle_drop_stale", true)?,
+        stale_by_latency: r.boolean("request_stale_latency_check", false)?,
+        stale_by_connection: r.boolean("request_stale_connection_check", true)?,
         throttled_op_wait: wait.map(ms),
     })
 }
@@ -187,11 +187,11 @@ fn connections(r: &Reader) -> Result<ConnectionThrottle, ConfigError> {
         local,
         renew: weight(r, "renew", 2, local)?,
     };
-    let weighted = r.flag("connection_throttle_weight_enabled", false)?;
+    let weighted = r.boolean("connection_throttle_weight_enabled", false)?;
     Ok(ConnectionThrottle {
         tokens: r.count_or_off("connection_throttle_tokens", 0, "0")?,
-        fill_time_ms: r.at_least("connection_throttle_fill_time", 1, 1, Instead::Lowest)?,
-        fill_count: r.at_least("connection_throttle_fill_count", 1, 1, Instead::Lowest)?,
+        fill_time_ms: r.at_least("connection_throttle_fill_time", 1, 1, Fallback::Minimum)?,
+        fill_count: r.at_least("connection_throttle_fill_count", 1, 1, Fallback::Minimum)?,
         freeze_time_ms: r.count_or_off("connection_throttle_freeze_time", -1, "-1")?,
         drop_increase: r.ratio("connection_throttle_drop_increase", 0.02)?,
         drop_decrease: r.ratio("connection_throttle_drop_decrease", 0.002)?,
@@ -203,7 +203,7 @@ fn connections(r: &Reader) -> Result<ConnectionThrottle, ConfigError> {
 /// Reads the token cost of a session type, and raises it to `local` (the cost of a local session) if it is lower.
 fn weight(r: &Reader, kind: &str, default: u64, local: u64) -> Result<u64, ConfigError> {
     let key = format!("connection_throttle_{kind}_session_weight");
-    let value = r.at_least(&key, default, 1, Instead::Default)?;
+    let value = r.at_least(&key, default, 1, Fallback::Default)?;
     if value < local {
         r.warn(format!(
             "{key}={value}: lower than the weight of a local session; {local} is used"
@@ -215,7 +215,7 @@ fn weight(r: &Reader, kind: &str, default: u64, local: u64) -> Result<u64, Confi
 /// Computes this server's share of `globalOutstandingLimit` by dividing it among the followers. Every member uses the
 /// same formula. Compare Apache's `ZooKeeperServer.getInflight` and its callers.
 fn outstanding(r: &Reader, mode: &Mode) -> Result<usize, ConfigError> {
-    let limit = to_usize(r.at_least("globalOutstandingLimit", 1000, 1, Instead::Lowest)?);
+    let limit = to_usize(r.at_least("globalOutstandingLimit", 1000, 1, Fallback::Minimum)?);
     let voters = match mode {
         Mode::Standalone => 1,
         Mode::Ensemble { membership, .. } => membership.voters().count(),
@@ -232,12 +232,12 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::Flags;
+    use crate::config::JvmFlags;
 
     fn limits(text: &str) -> (Limits, String) {
-        let r = Reader::new(Path::new("zoo.cfg"), text, &Flags::default());
+        let r = Reader::new(Path::new("zoo.cfg"), text, &JvmFlags::default());
         let limits = Limits::read(&r, &Mode::Standalone).unwrap();
-        (limits, r.judge_rest().unwrap().join("\n"))
+        (limits, r.check_unread_keys().unwrap().join("\n"))
     }
 
     #[test]

@@ -11,14 +11,14 @@ use super::error::ConfigError;
 use super::identity::{PodIdentity, my_id};
 use super::keys::{self, Support};
 use super::reader::Reader;
-use super::settings::{MembersFrom, Mode};
+use super::settings::{MembershipSource, Mode};
 use super::{joining, members_file, migration};
 
 /// Returns the effective membership and its source.
-pub(super) fn found_in(
+pub(super) fn read_membership(
     r: &Reader,
     dynamic: Option<&Reader>,
-) -> Result<(Membership, MembersFrom), ConfigError> {
+) -> Result<(Membership, MembershipSource), ConfigError> {
     let file = members_file::path(r)?;
     let listed = match migration::old_members(r)? {
         Some(old) => old,
@@ -26,36 +26,36 @@ pub(super) fn found_in(
     };
     match (file, dynamic) {
         (Some(file), _) => members_file::choose(r, file, listed),
-        (None, Some(dynamic)) => Ok((listed, MembersFrom::Dynamic(dynamic.path().to_owned()))),
-        (None, None) => Ok((listed, MembersFrom::Lines)),
+        (None, Some(dynamic)) => Ok((listed, MembershipSource::Dynamic(dynamic.path().to_owned()))),
+        (None, None) => Ok((listed, MembershipSource::Static)),
     }
 }
 
 /// Reads the `server.N` lines from the dynamic configuration file if there is one, otherwise from `zoo.cfg`.
 fn members(r: &Reader, dynamic: Option<&Reader>) -> Result<Membership, ConfigError> {
-    let found = found_members(r, dynamic);
+    let found = parse_members(r, dynamic);
     match dynamic {
-        Some(dynamic) => found.map_err(|e| of_dynamic(dynamic.path(), e)),
+        Some(dynamic) => found.map_err(|e| dynamic_config_error(dynamic.path(), e)),
         None => found,
     }
 }
 
 /// Wraps an error in the dynamic configuration file with the advice to copy the file from another member.
-pub(super) fn of_dynamic(path: &Path, error: ConfigError) -> ConfigError {
-    ConfigError::Members {
+pub(super) fn dynamic_config_error(path: &Path, error: ConfigError) -> ConfigError {
+    ConfigError::DynamicConfig {
         path: path.to_owned(),
         source: Box::new(error),
     }
 }
 
-fn found_members(r: &Reader, dynamic: Option<&Reader>) -> Result<Membership, ConfigError> {
+fn parse_members(r: &Reader, dynamic: Option<&Reader>) -> Result<Membership, ConfigError> {
     let own = r.with_prefix("server.");
     let source = match dynamic {
         Some(_) if !own.is_empty() => {
             let why = "there are server lines and dynamicConfigFile; move the server lines into that file".into();
             return Err(ConfigError::Contradiction {
                 path: r.path().to_owned(),
-                why,
+                reason: why,
             });
         }
         Some(dynamic) => dynamic,
@@ -63,7 +63,7 @@ fn found_members(r: &Reader, dynamic: Option<&Reader>) -> Result<Membership, Con
     };
     let mut membership = Membership::default();
     if let Some(dynamic) = dynamic {
-        dynamic_keys(dynamic)?;
+        check_dynamic_keys(dynamic)?;
         let name = dynamic
             .path()
             .file_name()
@@ -75,37 +75,37 @@ fn found_members(r: &Reader, dynamic: Option<&Reader>) -> Result<Membership, Con
     for (id, property) in source.with_prefix("server.") {
         let key = format!("server.{id}");
         let sid = id.trim().parse::<i64>().map(Sid);
-        let sid = sid.map_err(|_| source.bad(&key, "the id is not a number"))?;
-        if let Some(line) = source.overruled(&key) {
+        let sid = sid.map_err(|_| source.invalid(&key, "the id is not a number"))?;
+        if let Some(line) = source.overridden_line(&key) {
             let why = format!(
                 "line {line} has another value for {key}; write one line for each server, and the server's id \
                  into its myid"
             );
-            return Err(source.bad(&key, why));
+            return Err(source.invalid(&key, why));
         }
         let spec =
-            ServerSpec::parse(&property.value).map_err(|e| source.bad(&key, e.to_string()))?;
+            ServerSpec::parse(&property.value).map_err(|e| source.invalid(&key, e.to_string()))?;
         if membership.servers.insert(sid, spec).is_some() {
-            return Err(source.bad(&key, format!("there is another line for server {sid}")));
+            return Err(source.invalid(&key, format!("there is another line for server {sid}")));
         }
     }
     for prefix in ["group.", "weight."] {
         for (id, property) in source.with_prefix(prefix) {
             let key = format!("{prefix}{id}");
-            let line = membership.hierarchy_line(&key, &property.value);
-            line.map_err(|e| source.bad(&key, e.to_string()))?;
+            let line = membership.parse_hierarchy_line(&key, &property.value);
+            line.map_err(|e| source.invalid(&key, e.to_string()))?;
         }
     }
     if membership.servers.is_empty() && membership.version > 0 {
         // A versioned file comes from a reconfiguration, so having no servers is an error, not standalone mode.
         return Err(ConfigError::Contradiction {
             path: source.path().to_owned(),
-            why: "there is no server line".into(),
+            reason: "there is no server line".into(),
         });
     }
     let contradiction = |why| ConfigError::Contradiction {
         path: source.path().to_owned(),
-        why,
+        reason: why,
     };
     let groups = membership.check_groups();
     groups.map_err(|e| contradiction(format!("{e}; each voter must belong to one group")))?;
@@ -116,19 +116,19 @@ fn found_members(r: &Reader, dynamic: Option<&Reader>) -> Result<Membership, Con
 
 /// Rejects all keys in a dynamic configuration file except `server.N`, `group.N` and `weight.N`. The config version
 /// belongs in the file name.
-fn dynamic_keys(dynamic: &Reader) -> Result<(), ConfigError> {
+fn check_dynamic_keys(dynamic: &Reader) -> Result<(), ConfigError> {
     dynamic.check_letter_case()?;
     let mut names = dynamic.names();
     let known = ["server.", "group.", "weight."];
     if let Some(name) = names.find(|name| !known.iter().any(|k| name.starts_with(k))) {
         let why = match keys::find(name).map(|key| key.support) {
-            Some(Support::Guarded(why)) => why.to_owned(),
+            Some(Support::Rejected(why)) => why.to_owned(),
             _ => {
                 "this file may only have server, group and weight lines; move this line to zoo.cfg"
                     .into()
             }
         };
-        return Err(dynamic.bad(name, why));
+        return Err(dynamic.invalid(name, why));
     }
     Ok(())
 }
@@ -160,17 +160,17 @@ fn joining(
 /// joins without being in the membership.
 pub(super) fn mode(
     r: &Reader,
-    (membership, from): (Membership, &MembersFrom),
+    (membership, from): (Membership, &MembershipSource),
     data_dir: &Path,
     pod: Option<&PodIdentity>,
     warnings: &mut Vec<String>,
 ) -> Result<(Mode, Option<ServerSpec>), ConfigError> {
     let source = match from {
-        MembersFrom::Dynamic(file) | MembersFrom::File(file) => file,
-        MembersFrom::Lines | MembersFrom::LinesBeside(_) => r.path(),
+        MembershipSource::Dynamic(file) | MembershipSource::MembersFile(file) => file,
+        MembershipSource::Static | MembershipSource::StaticOverMembersFile(_) => r.path(),
     };
     let joining = joining(r, &membership, data_dir, pod)?;
-    let standalone_enabled = r.flag("standaloneEnabled", from.file().is_none())?;
+    let standalone_enabled = r.boolean("standaloneEnabled", from.file().is_none())?;
     let voters = membership.voters().count();
     let others = membership.servers.len() - voters;
     if voters == 0 && others == 0 {
@@ -179,7 +179,7 @@ pub(super) fn mode(
     let contradiction = |why: &str| {
         Err(ConfigError::Contradiction {
             path: source.to_owned(),
-            why: why.into(),
+            reason: why.into(),
         })
     };
     if voters == 0 {
@@ -219,11 +219,11 @@ pub(super) fn mode(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Flags;
+    use crate::config::JvmFlags;
 
     fn ids(text: &str) -> Result<Vec<i64>, String> {
-        let r = Reader::new(Path::new("zoo.cfg"), text, &Flags::default());
-        let members = found_members(&r, None).map_err(|e| e.to_string())?;
+        let r = Reader::new(Path::new("zoo.cfg"), text, &JvmFlags::default());
+        let members = parse_members(&r, None).map_err(|e| e.to_string())?;
         Ok(members.servers.keys().map(|sid| sid.0).collect())
     }
 

@@ -20,8 +20,8 @@ use zk_wire::membership::Membership;
 use super::dynamic::{replace, with_suffix};
 use super::error::ConfigError;
 use super::reader::Reader;
-use super::settings::{MembersFrom, Mode, Settings};
-use crate::text_file::text_of;
+use super::settings::{MembershipSource, Mode, Settings};
+use crate::text_file::decode_text;
 
 /// The key for the path of the members file.
 pub(super) const FILE_KEY: &str = "quorate.members.file";
@@ -37,26 +37,26 @@ pub(super) fn path(r: &Reader) -> Result<Option<PathBuf>, ConfigError> {
     let Some(file) = r.text(FILE_KEY) else {
         if r.text(VERSION_KEY).is_some() {
             let why = format!("{FILE_KEY} is missing; add for example {FILE_KEY}=/data/members");
-            return Err(r.bad(VERSION_KEY, why));
+            return Err(r.invalid(VERSION_KEY, why));
         }
         return Ok(None);
     };
     let file = PathBuf::from(file);
     if !file.is_absolute() || file.file_name().is_none() {
         let why = "this is not the absolute path of a file; write for example /data/members";
-        return Err(r.bad(FILE_KEY, why));
+        return Err(r.invalid(FILE_KEY, why));
     }
     if r.text("dynamicConfigFile").is_some() {
         let why = "dynamicConfigFile also has the members; remove one of the two keys";
-        return Err(r.bad(FILE_KEY, why));
+        return Err(r.invalid(FILE_KEY, why));
     }
-    if r.flag("standaloneEnabled", false)? {
+    if r.boolean("standaloneEnabled", false)? {
         let why = "a server with a file of members is always part of an ensemble; remove the line";
-        return Err(r.bad("standaloneEnabled", why));
+        return Err(r.invalid("standaloneEnabled", why));
     }
-    if !r.flag("reconfigEnabled", true)? {
+    if !r.boolean("reconfigEnabled", true)? {
         let why = format!("the members could not be changed; remove the line, or {FILE_KEY}");
-        return Err(r.bad("reconfigEnabled", why));
+        return Err(r.invalid("reconfigEnabled", why));
     }
     Ok(Some(file))
 }
@@ -69,7 +69,7 @@ fn listed_version(r: &Reader) -> Result<i64, ConfigError> {
     let version = i64::from_str_radix(text, 16).ok();
     let version = version.filter(|version| *version >= 0 && !text.starts_with('+'));
     let why = "this is not a version; write the hexadecimal config version that /v1/status shows";
-    version.ok_or_else(|| r.bad(VERSION_KEY, why))
+    version.ok_or_else(|| r.invalid(VERSION_KEY, why))
 }
 
 /// Returns the newer of the memberships in `zoo.cfg` (`listed`) and in the members file, and its source. The members
@@ -78,18 +78,20 @@ pub(super) fn choose(
     r: &Reader,
     file: PathBuf,
     mut listed: Membership,
-) -> Result<(Membership, MembersFrom), ConfigError> {
+) -> Result<(Membership, MembershipSource), ConfigError> {
     listed.version = listed_version(r)?;
     match read(&file)? {
-        Some(kept) if kept.version >= listed.version => Ok((kept, MembersFrom::File(file))),
+        Some(kept) if kept.version >= listed.version => {
+            Ok((kept, MembershipSource::MembersFile(file)))
+        }
         _ if listed.servers.is_empty() => Err(ConfigError::Contradiction {
             path: r.path().to_owned(),
-            why: format!(
+            reason: format!(
                 "there is no server line, and none in {}; write for example server.1=host:2888:3888;2181",
                 file.display()
             ),
         }),
-        _ => Ok((listed, MembersFrom::LinesBeside(file))),
+        _ => Ok((listed, MembershipSource::StaticOverMembersFile(file))),
     }
 }
 
@@ -110,7 +112,7 @@ fn read(path: &Path) -> Result<Option<Membership>, ConfigError> {
     }
     let bad = |why: String| ConfigError::MembersFile {
         path: path.to_owned(),
-        why,
+        reason: why,
     };
     parse(&raw).map(Some).map_err(bad)
 }
@@ -120,7 +122,7 @@ fn parse(raw: &[u8]) -> Result<Membership, String> {
     if raw.len() as u64 > FILE_LEN_MAX {
         return Err(format!("it is longer than {FILE_LEN_MAX} bytes"));
     }
-    let text = text_of(raw);
+    let text = decode_text(raw);
     let whole = text.trim_end();
     let (_, behind) = text.split_at(whole.len());
     let last = whole.lines().last().unwrap_or_default();
@@ -147,19 +149,19 @@ pub(super) fn read_next(file: &Path) -> Option<Membership> {
     read(&next_path(file)).ok().flatten()
 }
 
-fn written(members: &Membership) -> String {
+fn file_contents(members: &Membership) -> String {
     format!("{}\n", members.to_text())
 }
 
 /// Writes the committed config if its version is above `known`, and writes or removes the file of the proposed config.
 pub(super) fn write(file: &Path, configs: &Configs, known: i64) -> io::Result<()> {
     if configs.committed.version > known {
-        replace(file, &written(&configs.committed))?;
+        replace(file, &file_contents(&configs.committed))?;
         info!("wrote the new members to {}", file.display());
     }
     let next = next_path(file);
     if let Some(proposed) = &configs.proposed {
-        return replace(&next, &written(proposed));
+        return replace(&next, &file_contents(proposed));
     }
     match fs::remove_file(&next) {
         Ok(()) => file
@@ -175,16 +177,16 @@ pub(super) fn write(file: &Path, configs: &Configs, known: i64) -> io::Result<()
 ///
 /// # Errors
 /// Fails if the members file cannot be written.
-pub fn settle_members(settings: &Settings) -> Result<(), ConfigError> {
-    let (MembersFrom::LinesBeside(file), Mode::Ensemble { membership, .. }) =
-        (&settings.members_from, &settings.mode)
+pub fn persist_members(settings: &Settings) -> Result<(), ConfigError> {
+    let (MembershipSource::StaticOverMembersFile(file), Mode::Ensemble { membership, .. }) =
+        (&settings.membership_source, &settings.mode)
     else {
         return Ok(());
     };
     if membership.version == 0 {
         return Ok(());
     }
-    replace(file, &written(membership)).map_err(|source| ConfigError::Io {
+    replace(file, &file_contents(membership)).map_err(|source| ConfigError::Io {
         path: file.clone(),
         op: "write the members",
         source,
@@ -194,16 +196,16 @@ pub fn settle_members(settings: &Settings) -> Result<(), ConfigError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{ConfigFiles, Flags};
+    use crate::config::{ConfigFiles, JvmFlags};
 
     const OLD: &str = "server.1=a:1:2:participant\nserver.2=b:1:2:participant\n";
     const NEW: &str = "server.1=a:1:2:participant\n";
 
-    struct Place {
+    struct TestDir {
         dir: tempfile::TempDir,
     }
 
-    impl Place {
+    impl TestDir {
         fn new(id: &str) -> Self {
             let dir = tempfile::tempdir().unwrap();
             fs::write(dir.path().join("myid"), id).unwrap();
@@ -222,7 +224,7 @@ mod tests {
                 self.file().display()
             );
             fs::write(&path, text).unwrap();
-            Settings::load(&path, None, &Flags::default())
+            Settings::load(&path, None, &JvmFlags::default())
         }
 
         /// Loads the settings and returns the version and server ids of the effective membership.
@@ -236,7 +238,7 @@ mod tests {
             }
         }
 
-        fn refused(&self, lines: &str) -> String {
+        fn load_error(&self, lines: &str) -> String {
             self.load(lines).unwrap_err().to_string()
         }
     }
@@ -247,22 +249,22 @@ mod tests {
 
     #[test]
     fn the_newer_list_counts_and_the_file_on_a_tie() {
-        let place = Place::new("1");
+        let place = TestDir::new("1");
         assert_eq!(place.members(OLD), (0, vec![1, 2]));
-        settle_members(&place.load(OLD).unwrap()).unwrap();
+        persist_members(&place.load(OLD).unwrap()).unwrap();
         assert!(!place.file().exists(), "nothing to be remembered");
         fs::write(place.file(), format!("{OLD}version=0\n")).unwrap();
         assert_eq!(place.members(NEW), (0, vec![1, 2]), "a tie");
         let newer = format!("{NEW}{VERSION_KEY}=100000007\n");
         assert_eq!(place.members(&newer), (0x1_0000_0007, vec![1]));
-        settle_members(&place.load(&newer).unwrap()).unwrap();
+        persist_members(&place.load(&newer).unwrap()).unwrap();
         assert_eq!(place.members(OLD), (0x1_0000_0007, vec![1]), "it is kept");
         assert_eq!(place.members(""), (0x1_0000_0007, vec![1]));
     }
 
     #[test]
     fn changes_are_written_to_the_file_and_nowhere_else() {
-        let place = Place::new("1");
+        let place = TestDir::new("1");
         let settings = place.load(OLD).unwrap();
         let before = fs::read(&settings.path).unwrap();
         let mut files = ConfigFiles::new(&settings).unwrap();
@@ -294,7 +296,7 @@ mod tests {
 
     #[test]
     fn a_file_that_is_no_list_is_refused_with_the_remedy() {
-        let place = Place::new("1");
+        let place = TestDir::new("1");
         for content in [
             "",
             "server.1=a:1:2\n",
@@ -307,20 +309,20 @@ mod tests {
             "server.1=\u{0}\nversion=1\n",
         ] {
             fs::write(place.file(), content).unwrap();
-            let said = place.refused(OLD);
+            let said = place.load_error(OLD);
             let file = place.file();
             assert!(said.starts_with(file.to_str().unwrap()), "{said}");
             assert!(said.contains("remove this file"), "{said}");
         }
         fs::write(place.file(), vec![b'\n'; 2 << 20]).unwrap();
-        assert!(place.refused(OLD).contains("longer than"));
+        assert!(place.load_error(OLD).contains("longer than"));
         fs::write(place.file(), [0xff, b'\n']).unwrap();
-        assert!(place.refused(OLD).contains("incomplete"));
+        assert!(place.load_error(OLD).contains("incomplete"));
     }
 
     #[test]
     fn keys_that_do_not_go_together_are_refused() {
-        let place = Place::new("1");
+        let place = TestDir::new("1");
         for (lines, part) in [
             ("", "no server line"),
             ("standaloneEnabled=true\n", "standaloneEnabled"),
@@ -333,19 +335,19 @@ mod tests {
                 "" => String::new(),
                 lines => format!("{OLD}{lines}"),
             };
-            let said = place.refused(&lines);
+            let said = place.load_error(&lines);
             assert!(said.contains(part), "{said}");
         }
         fs::write(place.dir.path().join("x.1"), OLD).unwrap();
-        let said = place.refused("dynamicConfigFile=x.1\n");
+        let said = place.load_error("dynamicConfigFile=x.1\n");
         assert!(said.contains("dynamicConfigFile"), "{said}");
-        let said = place.refused(&format!("{FILE_KEY}=members\n{OLD}"));
+        let said = place.load_error(&format!("{FILE_KEY}=members\n{OLD}"));
         assert!(said.contains("absolute"), "{said}");
     }
 
     #[test]
     fn one_server_is_an_ensemble_of_one() {
-        let place = Place::new("1");
+        let place = TestDir::new("1");
         assert_eq!(place.members(NEW), (0, vec![1]));
         let settings = place.load(NEW).unwrap();
         assert!(!settings.reconfig.standalone_enabled, "it may grow");

@@ -42,14 +42,14 @@ pub struct Migration {
     /// This server's own line, from `quorate.migration.to.N`.
     pub own: ServerSpec,
     /// The addresses of all new servers (`quorate.migration.to.N`).
-    servers: BTreeMap<Sid, ServerSpec>,
+    new_servers: BTreeMap<Sid, ServerSpec>,
     /// The configured addresses of the old servers (`quorate.migration.from.N`).
-    old: BTreeMap<Sid, ServerSpec>,
+    old_servers: BTreeMap<Sid, ServerSpec>,
     vote_file: PathBuf,
 }
 
 /// Parses the `<prefix>N` keys as server lines. Each line must describe a voter with a client port.
-fn lines(r: &Reader, prefix: &str) -> Result<BTreeMap<Sid, ServerSpec>, ConfigError> {
+fn voter_lines(r: &Reader, prefix: &str) -> Result<BTreeMap<Sid, ServerSpec>, ConfigError> {
     let mut servers = BTreeMap::new();
     for (id, property) in r.with_prefix(prefix) {
         let key = format!("{prefix}{id}");
@@ -57,12 +57,13 @@ fn lines(r: &Reader, prefix: &str) -> Result<BTreeMap<Sid, ServerSpec>, ConfigEr
         let id = id.filter(|id| (0..NON_VOTER_OFFSET).contains(id));
         let id = id.ok_or_else(|| {
             let why = format!("write the id of an old voter, below {NON_VOTER_OFFSET}");
-            r.bad(&key, why)
+            r.invalid(&key, why)
         })?;
-        let line = ServerSpec::parse(&property.value).map_err(|e| r.bad(&key, e.to_string()))?;
+        let line =
+            ServerSpec::parse(&property.value).map_err(|e| r.invalid(&key, e.to_string()))?;
         if line.role != Role::Participant || line.client.is_none() {
             let why = "write the line of a voter with its client port, such as host:2888:3888;2181";
-            return Err(r.bad(&key, why));
+            return Err(r.invalid(&key, why));
         }
         servers.insert(Sid(id), line);
     }
@@ -71,7 +72,7 @@ fn lines(r: &Reader, prefix: &str) -> Result<BTreeMap<Sid, ServerSpec>, ConfigEr
 
 fn contradiction(r: &Reader, why: String) -> ConfigError {
     let path = r.path().to_owned();
-    ConfigError::Contradiction { path, why }
+    ConfigError::Contradiction { path, reason: why }
 }
 
 /// Returns the membership of the old ensemble, or `None` if no migration is configured.
@@ -79,7 +80,7 @@ fn contradiction(r: &Reader, why: String) -> ConfigError {
 /// The old servers are not listed as `server.N`, so that a release without migration support finds no members and
 /// cannot vote under the same id as a running old server.
 pub(super) fn old_members(r: &Reader) -> Result<Option<Membership>, ConfigError> {
-    let (servers, new) = (lines(r, FROM)?, lines(r, TO)?);
+    let (servers, new) = (voter_lines(r, FROM)?, voter_lines(r, TO)?);
     let why = if !servers.keys().eq(new.keys()) {
         format!("each {FROM}N needs a {TO}N with the same id; add the missing lines")
     } else if servers.is_empty() {
@@ -106,7 +107,7 @@ impl Migration {
         data_dir: &Path,
         pod: Option<&PodIdentity>,
     ) -> Result<Option<Self>, ConfigError> {
-        let servers = lines(r, TO)?;
+        let servers = voter_lines(r, TO)?;
         if servers.is_empty() || has_moved(&servers, members) {
             return Ok(None);
         }
@@ -120,7 +121,7 @@ impl Migration {
             let why = format!(
                 "this server needs the id {other_id} until it votes, and a member has it; remove that member first"
             );
-            return Err(r.bad(&format!("{TO}{id}"), why));
+            return Err(r.invalid(&format!("{TO}{id}"), why));
         }
         let vote_file = data_dir.join(VOTE_FILE);
         let votes = vote_file.try_exists().map_err(|source| ConfigError::Io {
@@ -132,8 +133,8 @@ impl Migration {
             id,
             votes,
             own,
-            servers,
-            old: lines(r, FROM)?,
+            new_servers: servers,
+            old_servers: voter_lines(r, FROM)?,
             vote_file,
         }))
     }
@@ -159,8 +160,8 @@ impl Migration {
     /// Describes how the old ensemble's actual config differs from `quorate.migration.from.N`, if it does. Servers that
     /// disagree on the quorum could elect two leaders, and swapped ids would cause the wrong old server to be stopped.
     #[must_use]
-    pub fn mismatch(&self, theirs: &Membership) -> Option<String> {
-        if !theirs.groups.is_empty() {
+    pub fn mismatch(&self, actual: &Membership) -> Option<String> {
+        if !actual.groups.is_empty() {
             return Some("the old ensemble has groups of voters; remove them first".to_owned());
         }
         let ids = |ids: &mut dyn Iterator<Item = Sid>| {
@@ -168,16 +169,19 @@ impl Migration {
             ids.join(", ")
         };
         let (voters, reported) = (
-            ids(&mut theirs.voters()),
-            ids(&mut self.old.keys().copied()),
+            ids(&mut actual.voters()),
+            ids(&mut self.old_servers.keys().copied()),
         );
         if voters != reported {
             return Some(format!(
                 "the old ensemble has the voters {voters}, not {reported}"
             ));
         }
-        theirs.servers.iter().find_map(|(sid, line)| {
-            let mut alike = self.old.iter().filter(|(_, old)| is_same_server(old, line));
+        actual.servers.iter().find_map(|(sid, line)| {
+            let mut alike = self
+                .old_servers
+                .iter()
+                .filter(|(_, old)| is_same_server(old, line));
             let (reported, _) = alike.next().filter(|(reported, _)| *reported != sid)?;
             let host = &line.host;
             Some(format!(
@@ -188,30 +192,30 @@ impl Migration {
 
     /// Whether the migration is complete, meaning that `members` has the new addresses.
     #[must_use]
-    pub fn is_over(&self, members: &Membership) -> bool {
-        has_moved(&self.servers, members)
+    pub fn is_complete(&self, members: &Membership) -> bool {
+        has_moved(&self.new_servers, members)
     }
 
     /// Rewrites `configs` so that every other migrating member has both its new and its old address. Only the server
     /// that currently holds the vote listens, so either address may be the live one.
     #[must_use]
-    pub fn addresses(&self, mut configs: Configs) -> Configs {
-        if self.is_over(&configs.committed) {
+    pub fn with_both_addresses(&self, mut configs: Configs) -> Configs {
+        if self.is_complete(&configs.committed) {
             return configs;
         }
         let all = std::iter::once(&mut configs.committed).chain(&mut configs.proposed);
         for (sid, line) in all.flat_map(|config| &mut config.servers) {
-            let Some(new) = self.servers.get(sid) else {
+            let Some(new) = self.new_servers.get(sid) else {
                 continue;
             };
             let old = std::mem::replace(line, new.clone());
-            if *sid != self.sid() && old.quorum_places() != new.quorum_places() {
-                line.more.push(PeerAddress {
+            if *sid != self.sid() && old.quorum_addresses() != new.quorum_addresses() {
+                line.extra_addresses.push(PeerAddress {
                     host: old.host,
                     quorum_port: old.quorum_port,
                     election_port: old.election_port,
                 });
-                line.more.extend(old.more);
+                line.extra_addresses.extend(old.extra_addresses);
             }
         }
         configs
@@ -244,7 +248,7 @@ fn is_same_server(a: &ServerSpec, b: &ServerSpec) -> bool {
 fn has_moved(new: &BTreeMap<Sid, ServerSpec>, members: &Membership) -> bool {
     new.iter().any(|(sid, new)| {
         let member = members.servers.get(sid);
-        member.is_some_and(|member| member.quorum_places() == new.quorum_places())
+        member.is_some_and(|member| member.quorum_addresses() == new.quorum_addresses())
     })
 }
 

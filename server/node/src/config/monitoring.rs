@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::error::ConfigError;
 use super::listeners::address;
-use super::reader::{Instead, Reader};
+use super::reader::{Fallback, Reader};
 use super::settings::{BindAddress, bind, ms};
 use super::tls::{self, TlsSettings};
 
@@ -41,14 +41,14 @@ pub struct AdminSettings {
     /// The HTTPS mode of the admin port.
     pub https: AdminHttps,
     /// The TLS settings for HTTPS. `None` if the admin port serves only plain HTTP.
-    pub keys: Option<TlsSettings>,
+    pub tls: Option<TlsSettings>,
 }
 
 /// HTTPS options of the admin port, which uses the `ssl.quorum.*` key and trust stores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AdminHttps {
     /// `admin.portUnification`: whether the port accepts both HTTPS and plain HTTP.
-    pub beside_http: bool,
+    pub port_unification: bool,
     /// `admin.forceHttps`: whether plain HTTP is rejected.
     pub forced: bool,
     /// `admin.needClientAuth`: whether HTTPS clients must present a certificate.
@@ -96,32 +96,37 @@ pub(super) fn admin(r: &Reader) -> Result<Option<AdminSettings>, ConfigError> {
     let port = r.int("admin.serverPort", 8080, 0..=65_535, "8080")?;
     let host = address(r, "admin.serverAddress").unwrap_or("0.0.0.0");
     let url = r.text("admin.commandURL").unwrap_or("/commands");
-    let interval = r.at_least("admin.rateLimiterIntervalInMS", 300_000, 0, Instead::Lowest)?;
+    let interval = r.at_least(
+        "admin.rateLimiterIntervalInMS",
+        300_000,
+        0,
+        Fallback::Minimum,
+    )?;
     // As in Apache, only the exact string `false` disables the admin server.
     let is_off = r.text("admin.enableServer") == Some("false");
     let https = AdminHttps {
-        beside_http: r.flag("admin.portUnification", false)?,
-        forced: r.flag("admin.forceHttps", false)?,
-        client_certificate: r.flag("admin.needClientAuth", false)?,
+        port_unification: r.boolean("admin.portUnification", false)?,
+        forced: r.boolean("admin.forceHttps", false)?,
+        client_certificate: r.boolean("admin.needClientAuth", false)?,
     };
     let settings = AdminSettings {
         bind: bind(host, u16::try_from(port).unwrap_or(8080)),
         command_url: command_url(r, url)?,
-        snapshot_enabled: r.flag("admin.snapshot.enabled", true)?,
+        snapshot_enabled: r.boolean("admin.snapshot.enabled", true)?,
         snapshot_interval: Duration::from_micros(interval),
-        restore_enabled: r.flag("admin.restore.enabled", true)?,
+        restore_enabled: r.boolean("admin.restore.enabled", true)?,
         restore_interval: Duration::from_millis(interval),
         page_login: page_login(r)?,
         // Distrust loopback by default in operator-managed pods, where a sidecar may proxy remote requests through
         // loopback.
-        trusts_loopback: r.flag(
+        trusts_loopback: r.boolean(
             "quorate.admin.trustLoopback",
-            r.plain("quorate.operatorDigest").is_none(),
+            r.text_unchecked("quorate.operatorDigest").is_none(),
         )?,
         hosts: hosts(r),
-        idle_timeout: ms(r.at_least("admin.idleTimeout", 30_000, 1, Instead::Default)?),
+        idle_timeout: ms(r.at_least("admin.idleTimeout", 30_000, 1, Fallback::Default)?),
         https,
-        keys: match is_off {
+        tls: match is_off {
             true => None,
             false => tls::read_admin(r, https)?,
         },
@@ -143,7 +148,7 @@ fn page_login(r: &Reader) -> Result<PageLogin, ConfigError> {
     match r.text(KEY) {
         None | Some("optional") => Ok(PageLogin::Optional),
         Some("required") => Ok(PageLogin::Required),
-        Some(_) => Err(r.bad(KEY, "write optional or required")),
+        Some(_) => Err(r.invalid(KEY, "write optional or required")),
     }
 }
 
@@ -154,7 +159,7 @@ fn command_url(r: &Reader, url: &str) -> Result<String, ConfigError> {
     let first = trimmed.split('/').nth(1).unwrap_or_default();
     if !trimmed.starts_with('/') || !trimmed.chars().all(plain) || taken.contains(&first) {
         let why = "write a path such as /commands that this server does not use for another page";
-        return Err(r.bad("admin.commandURL", why));
+        return Err(r.invalid("admin.commandURL", why));
     }
     Ok(trimmed.to_owned())
 }
@@ -174,7 +179,7 @@ pub(super) fn metrics(r: &Reader) -> Result<MetricsProvider, ConfigError> {
                 bind: bind(host, u16::try_from(port).unwrap_or(7000)),
             })
         }
-        Some(_) => Err(r.bad(
+        Some(_) => Err(r.invalid(
             key,
             "write org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider, or remove \
              the line for the default",

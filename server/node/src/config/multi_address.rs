@@ -20,7 +20,7 @@ pub struct MultiAddress {
     pub enabled: bool,
     /// The time after which an unresponsive address is skipped, or an unresponsive connection is reopened. `None`
     /// unless both `multiAddress.enabled` and `multiAddress.reachabilityCheckEnabled` are true.
-    pub silence_max: Option<Duration>,
+    pub reachability_timeout: Option<Duration>,
 }
 
 impl MultiAddress {
@@ -37,26 +37,29 @@ impl MultiAddress {
             None => Ok(default),
             Some(text) if text.eq_ignore_ascii_case("true") => Ok(true),
             Some(text) if text.eq_ignore_ascii_case("false") => Ok(false),
-            Some(_) => Err(r.bad(key, "write true or false")),
+            Some(_) => Err(r.invalid(key, "write true or false")),
         };
         let ms = value(TIMEOUT).unwrap_or("1000").parse::<u32>().ok();
         let ms = ms.filter(|ms| *ms > 0);
-        let ms =
-            ms.ok_or_else(|| r.bad(TIMEOUT, "this is not a time in ms; write for example 1000"))?;
+        let ms = ms.ok_or_else(|| {
+            r.invalid(TIMEOUT, "this is not a time in ms; write for example 1000")
+        })?;
         let (enabled, checks) = (flag(ENABLED, false)?, flag(CHECK, true)?);
         Ok(Self {
             enabled,
-            silence_max: (enabled && checks).then(|| Duration::from_millis(ms.into())),
+            reachability_timeout: (enabled && checks).then(|| Duration::from_millis(ms.into())),
         })
     }
 
     /// Rejects a member with multiple addresses unless `multiAddress.enabled` is set, as Apache does.
     pub(super) fn check(self, r: &Reader, members: &Membership) -> Result<Self, ConfigError> {
-        let several = members.with_several_addresses().filter(|_| !self.enabled);
+        let several = members
+            .first_multi_address_server()
+            .filter(|_| !self.enabled);
         several.map_or(Ok(self), |sid| {
             Err(ConfigError::Contradiction {
                 path: r.path().to_owned(),
-                why: format!(
+                reason: format!(
                     "server.{sid} has several addresses; add {ENABLED}=true, here and on the other servers"
                 ),
             })
@@ -69,10 +72,10 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::Flags;
+    use crate::config::JvmFlags;
 
     fn read(text: &str, line: &str) -> Result<MultiAddress, String> {
-        let r = Reader::new(Path::new("zoo.cfg"), text, &Flags::default());
+        let r = Reader::new(Path::new("zoo.cfg"), text, &JvmFlags::default());
         let members = Membership::parse(&format!("server.1={line}")).unwrap();
         let read = MultiAddress::read(&r).and_then(|multi| multi.check(&r, &members));
         read.map_err(|e| e.to_string())
@@ -90,7 +93,7 @@ mod tests {
         assert!(read("", "a:1:2").is_ok());
         let on = read("multiAddress.enabled=TRUE\n", several).unwrap();
         assert_eq!(
-            (on.enabled, on.silence_max),
+            (on.enabled, on.reachability_timeout),
             (true, Some(Duration::from_secs(1)))
         );
     }
@@ -99,7 +102,7 @@ mod tests {
     fn the_check_has_a_time_and_can_be_switched_off() {
         let time = |text: &str| {
             let text = format!("multiAddress.enabled=true\n{text}");
-            read(&text, "a:1:2").map(|multi| multi.silence_max)
+            read(&text, "a:1:2").map(|multi| multi.reachability_timeout)
         };
         assert_eq!(
             time("multiAddress.reachabilityCheckEnabled=false\n"),
@@ -107,7 +110,11 @@ mod tests {
         );
         let set = "multiAddress.reachabilityCheckTimeoutMs=250\n";
         assert_eq!(time(set), Ok(Some(Duration::from_millis(250))));
-        assert_eq!(read(set, "a:1:2").unwrap().silence_max, None, "not enabled");
+        assert_eq!(
+            read(set, "a:1:2").unwrap().reachability_timeout,
+            None,
+            "not enabled"
+        );
         for bad in [
             "enabled=yes",
             "reachabilityCheckTimeoutMs=0",

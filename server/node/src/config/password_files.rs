@@ -8,7 +8,7 @@ use zk_core::Secret;
 
 use super::error::ConfigError;
 use super::reader::Reader;
-use crate::text_file::text_of;
+use crate::text_file::decode_text;
 
 /// The key for a directory that holds one password file per SASL user, named after the user.
 pub const USERS_DIR_KEY: &str = "quorate.sasl.usersDir";
@@ -32,7 +32,7 @@ pub(super) fn users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, Conf
         if count >= USERS_MAX {
             let why =
                 format!("it has more than {USERS_MAX} files; use a JAAS file for so many users");
-            return Err(r.bad(USERS_DIR_KEY, why));
+            return Err(r.invalid(USERS_DIR_KEY, why));
         }
         let entry = entry.map_err(failed)?;
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -52,7 +52,7 @@ pub(super) fn super_password(r: &Reader) -> Result<Option<Secret>, ConfigError> 
 
 /// Reads a single-line password file. Strips trailing line breaks, which editors and `echo` add.
 fn password(r: &Reader, key: &str, file: &Path) -> Result<Secret, ConfigError> {
-    let refused = |why: &str| r.bad(key, format!("{} {why}", file.display()));
+    let refused = |why: &str| r.invalid(key, format!("{} {why}", file.display()));
     let failed = |error: io::Error| unreadable(r, key, file, &error);
     // Check the file type first, because opening a named pipe would block.
     let metadata = std::fs::metadata(file).map_err(failed)?;
@@ -65,7 +65,7 @@ fn password(r: &Reader, key: &str, file: &Path) -> Result<Secret, ConfigError> {
     let opened = std::fs::File::open(file).map_err(failed)?;
     let read = opened.take(FILE_LEN_MAX).read_to_end(&mut raw);
     read.map_err(failed)?;
-    match text_of(&raw).trim_end_matches('\n') {
+    match decode_text(&raw).trim_end_matches('\n') {
         "" => Err(refused("is empty; write a password into it")),
         text if text.contains('\n') => Err(refused("has several lines; write only the password")),
         text => Ok(Secret(text.to_owned())),
@@ -75,20 +75,20 @@ fn password(r: &Reader, key: &str, file: &Path) -> Result<Secret, ConfigError> {
 fn unreadable(r: &Reader, key: &str, path: &Path, error: &io::Error) -> ConfigError {
     let path = path.display();
     let why = format!("cannot read {path}: {error}; check the path and its permissions");
-    r.bad(key, why)
+    r.invalid(key, why)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Flags;
+    use crate::config::JvmFlags;
 
     fn password_of(content: &[u8]) -> Result<String, String> {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("bob"), content).unwrap();
         std::fs::create_dir(dir.path().join("..data")).unwrap();
         let text = format!("{USERS_DIR_KEY}={}", dir.path().display());
-        let reader = Reader::new(Path::new("zoo.cfg"), &text, &Flags::default());
+        let reader = Reader::new(Path::new("zoo.cfg"), &text, &JvmFlags::default());
         let mut found = users(&reader).map_err(|e| e.to_string())?.unwrap();
         assert_eq!(found.len(), 1);
         Ok(found.remove("bob").unwrap().0)

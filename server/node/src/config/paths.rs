@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 
 use super::error::ConfigError;
 use super::reader::Reader;
-use super::stray::stray;
+use super::typos::typo_hint;
 
 /// Returns a hint if the path contains syntax that `zoo.cfg` takes literally, such as quotes, `~`, variables or a drive
 /// letter.
-fn fault(value: &str) -> Option<&'static str> {
+fn path_mistake(value: &str) -> Option<&'static str> {
     let drive = value.strip_prefix(|c: char| c.is_ascii_alphabetic());
-    if let Some(stray) = stray(value) {
+    if let Some(stray) = typo_hint(value) {
         Some(stray)
     } else if value.starts_with('~') {
         Some("~ is not replaced by the home directory; write the absolute path")
@@ -29,19 +29,19 @@ fn fault(value: &str) -> Option<&'static str> {
 
 /// Reads and validates the directory in `key`, which is `dataDir` or `dataLogDir`.
 pub(super) fn directory(r: &Reader, key: &str) -> Result<Option<PathBuf>, ConfigError> {
-    let Some(value) = r.plain(key) else {
+    let Some(value) = r.text_unchecked(key) else {
         return Ok(None);
     };
     let path = PathBuf::from(value);
     let meant = std::path::absolute(&path).unwrap_or_else(|_| path.clone());
     let meant = meant.display();
-    match fault(value) {
+    match path_mistake(value) {
         Some(fault) if path.is_dir() => {
             r.warn(format!("{key}={value}: {fault}; using the existing directory {meant}"));
         }
         Some(fault) => {
             let why = format!("{fault}; the server would start with an empty database in {meant}");
-            return Err(r.bad(key, why));
+            return Err(r.invalid(key, why));
         }
         None if path.is_relative() && !path.starts_with(".") => r.warn(format!(
             "{key}={value}: this path is relative to the directory in which the server is started, and means \
@@ -49,12 +49,12 @@ pub(super) fn directory(r: &Reader, key: &str) -> Result<Option<PathBuf>, Config
         )),
         None => {}
     }
-    Ok(Some(as_apache_reads(path)))
+    Ok(Some(with_latin1_fallback(path)))
 }
 
 /// Falls back to the directory that Apache would have created for a non-ASCII path, if only that directory exists.
 /// Apache decodes `zoo.cfg` as Latin-1, which garbles UTF-8 names.
-fn as_apache_reads(path: PathBuf) -> PathBuf {
+fn with_latin1_fallback(path: PathBuf) -> PathBuf {
     let Some(text) = path.to_str().filter(|text| !text.is_ascii()) else {
         return path;
     };
@@ -68,14 +68,14 @@ fn as_apache_reads(path: PathBuf) -> PathBuf {
 }
 
 /// Returns an error if the path in `key` has a syntax mistake that would explain a missing file.
-pub(super) fn misspelt(r: &Reader, key: &str) -> Option<ConfigError> {
-    let fault = r.raw(key).and_then(fault);
-    fault.map(|fault| r.bad(key, fault))
+pub(super) fn path_syntax_error(r: &Reader, key: &str) -> Option<ConfigError> {
+    let fault = r.raw(key).and_then(path_mistake);
+    fault.map(|fault| r.invalid(key, fault))
 }
 
 /// Attributes an I/O error to the key whose value is the failing path, and adds a remedy. Returns other errors
 /// unchanged.
-pub(super) fn explained(r: &Reader, error: ConfigError) -> ConfigError {
+pub(super) fn attribute_to_key(r: &Reader, error: ConfigError) -> ConfigError {
     let ConfigError::Io { path, op, source } = &error else {
         return error;
     };
@@ -87,9 +87,9 @@ pub(super) fn explained(r: &Reader, error: ConfigError) -> ConfigError {
     let Some(key) = r.names().find(names_it) else {
         return error;
     };
-    let remedy = r.raw(key).and_then(fault);
+    let remedy = r.raw(key).and_then(path_mistake);
     let remedy = remedy.unwrap_or("check the path, its permissions and the disk");
-    r.bad(key, format!("{op}: {source}; {remedy}"))
+    r.invalid(key, format!("{op}: {source}; {remedy}"))
 }
 
 #[cfg(test)]
@@ -97,10 +97,10 @@ mod tests {
     use std::io;
 
     use super::*;
-    use crate::config::Flags;
+    use crate::config::JvmFlags;
 
     fn reader(text: &str) -> Reader {
-        Reader::new(Path::new("zoo.cfg"), text, &Flags::default())
+        Reader::new(Path::new("zoo.cfg"), text, &JvmFlags::default())
     }
 
     #[test]
@@ -127,7 +127,7 @@ mod tests {
         let warnings = |value: &str| {
             let r = reader(&format!("dataDir={value}"));
             assert_eq!(directory(&r, "dataDir").unwrap(), Some(value.into()));
-            r.judge_rest().unwrap()
+            r.check_unread_keys().unwrap()
         };
         let said = warnings("data/zookeeper").join("\n");
         for part in ["dataDir=data/zookeeper", "./data/zookeeper"] {
@@ -144,7 +144,7 @@ mod tests {
         std::fs::create_dir(&odd).unwrap();
         let r = reader(&format!("dataDir={}", odd.display()));
         assert_eq!(directory(&r, "dataDir").unwrap(), Some(odd));
-        assert_eq!(r.judge_rest().unwrap().len(), 1);
+        assert_eq!(r.check_unread_keys().unwrap().len(), 1);
         // The directory that Apache creates when it decodes the UTF-8 name `später` as Latin-1.
         let apache = home.path().join("sp\u{c3}\u{a4}ter");
         std::fs::create_dir(&apache).unwrap();
@@ -155,20 +155,20 @@ mod tests {
     #[test]
     fn the_key_of_a_file_that_is_not_there_is_named() {
         let text = "java.security.auth.login.config=\"jaas.conf\"\ndataDir=/data\n";
-        let r = Reader::new(Path::new("/conf/zoo.cfg"), text, &Flags::default());
+        let r = Reader::new(Path::new("/conf/zoo.cfg"), text, &JvmFlags::default());
         let missing = |path: &str| ConfigError::Io {
             path: path.into(),
             op: "read",
             source: io::Error::from(io::ErrorKind::NotFound),
         };
-        let said = explained(&r, missing("/conf/\"jaas.conf\"")).to_string();
+        let said = attribute_to_key(&r, missing("/conf/\"jaas.conf\"")).to_string();
         for part in [
             "/conf/zoo.cfg:1: java.security.auth.login.config=",
             "quotes",
         ] {
             assert!(said.contains(part), "{said}");
         }
-        let other = explained(&r, missing("/conf/other")).to_string();
+        let other = attribute_to_key(&r, missing("/conf/other")).to_string();
         assert!(other.starts_with("/conf/other: read"), "{other}");
     }
 }

@@ -14,12 +14,12 @@ use std::path::{Path, PathBuf};
 use zk_wire::properties;
 
 use super::error::ConfigError;
-use super::flags::Flags;
+use super::flags::JvmFlags;
 use super::keys::{self, Scope, Support};
 use super::secrets;
-use super::stray::{quotes, stray};
+use super::typos::{quotes_hint, typo_hint};
 
-pub(super) use numbers::Instead;
+pub(super) use numbers::Fallback;
 
 /// The place where a configuration value was defined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,30 +43,30 @@ pub(super) struct Reader {
     path: PathBuf,
     keys: BTreeMap<String, Value>,
     /// For each key, the 1-based number of a line whose value was overridden by a different value.
-    overruled: BTreeMap<String, usize>,
+    overridden: BTreeMap<String, usize>,
     read: RefCell<BTreeSet<String>>,
     warnings: RefCell<Vec<String>>,
 }
 
 impl Reader {
     /// Parses the file contents `text` and merges in the `-D` properties of `flags` by precedence.
-    pub(super) fn new(path: &Path, text: &str, flags: &Flags) -> Self {
+    pub(super) fn new(path: &Path, text: &str, flags: &JvmFlags) -> Self {
         let mut ranked: BTreeMap<String, (u8, Value)> = BTreeMap::new();
         let mut overruled = BTreeMap::new();
         let mut offer = |name: &str, rank: u8, value: Value| {
             let known = ranked.get(name).map_or(0, |(rank, _)| *rank);
             if rank > 0 && rank >= known {
-                let says = value.value.clone();
+                let new_value = value.value.clone();
                 if let Some((_, before)) = ranked.insert(name.to_owned(), (rank, value))
                     && let Origin::Line(line) = before.origin
-                    && before.value != says
+                    && before.value != new_value
                 {
                     overruled.insert(name.to_owned(), line);
                 }
             }
         };
         for property in properties::parse(text) {
-            let name = bare(&property.key).to_owned();
+            let name = unprefixed(&property.key).to_owned();
             let prefixed = name != property.key;
             let rank = match (scope(&name), prefixed) {
                 (_, true) => 1,
@@ -78,7 +78,7 @@ impl Reader {
             offer(&name, rank, Value { origin, key, value });
         }
         for flag in &flags.definitions {
-            let name = bare(&flag.name);
+            let name = unprefixed(&flag.name);
             let rank = match (scope(name), name != flag.name) {
                 (Scope::Prefixed | Scope::Both, true) | (Scope::Bare, false) => 3,
                 (Scope::Both, false) => 2,
@@ -97,7 +97,7 @@ impl Reader {
                 .into_iter()
                 .map(|(name, (_, value))| (name, value))
                 .collect(),
-            overruled,
+            overridden: overruled,
             read: RefCell::default(),
             warnings: RefCell::default(),
         }
@@ -109,7 +109,7 @@ impl Reader {
 
     fn value(&self, key: &str) -> Option<&Value> {
         debug_assert!(
-            keys::find(key).is_some_and(|k| k.support == Support::Obeyed),
+            keys::find(key).is_some_and(|k| k.support == Support::Supported),
             "{key} is read, but the table does not call it obeyed"
         );
         self.read.borrow_mut().insert(key.to_owned());
@@ -126,10 +126,10 @@ impl Reader {
     }
 
     /// Builds an error that points to the definition of `key`, with secrets redacted.
-    pub(super) fn bad(&self, key: &str, why: impl Into<String>) -> ConfigError {
+    pub(super) fn invalid(&self, key: &str, why: impl Into<String>) -> ConfigError {
         let mut why = secrets::masked(&why.into());
         let found = self.keys.get(key);
-        let stray = found.and_then(|found| stray(&found.value));
+        let stray = found.and_then(|found| typo_hint(&found.value));
         if let Some(stray) = stray.filter(|stray| !why.contains(stray)) {
             why = format!("{why}; {stray}");
         }
@@ -140,9 +140,9 @@ impl Reader {
                 value,
             }) => ConfigError::BadFlag {
                 variable,
-                value: secrets::shown(key, value),
+                value: secrets::masked_value(key, value),
                 name: key.clone(),
-                why,
+                reason: why,
             },
             Some(Value {
                 origin: Origin::Line(line),
@@ -151,13 +151,13 @@ impl Reader {
             }) => ConfigError::BadValue {
                 path: self.path.clone(),
                 line: *line,
-                value: secrets::shown(key, value),
+                value: secrets::masked_value(key, value),
                 key: key.clone(),
-                why,
+                reason: why,
             },
             None => ConfigError::Contradiction {
                 path: self.path.clone(),
-                why: format!("{key}: {why}"),
+                reason: format!("{key}: {why}"),
             },
         }
     }
@@ -165,12 +165,12 @@ impl Reader {
     /// Returns the value of `key`, or `None` if it is unset or empty. Warns about likely typos such as surrounding
     /// quotes.
     pub(super) fn text(&self, key: &str) -> Option<&str> {
-        let value = self.plain(key)?;
+        let value = self.text_unchecked(key)?;
         // Passwords may contain any character, so check them only for surrounding quotes.
         let stray = if secrets::is_secret(key) {
-            quotes(value)
+            quotes_hint(value)
         } else {
-            stray(value)
+            typo_hint(value)
         };
         if let Some(stray) = stray {
             self.warn(format!("{key}: {stray}"));
@@ -179,7 +179,7 @@ impl Reader {
     }
 
     /// Like `text`, but does not warn about likely typos. For callers that report those themselves.
-    pub(super) fn plain(&self, key: &str) -> Option<&str> {
+    pub(super) fn text_unchecked(&self, key: &str) -> Option<&str> {
         self.value(key)
             .map(|p| p.value.as_str())
             .filter(|v| !v.is_empty())
@@ -193,7 +193,7 @@ impl Reader {
     ) -> Result<Option<PathBuf>, ConfigError> {
         let path = self.text(key).map(PathBuf::from);
         if path.as_ref().is_some_and(|path| path.is_relative()) {
-            return Err(self.bad(
+            return Err(self.invalid(
                 key,
                 format!("write an absolute path, for example {example}"),
             ));
@@ -219,7 +219,7 @@ impl Reader {
     pub(super) fn properties(&self) -> BTreeMap<String, String> {
         let keys = self.keys.iter();
         keys.filter_map(|(name, value)| {
-            let shown = || secrets::shown(name, &value.value);
+            let shown = || secrets::masked_value(name, &value.value);
             match scope(name) {
                 Scope::Field => None,
                 Scope::Bare => Some((name.clone(), shown())),
@@ -235,8 +235,8 @@ impl Reader {
     }
 
     /// Returns the number of a line that sets the key `name` to a different value and was overridden, if there is one.
-    pub(super) fn overruled(&self, name: &str) -> Option<usize> {
-        self.overruled.get(name).copied()
+    pub(super) fn overridden_line(&self, name: &str) -> Option<usize> {
+        self.overridden.get(name).copied()
     }
 
     /// Builds the error for a missing required key. If the key is present in the wrong letter case, the error points to
@@ -246,7 +246,7 @@ impl Reader {
             .names()
             .find(|name| name.eq_ignore_ascii_case(key) && *name != key);
         match other {
-            Some(other) => self.bad(other, format!("keys are case-sensitive; write {key}")),
+            Some(other) => self.invalid(other, format!("keys are case-sensitive; write {key}")),
             None => ConfigError::MissingKey {
                 path: self.path.clone(),
                 key,
@@ -266,9 +266,9 @@ impl Reader {
     /// Fails on the first membership or security key in the wrong case. The message gives the correct spelling.
     pub(super) fn check_letter_case(&self) -> Result<(), ConfigError> {
         for (name, Value { origin, key, .. }) in &self.keys {
-            let is_ours = matches!(origin, Origin::Line(_)) || name != key;
-            if let Some(right) = keys::miswritten(name).filter(|_| is_ours) {
-                return Err(self.bad(name, format!("keys are case-sensitive; write {right}")));
+            let is_zookeeper_key = matches!(origin, Origin::Line(_)) || name != key;
+            if let Some(right) = keys::correct_critical_case(name).filter(|_| is_zookeeper_key) {
+                return Err(self.invalid(name, format!("keys are case-sensitive; write {right}")));
             }
         }
         Ok(())
@@ -276,7 +276,7 @@ impl Reader {
 
     /// Checks the keys that were never read, and returns all accumulated warnings. Fails on the first key that is
     /// unsafe to ignore.
-    pub(super) fn judge_rest(&self) -> Result<Vec<String>, ConfigError> {
+    pub(super) fn check_unread_keys(&self) -> Result<Vec<String>, ConfigError> {
         let (mut without, mut unknown) = (Vec::new(), Vec::new());
         for (name, Value { origin, key, value }) in &self.keys {
             if self.read.borrow().contains(name) {
@@ -284,24 +284,24 @@ impl Reader {
             }
             let asks_for_nothing = |off: &str| value.is_empty() || value.eq_ignore_ascii_case(off);
             match keys::find(name).map(|key| key.support) {
-                Some(Support::Obeyed) => {}
-                Some(Support::NoMeaning(_)) => without.push(key.as_str()),
-                Some(Support::NotYet(_, off)) if asks_for_nothing(off) => {}
-                Some(Support::NotYet(why, _)) => {
-                    let value = secrets::shown(name, value);
+                Some(Support::Supported) => {}
+                Some(Support::NotApplicable(_)) => without.push(key.as_str()),
+                Some(Support::Unimplemented(_, off)) if asks_for_nothing(off) => {}
+                Some(Support::Unimplemented(why, _)) => {
+                    let value = secrets::masked_value(name, value);
                     self.warn(format!("{key}={value}: ignored: {why}"));
                 }
-                Some(Support::Guarded(_)) if asks_for_nothing("false") => {}
-                Some(Support::Guarded(why)) => {
+                Some(Support::Rejected(_)) if asks_for_nothing("false") => {}
+                Some(Support::Rejected(why)) => {
                     let why = format!(
                         "not supported: {why}; to run without this protection, remove the line"
                     );
-                    return Err(self.bad(name, why));
+                    return Err(self.invalid(name, why));
                 }
                 // Silently ignore unknown `-D` properties without the `zookeeper.` prefix: they are meant for other
                 // Java code.
                 None if matches!(origin, Origin::Flag(_)) && name == key => {}
-                None => match keys::meant_by(name) {
+                None => match keys::suggest(name) {
                     Some(right) => self.warn(format!("{key}: unknown key, ignored; write {right}")),
                     None => unknown.push(key.as_str()),
                 },
@@ -321,7 +321,7 @@ impl Reader {
 }
 
 /// Strips the optional `zookeeper.` prefix from a key.
-pub(super) fn bare(key: &str) -> &str {
+pub(super) fn unprefixed(key: &str) -> &str {
     key.strip_prefix("zookeeper.").unwrap_or(key)
 }
 
@@ -335,7 +335,7 @@ mod tests {
 
     #[track_caller]
     fn check(key: &str, file: &str, flags: &str, expected: Option<&str>) {
-        let flags = Flags::collect(|name| (name == "JVMFLAGS").then(|| flags.to_owned()));
+        let flags = JvmFlags::collect(|name| (name == "JVMFLAGS").then(|| flags.to_owned()));
         let reader = Reader::new(Path::new("zoo.cfg"), file, &flags);
         assert_eq!(
             reader.text(key),
@@ -431,7 +431,7 @@ mod tests {
                 (format!("quorate.{name}"), false),
             ] {
                 let file = format!("{spelling}=1");
-                let reader = Reader::new(Path::new("zoo.cfg"), &file, &Flags::default());
+                let reader = Reader::new(Path::new("zoo.cfg"), &file, &JvmFlags::default());
                 assert_eq!(reader.raw(&name).is_some(), counts, "{spelling}");
             }
         }

@@ -17,22 +17,22 @@ pub(super) fn check(
     joining: Option<&ServerSpec>,
 ) -> Result<(), ConfigError> {
     if r.int(ELECTION, 3, 0..=3, "3")? != 3 {
-        return Err(r.bad(
+        return Err(r.invalid(
             ELECTION,
             "only election algorithm 3 is supported; remove the line",
         ));
     }
-    let Some(said) = r.text(PEER_TYPE) else {
+    let Some(peer_type) = r.text(PEER_TYPE) else {
         return Ok(());
     };
-    let wanted = match said.to_ascii_lowercase().as_str() {
+    let wanted = match peer_type.to_ascii_lowercase().as_str() {
         "observer" => Role::Observer,
         "participant" => Role::Participant,
-        _ => return Err(r.bad(PEER_TYPE, "write participant or observer")),
+        _ => return Err(r.invalid(PEER_TYPE, "write participant or observer")),
     };
     match mode {
         Mode::Standalone if wanted == Role::Observer => r.warn(format!(
-            "{PEER_TYPE}={said}: ignored, because this server is standalone"
+            "{PEER_TYPE}={peer_type}: ignored, because this server is standalone"
         )),
         Mode::Standalone => {}
         Mode::Ensemble { sid, membership } => {
@@ -43,7 +43,7 @@ pub(super) fn check(
                     ..own.clone()
                 };
                 r.warn(format!(
-                    "{PEER_TYPE}={said}: ignored, because the server line of this server has another role; to \
+                    "{PEER_TYPE}={peer_type}: ignored, because the server line of this server has another role; to \
                      change the role, write server.{sid}={right} in the files of all members"
                 ));
             }
@@ -60,12 +60,12 @@ mod tests {
     use zk_wire::membership::Membership;
 
     use super::*;
-    use crate::config::Flags;
+    use crate::config::JvmFlags;
 
-    fn said(text: &str, mode: &Mode) -> Result<String, String> {
-        let r = Reader::new(Path::new("zoo.cfg"), text, &Flags::default());
+    fn warnings(text: &str, mode: &Mode) -> Result<String, String> {
+        let r = Reader::new(Path::new("zoo.cfg"), text, &JvmFlags::default());
         check(&r, mode, None).map_err(|e| e.to_string())?;
-        Ok(r.judge_rest().unwrap().join("\n"))
+        Ok(r.check_unread_keys().unwrap().join("\n"))
     }
 
     fn member(id: i64) -> Mode {
@@ -78,13 +78,13 @@ mod tests {
 
     #[test]
     fn the_line_that_would_make_an_observer_is_shown() {
-        let warning = said("peerType=observer", &member(1)).unwrap();
+        let warning = warnings("peerType=observer", &member(1)).unwrap();
         let line = "server.1=a:1:2:observer;0.0.0.0:3 ";
         assert!(warning.contains(line), "{warning}");
-        let warning = said("peerType=Participant", &member(2)).unwrap();
+        let warning = warnings("peerType=Participant", &member(2)).unwrap();
         assert!(warning.contains("server.2=b:1:2:participant"), "{warning}");
-        assert_eq!(said("peerType=observer", &member(2)), Ok(String::new()));
-        let alone = said("peerType=observer", &Mode::Standalone).unwrap();
+        assert_eq!(warnings("peerType=observer", &member(2)), Ok(String::new()));
+        let alone = warnings("peerType=observer", &Mode::Standalone).unwrap();
         assert!(alone.contains("peerType=observer"), "{alone}");
     }
 
@@ -92,7 +92,7 @@ mod tests {
     fn what_apache_refuses_is_refused_in_every_mode() {
         for line in ["peerType=voter", "electionAlg=0", "electionAlg=4"] {
             for mode in [Mode::Standalone, member(1)] {
-                let error = said(line, &mode).unwrap_err();
+                let error = warnings(line, &mode).unwrap_err();
                 assert!(error.contains(line), "{error}");
             }
         }

@@ -7,16 +7,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_admin::RUNTIME_KEYS;
-use quorate_telemetry::{BadLevels, Levels};
+use quorate_telemetry::{Levels, ParseLevelsError};
 use zk_core::Credentials;
 
 use super::auth::{self, PeerAuthSettings};
 use super::error::ConfigError;
-use super::flags::Flags;
+use super::flags::JvmFlags;
 use super::kerberos::ClientKerberos;
 use super::keys;
 use super::monitoring;
-use super::reader::{Instead, Reader};
+use super::reader::{Fallback, Reader};
 use super::settings::{ms, to_usize};
 use super::zones::Zones;
 
@@ -27,7 +27,7 @@ const REVISION: &str = "quorate.settings.revision";
 const REVISION_LEN_MAX: usize = 64;
 
 /// Prefixes of the membership keys. Reloads ignore these keys, because the membership changes through reconfiguration.
-const OF_MEMBERS: [&str; 5] = [
+const MEMBERSHIP_KEY_PREFIXES: [&str; 5] = [
     "server.",
     "group.",
     "weight.",
@@ -79,7 +79,7 @@ impl RuntimeSettings {
             connections_per_ip_max: limit("maxClientCnxns", 60)?,
             connections_max: limit("maxCnxns", 0)?,
             sessionless_timeout: ms(r.count("nio.sessionlessCnxnTimeout", 10_000, 1, "10000")?),
-            tcp_keep_alive: r.flag("clientTcpKeepAlive", false)?,
+            tcp_keep_alive: r.boolean("clientTcpKeepAlive", false)?,
             four_letter_words: monitoring::whitelist(r, read_only_mode),
             fsync_warning: fsync_warning(r)?,
             log_levels: log_levels(r)?,
@@ -106,7 +106,7 @@ impl RuntimeSettings {
 
     /// Whether the SASL credentials of clients and servers are the same as in `before`.
     #[must_use]
-    pub fn has_users_of(&self, before: &Self) -> bool {
+    pub fn has_same_users(&self, before: &Self) -> bool {
         self.credentials.sasl_users == before.credentials.sasl_users
             && self.kerberos == before.kerberos
             && self.peer_auth == before.peer_auth
@@ -120,11 +120,11 @@ pub fn is_runtime(key: &str) -> bool {
 }
 
 fn fsync_warning(r: &Reader) -> Result<Duration, ConfigError> {
-    let threshold = r.corrected(
+    let threshold = r.int_or_fallback(
         "fsync.warningthresholdms",
         1000,
         0..=i64::MAX,
-        Instead::Lowest,
+        Fallback::Minimum,
     )?;
     Ok(ms(threshold.unsigned_abs()))
 }
@@ -132,7 +132,7 @@ fn fsync_warning(r: &Reader) -> Result<Duration, ConfigError> {
 fn log_levels(r: &Reader) -> Result<Option<Levels>, ConfigError> {
     const KEY: &str = "quorate.log.level";
     let levels = r.text(KEY).map(str::parse).transpose();
-    levels.map_err(|e: BadLevels| r.bad(KEY, e.to_string()))
+    levels.map_err(|e: ParseLevelsError| r.invalid(KEY, e.to_string()))
 }
 
 fn revision(r: &Reader) -> Result<Option<String>, ConfigError> {
@@ -145,27 +145,31 @@ fn revision(r: &Reader) -> Result<Option<String>, ConfigError> {
             "write up to {REVISION_LEN_MAX} characters of letters, digits, -, _ and ., or \
                            remove the line"
         );
-        return Err(r.bad(REVISION, why));
+        return Err(r.invalid(REVISION, why));
     }
     Ok(Some(text.to_owned()))
 }
 
 /// Extracts a valid `quorate.settings.revision` from the contents of `zoo.cfg`, even if other settings are invalid.
 #[must_use]
-pub fn revision_of(path: &Path, flags: &Flags, text: &str) -> Option<String> {
+pub fn revision_of(path: &Path, flags: &JvmFlags, text: &str) -> Option<String> {
     revision(&Reader::new(path, text, flags)).unwrap_or_default()
 }
 
 /// Returns the keys (without the `zookeeper.` prefix) whose values differ between two versions of `zoo.cfg`. Ignores
 /// the membership keys and the revision.
 #[must_use]
-pub fn changed_keys(path: &Path, flags: &Flags, before: &str, after: &str) -> BTreeSet<String> {
+pub fn changed_keys(path: &Path, flags: &JvmFlags, before: &str, after: &str) -> BTreeSet<String> {
     let (before, after) = (
         Reader::new(path, before, flags),
         Reader::new(path, after, flags),
     );
-    let counts =
-        |name: &&str| *name != REVISION && !OF_MEMBERS.iter().any(|start| name.starts_with(start));
+    let counts = |name: &&str| {
+        *name != REVISION
+            && !MEMBERSHIP_KEY_PREFIXES
+                .iter()
+                .any(|start| name.starts_with(start))
+    };
     let names: BTreeSet<&str> = before.names().chain(after.names()).collect();
     let differs = |name: &&str| before.raw(name) != after.raw(name);
     let changed = names.into_iter().filter(counts).filter(differs);
@@ -181,7 +185,7 @@ mod tests {
     fn only_changed_values_count_and_no_members() {
         let before = "a=1\nmaxCnxns=7\nserver.1=x:1:2\nquorate.settings.revision=a\ntickTime=2\n";
         let after = "zookeeper.maxCnxns=8\na = 1\nserver.2=y:1:2\nquorate.members.version=5\n";
-        let changed = changed_keys(Path::new("zoo.cfg"), &Flags::default(), before, after);
+        let changed = changed_keys(Path::new("zoo.cfg"), &JvmFlags::default(), before, after);
         let changed: Vec<&str> = changed.iter().map(String::as_str).collect();
         assert_eq!(changed, ["maxCnxns", "tickTime"]);
     }
@@ -190,7 +194,7 @@ mod tests {
     fn revisions_are_plain_words() {
         let read = |text: &str| {
             let text = format!("{REVISION}={text}");
-            let reader = Reader::new(Path::new("zoo.cfg"), &text, &Flags::default());
+            let reader = Reader::new(Path::new("zoo.cfg"), &text, &JvmFlags::default());
             revision(&reader).map_err(|e| e.to_string())
         };
         assert_eq!(read("f0-9_a.b"), Ok(Some("f0-9_a.b".to_owned())));
@@ -204,7 +208,7 @@ mod tests {
     fn a_level_that_is_none_is_named() {
         let read = |text: &str| {
             let text = format!("quorate.log.level={text}");
-            let reader = Reader::new(Path::new("zoo.cfg"), &text, &Flags::default());
+            let reader = Reader::new(Path::new("zoo.cfg"), &text, &JvmFlags::default());
             log_levels(&reader).map_err(|e| e.to_string())
         };
         let levels = read("warn,zk_core=debug").unwrap().unwrap();
@@ -237,7 +241,7 @@ mod tests {
         let (section, _) = section.split_once("\n## ").unwrap();
         for key in RUNTIME_KEYS {
             let found = keys::find(key).map(|key| key.support);
-            assert_eq!(found, Some(Support::Obeyed), "{key}");
+            assert_eq!(found, Some(Support::Supported), "{key}");
             assert!(section.contains(&format!("`{key}`")), "{key}");
         }
         assert!(keys::find(REVISION).is_some());

@@ -10,13 +10,13 @@ use zk_wire::properties;
 pub(crate) const HIDDEN: &str = "(hidden)";
 
 /// Substrings that mark a key name as holding a secret.
-const WORDS: [&str; 5] = ["password", "passwd", "passphrase", "secret", "credential"];
+const SECRET_WORDS: [&str; 5] = ["password", "passwd", "passphrase", "secret", "credential"];
 
 /// Suffixes of keys that hold the location of a secret, not the secret itself, such as `passwordPath`.
-const PLACES: [&str; 3] = ["path", "file", "location"];
+const LOCATION_SUFFIXES: [&str; 3] = ["path", "file", "location"];
 
 /// Suffixes of keys that hold a secret, or a hash from which a secret could be brute-forced.
-const ENDS: [&str; 3] = ["digest", "token", "apikey"];
+const SECRET_SUFFIXES: [&str; 3] = ["digest", "token", "apikey"];
 
 /// Prefix of the JAAS options `user_<name>`, whose values are passwords.
 const JAAS_USER: &str = "user_";
@@ -24,15 +24,16 @@ const JAAS_USER: &str = "user_";
 /// Whether the value of `key` must be redacted.
 pub(crate) fn is_secret(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
-    let named = WORDS.iter().any(|word| key.contains(word));
-    let is_place = PLACES.iter().any(|end| key.ends_with(end));
+    let named = SECRET_WORDS.iter().any(|word| key.contains(word));
+    let is_location = LOCATION_SUFFIXES.iter().any(|end| key.ends_with(end));
     // `authProvider.NAME` holds a class name, so it is not secret even if `NAME` is `digest`.
-    let ends = ENDS.iter().any(|end| key.ends_with(end)) && !key.contains("authprovider.");
-    (named && !is_place) || ends
+    let ends =
+        SECRET_SUFFIXES.iter().any(|end| key.ends_with(end)) && !key.contains("authprovider.");
+    (named && !is_location) || ends
 }
 
 /// Returns `value` for display: fully hidden if `key` is secret, otherwise with embedded secrets masked.
-pub(crate) fn shown(key: &str, value: &str) -> String {
+pub(crate) fn masked_value(key: &str, value: &str) -> String {
     if is_secret(key) && !value.is_empty() {
         return HIDDEN.to_owned();
     }
@@ -41,12 +42,12 @@ pub(crate) fn shown(key: &str, value: &str) -> String {
 
 /// Redacts secret `key=value` pairs and URL credentials in arbitrary text.
 pub(crate) fn masked(text: &str) -> String {
-    without_logins(&without_values(text))
+    mask_url_credentials(&mask_secret_values(text))
 }
 
 /// Redacts a properties file line by line. A comment that mentions a secret is hidden entirely.
 pub(crate) fn masked_file(text: &str) -> String {
-    let spans = properties::spans(text);
+    let spans = properties::parse_with_end_lines(text);
     let mut secrets = spans.iter().filter(|(p, _)| is_secret(&p.key)).peekable();
     let mut out = Vec::new();
     for (number, line) in (1..).zip(text.split('\n')) {
@@ -57,7 +58,7 @@ pub(crate) fn masked_file(text: &str) -> String {
                 out.push(format!(
                     "{}={}",
                     property.key,
-                    shown(&property.key, &property.value)
+                    masked_value(&property.key, &property.value)
                 ));
             }
             Some((property, _)) if property.line < number => {}
@@ -80,7 +81,7 @@ fn masked_line(line: &str) -> String {
 }
 
 /// Redacts the value of each `name=value` pair whose name indicates a secret.
-fn without_values(text: &str) -> String {
+fn mask_secret_values(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('=') {
@@ -121,7 +122,7 @@ fn value_len(text: &str) -> usize {
 }
 
 /// Redacts the `user:password` part of each URL in `text`.
-fn without_logins(text: &str) -> String {
+fn mask_url_credentials(text: &str) -> String {
     const BEFORE: &str = "://";
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
@@ -194,9 +195,9 @@ mod tests {
         ] {
             assert_eq!(masked(text), expected, "{text}");
         }
-        assert_eq!(shown("a.password", "x"), HIDDEN);
-        assert_eq!(shown("a.password", ""), "");
-        assert_eq!(shown("a", "x"), "x");
+        assert_eq!(masked_value("a.password", "x"), HIDDEN);
+        assert_eq!(masked_value("a.password", ""), "");
+        assert_eq!(masked_value("a", "x"), "x");
     }
 
     #[test]

@@ -1,10 +1,10 @@
 //! Settings for session timeouts, suspended connections, heartbeats, and optional session and znode types.
 
 use zk_core::config::HEARTBEAT_TIMEOUT_MS;
-use zk_core::{HoldSettings, NodeKinds, SessionKinds};
+use zk_core::{HoldSettings, NodeSettings, SessionModes};
 
 use super::error::ConfigError;
-use super::reader::{Instead, Reader};
+use super::reader::{Fallback, Reader};
 
 /// The allowed range of session timeouts and the enabled session types.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub struct SessionSettings {
     /// `maxSessionTimeout`: the longest session timeout that a client can negotiate.
     pub timeout_max_ms: i32,
     /// Whether local sessions and read-only mode are enabled.
-    pub kinds: SessionKinds,
+    pub kinds: SessionModes,
 }
 
 /// Reads the session settings. The minimum and maximum timeouts default to 2 and 20 ticks.
@@ -33,21 +33,21 @@ pub(super) fn sessions(r: &Reader, tick_ms: u64) -> Result<SessionSettings, Conf
             "minSessionTimeout ({min} ms) is above maxSessionTimeout ({max} ms), whose defaults are 2 and 20 \
              times tickTime; raise maxSessionTimeout"
         );
-        return Err(ConfigError::Contradiction { path, why });
+        return Err(ConfigError::Contradiction { path, reason: why });
     }
     Ok(SessionSettings {
         timeout_min_ms: min,
         timeout_max_ms: max,
-        kinds: SessionKinds {
-            local: r.flag("localSessionsEnabled", false)?,
-            local_upgrading: r.flag("localSessionsUpgradingEnabled", false)?,
-            read_only_mode: r.flag("readonlymode.enabled", false)?,
+        kinds: SessionModes {
+            local: r.boolean("localSessionsEnabled", false)?,
+            local_upgrading: r.boolean("localSessionsUpgradingEnabled", false)?,
+            read_only_mode: r.boolean("readonlymode.enabled", false)?,
         },
     })
 }
 
 /// Reads the limits on client connections and requests that are suspended during a leader change (`quorate.hold.*`).
-pub(super) fn hold(r: &Reader) -> Result<HoldSettings, ConfigError> {
+pub(super) fn suspension_limits(r: &Reader) -> Result<HoldSettings, ConfigError> {
     let default = HoldSettings::default();
     Ok(HoldSettings {
         time_max_ms: r.count("quorate.hold.timeMaxMs", default.time_max_ms, 0, "10000")?,
@@ -69,20 +69,20 @@ pub(super) fn heartbeat_timeout_ms(r: &Reader) -> Result<u64, ConfigError> {
             "servers that only pause for a moment would be disconnected; write at least \
              {HEARTBEAT_TIMEOUT_MIN_MS}, or 0 to turn heartbeats off"
         );
-        return Err(r.bad(key, why));
+        return Err(r.invalid(key, why));
     }
     Ok(timeout_ms)
 }
 
 /// Reads the settings for container znodes, TTL znodes and quota enforcement.
-pub(super) fn node_kinds(r: &Reader) -> Result<NodeKinds, ConfigError> {
-    let default = NodeKinds::default();
+pub(super) fn node_settings(r: &Reader) -> Result<NodeSettings, ConfigError> {
+    let default = NodeSettings::default();
     let (interval, per_minute) = (
         default.container_check_interval_ms,
         default.containers_per_minute_max,
     );
-    Ok(NodeKinds {
-        extended_types: r.flag("extendedTypesEnabled", false)?,
+    Ok(NodeSettings {
+        extended_types: r.boolean("extendedTypesEnabled", false)?,
         container_check_interval_ms: r.count(
             "znode.container.checkIntervalMs",
             interval,
@@ -94,13 +94,13 @@ pub(super) fn node_kinds(r: &Reader) -> Result<NodeKinds, ConfigError> {
             "znode.container.maxPerMinute",
             per_minute,
             1,
-            Instead::Default,
+            Fallback::Default,
         )?,
         container_never_used_max_ms: r.count_or_off(
             "znode.container.maxNeverUsedIntervalMs",
             0,
             "0",
         )?,
-        enforce_quota: r.flag("enforceQuota", false)?,
+        enforce_quota: r.boolean("enforceQuota", false)?,
     })
 }

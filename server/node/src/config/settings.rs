@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use zk_core::{AuthSettings, HoldSettings, NodeKinds, ReconfigSettings};
+use zk_core::{AuthSettings, HoldSettings, NodeSettings, ReconfigSettings};
 use zk_wire::Sid;
 use zk_wire::membership::{HostPort, Membership, ServerSpec};
 
@@ -12,22 +12,22 @@ use super::audit::{self, AuditSettings};
 use super::auth;
 use super::dynamic::read_next;
 use super::error::ConfigError;
-use super::flags::Flags;
+use super::flags::JvmFlags;
 use super::identity::PodIdentity;
 use super::limits::Limits;
 use super::listeners::client_address;
-use super::members::{found_in, mode, of_dynamic};
+use super::members::{dynamic_config_error, mode, read_membership};
 use super::members_file;
 use super::migration::Migration;
 use super::monitoring::{self, AdminSettings, MetricsProvider};
 use super::multi_address::MultiAddress;
-use super::reader::{Instead, Reader};
+use super::reader::{Fallback, Reader};
 use super::runtime::RuntimeSettings;
 use super::sessions::{self, SessionSettings};
 use super::tls::{self, PeerTlsSettings, TlsSettings};
 use super::traces::{self, TraceSettings};
 use super::{paths, role, storage};
-use crate::text_file::text_of;
+use crate::text_file::decode_text;
 
 /// The address on which a listener binds.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,24 +63,24 @@ pub enum Mode {
 
 /// The source from which the membership was loaded.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum MembersFrom {
+pub enum MembershipSource {
     /// The `server.N` lines of `zoo.cfg`, which may be absent.
-    Lines,
+    Static,
     /// The file named by `dynamicConfigFile`.
     Dynamic(PathBuf),
     /// The file named by `quorate.members.file`.
-    File(PathBuf),
+    MembersFile(PathBuf),
     /// The `server.N` lines of `zoo.cfg`, because the `quorate.members.file` at the given path is older or missing.
-    LinesBeside(PathBuf),
+    StaticOverMembersFile(PathBuf),
 }
 
-impl MembersFrom {
+impl MembershipSource {
     /// Returns the path of `quorate.members.file`, if configured. Membership changes are written to that file.
     #[must_use]
     pub fn file(&self) -> Option<&Path> {
         match self {
-            Self::File(file) | Self::LinesBeside(file) => Some(file),
-            Self::Lines | Self::Dynamic(_) => None,
+            Self::MembersFile(file) | Self::StaticOverMembersFile(file) => Some(file),
+            Self::Static | Self::Dynamic(_) => None,
         }
     }
 }
@@ -101,7 +101,7 @@ pub struct Settings {
     /// The bind address of the plaintext client port, if one is configured.
     pub client: Option<BindAddress>,
     /// `clientPortAddress`. It restricts the client listener even if the `server.N` line has the wildcard address.
-    pub client_kept_to: Option<String>,
+    pub client_port_address: Option<String>,
     /// `quorate.plainClientPort`: whether the server listens on the plaintext client port.
     pub plain_client_port: bool,
     /// `clientPortListenBacklog`: the TCP listen backlog of the client port.
@@ -117,11 +117,11 @@ pub struct Settings {
     /// Session timeout limits and enabled session types.
     pub sessions: SessionSettings,
     /// Settings for container znodes, TTL znodes and quota enforcement.
-    pub kinds: NodeKinds,
+    pub node_settings: NodeSettings,
     /// Limits on the client connections and requests that are suspended while there is no leader.
-    pub hold: HoldSettings,
+    pub suspension_limits: HoldSettings,
     /// `quorate.handOver`: whether a leader transfers leadership before it stops, which avoids an election.
-    pub transfer: bool,
+    pub leadership_transfer: bool,
     /// Settings that enable and restrict dynamic reconfiguration.
     pub reconfig: ReconfigSettings,
     /// `tickTime`: the length of a tick in milliseconds.
@@ -179,9 +179,9 @@ pub struct Settings {
     /// The metrics provider, which determines how metrics are named and where they are served.
     pub metrics: MetricsProvider,
     /// The source from which the membership was loaded.
-    pub members_from: MembersFrom,
+    pub membership_source: MembershipSource,
     /// The membership as loaded from the configuration files, kept even if the server then runs standalone.
-    pub members_found: Membership,
+    pub loaded_membership: Membership,
     /// This server's own line, if it joins without being in the membership. The line is not in any other server's
     /// config.
     pub joining: Option<ServerSpec>,
@@ -194,7 +194,7 @@ pub struct Settings {
     /// `quorate.ensembleId`. The server rejects a data directory that belongs to a different ensemble.
     pub ensemble_id: Option<String>,
     /// The JVM flags collected at startup from the environment and from scripts such as `java.env`.
-    pub flags: Flags,
+    pub flags: JvmFlags,
     /// Configuration warnings, to be logged once at startup.
     pub warnings: Vec<String>,
 }
@@ -216,7 +216,7 @@ impl Settings {
     pub fn load(
         path: &Path,
         pod: Option<&PodIdentity>,
-        flags: &Flags,
+        flags: &JvmFlags,
     ) -> Result<Self, ConfigError> {
         let text = read_text(path)?;
         let reader = Reader::new(path, &text, flags);
@@ -225,23 +225,23 @@ impl Settings {
             Some(file) => {
                 let file = path.parent().unwrap_or(Path::new("")).join(file);
                 let text = read_text(&file).map_err(|e| {
-                    let misspelt = paths::misspelt(&reader, "dynamicConfigFile");
-                    misspelt.unwrap_or_else(|| of_dynamic(&file, e))
+                    let misspelt = paths::path_syntax_error(&reader, "dynamicConfigFile");
+                    misspelt.unwrap_or_else(|| dynamic_config_error(&file, e))
                 })?;
-                Some(Reader::new(&file, &text, &Flags::default()))
+                Some(Reader::new(&file, &text, &JvmFlags::default()))
             }
             None => None,
         };
         let built = Self::build(&reader, dynamic.as_ref(), pod);
-        let mut settings = built.map_err(|e| paths::explained(&reader, e))?;
-        settings.warnings.extend(reader.judge_rest()?);
-        settings.warnings.extend(flags.judge(&reader)?);
+        let mut settings = built.map_err(|e| paths::attribute_to_key(&reader, e))?;
+        settings.warnings.extend(reader.check_unread_keys()?);
+        settings.warnings.extend(flags.check_ignored(&reader)?);
         (settings.text, settings.flags) = (text, flags.clone());
         let version = match &settings.mode {
             Mode::Standalone => i64::MAX,
             Mode::Ensemble { membership, .. } => membership.version,
         };
-        let next = match settings.members_from.file() {
+        let next = match settings.membership_source.file() {
             Some(file) => members_file::read_next(file),
             None => read_next(path),
         };
@@ -261,7 +261,7 @@ impl Settings {
         let data_dir = data_dir.ok_or_else(|| r.missing("dataDir", remedy))?;
         let tick_ms = r.count("tickTime", 3000, 1, "2000")?;
         let sessions = sessions::sessions(r, tick_ms)?;
-        let (members, members_from) = found_in(r, dynamic)?;
+        let (members, members_from) = read_membership(r, dynamic)?;
         let members_found = members.clone();
         let multi_address = MultiAddress::read(r)?.check(r, &members)?;
         let migration = Migration::read(r, &members, &data_dir, pod)?;
@@ -270,8 +270,10 @@ impl Settings {
             None => mode(r, (members, &members_from), &data_dir, pod, &mut warnings)?,
         };
         role::check(r, &mode, joining.as_ref())?;
-        let (init_limit, sync_limit) =
-            (limit(r, &mode, "initLimit")?, limit(r, &mode, "syncLimit")?);
+        let (init_limit, sync_limit) = (
+            tick_limit(r, &mode, "initLimit")?,
+            tick_limit(r, &mode, "syncLimit")?,
+        );
         let own_line = migration.as_ref().map(|m| &m.own).or(joining.as_ref());
         let client = client_address(r, &mode, own_line)?;
         let tls = tls::read(r)?;
@@ -284,41 +286,41 @@ impl Settings {
             path: r.path().to_owned(),
             reconfig: reconfig(r, &mode, &members_from, multi_address, migration.is_some())?,
             migration,
-            members_from,
-            members_found,
+            membership_source: members_from,
+            loaded_membership: members_found,
             joining,
             proposed: None,
             data_log_dir: paths::directory(r, "dataLogDir")?.unwrap_or_else(|| data_dir.clone()),
             data_dir,
             client,
-            client_kept_to: r.text("clientPortAddress").map(str::to_owned),
+            client_port_address: r.text("clientPortAddress").map(str::to_owned),
             plain_client_port: plain_client_port(r, has_secure_port)?,
             client_backlog: backlog(r)?,
             limits: Limits::read(r, &mode)?,
             tls,
             peer_tls: tls::read_peers(r)?,
             sessions,
-            kinds: node_kinds(r, &mode)?,
-            hold: sessions::hold(r)?,
+            node_settings: node_settings(r, &mode)?,
+            suspension_limits: sessions::suspension_limits(r)?,
             auth,
-            transfer: r.flag("quorate.handOver", true)?,
+            leadership_transfer: r.boolean("quorate.handOver", true)?,
             tick_ms,
             init_limit,
             sync_limit,
             heartbeat_timeout_ms: sessions::heartbeat_timeout_ms(r)?,
-            snap_count: r.at_least("snapCount", 100_000, 2, Instead::Lowest)?,
+            snap_count: r.at_least("snapCount", 100_000, 2, Fallback::Minimum)?,
             snap_bytes: storage::snap_bytes(r)?,
             history_len: storage::history_len(r)?,
             preallocate_bytes: storage::preallocate_bytes(r)?,
-            create_data_dir: r.flag("datadir.autocreate", true)?,
-            create_database: r.flag("db.autocreate", true)?,
-            trust_log_alone: r.flag("snapshot.trust.empty", false)?,
+            create_data_dir: r.boolean("datadir.autocreate", true)?,
+            create_database: r.boolean("db.autocreate", true)?,
+            trust_log_alone: r.boolean("snapshot.trust.empty", false)?,
             diff_factor: storage::diff_factor(r),
             retain: storage::retention(r)?,
-            quorum_listen_all: r.flag("quorumListenOnAllIPs", false)?,
+            quorum_listen_all: r.boolean("quorumListenOnAllIPs", false)?,
             multi_address,
             observer_master_port: observer_master_port(r)?,
-            election_connect_timeout: ms(r.at_least("cnxTimeout", 5000, 1, Instead::Default)?),
+            election_connect_timeout: ms(r.at_least("cnxTimeout", 5000, 1, Fallback::Default)?),
             election_handshake_timeout: handshake_timeout(r, tick_ms, sync_limit)?,
             election_bind_attempts: election_bind_attempts(r)?,
             leader_connect_delay: leader_connect_delay(r)?,
@@ -330,7 +332,7 @@ impl Settings {
             properties: r.properties(),
             text: String::new(),
             ensemble_id: r.text("quorate.ensembleId").map(str::to_owned),
-            flags: Flags::default(),
+            flags: JvmFlags::default(),
             mode,
             warnings,
         })
@@ -347,7 +349,9 @@ pub fn read_text(path: &Path) -> Result<String, ConfigError> {
         op: "read",
         source,
     };
-    std::fs::read(path).map(|raw| text_of(&raw)).map_err(failed)
+    std::fs::read(path)
+        .map(|raw| decode_text(&raw))
+        .map_err(failed)
 }
 
 /// The default listen backlog. With Apache's default of 50, clients that reconnect all at once would have to wait for
@@ -362,13 +366,13 @@ pub(super) fn to_usize(n: u64) -> usize {
     usize::try_from(n).unwrap_or(usize::MAX)
 }
 
-fn node_kinds(r: &Reader, mode: &Mode) -> Result<NodeKinds, ConfigError> {
-    let kinds = sessions::node_kinds(r)?;
+fn node_settings(r: &Reader, mode: &Mode) -> Result<NodeSettings, ConfigError> {
+    let kinds = sessions::node_settings(r)?;
     if kinds.extended_types
-        && matches!(mode, Mode::Ensemble { sid, .. } if sid.in_sessions() == 0xff)
+        && matches!(mode, Mode::Ensemble { sid, .. } if sid.session_prefix() == 0xff)
     {
         let why = "Apache's servers would mistake the ephemeral nodes of this server id for TTL nodes; use an id from 1 to 254";
-        return Err(r.bad("extendedTypesEnabled", why));
+        return Err(r.invalid("extendedTypesEnabled", why));
     }
     Ok(kinds)
 }
@@ -376,7 +380,7 @@ fn node_kinds(r: &Reader, mode: &Mode) -> Result<NodeKinds, ConfigError> {
 fn reconfig(
     r: &Reader,
     mode: &Mode,
-    members_from: &MembersFrom,
+    members_from: &MembershipSource,
     multi_address: MultiAddress,
     migrates: bool,
 ) -> Result<ReconfigSettings, ConfigError> {
@@ -384,10 +388,10 @@ fn reconfig(
     // The initial config keeps version 0 unless `reconfigEnabled=true` is set explicitly and no migration is in
     // progress. This lets Apache servers without `reconfigEnabled` be members and become leader.
     Ok(ReconfigSettings {
-        enabled: r.flag("reconfigEnabled", members)?,
-        first_version: r.flag("reconfigEnabled", false)? && !migrates,
-        standalone_enabled: r.flag("standaloneEnabled", members_from.file().is_none())?,
-        several_addresses: multi_address.enabled,
+        enabled: r.boolean("reconfigEnabled", members)?,
+        versions_initial_config: r.boolean("reconfigEnabled", false)? && !migrates,
+        standalone_enabled: r.boolean("standaloneEnabled", members_from.file().is_none())?,
+        multi_address: multi_address.enabled,
     })
 }
 
@@ -407,16 +411,16 @@ pub fn bind(host: &str, port: u16) -> BindAddress {
 /// closing it needs no reconfiguration.
 fn plain_client_port(r: &Reader, has_secure_port: bool) -> Result<bool, ConfigError> {
     const KEY: &str = "quorate.plainClientPort";
-    let open = r.flag(KEY, true)?;
+    let open = r.boolean(KEY, true)?;
     if !open && !has_secure_port {
         let why = "no client could connect; add secureClientPort=2281, or remove the line";
-        return Err(r.bad(KEY, why));
+        return Err(r.invalid(KEY, why));
     }
     Ok(open)
 }
 
 /// Reads `initLimit` or `syncLimit`, in ticks. Both are required in ensemble mode.
-fn limit(r: &Reader, mode: &Mode, key: &'static str) -> Result<u64, ConfigError> {
+fn tick_limit(r: &Reader, mode: &Mode, key: &'static str) -> Result<u64, ConfigError> {
     let ticks = r.count(key, 0, 0, "10")?;
     if matches!(mode, Mode::Ensemble { .. }) && ticks == 0 {
         let remedy =
@@ -427,13 +431,13 @@ fn limit(r: &Reader, mode: &Mode, key: &'static str) -> Result<u64, ConfigError>
 }
 
 fn election_bind_attempts(r: &Reader) -> Result<Option<u32>, ConfigError> {
-    let attempts = r.at_least("electionPortBindRetry", 3, 0, Instead::Default)?;
+    let attempts = r.at_least("electionPortBindRetry", 3, 0, Fallback::Default)?;
     Ok(u32::try_from(attempts).ok().filter(|n| *n != 0))
 }
 
 fn leader_connect_delay(r: &Reader) -> Result<Duration, ConfigError> {
     const KEY: &str = "leaderConnectDelayDuringRetryMs";
-    r.at_least(KEY, 100, 1, Instead::Lowest).map(ms)
+    r.at_least(KEY, 100, 1, Fallback::Minimum).map(ms)
 }
 
 /// Reads `observerMasterPort`. Values below 1 disable the port.

@@ -6,7 +6,7 @@
 use zk_core::config::COMMITTED_LOG_LEN;
 
 use super::error::ConfigError;
-use super::reader::{Instead, Reader};
+use super::reader::{Fallback, Reader};
 use super::settings::to_usize;
 
 /// The minimum number of snapshots that purging keeps.
@@ -25,13 +25,13 @@ pub(super) fn history_len(r: &Reader) -> Result<usize, ConfigError> {
         return Ok(usize::MAX);
     }
     let low = u32::try_from(COMMITTED_LOG_LEN).unwrap_or(u32::MAX);
-    let len = r.at_least("commitLogCount", low.into(), low, Instead::Lowest)?;
+    let len = r.at_least("commitLogCount", low.into(), low, Fallback::Minimum)?;
     Ok(to_usize(len))
 }
 
 /// Reads `preAllocSize` and converts it from KiB to bytes.
 pub(super) fn preallocate_bytes(r: &Reader) -> Result<u64, ConfigError> {
-    let kb = r.corrected("preAllocSize", 65_536, 0..=i64::MAX, Instead::Lowest)?;
+    let kb = r.int_or_fallback("preAllocSize", 65_536, 0..=i64::MAX, Fallback::Minimum)?;
     Ok(kb.unsigned_abs().saturating_mul(1024))
 }
 
@@ -59,7 +59,7 @@ pub(super) fn diff_factor(r: &Reader) -> Option<f64> {
 pub(super) fn retention(r: &Reader) -> Result<Option<usize>, ConfigError> {
     let interval = r.count_or_off("autopurge.purgeInterval", 0, "1")?;
     let all = RETAIN_MIN..=i64::MAX;
-    let retain = r.corrected("autopurge.snapRetainCount", 3, all, Instead::Lowest)?;
+    let retain = r.int_or_fallback("autopurge.snapRetainCount", 3, all, Fallback::Minimum)?;
     Ok(interval.map(|_| to_usize(retain.unsigned_abs())))
 }
 
@@ -68,12 +68,12 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::Flags;
+    use crate::config::JvmFlags;
 
     /// Applies `read` to a config that consists of `line`. Returns the result and all warnings.
     fn read<T>(line: &str, read: impl Fn(&Reader) -> T) -> (T, String) {
-        let r = Reader::new(Path::new("zoo.cfg"), line, &Flags::default());
-        (read(&r), r.judge_rest().unwrap().join("\n"))
+        let r = Reader::new(Path::new("zoo.cfg"), line, &JvmFlags::default());
+        (read(&r), r.check_unread_keys().unwrap().join("\n"))
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //!
 //! Mirrors `X509Util`, `ClientX509Util` and `QuorumX509Util` of Apache ZooKeeper 3.9.
 
-mod offered;
+mod protocols;
 mod store;
 
 use std::path::PathBuf;
@@ -17,8 +17,8 @@ use super::settings::{BindAddress, bind, ms};
 
 use store::store;
 
-pub use offered::{Offered, TlsVersion};
-pub(crate) use store::of_bouncy_castle;
+pub use protocols::{TlsProtocols, TlsVersion};
+pub(crate) use store::bcfks_unsupported_message;
 pub use store::{StoreFile, StoreKind, StorePassword};
 
 /// Whether TLS clients must present a certificate (`ssl.clientAuth`).
@@ -34,7 +34,7 @@ pub enum ClientAuth {
 
 /// Whether another server's certificate must match the host name that was dialed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ServerNames {
+pub enum ServerHostVerification {
     /// The dialed host name is always verified.
     Checked,
     /// The dialed host name is verified because that is the default. X.509 v1 certificates are exempt if this server's
@@ -46,7 +46,7 @@ pub enum ServerNames {
 
 /// Whether a client certificate must match the host that the connection comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ClientHosts {
+pub enum ClientHostVerification {
     /// The client certificate is accepted from any source address.
     Unchecked,
     /// The client certificate must list the source IP address.
@@ -55,11 +55,11 @@ pub enum ClientHosts {
     ByName,
 }
 
-impl ClientHosts {
+impl ClientHostVerification {
     /// Reads the client host verification keys under `prefix` (`ssl` or `ssl.quorum`). `by_default` is Apache's default
     /// for that prefix.
-    fn read(r: &Reader, family: &str, by_default: bool) -> Result<Self, ConfigError> {
-        let flag = |tail: &str, default| r.flag(&format!("{family}.{tail}"), default);
+    fn read(r: &Reader, prefix: &str, by_default: bool) -> Result<Self, ConfigError> {
+        let flag = |tail: &str, default| r.boolean(&format!("{prefix}.{tail}"), default);
         let names = flag("hostnameVerification", true)?;
         let hosts = flag("clientHostnameVerification", by_default)?;
         Ok(match flag("allowReverseDnsLookup", by_default)? {
@@ -74,13 +74,13 @@ impl ClientHosts {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerTlsSettings {
     /// `sslQuorum`: whether outbound connections to other servers use TLS.
-    pub dials: bool,
+    pub outbound_tls: bool,
     /// Whether inbound plaintext connections are also accepted, which is the case with `portUnification`.
-    pub takes_plain: bool,
+    pub accepts_plaintext: bool,
     /// `ssl.quorum.hostnameVerification`: whether a dialed server's certificate must match its host name.
-    pub server_names: ServerNames,
+    pub server_host_verification: ServerHostVerification,
     /// The key store, trust store and handshake options from `ssl.quorum.*`.
-    pub keys: TlsSettings,
+    pub tls: TlsSettings,
 }
 
 /// The TLS settings of one kind of port: client, server-to-server or admin. The field docs give the keys for the client
@@ -100,18 +100,18 @@ pub struct TlsSettings {
     pub client_auth: ClientAuth,
     /// The check of a client certificate against the source host (`ssl.clientHostnameVerification`,
     /// `ssl.allowReverseDnsLookup`).
-    pub client_hosts: ClientHosts,
+    pub client_host_verification: ClientHostVerification,
     /// The setting that requires client certificates, such as `ssl.clientAuth=need`, for use in log messages.
-    pub asked_by: &'static str,
+    pub client_auth_setting: &'static str,
     /// The enabled TLS versions and cipher suites.
-    pub offered: Offered,
+    pub protocols: TlsProtocols,
     /// `client.certReload` (default true): whether certificate files are reloaded when they change.
     pub reload: bool,
     /// `handshakeDetectionTimeoutMillis`: the time to wait for the first byte, which distinguishes TLS from plaintext.
     /// Only the server-to-server ports apply this timeout.
     pub detection_timeout: Duration,
     /// Whether these TLS settings are also used for outbound connections.
-    pub dials: bool,
+    pub used_for_outbound: bool,
     /// The file that holds the certificate revocation lists. `None` if revocation checking is disabled.
     pub revocations: Option<PathBuf>,
 }
@@ -122,9 +122,9 @@ pub(super) fn read(r: &Reader) -> Result<Option<TlsSettings>, ConfigError> {
     let host = address(r, "secureClientPortAddress");
     if host.is_some() && port.is_none() {
         let why = "secureClientPort is missing; add secureClientPort=2281";
-        return Err(r.bad("secureClientPortAddress", why));
+        return Err(r.invalid("secureClientPortAddress", why));
     }
-    let port_unification = r.flag("client.portUnification", false)?;
+    let port_unification = r.boolean("client.portUnification", false)?;
     let secure_client = port.map(|port| bind(host.unwrap_or_default(), port));
     if secure_client.is_none() && !port_unification {
         if !r.with_prefix("ssl.keyStore.").is_empty() {
@@ -140,13 +140,13 @@ pub(super) fn read(r: &Reader) -> Result<Option<TlsSettings>, ConfigError> {
             "secureClientPort"
         };
         let why = "the server's key is missing; add ssl.keyStore.location=<file.pem>";
-        return Err(r.bad(cause, why));
+        return Err(r.invalid(cause, why));
     };
     let trust_store = store(r, "ssl.trustStore")?;
     if trust_store.is_none() && client_auth == ClientAuth::Need {
         let why = "clients must show a certificate, but no CA is trusted; add \
                    ssl.trustStore.location=<file.pem>, or ssl.clientAuth=none";
-        return Err(r.bad("ssl.clientAuth", why));
+        return Err(r.invalid("ssl.clientAuth", why));
     }
     Ok(Some(TlsSettings {
         secure_client,
@@ -155,21 +155,22 @@ pub(super) fn read(r: &Reader) -> Result<Option<TlsSettings>, ConfigError> {
         revocations: revocations(r, "ssl", trust_store.as_ref())?,
         trust_store,
         client_auth,
-        client_hosts: ClientHosts::read(r, "ssl", false)?,
-        asked_by: "ssl.clientAuth=need",
-        offered: Offered::read(r, "ssl")?,
-        reload: r.flag("client.certReload", true)?,
+        client_host_verification: ClientHostVerification::read(r, "ssl", false)?,
+        client_auth_setting: "ssl.clientAuth=need",
+        protocols: TlsProtocols::read(r, "ssl")?,
+        reload: r.boolean("client.certReload", true)?,
         detection_timeout: detection_timeout(r, "ssl")?,
-        dials: false,
+        used_for_outbound: false,
     }))
 }
 
 /// Reads the TLS settings for connections between servers. Returns `None` if they use only plaintext.
 pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigError> {
-    let dials = r.flag("sslQuorum", false)?;
-    let unification = r.flag("portUnification", false)?;
+    let dials = r.boolean("sslQuorum", false)?;
+    let unification = r.boolean("portUnification", false)?;
     if !dials && !unification {
-        let admin = r.flag("admin.portUnification", false)? || r.flag("admin.forceHttps", false)?;
+        let admin =
+            r.boolean("admin.portUnification", false)? || r.boolean("admin.forceHttps", false)?;
         if !admin && !r.with_prefix("ssl.quorum.keyStore.").is_empty() {
             r.warn(
                 "ssl.quorum.*: no effect; it needs sslQuorum, portUnification, or HTTPS on the admin port",
@@ -184,36 +185,36 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigEr
     };
     let Some(key_store) = store(r, "ssl.quorum.keyStore")? else {
         let why = "the server's key is missing; add ssl.quorum.keyStore.location=<file.pem>";
-        return Err(r.bad(cause, why));
+        return Err(r.invalid(cause, why));
     };
     let Some(trust_store) = store(r, "ssl.quorum.trustStore")? else {
         let why =
             "no CA is trusted for the other servers; add ssl.quorum.trustStore.location=<file.pem>";
-        return Err(r.bad(cause, why));
+        return Err(r.invalid(cause, why));
     };
     let key = "ssl.quorum.hostnameVerification";
-    let server_names = match (r.flag(key, true)?, r.flag("fips-mode", true)?) {
-        (false, _) => ServerNames::Unchecked,
-        (true, true) if r.text(key).is_none() => ServerNames::CheckedByDefault,
-        (true, _) => ServerNames::Checked,
+    let server_names = match (r.boolean(key, true)?, r.boolean("fips-mode", true)?) {
+        (false, _) => ServerHostVerification::Unchecked,
+        (true, true) if r.text(key).is_none() => ServerHostVerification::CheckedByDefault,
+        (true, _) => ServerHostVerification::Checked,
     };
     Ok(Some(PeerTlsSettings {
-        dials,
-        takes_plain: unification || !dials,
-        server_names,
-        keys: TlsSettings {
+        outbound_tls: dials,
+        accepts_plaintext: unification || !dials,
+        server_host_verification: server_names,
+        tls: TlsSettings {
             secure_client: None,
             port_unification: unification,
             key_store,
             revocations: revocations(r, "ssl.quorum", Some(&trust_store))?,
             trust_store: Some(trust_store),
             client_auth: client_auth(r, "ssl.quorum.clientAuth")?,
-            client_hosts: ClientHosts::read(r, "ssl.quorum", true)?,
-            asked_by: "ssl.quorum.clientAuth=need",
-            offered: Offered::read(r, "ssl.quorum")?,
-            reload: r.flag("sslQuorumReloadCertFiles", true)?,
+            client_host_verification: ClientHostVerification::read(r, "ssl.quorum", true)?,
+            client_auth_setting: "ssl.quorum.clientAuth=need",
+            protocols: TlsProtocols::read(r, "ssl.quorum")?,
+            reload: r.boolean("sslQuorumReloadCertFiles", true)?,
             detection_timeout: detection_timeout(r, "ssl.quorum")?,
-            dials: true,
+            used_for_outbound: true,
         },
     }))
 }
@@ -228,7 +229,8 @@ pub(super) fn read_admin(
     let cause = match https {
         AdminHttps { forced: true, .. } => "admin.forceHttps",
         AdminHttps {
-            beside_http: true, ..
+            port_unification: true,
+            ..
         } => "admin.portUnification",
         AdminHttps {
             client_certificate: true,
@@ -236,20 +238,20 @@ pub(super) fn read_admin(
         } => {
             let why = "clients cannot show a certificate over plain HTTP; add admin.forceHttps=true, or \
                        remove the line";
-            return Err(r.bad(CERTIFICATE, why));
+            return Err(r.invalid(CERTIFICATE, why));
         }
         AdminHttps { .. } => return Ok(None),
     };
     let Some(key_store) = store(r, "ssl.quorum.keyStore")? else {
         let why =
             "the server's key for HTTPS is missing; add ssl.quorum.keyStore.location=<file.pem>";
-        return Err(r.bad(cause, why));
+        return Err(r.invalid(cause, why));
     };
     let trust_store = store(r, "ssl.quorum.trustStore")?;
     if https.client_certificate && trust_store.is_none() {
         let why = "clients must show a certificate, but no CA is trusted; add \
                    ssl.quorum.trustStore.location=<file.pem>";
-        return Err(r.bad(CERTIFICATE, why));
+        return Err(r.invalid(CERTIFICATE, why));
     }
     if https.client_certificate && !https.forced {
         r.warn(
@@ -267,12 +269,12 @@ pub(super) fn read_admin(
             true => ClientAuth::Need,
             false => ClientAuth::None,
         },
-        client_hosts: ClientHosts::Unchecked,
-        asked_by: "admin.needClientAuth=true",
-        offered: Offered::read(r, "ssl.quorum")?,
-        reload: r.flag("sslQuorumReloadCertFiles", true)?,
+        client_host_verification: ClientHostVerification::Unchecked,
+        client_auth_setting: "admin.needClientAuth=true",
+        protocols: TlsProtocols::read(r, "ssl.quorum")?,
+        reload: r.boolean("sslQuorumReloadCertFiles", true)?,
         detection_timeout: detection_timeout(r, "ssl.quorum")?,
-        dials: false,
+        used_for_outbound: false,
     }))
 }
 
@@ -280,16 +282,16 @@ pub(super) fn read_admin(
 /// Returns `None` if revocation checking is disabled.
 fn revocations(
     r: &Reader,
-    family: &str,
+    prefix: &str,
     trust_store: Option<&StoreFile>,
 ) -> Result<Option<PathBuf>, ConfigError> {
-    let (switch, key) = (format!("{family}.crl"), format!("{family}.crl.location"));
+    let (switch, key) = (format!("{prefix}.crl"), format!("{prefix}.crl.location"));
     let location = r.text(&key).map(PathBuf::from);
     let pem =
         trust_store.filter(|store| store.kind != Some(StoreKind::Java) && !store.path.is_dir());
-    match (r.flag(&switch, location.is_some())?, location) {
+    match (r.boolean(&switch, location.is_some())?, location) {
         (false, None) => Ok(None),
-        (false, Some(_)) => Err(r.bad(
+        (false, Some(_)) => Err(r.invalid(
             &key,
             format!("{switch}=false turns the lists off; remove one of the two lines"),
         )),
@@ -298,7 +300,7 @@ fn revocations(
                 "lists are not downloaded from distribution points; add {key}=<file with the lists>"
             );
             let path = location.or_else(|| pem.map(|store| store.path.clone()));
-            path.map(Some).ok_or_else(|| r.bad(&switch, why))
+            path.map(Some).ok_or_else(|| r.invalid(&switch, why))
         }
     }
 }
@@ -308,11 +310,11 @@ fn client_auth(r: &Reader, key: &str) -> Result<ClientAuth, ConfigError> {
         None | Some("need") => Ok(ClientAuth::Need),
         Some("want") => Ok(ClientAuth::Want),
         Some("none") => Ok(ClientAuth::None),
-        Some(_) => Err(r.bad(key, "write need, want or none")),
+        Some(_) => Err(r.invalid(key, "write need, want or none")),
     }
 }
 
-fn detection_timeout(r: &Reader, family: &str) -> Result<Duration, ConfigError> {
-    let key = format!("{family}.handshakeDetectionTimeoutMillis");
+fn detection_timeout(r: &Reader, prefix: &str) -> Result<Duration, ConfigError> {
+    let key = format!("{prefix}.handshakeDetectionTimeoutMillis");
     Ok(ms(r.count(&key, 5000, 1, "5000")?))
 }

@@ -1,12 +1,12 @@
 //! Settings for exporting request traces (`quorate.traces.*`).
 
-use quorate_telemetry::traces::{BadEndpoint, BadRatio, Collector, Endpoint, Ratio};
+use quorate_telemetry::traces::{Collector, Endpoint, ParseEndpointError, ParseRatioError, Ratio};
 
 use super::error::ConfigError;
 use super::reader::Reader;
 
 const ENDPOINT: &str = "quorate.traces.endpoint";
-const AUTHORITY: &str = "quorate.traces.caFile";
+const CA_FILE: &str = "quorate.traces.caFile";
 const RATIO: &str = "quorate.traces.ratio";
 
 /// The trace collector and the sampling ratio.
@@ -21,21 +21,22 @@ pub struct TraceSettings {
 /// Reads the tracing settings. Returns `None` if `quorate.traces.endpoint` is not set.
 pub(super) fn read(r: &Reader) -> Result<Option<TraceSettings>, ConfigError> {
     let ratio = r.text(RATIO).map(str::parse).transpose();
-    let ratio: Option<Ratio> = ratio.map_err(|e: BadRatio| r.bad(RATIO, e.to_string()))?;
-    let authority = r.absolute_path(AUTHORITY, "/tls/ca.crt")?;
+    let ratio: Option<Ratio> =
+        ratio.map_err(|e: ParseRatioError| r.invalid(RATIO, e.to_string()))?;
+    let authority = r.absolute_path(CA_FILE, "/tls/ca.crt")?;
     let Some(endpoint) = r.text(ENDPOINT) else {
-        let alone = [(RATIO, ratio.is_some()), (AUTHORITY, authority.is_some())];
+        let alone = [(RATIO, ratio.is_some()), (CA_FILE, authority.is_some())];
         if let Some((key, _)) = alone.into_iter().find(|(_, set)| *set) {
             let why = format!("no traces are sent without {ENDPOINT}; add it, or remove this line");
-            return Err(r.bad(key, why));
+            return Err(r.invalid(key, why));
         }
         return Ok(None);
     };
     let endpoint: Endpoint = endpoint
         .parse()
-        .map_err(|e: BadEndpoint| r.bad(ENDPOINT, e.to_string()))?;
+        .map_err(|e: ParseEndpointError| r.invalid(ENDPOINT, e.to_string()))?;
     let collector =
-        Collector::new(endpoint, authority).map_err(|e| r.bad(AUTHORITY, e.to_string()))?;
+        Collector::new(endpoint, authority).map_err(|e| r.invalid(CA_FILE, e.to_string()))?;
     Ok(Some(TraceSettings {
         collector,
         ratio: ratio.unwrap_or(Ratio::HUNDREDTH),
@@ -47,10 +48,10 @@ mod tests {
     use std::path::{Path, PathBuf};
 
     use super::*;
-    use crate::config::Flags;
+    use crate::config::JvmFlags;
 
     fn settings(text: &str) -> Result<Option<TraceSettings>, String> {
-        let reader = Reader::new(Path::new("zoo.cfg"), text, &Flags::default());
+        let reader = Reader::new(Path::new("zoo.cfg"), text, &JvmFlags::default());
         read(&reader).map_err(|e| e.to_string())
     }
 
@@ -69,7 +70,7 @@ mod tests {
                     quorate.traces.ratio=1\n";
         let on = settings(text).unwrap().unwrap();
         assert_eq!(on.ratio, Ratio::ALL);
-        assert_eq!(on.collector.authority(), Some(&PathBuf::from("/ca.crt")));
+        assert_eq!(on.collector.ca_file(), Some(&PathBuf::from("/ca.crt")));
     }
 
     #[test]

@@ -11,8 +11,8 @@ use super::reader::Reader;
 /// Maximum length of a zone name, equal to the limit for a Kubernetes label value.
 const NAME_LEN_MAX: usize = 63;
 
-const OWN: &str = "quorate.zone";
-const OF_ONE: &str = "quorate.zone.";
+const OWN_ZONE_KEY: &str = "quorate.zone";
+const MEMBER_ZONE_PREFIX: &str = "quorate.zone.";
 
 /// The availability zones of this server and of the other members.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -29,18 +29,21 @@ impl Zones {
     /// # Errors
     /// Fails if a zone name or server id is invalid.
     pub(super) fn read(r: &Reader) -> Result<Self, ConfigError> {
-        let own = r.text(OWN).map(|name| checked(r, OWN, name)).transpose()?;
+        let own = r
+            .text(OWN_ZONE_KEY)
+            .map(|name| validate_name(r, OWN_ZONE_KEY, name))
+            .transpose()?;
         let mut by_id = BTreeMap::new();
-        for (id, property) in r.with_prefix(OF_ONE) {
-            let key = format!("{OF_ONE}{id}");
+        for (id, property) in r.with_prefix(MEMBER_ZONE_PREFIX) {
+            let key = format!("{MEMBER_ZONE_PREFIX}{id}");
             let sid = id.parse().ok().map(Sid).filter(|sid| sid.is_usable());
             let sid = sid.ok_or_else(|| {
-                r.bad(
+                r.invalid(
                     &key,
                     "this is not a server id; write the N of a server.N line",
                 )
             })?;
-            by_id.insert(sid, checked(r, &key, &property.value)?);
+            by_id.insert(sid, validate_name(r, &key, &property.value)?);
         }
         Ok(Self { own, by_id })
     }
@@ -48,17 +51,17 @@ impl Zones {
     /// Returns the zone of server `sid`. `own` is this server's id, for which `quorate.zone` overrides
     /// `quorate.zone.N`.
     #[must_use]
-    pub fn of(&self, sid: Sid, own: Sid) -> Option<&str> {
+    pub fn zone_of(&self, sid: Sid, own: Sid) -> Option<&str> {
         let here = self.own.as_ref().filter(|_| sid == own);
         here.or_else(|| self.by_id.get(&sid)).map(String::as_str)
     }
 }
 
-fn checked(r: &Reader, key: &str, name: &str) -> Result<String, ConfigError> {
+fn validate_name(r: &Reader, key: &str, name: &str) -> Result<String, ConfigError> {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     if name.is_empty() || name.len() > NAME_LEN_MAX || !name.chars().all(plain) {
         let why = "this is not a zone name; write at most 63 letters, digits, -, _ and ., such as eu-west-1a";
-        return Err(r.bad(key, why));
+        return Err(r.invalid(key, why));
     }
     Ok(name.to_owned())
 }
@@ -68,17 +71,21 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::Flags;
+    use crate::config::JvmFlags;
 
     fn zones(text: &str) -> Result<Zones, ConfigError> {
-        Zones::read(&Reader::new(Path::new("zoo.cfg"), text, &Flags::default()))
+        Zones::read(&Reader::new(
+            Path::new("zoo.cfg"),
+            text,
+            &JvmFlags::default(),
+        ))
     }
 
     #[test]
     fn the_own_word_counts_for_the_own_server_only() {
         let text = "quorate.zone=a\nquorate.zone.1=x\nquorate.zone.2=b\nquorate.zone.1001=c\n";
         let zones = zones(text).unwrap();
-        let of = |sid, own| zones.of(Sid(sid), Sid(own));
+        let of = |sid, own| zones.zone_of(Sid(sid), Sid(own));
         assert_eq!(of(1001, 1), Some("c"));
         assert_eq!((of(1, 1), of(2, 1), of(3, 1)), (Some("a"), Some("b"), None));
         assert_eq!((of(1, 2), of(2, 2)), (Some("x"), Some("a")));

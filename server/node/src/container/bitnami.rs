@@ -2,7 +2,7 @@
 
 use super::ContainerError;
 use super::setup::{Mapping, Setup};
-use super::variables::{Variables, bad};
+use super::variables::{Variables, variable_error};
 
 const CONF_DIR: &str = "/opt/bitnami/zookeeper/conf";
 const DATA_DIR: &str = "/bitnami/zookeeper/data";
@@ -60,7 +60,7 @@ const STORES: [(&str, &str); 6] = [
 
 pub(super) fn setup(variables: &mut Variables) -> Result<Setup, ContainerError> {
     if variables.take("JVMFLAGS_FILE")?.is_some() {
-        return Err(bad(
+        return Err(variable_error(
             "JVMFLAGS_FILE",
             "not supported; put the flags into JVMFLAGS",
         ));
@@ -78,7 +78,7 @@ pub(super) fn setup(variables: &mut Variables) -> Result<Setup, ContainerError> 
     setup.set("dataDir", DATA_DIR);
     setup.set("clientPort", &port);
     setup.set("electionPortBindRetry", 0);
-    setup.map(variables, &SETTINGS)?;
+    setup.apply_mappings(variables, &SETTINGS)?;
     for (name, key, default) in SWITCHES {
         if let Some(value) = variables.switch(name)?.or(default) {
             setup.set(key, value);
@@ -95,7 +95,7 @@ pub(super) fn setup(variables: &mut Variables) -> Result<Setup, ContainerError> 
     if !jaas.is_empty() {
         let flag = format!("-Djava.security.auth.login.config={CONF_DIR}/{JAAS_FILE}");
         let script = format!("export JVMFLAGS=\"${{JVMFLAGS:-}} {flag}\"\n");
-        setup.beside = vec![(JAAS_FILE, jaas), ("java.env", script)];
+        setup.extra_files = vec![(JAAS_FILE, jaas), ("java.env", script)];
     }
     // Mark the variable as used: the health check script reads it.
     variables.take("ZOO_HC_TIMEOUT")?;
@@ -197,7 +197,7 @@ fn server_logins(setup: &mut Setup, variables: &mut Variables) -> Result<String,
     }
     if users.is_empty() || login.iter().any(|(_, value)| value.is_empty()) {
         let why = "set ZOO_QUORUM_LEARNER_USER, ZOO_QUORUM_SERVER_USERS and their passwords too";
-        return Err(bad(ENABLE, why));
+        return Err(variable_error(ENABLE, why));
     }
     for key in ["enableSasl", "learnerRequireSasl", "serverRequireSasl"] {
         setup.set(&format!("quorum.auth.{key}"), true);
@@ -213,7 +213,7 @@ fn users(variables: &mut Variables, prefix: &str) -> Result<Options, ContainerEr
     let users = variables.list(&name, SEPARATORS);
     let passwords = variables.list(&format!("{prefix}_PASSWORDS"), SEPARATORS);
     if users.len() != passwords.len() {
-        return Err(bad(
+        return Err(variable_error(
             &name,
             format!("give each user one password in {prefix}_PASSWORDS"),
         ));
@@ -221,7 +221,7 @@ fn users(variables: &mut Variables, prefix: &str) -> Result<Options, ContainerEr
     // Restrict the characters, because user names are inserted unescaped into the JAAS file and the root ACL.
     let is_plain = |c: char| c.is_alphanumeric() || "._-$@".contains(c);
     if !users.iter().all(|user| user.chars().all(is_plain)) {
-        return Err(bad(
+        return Err(variable_error(
             &name,
             "write names with letters, digits and . _ - $ @ only",
         ));

@@ -2,7 +2,7 @@
 
 use super::ContainerError;
 use super::setup::Setup;
-use super::variables::{Variables, bad};
+use super::variables::{Variables, variable_error};
 
 const DATA_DIR: &str = "/var/lib/zookeeper/data";
 const SERVER_ID: &str = "ZOOKEEPER_SERVER_ID";
@@ -81,14 +81,14 @@ pub(super) fn setup(variables: &mut Variables) -> Result<Setup, ContainerError> 
         replaces_config: true,
         data_dir: DATA_DIR.into(),
         server_id: variables.take(SERVER_ID)?,
-        binding_id: (!servers.is_empty()).then_some(SERVER_ID),
+        enforced_id_variable: (!servers.is_empty()).then_some(SERVER_ID),
         ..Setup::default()
     };
     setup.set("dataDir", DATA_DIR);
     setup.set("dataLogDir", "/var/lib/zookeeper/log");
     if !servers.is_empty() {
         if setup.server_id.is_none() {
-            return Err(bad(
+            return Err(variable_error(
                 SERVER_ID,
                 "set it to this server's position in ZOOKEEPER_SERVERS",
             ));
@@ -110,7 +110,7 @@ pub(super) fn setup(variables: &mut Variables) -> Result<Setup, ContainerError> 
     let is_port =
         |line: &String| line.starts_with("clientPort=") || line.starts_with("secureClientPort=");
     if !setup.lines.iter().any(is_port) {
-        return Err(bad(
+        return Err(variable_error(
             "ZOOKEEPER_CLIENT_PORT",
             "set it, or ZOOKEEPER_SECURE_CLIENT_PORT",
         ));

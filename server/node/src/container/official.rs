@@ -36,7 +36,7 @@ pub(super) fn setup(variables: &mut Variables) -> Result<Setup, ContainerError> 
         ..Setup::default()
     };
     setup.set("dataDir", data_dir);
-    setup.map(variables, &SETTINGS)?;
+    setup.apply_mappings(variables, &SETTINGS)?;
     let servers = variables.list("ZOO_SERVERS", "");
     if servers.is_empty() {
         setup.set("server.1", "localhost:2888:3888;2181");

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use tracing::info;
 
 use super::ContainerError;
-use super::variables::{Variables, bad};
+use super::variables::{Variables, variable_error};
 
 /// The file in the data directory that holds an ACL which the start script still has to set on the root znode.
 const ROOT_ACL: &str = "quorate.root-acl";
@@ -27,12 +27,12 @@ pub(super) struct Setup {
     /// environment variables.
     pub(super) replaces_config: bool,
     /// Additional files for the configuration directory, as (file name, contents).
-    pub(super) beside: Vec<(&'static str, String)>,
+    pub(super) extra_files: Vec<(&'static str, String)>,
     pub(super) data_dir: PathBuf,
     /// The server id to write to `myid` if that file does not exist.
     pub(super) server_id: Option<String>,
     /// The name of the variable that supplied `server_id`, if an existing `myid` must match that id.
-    pub(super) binding_id: Option<&'static str>,
+    pub(super) enforced_id_variable: Option<&'static str>,
     /// The ACL to set on the root znode of a new ensemble.
     pub(super) root_acl: Option<String>,
 }
@@ -45,7 +45,7 @@ impl Setup {
         self.lines.push(format!("{start}{value}"));
     }
 
-    pub(super) fn map(
+    pub(super) fn apply_mappings(
         &mut self,
         variables: &mut Variables,
         table: &[Mapping],
@@ -69,7 +69,7 @@ impl Setup {
             info!("{path} exists, so variables do not change the settings");
             return Ok(());
         }
-        for (name, text) in &self.beside {
+        for (name, text) in &self.extra_files {
             replace(&config.with_file_name(name), text)?;
         }
         // Write the main configuration file last: once it exists, a restart may skip writing the other files.
@@ -80,13 +80,13 @@ impl Setup {
         let (Some(id), file) = (&self.server_id, data_dir.join("myid")) else {
             return Ok(());
         };
-        match (std::fs::read_to_string(&file), self.binding_id) {
+        match (std::fs::read_to_string(&file), self.enforced_id_variable) {
             (Ok(found), Some(name)) if found.trim() != id => {
                 let why = format!(
                     "{} has another id, so the volume belongs to another server; correct the variable or the volume",
                     file.display()
                 );
-                Err(bad(name, why))
+                Err(variable_error(name, why))
             }
             (Ok(_), _) => Ok(()),
             (Err(error), _) if error.kind() == ErrorKind::NotFound => {

@@ -35,13 +35,13 @@ fn check_table(flavor: Flavor, base: &str, table: &str) {
 fn load(flavor: Flavor, pairs: &str, root: &Path) -> Settings {
     let (mut setup, _) = translate(flavor, pairs).unwrap();
     let moved = format!("={}/", root.display());
-    let texts = setup.beside.iter_mut().map(|(_, text)| text);
+    let texts = setup.extra_files.iter_mut().map(|(_, text)| text);
     for text in setup.lines.iter_mut().chain(texts) {
         *text = text.replace("=/", &moved);
     }
     setup.write(root).unwrap();
     let config = root.join(setup.config.strip_prefix("/").unwrap());
-    Settings::load(&config, None, &Flags::beside(&config).unwrap()).unwrap()
+    Settings::load(&config, None, &JvmFlags::load(&config).unwrap()).unwrap()
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn bitnamis_logins_reach_the_server_as_they_were_typed() {
     let found = settings.runtime.credentials.sasl_users;
     assert_eq!(found, Some(BTreeMap::from(users)));
     let peers = settings.runtime.peer_auth.unwrap();
-    assert!(peers.required && peers.dialing.is_some());
+    assert!(peers.required && peers.outbound.is_some());
     let acl = std::fs::read_to_string(settings.data_dir.join("quorate.root-acl"));
     assert_eq!(acl.unwrap(), "sasl:ann:crdwa,sasl:bob:crdwa");
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::io::Read;
 
 use super::ContainerError;
-use crate::text_file::text_of;
+use crate::text_file::decode_text;
 
 /// Substrings that mark a variable name as security-related. An unsupported variable with such a name prevents startup
 /// unless it is set to false.
-const PROTECTIONS: [&str; 9] = [
+const SECURITY_NAME_PARTS: [&str; 9] = [
     "ACL", "AUTH", "JAAS", "KERBEROS", "PASSWORD", "SASL", "SECUR", "SSL", "TLS",
 ];
 
@@ -18,10 +18,10 @@ const FILE_LEN_MAX: u64 = 64 * 1024;
 /// The environment variables that have not been consumed yet. Empty variables count as unset.
 pub(super) struct Variables(BTreeMap<String, String>);
 
-pub(super) fn bad(name: &str, why: impl Into<String>) -> ContainerError {
+pub(super) fn variable_error(name: &str, why: impl Into<String>) -> ContainerError {
     ContainerError::Variable {
         name: name.to_owned(),
-        why: why.into(),
+        reason: why.into(),
     }
 }
 
@@ -47,7 +47,7 @@ fn boolean(value: &str) -> Option<bool> {
 }
 
 impl Variables {
-    pub(super) fn of_process() -> Self {
+    pub(super) fn from_env() -> Self {
         let text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
         Self::new(std::env::vars_os().map(|(name, value)| (text(name), text(value))))
     }
@@ -72,12 +72,16 @@ impl Variables {
             let mut raw = Vec::new();
             let file = std::fs::File::open(&path);
             let read = file.and_then(|file| file.take(FILE_LEN_MAX + 1).read_to_end(&mut raw));
-            let len = read.map_err(|error| bad(&name, format!("cannot read {path}: {error}")))?;
+            let len = read
+                .map_err(|error| variable_error(&name, format!("cannot read {path}: {error}")))?;
             if len as u64 > FILE_LEN_MAX {
-                return Err(bad(&name, format!("{path} is too long for a variable")));
+                return Err(variable_error(
+                    &name,
+                    format!("{path} is too long for a variable"),
+                ));
             }
             self.0.remove(&name);
-            match text_of(&raw).trim() {
+            match decode_text(&raw).trim() {
                 "" => self.0.remove(target),
                 value => self.0.insert(target.to_owned(), value.to_owned()),
             };
@@ -93,7 +97,7 @@ impl Variables {
         let is_bad = |value: &String| value.contains(['\n', '\r']) || value.ends_with('\\');
         if value.as_ref().is_some_and(is_bad) {
             let why = "the value has a line break or ends in a backslash; remove that";
-            return Err(bad(name, why));
+            return Err(variable_error(name, why));
         }
         Ok(value)
     }
@@ -104,7 +108,8 @@ impl Variables {
 
     /// Consumes a yes/no variable. Fails on an unrecognized value, so that a typo cannot disable a security feature.
     pub(super) fn switch(&mut self, name: &str) -> Result<Option<bool>, ContainerError> {
-        let parse = |value: String| boolean(&value).ok_or_else(|| bad(name, "write yes or no"));
+        let parse =
+            |value: String| boolean(&value).ok_or_else(|| variable_error(name, "write yes or no"));
         self.take(name)?.map(parse).transpose()
     }
 
@@ -129,10 +134,10 @@ impl Variables {
         let names = self.names(prefix);
         let protects = |name: &&String| {
             let is_off = self.0.get(*name).and_then(|value| boolean(value)) == Some(false);
-            !is_off && PROTECTIONS.iter().any(|part| name.contains(part))
+            !is_off && SECURITY_NAME_PARTS.iter().any(|part| name.contains(part))
         };
         match names.iter().find(protects) {
-            Some(name) => Err(bad(
+            Some(name) => Err(variable_error(
                 name,
                 "this variable is not supported, and its name suggests a protection; remove it to start without that",
             )),

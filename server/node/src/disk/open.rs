@@ -8,10 +8,10 @@ use zk_core::{HistoryState, Recovery, RecoveryBuilder};
 use zk_storage::{Recovered, StdFs, Storage, StorageConfig, StorageError};
 use zk_wire::Zxid;
 
-use super::timed::{Timed, Timings, newest_snapshot_at};
-use super::{Reading, restored};
+use super::timed::{RecoveryTimings, TimedRecovery, newest_snapshot_at};
+use super::{LoadProgress, restored};
 use crate::clock::Clock;
-use crate::config::{MembersFrom, Mode, Settings};
+use crate::config::{MembershipSource, Mode, Settings};
 use crate::lifecycle::peer_config::history_limits;
 use crate::lifecycle::shutdown::exit_code;
 
@@ -27,13 +27,13 @@ pub enum OpenError {
         "{0}; no other server has a copy of this server's data: restore the file from a backup, or see with \
          `quorate inspect` what can still be read. Keep all files until then"
     )]
-    Alone(StorageError),
+    DamagedWithoutReplica(StorageError),
     /// The membership file and the config in the recovered tree have the same version but different members.
     #[error(
         "{} and the tree have different members for the same version {version:x}; {remedy}",
         path.display()
     )]
-    Members {
+    MembershipMismatch {
         /// The path of the file that lists the members.
         path: PathBuf,
         /// The config version that both the file and the tree claim.
@@ -54,8 +54,8 @@ impl OpenError {
     #[must_use]
     pub fn exit_code(&self) -> i32 {
         let error = match self {
-            Self::Storage(error) | Self::Alone(error) => error,
-            Self::Members { .. } => return exit_code::INVALID_INVOCATION,
+            Self::Storage(error) | Self::DamagedWithoutReplica(error) => error,
+            Self::MembershipMismatch { .. } => return exit_code::INVALID_INVOCATION,
         };
         match error {
             StorageError::Config(_) => exit_code::INVALID_INVOCATION,
@@ -75,13 +75,13 @@ impl OpenError {
 }
 
 /// A recovered data directory: the storage, ready for writes, and the state that was read from it.
-pub struct Opened {
+pub struct RecoveredDir {
     /// The open storage, to be moved to the storage thread.
     pub storage: Storage<StdFs>,
     /// The recovered state with which the core starts.
     pub recovery: Recovery,
     /// The durations of the recovery, for the startup metrics.
-    pub reported: Timings,
+    pub timings: RecoveryTimings,
     /// The zxid of a state restored from a backup that is staged in the data directory but not yet adopted.
     pub restored: Option<Zxid>,
 }
@@ -101,7 +101,7 @@ pub fn lock(settings: &Settings) -> Result<Storage<StdFs>, OpenError> {
         autocreate: settings.create_data_dir,
         db_autocreate: settings.create_database,
         trust_log_alone: settings.trust_log_alone,
-        alone: !can_be_healed(settings),
+        sole_voter: !has_other_voters(settings),
         diff_factor: settings.diff_factor,
         ..StorageConfig::new(settings.data_dir.clone())
     };
@@ -118,38 +118,38 @@ pub fn read(
     mut storage: Storage<StdFs>,
     settings: &Settings,
     clock: Clock,
-    reading: &Reading,
-) -> Result<Opened, OpenError> {
-    restored::settle(settings)?;
+    progress: &LoadProgress,
+) -> Result<RecoveredDir, OpenError> {
+    restored::finish_adoption(settings)?;
     let began = clock.elapsed();
-    let mut timed = Timed::new(clock, reading, builder(settings));
+    let mut timed = TimedRecovery::new(clock, progress, builder(settings));
     let mut recovery = match recover_into(&mut storage, &mut timed) {
-        Err(damage) if damage.is_damage() && can_be_healed(settings) => {
+        Err(damage) if damage.is_damage() && has_other_voters(settings) => {
             error!(
                 "{damage}; this server does not vote until a leader has sent its data. The damaged files are \
                  kept until then, and set aside afterwards"
             );
-            let found = storage.go_on_without()?;
+            let found = storage.continue_without_data()?;
             let mut recovery = finish(RecoveryBuilder::new(), &found);
             recovery.history_state = HistoryState::Damaged;
             recovery
         }
         // The files are intact, so do not report them as damaged. An administrator has to decide what to do.
         Err(outvoted @ StorageError::Outvoted { .. }) => return Err(outvoted.into()),
-        Err(damage) if damage.is_damage() => return Err(OpenError::Alone(damage)),
+        Err(damage) if damage.is_damage() => return Err(OpenError::DamagedWithoutReplica(damage)),
         other => other?,
     };
-    let restored = restored::wait(settings, &mut recovery)?;
+    let restored = restored::check_staged(settings, &mut recovery)?;
     check_members(settings, &recovery)?;
     let snapshot_at = newest_snapshot_at(&settings.data_dir).unwrap_or_else(|e| {
         warn!("cannot find out when the last snapshot was written: {e}");
         None
     });
-    let reported = timed.tells(began, snapshot_at);
-    Ok(Opened {
+    let reported = timed.timings(began, snapshot_at);
+    Ok(RecoveredDir {
         storage,
         recovery,
-        reported,
+        timings: reported,
         restored,
     })
 }
@@ -158,7 +158,7 @@ pub fn read(
 /// member run standalone, and a wrong digit could make it search for its peers forever.
 fn check_members(settings: &Settings, recovery: &Recovery) -> Result<(), OpenError> {
     // Compare the list as read from the file, not `settings.mode`: a file truncated to one line yields standalone mode.
-    let (file, Some(tree)) = (&settings.members_found, recovery.config()) else {
+    let (file, Some(tree)) = (&settings.loaded_membership, recovery.config()) else {
         return Ok(());
     };
     let version = file.version;
@@ -167,26 +167,26 @@ fn check_members(settings: &Settings, recovery: &Recovery) -> Result<(), OpenErr
     if version <= 0 || version != tree.version || file.same_members(&tree) {
         return Ok(());
     }
-    let (path, remedy) = match &settings.members_from {
-        MembersFrom::Dynamic(file) => (
+    let (path, remedy) = match &settings.membership_source {
+        MembershipSource::Dynamic(file) => (
             file,
             "copy the file from another member; to force the members in it, give it a name with a higher \
              version",
         ),
-        MembersFrom::File(file) => (
+        MembershipSource::MembersFile(file) => (
             file,
             "remove the file to use the server lines of zoo.cfg; to force those, set a higher \
              quorate.members.version",
         ),
-        MembersFrom::LinesBeside(_) => (
+        MembershipSource::StaticOverMembersFile(_) => (
             &settings.path,
             "copy the server lines that another member has for this version; to force the lines in this file, \
              set a higher quorate.members.version",
         ),
-        MembersFrom::Lines => return Ok(()),
+        MembershipSource::Static => return Ok(()),
     };
     let path = path.clone();
-    Err(OpenError::Members {
+    Err(OpenError::MembershipMismatch {
         path,
         version,
         remedy,
@@ -194,7 +194,7 @@ fn check_members(settings: &Settings, recovery: &Recovery) -> Result<(), OpenErr
 }
 
 /// Whether the ensemble has another voter, from which this server could recover damaged data.
-fn can_be_healed(settings: &Settings) -> bool {
+fn has_other_voters(settings: &Settings) -> bool {
     match &settings.mode {
         Mode::Standalone => false,
         Mode::Ensemble { sid, membership } => membership.voters().any(|voter| voter != *sid),
@@ -202,7 +202,7 @@ fn can_be_healed(settings: &Settings) -> bool {
 }
 
 fn builder(settings: &Settings) -> RecoveryBuilder {
-    RecoveryBuilder::new().keeping(history_limits(settings))
+    RecoveryBuilder::new().with_history_limits(history_limits(settings))
 }
 
 /// Recovers the state from disk again after the log was truncated.
@@ -221,7 +221,7 @@ pub(super) fn recover(
 /// Recovers the state from disk at startup, while measuring durations and reporting progress.
 fn recover_into(
     storage: &mut Storage<StdFs>,
-    timed: &mut Timed<'_>,
+    timed: &mut TimedRecovery<'_>,
 ) -> Result<Recovery, StorageError> {
     let found = storage.recover(timed)?;
     Ok(recovered(std::mem::take(&mut timed.builder), &found))

@@ -11,23 +11,23 @@ use crate::config::{Mode, Settings};
 
 /// Runs before recovery and moves an adopted restored state into place. A standalone server without data adopts a
 /// staged state automatically, because it has no ensemble to coordinate with.
-pub(super) fn settle(settings: &Settings) -> Result<(), StorageError> {
+pub(super) fn finish_adoption(settings: &Settings) -> Result<(), StorageError> {
     let dir = &settings.data_dir;
     let is_alone = matches!(settings.mode, Mode::Standalone);
-    if is_alone && restored::waiting(dir)?.is_some() && !has_data(&dir.join("version-2"))? {
-        restored::take(dir)?;
+    if is_alone && restored::pending_zxid(dir)?.is_some() && !has_data(&dir.join("version-2"))? {
+        restored::commit(dir)?;
     }
-    restored::settle(dir, &settings.data_log_dir)
+    restored::finish_commit(dir, &settings.data_log_dir)
 }
 
 /// Runs after recovery and returns the zxid of a staged restored state. A server that has data discards the staged
 /// state; any other server keeps it and does not vote.
-pub(super) fn wait(
+pub(super) fn check_staged(
     settings: &Settings,
     recovery: &mut Recovery,
 ) -> Result<Option<Zxid>, StorageError> {
     let dir = &settings.data_dir;
-    let Some(zxid) = restored::waiting(dir)? else {
+    let Some(zxid) = restored::pending_zxid(dir)? else {
         return Ok(None);
     };
     let path = restored::path(dir);

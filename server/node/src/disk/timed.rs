@@ -12,19 +12,19 @@ use zk_wire::recovery::RecoverySink;
 use zk_wire::snapshot::SnapshotItem;
 use zk_wire::txn::Txn;
 
-use super::Reading;
+use super::LoadProgress;
 use crate::clock::Clock;
 use crate::observability::metrics::Metrics;
 
 /// Interval between progress messages in the log while the data directory is loading.
-const TELL_EACH: Duration = Duration::from_secs(5);
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Number of snapshot items and transactions between two progress updates, which keeps clock reads rare.
-const LOOK_AFTER: u32 = 10_000;
+const ITEMS_PER_UPDATE: u32 = 10_000;
 
 /// Durations and counts of the recovery at startup, for the metrics.
 #[derive(Debug)]
-pub struct Timings {
+pub struct RecoveryTimings {
     snapshot: Duration,
     log: Duration,
     txns: u64,
@@ -33,9 +33,9 @@ pub struct Timings {
     snapshot_at: Option<SystemTime>,
 }
 
-impl Timings {
+impl RecoveryTimings {
     /// Records the recovery timings in the startup metrics.
-    pub fn show(&self, metrics: &Metrics) {
+    pub fn record(&self, metrics: &Metrics) {
         let stages = &metrics.stages;
         stages.startup_snapshot.observe_ms(self.snapshot);
         stages.startup_log.observe_ms(self.log);
@@ -68,52 +68,56 @@ pub(super) fn newest_snapshot_at(data_dir: &Path) -> io::Result<Option<SystemTim
 
 /// A `RecoverySink` that wraps the `RecoveryBuilder` to measure the recovery and report its progress.
 #[derive(Debug)]
-pub(super) struct Timed<'a> {
+pub(super) struct TimedRecovery<'a> {
     clock: Clock,
-    reading: &'a Reading,
+    progress: &'a LoadProgress,
     pub(super) builder: RecoveryBuilder,
     snapshot_began: Duration,
     snapshot: Duration,
     txns: u64,
     /// Number of snapshot items and transactions left until the next progress update.
-    until_look: u32,
+    until_update: u32,
     reported_at: Duration,
 }
 
-impl<'a> Timed<'a> {
-    pub(super) fn new(clock: Clock, reading: &'a Reading, builder: RecoveryBuilder) -> Self {
+impl<'a> TimedRecovery<'a> {
+    pub(super) fn new(clock: Clock, progress: &'a LoadProgress, builder: RecoveryBuilder) -> Self {
         Self {
             clock,
-            reading,
+            progress,
             builder,
             snapshot_began: Duration::ZERO,
             snapshot: Duration::ZERO,
             txns: 0,
-            until_look: LOOK_AFTER,
+            until_update: ITEMS_PER_UPDATE,
             reported_at: clock.elapsed(),
         }
     }
 
     /// Counts one item. Periodically updates the progress counters and logs them, because a large directory loads
     /// slowly.
-    fn goes_on(&mut self) {
-        self.until_look -= 1;
-        if self.until_look > 0 {
+    fn count_item(&mut self) {
+        self.until_update -= 1;
+        if self.until_update > 0 {
             return;
         }
-        self.until_look = LOOK_AFTER;
-        self.reading.note(self.builder.node_count(), self.txns);
+        self.until_update = ITEMS_PER_UPDATE;
+        self.progress.update(self.builder.node_count(), self.txns);
         let now = self.clock.elapsed();
-        if now.saturating_sub(self.reported_at) >= TELL_EACH {
+        if now.saturating_sub(self.reported_at) >= LOG_INTERVAL {
             self.reported_at = now;
-            info!("{}", self.reading);
+            info!("{}", self.progress);
         }
     }
 
     /// Returns the timings of the recovery that started at `began`.
-    pub(super) fn tells(&self, began: Duration, snapshot_at: Option<SystemTime>) -> Timings {
+    pub(super) fn timings(
+        &self,
+        began: Duration,
+        snapshot_at: Option<SystemTime>,
+    ) -> RecoveryTimings {
         let all = self.clock.elapsed().saturating_sub(began);
-        Timings {
+        RecoveryTimings {
             snapshot: self.snapshot,
             log: all.saturating_sub(self.snapshot),
             txns: self.txns,
@@ -123,14 +127,14 @@ impl<'a> Timed<'a> {
     }
 }
 
-impl RecoverySink for Timed<'_> {
+impl RecoverySink for TimedRecovery<'_> {
     fn begin(&mut self, zxid: Zxid) {
         self.snapshot_began = self.clock.elapsed();
         self.builder.begin(zxid);
     }
 
     fn item(&mut self, item: SnapshotItem) -> Result<(), String> {
-        self.goes_on();
+        self.count_item();
         self.builder.item(item)
     }
 
@@ -142,7 +146,7 @@ impl RecoverySink for Timed<'_> {
 
     fn txn(&mut self, txn: Txn, raw: Bytes) -> Result<(), String> {
         self.txns += 1;
-        self.goes_on();
+        self.count_item();
         self.builder.txn(txn, raw)
     }
 }

@@ -9,14 +9,14 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tracing::{error, info, warn};
-use zk_core::db::Entry;
+use zk_core::db::LogEntry;
 use zk_core::{Configs, Database, DiskOp, DiskSeq};
 use zk_storage::{SnapshotOutcome, StdFs, Storage, StorageError, TruncOutcome, restored};
 use zk_wire::Zxid;
 
 use super::open::recover;
 use super::throttled::Throttled;
-use super::{DiskQueue, DiskReport, Job, Saved};
+use super::{DiskQueue, DiskReport, Job, SaveOutcome};
 use crate::config::ConfigFiles;
 use crate::context::ServerContext;
 use crate::driver::SharedCore;
@@ -24,7 +24,7 @@ use crate::lifecycle::shutdown::{exit_code, fatal};
 
 /// Largest batch for which the storage thread itself runs the core's turn that sends the acknowledgements, instead of
 /// waking the driver. It does so only if no further operations are queued.
-const ANSWERED_HERE_MAX: u64 = 16;
+const INLINE_ACK_BATCH_MAX: u64 = 16;
 
 /// Starts the storage thread, which exits when the queue is closed and empty. A disk error terminates the process,
 /// because continuing could acknowledge writes that are not durable.
@@ -126,9 +126,9 @@ impl Worker {
                     self.flush()?;
                     self.write_configs(&configs);
                 }
-                DiskOp::Distrust => {
+                DiskOp::MarkOutvoted => {
                     self.flush()?;
-                    self.storage.distrust()?;
+                    self.storage.mark_diverged()?;
                 }
                 DiskOp::Initialize => {
                     self.flush()?;
@@ -168,18 +168,20 @@ impl Worker {
     /// Reports that a batch of `count` operations is durable. After a small batch, this thread runs the core's turn
     /// itself if it can; otherwise it wakes the driver.
     fn acknowledge(&self, through: DiskSeq, count: u64) {
-        self.queue.leave(DiskReport::Done(through));
-        let has_time = count <= ANSWERED_HERE_MAX && self.queue.is_empty();
+        self.queue.push_report(DiskReport::Done(through));
+        let has_time = count <= INLINE_ACK_BATCH_MAX && self.queue.is_empty();
         if !(has_time && self.core.handle_disk_reports()) {
             self.queue.wake_driver();
         }
     }
 
     /// Appends a transaction to the log without an fsync, and records its queueing time and write time.
-    fn append(&mut self, zxid: Zxid, raw: &[u8], since: Duration) -> Result<(), StorageError> {
+    fn append(&mut self, zxid: Zxid, raw: &[u8], queued_at: Duration) -> Result<(), StorageError> {
         let processors = &self.context.metrics.processors;
         let began = self.context.clock.elapsed();
-        processors.log_wait.observe_ms(began.saturating_sub(since));
+        processors
+            .log_wait
+            .observe_ms(began.saturating_sub(queued_at));
         self.storage.append(zxid, raw)?;
         let took = self.context.clock.elapsed().saturating_sub(began);
         processors.log_write.observe_ms(took);
@@ -203,13 +205,13 @@ impl Worker {
         }
         let before = self.context.clock.elapsed();
         self.storage.flush()?;
-        self.forget_restored()?;
+        self.discard_restored()?;
         let took = self.context.clock.elapsed().saturating_sub(before);
         self.context.metrics.fsync.observe_ms(took);
         self.context.metrics.fsync_duration.observe(took);
-        let is_slow = took >= self.context.in_force().settings.fsync_warning;
+        let is_slow = took >= self.context.active_settings().settings.fsync_warning;
         let at_ms = self.context.clock.wall_ms();
-        self.context.history.flushed(at_ms, took, is_slow);
+        self.context.history.record_fsync(at_ms, took, is_slow);
         if is_slow {
             self.context.metrics.fsync_slow.inc();
             warn!("fsync of the transaction log took {} ms", took.as_millis());
@@ -218,7 +220,7 @@ impl Worker {
     }
 
     /// Deletes a staged restored state, which is obsolete once this server has data from a leader.
-    fn forget_restored(&self) -> Result<(), StorageError> {
+    fn discard_restored(&self) -> Result<(), StorageError> {
         if self.context.set_restored(None).is_some() {
             info!("this server has data of the ensemble: removing the restored state");
             restored::discard(&self.context.settings.data_dir)?;
@@ -231,7 +233,7 @@ impl Worker {
         let zxid = state.last_applied();
         (self.storage).install_snapshot(zxid, state.snapshot(), (zxid, state.digest()))?;
         note_snapshot(&self.context);
-        self.forget_restored()
+        self.discard_restored()
     }
 
     fn truncate(&mut self, seq: DiskSeq, to: Zxid) -> Result<(), WorkError> {
@@ -242,7 +244,7 @@ impl Worker {
                 self.queue.report(DiskReport::Truncated(seq, recovery));
                 Ok(())
             }
-            TruncOutcome::NeedSnapshot { why } => {
+            TruncOutcome::NeedSnapshot { reason: why } => {
                 warn!("the leader asked to truncate the log to {to}, which is not possible: {why}");
                 self.queue.report(DiskReport::TruncateImpossible(seq));
                 Ok(())
@@ -252,10 +254,10 @@ impl Worker {
 
     /// Reads the log for a learner whose last zxid is `after`. Returns the last zxid in common and the transactions
     /// that follow it.
-    fn log_after(&mut self, after: Zxid) -> Result<Option<(Zxid, Vec<Entry>)>, StorageError> {
+    fn log_after(&mut self, after: Zxid) -> Result<Option<(Zxid, Vec<LogEntry>)>, StorageError> {
         let found = self.storage.log_after(after)?;
         Ok(found.map(|(common, behind)| {
-            let entry = |(txn, raw)| Entry { txn, raw };
+            let entry = |(txn, raw)| LogEntry { txn, raw };
             (common, behind.into_iter().map(entry).collect())
         }))
     }
@@ -265,7 +267,7 @@ impl Worker {
     fn save(
         &mut self,
         state: &Database,
-        reply: Option<oneshot::Sender<Saved>>,
+        reply: Option<oneshot::Sender<SaveOutcome>>,
     ) -> Result<(), WorkError> {
         self.unflushed = false;
         self.storage.roll()?;
@@ -276,7 +278,7 @@ impl Worker {
         // files.
         if self.saving.swap(true, Ordering::AcqRel) {
             info!("snapshot {zxid} skipped: the previous snapshot is still being written");
-            answer(Saved::Skipped);
+            answer(SaveOutcome::Skipped);
             return Ok(());
         }
         let body = Throttled::new(state.snapshot());
@@ -297,11 +299,14 @@ impl Worker {
                             took.as_millis()
                         );
                         let len = std::fs::metadata(path).map(|file| file.len());
-                        len.map_or(Saved::Skipped, |len| Saved::Written { zxid, len })
+                        len.map_or(SaveOutcome::Skipped, |len| SaveOutcome::Written {
+                            zxid,
+                            len,
+                        })
                     }
                     Ok(SnapshotOutcome::Superseded) => {
                         info!("snapshot {zxid} not kept: there is a newer one");
-                        Saved::Skipped
+                        SaveOutcome::Skipped
                     }
                     Err(e) => fatal(exit_code::SNAPSHOT, &format!("snapshot: {e}")),
                 };

@@ -79,7 +79,7 @@ impl Keepalive {
     }
 
     /// Stores the heartbeat that the core just sent on a link, so that the keepalive thread can repeat it.
-    pub(super) fn sent(&self, link: LinkId, outbox: &Arc<Outbox>, heartbeat: Bytes) {
+    pub(super) fn record_heartbeat(&self, link: LinkId, outbox: &Arc<Outbox>, heartbeat: Bytes) {
         let mut links = self.links();
         if links
             .insert(link, (Arc::downgrade(outbox), heartbeat))
@@ -99,7 +99,7 @@ impl Keepalive {
             if let Some(outbox) = outbox.upgrade()
                 && outbox.push(heartbeat.clone()).is_ok()
             {
-                outbox.write_here();
+                outbox.flush_inline();
             }
         }
     }
@@ -116,13 +116,13 @@ mod tests {
         let (keepalive, outbox) = (Arc::new(Keepalive::default()), Arc::new(Outbox::new(1000)));
         let (timeout, turn_max) = (Duration::from_millis(100), Duration::from_millis(500));
         keepalive.spawn(timeout, turn_max).unwrap();
-        keepalive.sent(LinkId(2), &outbox, Bytes::from_static(b"h"));
+        keepalive.record_heartbeat(LinkId(2), &outbox, Bytes::from_static(b"h"));
         let work = |time| {
             let began = Instant::now();
             while began.elapsed() < time {
                 std::hint::spin_loop();
             }
-            outbox.held_bytes()
+            outbox.pending_bytes()
         };
         assert_eq!(work(timeout), 0, "between turns, the core sends them");
         keepalive.mark_turn();

@@ -6,7 +6,7 @@
 use tokio::sync::{mpsc, oneshot};
 use zk_core::{Input, Peer};
 
-use crate::disk::Saved;
+use crate::disk::SaveOutcome;
 
 /// Capacity of the query channel. Senders wait while it is full.
 pub const QUERIES_MAX: usize = 16;
@@ -14,13 +14,13 @@ pub const QUERIES_MAX: usize = 16;
 /// A request that the driver executes on the core during a turn.
 pub enum Query {
     /// Runs a read-only closure on the core. The closure sends its own reply.
-    Ask(Box<dyn FnOnce(&Peer) + Send>),
+    Inspect(Box<dyn FnOnce(&Peer) + Send>),
     /// Passes an input to the core.
-    Do(Input),
+    Input(Input),
     /// Publishes the core's status now, and replies once it is published.
     Publish(oneshot::Sender<()>),
     /// Saves a snapshot in the data directory, and replies with the outcome.
-    Save(oneshot::Sender<Saved>),
+    Save(oneshot::Sender<SaveOutcome>),
 }
 
 impl std::fmt::Debug for Query {
@@ -31,9 +31,9 @@ impl std::fmt::Debug for Query {
 
 /// The sending half of the query channel to the core.
 #[derive(Debug, Clone)]
-pub struct Queries(mpsc::Sender<Query>);
+pub struct QuerySender(mpsc::Sender<Query>);
 
-impl Queries {
+impl QuerySender {
     /// Creates the query channel. The receiver goes to the driver.
     #[must_use]
     pub fn channel() -> (Self, mpsc::Receiver<Query>) {
@@ -42,12 +42,12 @@ impl Queries {
     }
 
     /// Runs a read-only closure on the core and returns its result, or `None` if the server is shutting down.
-    pub async fn ask<T: Send + 'static>(
+    pub async fn inspect<T: Send + 'static>(
         &self,
         question: impl FnOnce(&Peer) -> T + Send + 'static,
     ) -> Option<T> {
         let (reply, answer) = oneshot::channel();
-        let query = Query::Ask(Box::new(move |peer| {
+        let query = Query::Inspect(Box::new(move |peer| {
             // Ignore a failed send: the caller may have been cancelled.
             drop(reply.send(question(peer)));
         }));
@@ -63,7 +63,7 @@ impl Queries {
 
     /// Saves a snapshot and waits for the outcome. Returns `None` if the server is not serving clients or is shutting
     /// down.
-    pub async fn save(&self) -> Option<Saved> {
+    pub async fn save(&self) -> Option<SaveOutcome> {
         let (reply, saved) = oneshot::channel();
         self.0.send(Query::Save(reply)).await.ok()?;
         saved.await.ok()
@@ -71,12 +71,12 @@ impl Queries {
 
     /// The blocking variant of [`QuerySender::send_input`], for threads outside the async runtime.
     #[must_use]
-    pub fn tell_blocking(&self, input: Input) -> bool {
-        self.0.blocking_send(Query::Do(input)).is_ok()
+    pub fn send_input_blocking(&self, input: Input) -> bool {
+        self.0.blocking_send(Query::Input(input)).is_ok()
     }
 
     /// Queues an input for the core without waiting for its effect. Returns false if the server is shutting down.
-    pub async fn tell(&self, input: Input) -> bool {
-        self.0.send(Query::Do(input)).await.is_ok()
+    pub async fn send_input(&self, input: Input) -> bool {
+        self.0.send(Query::Input(input)).await.is_ok()
     }
 }

@@ -22,26 +22,27 @@ use zk_wire::quorum::Packet;
 use zk_wire::{Sid, Zxid};
 
 use super::Keepalive;
-use super::touched::Touched;
-use crate::clock::{Reading, ms};
+use super::pending_flush::PendingFlush;
+use crate::clock::{ClockReading, ms};
 use crate::config::BindAddress;
 use crate::context::ServerContext;
 use crate::disk::DiskQueue;
-use crate::net::client_port::{Client, OUTBOX_MAX_BYTES, tell_closed};
+use crate::net::client_port::{Client, OUTBOX_MAX_BYTES, log_closed};
 use crate::net::election_port::ElectionPort;
 use crate::net::members;
 use crate::net::nonce;
 use crate::net::outbox::{Outbox, Pushed};
-use crate::net::quorum_port::snapshot::{self, Activity};
+use crate::net::quorum_port::snapshot::{self, ProgressReporter};
 use crate::net::quorum_port::{Dial, LeaderSide, LearnerSide};
 use crate::observability::events;
-use crate::observability::flow::Flow;
+use crate::observability::flow::FlowMetrics;
 use crate::observability::history::Election;
 use crate::observability::metrics::Limit;
-use crate::observability::repeated::Repeated;
-use crate::observability::traces::{Answered, Writes};
+use crate::observability::repeated::RateLimitedLog;
+use crate::observability::traces::{CompletedRequest, WriteTracker};
 
-static LINKS: LazyLock<Repeated> = LazyLock::new(|| Repeated::new("links between servers closed"));
+static LINKS: LazyLock<RateLimitedLog> =
+    LazyLock::new(|| RateLimitedLog::new("links between servers closed"));
 
 /// The xid of watch notifications, the only frames that are not a reply to a request.
 const EVENT_XID: [u8; 4] = (-1_i32).to_be_bytes();
@@ -62,7 +63,7 @@ pub struct PeerPorts {
     pub client_bind: watch::Sender<Option<BindAddress>>,
     /// The value of `clientPortAddress`. The client port binds to this host if the `server.N` line has a wildcard
     /// address.
-    pub client_kept_to: Option<String>,
+    pub client_port_address: Option<String>,
     /// The election port, which sends and receives votes.
     pub election: Arc<ElectionPort>,
     /// The quorum port, on which this server accepts learners while it leads.
@@ -82,17 +83,17 @@ impl PeerPorts {
         let own = |places: fn(&ServerSpec) -> Vec<HostPort>| {
             members::own_bind(sid, committed, self.listen_all, places)
         };
-        let election = own(ServerSpec::election_places);
-        let quorum = own(ServerSpec::quorum_places);
-        move_to(&self.election_bind, election);
-        let client = members::client_bind(sid, committed, self.client_kept_to.as_deref());
-        move_to(&self.client_bind, client);
+        let election = own(ServerSpec::election_addresses);
+        let quorum = own(ServerSpec::quorum_addresses);
+        rebind(&self.election_bind, election);
+        let client = members::client_bind(sid, committed, self.client_port_address.as_deref());
+        rebind(&self.client_bind, client);
         if let Some(bind) = quorum {
             self.leader.set_bind(bind);
         }
         if let Some((port, master)) = &mut self.master
             && let Some(bind) = members::own_bind(sid, committed, self.listen_all, |spec| {
-                spec.places_of(*port)
+                spec.addresses_with_port(*port)
             })
         {
             master.set_bind(bind);
@@ -102,7 +103,7 @@ impl PeerPorts {
 }
 
 /// Sends a listener its new bind address if that has changed. With `None`, the listener keeps its current address.
-fn move_to<At: PartialEq>(listener: &watch::Sender<Option<At>>, to: Option<At>) {
+fn rebind<At: PartialEq>(listener: &watch::Sender<Option<At>>, to: Option<At>) {
     listener.send_if_modified(|at| {
         let moves = to.is_some() && *at != to;
         if moves {
@@ -120,7 +121,7 @@ pub struct Router {
     peers: Option<PeerPorts>,
     clients: HashMap<ConnId, Arc<Client>>,
     links: HashMap<LinkId, Arc<Outbox>>,
-    touched: Touched,
+    pending_flush: PendingFlush,
     /// A reusable buffer for encoding quorum packets.
     packet: Vec<u8>,
     /// The most recent large proposal and its encoding, which the send queues of all links share instead of copying.
@@ -128,11 +129,11 @@ pub struct Router {
     pub(super) keepalive: Arc<Keepalive>,
     /// The cached clock reading. It is refreshed only twice per input: more reads would cost a tenth of the time spent
     /// under the core's lock.
-    pub(super) time: Reading,
+    pub(super) time: ClockReading,
     /// Per-request timing state for the latency metrics of each processing stage.
-    pub(crate) flow: Flow,
+    pub(crate) flow: FlowMetrics,
     /// Timestamps of in-flight writes for request traces; `None` if tracing is off.
-    writes: Option<Writes>,
+    writes: Option<WriteTracker>,
     /// The zxid last applied on this server, used in the connection statistics for replies that carry no zxid.
     zxid_applied: i64,
     /// Inputs for the core that report outputs that failed, such as a connection closed because its send queue was
@@ -149,8 +150,12 @@ impl Router {
         peers: Option<PeerPorts>,
         keepalive: Arc<Keepalive>,
     ) -> Self {
-        let flow = Flow::new(context.clock, peers.is_none());
-        let writes = context.telemetry.traces.are_on().then(Writes::default);
+        let flow = FlowMetrics::new(context.clock, peers.is_none());
+        let writes = context
+            .telemetry
+            .traces
+            .is_enabled()
+            .then(WriteTracker::default);
         Self {
             time: context.clock.read(),
             flow,
@@ -160,7 +165,7 @@ impl Router {
             peers,
             clients: HashMap::default(),
             links: HashMap::default(),
-            touched: Touched::default(),
+            pending_flush: PendingFlush::default(),
             packet: Vec::new(),
             long_packet: None,
             keepalive,
@@ -177,7 +182,7 @@ impl Router {
 
     /// Registers a new client connection.
     pub fn client_opened(&mut self, conn: ConnId, client: Arc<Client>) {
-        self.flow.opened(conn, self.time);
+        self.flow.on_client_opened(conn, self.time);
         self.clients.insert(conn, client);
     }
 
@@ -189,7 +194,7 @@ impl Router {
 
     /// Unregisters a client connection. Returns false if the server had already closed it.
     pub fn client_closed(&mut self, conn: ConnId) -> bool {
-        let due = self.flow.closed(conn);
+        let due = self.flow.on_client_closed(conn);
         if self.context.settings.limits.requests.stale_by_connection {
             self.context.metrics.processors.stale_replies.add(due);
         }
@@ -203,15 +208,16 @@ impl Router {
 
     /// Updates metrics and traces after all disk operations up to `through` have become durable.
     pub fn note_durable(&mut self, through: DiskSeq) {
-        self.flow.durable(&self.context.metrics, through, self.time);
+        self.flow
+            .on_durable(&self.context.metrics, through, self.time);
         if let Some(writes) = &mut self.writes {
-            writes.durable(through, self.time.elapsed);
+            writes.on_durable(through, self.time.elapsed);
         }
     }
 
     /// Updates the metrics for an input from another server.
     pub fn note_peer(&self, input: &Input) {
-        self.flow.peer_input(&self.context.metrics, input);
+        self.flow.on_peer_input(&self.context.metrics, input);
     }
 
     /// Whether the peer link is still registered, that is, neither side has closed it.
@@ -226,9 +232,9 @@ impl Router {
     }
 
     /// Executes all of the core's `outputs` in order, and leaves the list empty.
-    pub fn carry_out(&mut self, outputs: &mut Outputs) {
+    pub fn dispatch_all(&mut self, outputs: &mut Outputs) {
         for output in outputs.drain(..) {
-            self.one(output);
+            self.dispatch(output);
         }
     }
 
@@ -238,21 +244,23 @@ impl Router {
     }
 
     /// Ends a turn, and returns the queues that received data, which the caller must flush after unlocking the core.
-    pub(super) fn end_turn(&mut self) -> Touched {
-        self.flow.turn(&self.context.metrics, self.time);
+    pub(super) fn end_turn(&mut self) -> PendingFlush {
+        self.flow.end_turn(&self.context.metrics, self.time);
         if let Some(writes) = &mut self.writes {
             writes.forget_applied();
         }
         self.long_packet = None;
-        std::mem::take(&mut self.touched)
+        std::mem::take(&mut self.pending_flush)
     }
 
-    fn one(&mut self, output: Output) {
+    fn dispatch(&mut self, output: Output) {
         match output {
             Output::Disk { seq, op } => {
                 self.note_disk(seq, &op);
                 self.disk.push(seq, op, self.time.elapsed);
-                self.touched.disk.get_or_insert_with(|| self.disk.clone());
+                self.pending_flush
+                    .disk
+                    .get_or_insert_with(|| self.disk.clone());
             }
             Output::Notify { to, notification } => {
                 if let Some(peers) = &self.peers {
@@ -275,36 +283,36 @@ impl Router {
                 link,
                 leader,
                 via_master,
-                patience_ms,
+                timeout_ms: patience_ms,
             } => {
                 self.dial(link, leader, via_master, Duration::from_millis(patience_ms));
             }
             Output::ToLink { link, packet } => {
-                let passing_on = self.flow.passing_on(&packet);
+                let passing_on = self.flow.start_relay(&packet);
                 self.send_packet(link, &packet);
-                self.flow.passed_on(passing_on);
+                self.flow.finish_relay(passing_on);
             }
             Output::SnapshotToLink { link, state } => {
                 self.send_packet(link, &Packet::Snap(state.last_applied()));
                 if let (Some(outbox), Some(peers)) = (self.links.get(&link), &self.peers) {
-                    let activity = Activity::new(link, peers.learner.to_core.clone());
+                    let activity = ProgressReporter::new(link, peers.learner.to_core.clone());
                     outbox.push_stream(snapshot::pieces(&state, activity));
                 }
             }
-            Output::CloseLink { link, why } => {
+            Output::CloseLink { link, reason: why } => {
                 if let Some(outbox) = self.links.remove(&link) {
                     LINKS.info(None, format_args!("closing link {}: {why}", link.0));
                     outbox.finish(why);
                 }
             }
             Output::ToClient { conn, frame } => self.send_frame(conn, &frame),
-            Output::CloseClient { conn, why } => {
-                self.flow.closed(conn);
+            Output::CloseClient { conn, reason: why } => {
+                self.flow.on_client_closed(conn);
                 if let Some(client) = self.clients.remove(&conn) {
                     if why == SESSION_ENDED {
                         debug!("closing client {}: {why}", client.address);
                     } else {
-                        tell_closed(client.address, why);
+                        log_closed(client.address, why);
                     }
                     client.outbox.finish(why);
                 }
@@ -318,7 +326,7 @@ impl Router {
     /// Runs a large read on another thread, and hands its reply back to the core.
     fn read(&self, read: Box<LargeRead>) {
         let queries = self.context.queries.clone();
-        spawn_blocking(move || queries.tell_blocking(Input::ReadDone(read.run())));
+        spawn_blocking(move || queries.send_input_blocking(Input::ReadDone(read.run())));
     }
 
     fn reconfigure(&mut self, configs: Configs) {
@@ -326,7 +334,7 @@ impl Router {
         // A server that has no vote although its migration is complete lost its disk near the end of the migration. It
         // is now a regular member, but recognizes that only at startup, so restart.
         let migration = settings.migration.as_ref();
-        if migration.is_some_and(|m| !m.votes && m.is_over(&configs.committed)) {
+        if migration.is_some_and(|m| !m.votes && m.is_complete(&configs.committed)) {
             self.context.restart.notify_one();
         }
         if let Some(peers) = &mut self.peers {
@@ -337,23 +345,25 @@ impl Router {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others are only noted")]
     fn event(&mut self, event: &PeerEvent) {
         // Fast path for the namespace metrics events, which occur with every request.
-        if self.context.metrics.namespace_event(event) {
+        if self.context.metrics.record_namespace_event(event) {
             return;
         }
         let ended = match event {
             PeerEvent::Transferred { to } => Some(Ok(*to)),
-            PeerEvent::TransferFailed { why } => Some(Err((*why).to_owned())),
-            PeerEvent::TransferRefused { why } => Some(Err(why.clone())),
+            PeerEvent::TransferFailed { reason: why } => Some(Err((*why).to_owned())),
+            PeerEvent::TransferRefused { reason: why } => Some(Err(why.clone())),
             PeerEvent::DuplicateRefused { sid } => {
                 self.context.peer_failures.record_duplicate(*sid);
                 None
             }
-            PeerEvent::Formed => {
-                self.context.formed.send_replace(Some(Ok(())));
+            PeerEvent::Bootstrapped => {
+                self.context.bootstrap_result.send_replace(Some(Ok(())));
                 None
             }
-            PeerEvent::FormRefused { why } => {
-                self.context.formed.send_replace(Some(Err(why.clone())));
+            PeerEvent::BootstrapRefused { reason: why } => {
+                self.context
+                    .bootstrap_result
+                    .send_replace(Some(Err(why.clone())));
                 None
             }
             PeerEvent::Elected {
@@ -365,11 +375,11 @@ impl Router {
                 let at_ms = self.context.clock.wall_ms();
                 let votes = election.as_deref();
                 let election = Election::new(at_ms, *leader, *cause, *took_ms, votes);
-                self.context.history.elected(election);
+                self.context.history.record_election(election);
                 None
             }
             PeerEvent::Audited(audited) => {
-                self.context.telemetry.audit.note(audited);
+                self.context.telemetry.audit.record(audited);
                 None
             }
             PeerEvent::MayLeave => {
@@ -379,12 +389,12 @@ impl Router {
             PeerEvent::Applied { zxid, .. } => {
                 self.zxid_applied = zxid.to_wire();
                 if let Some(writes) = &mut self.writes {
-                    writes.applied(*zxid, self.time.elapsed);
+                    writes.on_applied(*zxid, self.time.elapsed);
                 }
                 None
             }
             PeerEvent::RoleLost { .. } => {
-                self.writes = self.writes.take().map(|_| Writes::default());
+                self.writes = self.writes.take().map(|_| WriteTracker::default());
                 None
             }
             _ => None,
@@ -392,8 +402,8 @@ impl Router {
         if ended.is_some() {
             self.context.transfers.send_replace(ended);
         }
-        self.flow.event(&self.context.metrics, event, self.time);
-        events::note(&self.context.metrics, event);
+        self.flow.on_event(&self.context.metrics, event, self.time);
+        events::record(&self.context.metrics, event);
     }
 
     fn note_disk(&mut self, seq: DiskSeq, op: &DiskOp) {
@@ -401,10 +411,10 @@ impl Router {
         match op {
             DiskOp::Append { zxid, raw } => {
                 metrics.proposal_sizes.observe(raw.len() as u64);
-                self.flow.logged(metrics, *zxid, raw, self.time);
-                self.flow.queued_for_disk(metrics, seq, raw, self.time);
+                self.flow.on_append(metrics, *zxid, raw, self.time);
+                self.flow.on_queued_for_disk(metrics, seq, raw, self.time);
                 if let Some(writes) = &mut self.writes {
-                    writes.logged(*zxid, seq, self.time.elapsed);
+                    writes.on_append(*zxid, seq, self.time.elapsed);
                 }
             }
             DiskOp::SaveSnapshot(state) | DiskOp::InstallSnapshot(state) => {
@@ -415,12 +425,12 @@ impl Router {
             | DiskOp::ReadLog { .. }
             | DiskOp::Config(_)
             | DiskOp::Initialize
-            | DiskOp::Distrust
+            | DiskOp::MarkOutvoted
             | DiskOp::Truncate { .. } => {}
         }
     }
 
-    fn dial(&mut self, link: LinkId, leader: Sid, via_master: bool, patience: Duration) {
+    fn dial(&mut self, link: LinkId, leader: Sid, via_master: bool, timeout: Duration) {
         let Some(peers) = &self.peers else { return };
         let master = peers.master.as_ref().filter(|_| via_master);
         let port = master.map(|(port, _)| *port);
@@ -444,7 +454,7 @@ impl Router {
         let dial = Dial {
             link,
             addresses,
-            patience,
+            timeout,
         };
         self.links.insert(link, peers.learner.dial(dial));
     }
@@ -454,7 +464,8 @@ impl Router {
             return;
         };
         if let Packet::Heartbeat(_) = packet {
-            self.keepalive.sent(link, outbox, packet.encode());
+            self.keepalive
+                .record_heartbeat(link, outbox, packet.encode());
         }
         let pushed = if is_long(packet) {
             let shared = self.long_packet.take().filter(|(last, _)| last == packet);
@@ -466,7 +477,7 @@ impl Router {
         };
         if let Ok(pushed) = pushed {
             if pushed == Pushed::First {
-                self.touched.links.push(outbox.clone());
+                self.pending_flush.links.push(outbox.clone());
             }
             return;
         }
@@ -491,7 +502,7 @@ impl Router {
         } else if let Some(since) = client.throttle.answered() {
             let now = self.time.elapsed;
             let took = now.saturating_sub(since);
-            self.flow.answered(metrics, conn, now);
+            self.flow.on_reply(metrics, conn, now);
             let rules = &self.context.settings.limits.requests;
             if rules.stale_by_latency && took > client.session_timeout {
                 metrics.processors.stale_replies.inc();
@@ -500,15 +511,15 @@ impl Router {
             let [took_ms, now_ms] = [took, now].map(ms);
             let asked = client
                 .stats
-                .replied(frame, took_ms, now_ms, self.zxid_applied);
+                .record_reply(frame, took_ms, now_ms, self.zxid_applied);
             let logged = asked.as_ref().and_then(|asked| asked.operation);
             let logged = logged.map(is_logged);
             if let Some(traced) = asked.and_then(|asked| asked.traced) {
-                let mut answered = Answered::new(*traced, client, frame, now);
+                let mut answered = CompletedRequest::new(*traced, client, frame, now);
                 if let (Some(writes), Some(true)) = (&self.writes, logged) {
-                    answered.write = writes.of(Zxid::from_wire(answered.zxid));
+                    answered.write = writes.get(Zxid::from_wire(answered.zxid));
                 }
-                self.context.telemetry.traces.answered(answered);
+                self.context.telemetry.traces.submit(answered);
             }
             match logged {
                 Some(true) => metrics.update_latency.observe(took_ms),
@@ -518,19 +529,19 @@ impl Router {
         }
         if let Ok(pushed) = client.outbox.push_frame(frame) {
             if pushed == Pushed::First {
-                self.touched.clients.push(client.clone());
+                self.pending_flush.clients.push(client.clone());
             }
-            self.context.relieve();
+            self.context.evict_slow_clients();
             return;
         }
         let unread = OUTBOX_MAX_BYTES >> 20;
         let why = format_args!("it does not read its replies: {unread} MiB are waiting");
-        tell_closed(client.address, why);
+        log_closed(client.address, why);
         metrics.slow_clients_closed.inc();
         metrics.limits.count(Limit::UnreadReplies);
         client.outbox.finish("the client does not read its replies");
         self.clients.remove(&conn);
-        self.flow.closed(conn);
+        self.flow.on_client_closed(conn);
         self.feedback.push_back(Input::ClientClosed { conn });
     }
 }

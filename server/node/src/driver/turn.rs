@@ -9,15 +9,15 @@ use tracing::{info, warn};
 use zk_core::{Input, Mono, Outputs, Peer, Status};
 use zk_wire::election::ServerState;
 
+use super::pending_flush::PendingFlush;
 use super::query::Query;
 use super::router::Router;
-use super::touched::Touched;
-use crate::context::{Published, ServerContext};
+use crate::context::{PublishedStatus, ServerContext};
 use crate::disk::{DiskQueue, DiskReport};
 use crate::net::client_port::ClientMessage;
 use crate::net::messages::PeerMessage;
 use crate::net::nonce;
-use crate::observability::metrics::Times;
+use crate::observability::metrics::StepTimes;
 
 /// Interval at which the core's status is published while the core is handling inputs.
 const PUBLISH_BUSY_MS: u64 = 20;
@@ -81,7 +81,7 @@ impl Core {
 
     pub(super) fn start(&mut self) {
         self.peer.start(self.router.time.now, &mut self.out);
-        self.router.carry_out(&mut self.out);
+        self.router.dispatch_all(&mut self.out);
     }
 
     pub(super) fn disk_reports(&mut self) {
@@ -99,7 +99,7 @@ impl Core {
         if !messages.is_empty() {
             self.router
                 .flow
-                .waiting(&self.context.metrics, messages.len() as u64);
+                .record_queue_len(&self.context.metrics, messages.len() as u64);
         }
         self.within_budget(messages, Self::client_message);
     }
@@ -116,8 +116,8 @@ impl Core {
 
     pub(super) fn query(&mut self, query: Query) {
         match query {
-            Query::Ask(question) => question(&self.peer),
-            Query::Do(input) => self.handle(input),
+            Query::Inspect(question) => question(&self.peer),
+            Query::Input(input) => self.handle(input),
             // Save only while serving: without a leader, the state may contain uncommitted transactions.
             Query::Save(reply) if self.peer.status().serving => {
                 self.disk.save(self.peer.database().clone(), reply);
@@ -132,7 +132,7 @@ impl Core {
     }
 
     /// Runs one turn: handles `inputs`, then a tick if the core's deadline has passed. Returns the queues to flush.
-    pub(super) fn turn(&mut self, inputs: impl FnOnce(&mut Self)) -> Touched {
+    pub(super) fn turn(&mut self, inputs: impl FnOnce(&mut Self)) -> PendingFlush {
         self.router.keepalive.mark_turn();
         self.router.time = self.context.clock.read();
         let began = self.router.time.elapsed;
@@ -182,14 +182,14 @@ impl Core {
         let began = self.router.time;
         self.peer.handle(began.now, input, &mut self.out);
         let decided = self.router.read_clock();
-        self.router.carry_out(&mut self.out);
+        self.router.dispatch_all(&mut self.out);
         self.out.shrink_to(OUTPUTS_KEPT);
-        let times = Times {
+        let times = StepTimes {
             began: began.elapsed,
             decided,
             done: self.router.read_clock(),
         };
-        self.router.flow.step(&self.context.metrics, times);
+        self.router.flow.end_step(&self.context.metrics, times);
         self.stale = true;
     }
 
@@ -221,7 +221,7 @@ impl Core {
                     Input::LearnerPacket { link, .. }
                     | Input::LeaderConnected { link }
                     | Input::LeaderPacket { link, .. }
-                    | Input::LinkBytes { link }
+                    | Input::LinkProgress { link }
                     | Input::LeaderSnapshot { link, .. } => self.router.has_link(*link),
                     Input::Tick
                     | Input::DiskDone { .. }
@@ -233,7 +233,7 @@ impl Core {
                     | Input::Transfer { .. }
                     | Input::ReadDone(_)
                     | Input::Leave
-                    | Input::Form
+                    | Input::Bootstrap
                     | Input::Credentials(_)
                     | Input::ClientConnect { .. }
                     | Input::ClientFrame { .. }
@@ -265,10 +265,14 @@ impl Core {
                     request,
                 });
             }
-            ClientMessage::Frame { conn, frame, sent } => {
+            ClientMessage::Frame {
+                conn,
+                frame,
+                admitted_at: sent,
+            } => {
                 if self.router.has_client(conn) {
                     let (metrics, at) = (&self.context.metrics, self.router.time);
-                    self.router.flow.request(metrics, conn, &frame, sent, at);
+                    self.router.flow.on_request(metrics, conn, &frame, sent, at);
                     self.handle(Input::ClientFrame { conn, frame });
                 }
             }
@@ -311,7 +315,7 @@ impl Core {
         let status = self.peer.status();
         if now.since(self.quotas_at).as_millis() >= u128::from(PUBLISH_IDLE_MS) {
             let quotas = self.peer.quota_report();
-            self.context.metrics.namespaces.put_quotas(quotas);
+            self.context.metrics.namespaces.set_quotas(quotas);
             self.quotas_at = now;
         }
         self.log_stall(&status);
@@ -323,7 +327,7 @@ impl Core {
         }
         let role_ms = u64::try_from(now.since(self.role.1).as_millis()).unwrap_or(u64::MAX);
         let served_at_ms = self.served_at_ms;
-        self.context.publish(Published {
+        self.context.publish(PublishedStatus {
             status,
             at_ms: now.as_ms(),
             role_ms,

@@ -10,7 +10,7 @@ use zk_storage::inspect::read_snapshot;
 use zk_wire::snapshot::SnapshotItem;
 
 use super::InspectError;
-use super::print::Lines;
+use super::print::LinePrinter;
 use super::progress::Progress;
 
 /// The arguments of `quorate inspect compare`.
@@ -35,16 +35,16 @@ pub struct CompareArguments {
 }
 
 /// Maps a subtree's (depth, path) to its (znode count, data bytes), both including the subtree's root.
-type Sums = BTreeMap<(usize, String), (u64, u64)>;
+type SubtreeTotals = BTreeMap<(usize, String), (u64, u64)>;
 
-fn sums(path: &Path, depth_max: usize) -> Result<Sums, InspectError> {
+fn subtree_totals(path: &Path, depth_max: usize) -> Result<SubtreeTotals, InspectError> {
     let len = std::fs::metadata(path)
         .map_err(InspectError::io(path))?
         .len();
     let progress = Progress::new(path, len);
-    let mut sums = Sums::new();
+    let mut sums = SubtreeTotals::new();
     read_snapshot(path, &mut |offset, item| {
-        progress.at(offset);
+        progress.set_position(offset);
         if let SnapshotItem::Node { path, data, .. } = item {
             let len = data.map_or(0, |d| d.len()) as u64;
             let names: Vec<&str> = path.split('/').filter(|n| !n.is_empty()).collect();
@@ -66,10 +66,10 @@ fn sums(path: &Path, depth_max: usize) -> Result<Sums, InspectError> {
 }
 
 pub(super) fn run(arguments: &CompareArguments) -> Result<(), InspectError> {
-    let left = sums(&arguments.left, arguments.depth)?;
-    let right = sums(&arguments.right, arguments.depth)?;
-    let mut lines = Lines::new();
-    let total = |sums: &Sums| sums.get(&(0, "/".to_owned())).copied().unwrap_or_default();
+    let left = subtree_totals(&arguments.left, arguments.depth)?;
+    let right = subtree_totals(&arguments.right, arguments.depth)?;
+    let mut lines = LinePrinter::new();
+    let total = |sums: &SubtreeTotals| sums.get(&(0, "/".to_owned())).copied().unwrap_or_default();
     if !arguments.json {
         for (file, sums) in [(&arguments.left, &left), (&arguments.right, &right)] {
             let (nodes, bytes) = total(sums);

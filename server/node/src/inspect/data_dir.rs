@@ -9,7 +9,7 @@ use zk_storage::inspect::{Survey, survey};
 use zk_wire::Zxid;
 
 use super::InspectError;
-use super::print::Lines;
+use super::print::LinePrinter;
 
 /// The arguments of `quorate inspect data-dir`.
 #[derive(Debug, Args)]
@@ -34,7 +34,7 @@ pub(super) fn run(arguments: &DataDirArguments) -> Result<(), InspectError> {
             format!("after {zxid} the digest of the tree is {found:#x}, the log has {expected:#x}")
         })
         .collect();
-    let mut lines = Lines::new();
+    let mut lines = LinePrinter::new();
     if arguments.json {
         lines.put(to_json(&found, &replay, &mismatches));
     } else {
@@ -76,12 +76,12 @@ fn to_json(found: &Survey, replay: &Replay, mismatches: &[String]) -> Value {
         "digestMismatches": mismatches,
         "nodes": replay.node_count(),
         "torn": found.torn.as_ref().map(|t| json!({
-            "file": t.file.display().to_string(), "offset": t.offset, "why": t.why,
+            "file": t.file.display().to_string(), "offset": t.offset, "why": t.reason,
         })),
     })
 }
 
-fn print(lines: &mut Lines, found: &Survey, replay: &Replay, wrong: usize) {
+fn print(lines: &mut LinePrinter, found: &Survey, replay: &Replay, wrong: usize) {
     let shown = |z: Option<Zxid>| z.map_or("none".to_owned(), |z| z.to_string());
     lines.put(format_args!(
         "myid: {}",
@@ -129,7 +129,7 @@ fn print(lines: &mut Lines, found: &Survey, replay: &Replay, wrong: usize) {
             "{}: an incomplete transaction at offset {}: {}; the next start removes it",
             torn.file.display(),
             torn.offset,
-            torn.why
+            torn.reason
         ));
     }
 }

@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use jiff::tz::TimeZone;
 use serde_json::json;
-use zk_storage::inspect::{LogEnd, RawLog, judge_log};
+use zk_storage::inspect::{LogEnd, RawLog, validate_log};
 use zk_wire::Zxid;
 use zk_wire::txn::Txn;
 
 use super::InspectError;
-use super::print::Lines;
+use super::print::LinePrinter;
 use super::progress::Progress;
 use super::{rewrite, txn_text};
 
@@ -46,7 +46,7 @@ fn parse_zxid(text: &str) -> Result<Zxid, String> {
 }
 
 /// The counts, zxid range and problems found by scanning one log file.
-struct Found {
+struct LogScan {
     count: u64,
     damaged: u64,
     first: Option<Zxid>,
@@ -55,7 +55,7 @@ struct Found {
     gaps: Vec<(Zxid, Zxid)>,
     /// The offset and decoding error of each record that has a valid checksum but is not a valid transaction.
     unreadable: Vec<(u64, String)>,
-    stopped: u64,
+    end_offset: u64,
 }
 
 pub(super) fn run(arguments: &LogArguments) -> Result<(), InspectError> {
@@ -66,11 +66,11 @@ pub(super) fn run(arguments: &LogArguments) -> Result<(), InspectError> {
         return rewrite::chop(&arguments.path, zxid, out);
     }
     let files = files(&arguments.path)?;
-    let mut lines = Lines::new();
+    let mut lines = LinePrinter::new();
     let mut damage = Vec::new();
     let mut before: Option<Zxid> = None;
     for file in &files {
-        match one(file, arguments, &mut lines, &mut before) {
+        match inspect_file(file, arguments, &mut lines, &mut before) {
             Ok(None) => {}
             Ok(Some(why)) => damage.push(why),
             Err(why) => damage.push(why.to_string()),
@@ -114,10 +114,10 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, InspectError> {
 
 /// Prints and checks one log file, and returns a description of its damage, if any. `before` carries the last zxid from
 /// one file to the next.
-fn one(
+fn inspect_file(
     file: &Path,
     arguments: &LogArguments,
-    lines: &mut Lines,
+    lines: &mut LinePrinter,
     before: &mut Option<Zxid>,
 ) -> Result<Option<String>, InspectError> {
     let mut log = match RawLog::open(file) {
@@ -126,7 +126,7 @@ fn one(
         Err(why) => {
             let Ok(LogEnd {
                 torn: Some(torn), ..
-            }) = judge_log(file, &mut |_| {})
+            }) = validate_log(file, &mut |_| {})
             else {
                 return Err(why.into());
             };
@@ -148,10 +148,10 @@ fn one(
             log.version()
         ));
     }
-    let found = records(file, &mut log, arguments, lines)?;
+    let found = scan_records(file, &mut log, arguments, lines)?;
     let name = file.display();
     let mut wrong = Vec::new();
-    let torn = match judge_log(file, &mut |_| {}) {
+    let torn = match validate_log(file, &mut |_| {}) {
         Ok(LogEnd { torn, .. }) => torn,
         Err(why) => {
             wrong.push(format!("{why}; {}", remedy(found.damaged > 0)));
@@ -166,7 +166,7 @@ fn one(
             "transactions": found.count,
             "first": found.first.map(|z| z.to_string()),
             "last": found.last.map(|z| z.to_string()),
-            "end": found.stopped,
+            "end": found.end_offset,
             "torn": torn,
             "damage": wrong,
         }));
@@ -174,7 +174,7 @@ fn one(
         if let Some(why) = torn {
             lines.put(format_args!(
                 "{name}: an incomplete transaction at offset {}: {why}; the next start removes it",
-                found.stopped
+                found.end_offset
             ));
         }
         lines.put(format_args!("EOF reached after {} txns.", found.count));
@@ -195,7 +195,7 @@ fn remedy(wrong_checksum: bool) -> &'static str {
     }
 }
 
-impl Found {
+impl LogScan {
     /// Describes the undecodable records and zxid gaps in the file. `before` is the last zxid of the previous file.
     fn problems(&self, name: &str, before: Option<Zxid>) -> Vec<String> {
         let unreadable = self.unreadable.iter().map(|(offset, why)| {
@@ -217,27 +217,27 @@ impl Found {
     }
 }
 
-fn records(
+fn scan_records(
     file: &Path,
     log: &mut RawLog,
     arguments: &LogArguments,
-    lines: &mut Lines,
-) -> Result<Found, InspectError> {
+    lines: &mut LinePrinter,
+) -> Result<LogScan, InspectError> {
     let zone = TimeZone::system();
     let progress = Progress::new(file, log.len());
-    let mut found = Found {
+    let mut found = LogScan {
         count: 0,
         damaged: 0,
         first: None,
         last: None,
         gaps: Vec::new(),
         unreadable: Vec::new(),
-        stopped: 0,
+        end_offset: 0,
     };
     // The zxid of the previous record, if that record was intact. Used to detect gaps.
     let mut trusted: Option<Zxid> = None;
     while let Some(record) = log.next_record()? {
-        progress.at(log.offset());
+        progress.set_position(log.offset());
         found.count += 1;
         found.damaged += u64::from(!record.intact);
         let (offset, intact) = (record.offset, record.intact);
@@ -273,7 +273,7 @@ fn records(
             lines.put(txn_text::line(&txn, &zone));
         }
     }
-    found.stopped = log.offset();
+    found.end_offset = log.offset();
     Ok(found)
 }
 

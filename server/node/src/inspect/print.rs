@@ -11,12 +11,12 @@ use quorate_cli::terminal::{Shape, escaped};
 const BUFFER_LEN: usize = 64 << 10;
 
 /// A buffered line writer for stdout. Exits the process if a write fails, for example because the pipe was closed.
-pub(super) struct Lines {
+pub(super) struct LinePrinter {
     out: BufWriter<StdoutLock<'static>>,
     is_terminal: bool,
 }
 
-impl Lines {
+impl LinePrinter {
     pub(super) fn new() -> Self {
         let stdout = io::stdout().lock();
         Self {
@@ -47,7 +47,7 @@ impl Lines {
     }
 }
 
-impl Drop for Lines {
+impl Drop for LinePrinter {
     fn drop(&mut self) {
         // Ignore the error: `drop` cannot return it, and stdout is probably closed.
         self.out.flush().ok();

@@ -6,7 +6,7 @@ use std::path::Path;
 use indicatif::{ProgressBar, ProgressStyle};
 
 /// The minimum file size in bytes for a progress bar. Smaller files are read too quickly to need one.
-const LONG: u64 = 64 << 20;
+const BAR_FILE_LEN_MIN: u64 = 64 << 20;
 
 /// A progress bar on stderr that shows how much of a file has been read.
 pub(super) struct Progress(ProgressBar);
@@ -14,7 +14,8 @@ pub(super) struct Progress(ProgressBar);
 impl Progress {
     /// Creates a progress bar for a file of `len` bytes. The bar is hidden for a small file or without a terminal.
     pub(super) fn new(path: &Path, len: u64) -> Self {
-        let visible = len >= LONG && io::stderr().is_terminal() && !io::stdout().is_terminal();
+        let visible =
+            len >= BAR_FILE_LEN_MIN && io::stderr().is_terminal() && !io::stdout().is_terminal();
         if !visible {
             return Self(ProgressBar::hidden());
         }
@@ -28,7 +29,7 @@ impl Progress {
         Self(bar)
     }
 
-    pub(super) fn at(&self, offset: u64) {
+    pub(super) fn set_position(&self, offset: u64) {
         self.0.set_position(offset);
     }
 }

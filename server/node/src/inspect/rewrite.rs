@@ -11,7 +11,7 @@ use zk_wire::Zxid;
 use zk_wire::txn::Txn;
 
 use super::InspectError;
-use super::print::Lines;
+use super::print::LinePrinter;
 use super::progress::Progress;
 use super::txn_text;
 
@@ -31,19 +31,19 @@ fn finish(out: BufWriter<File>, path: &Path) -> Result<(), InspectError> {
 }
 
 /// The name of the directory that holds a server's logs and snapshots.
-const DATABASE: &str = "version-2";
+const VERSION_DIR: &str = "version-2";
 
 /// Returns the default path of a repaired log: `FILE.fixed`, as in Apache's `TxnLogToolkit`. For a log in `version-2`,
 /// the copy goes to the parent directory, because Apache servers would read `log.N.fixed` as a second `log.N`
 /// (`Util.getZxidFromName`).
-fn mended(path: &Path) -> PathBuf {
+fn default_output_path(path: &Path) -> PathBuf {
     let fixed = |path: &Path| {
         let mut name = path.as_os_str().to_owned();
         name.push(".fixed");
         PathBuf::from(name)
     };
     let whole = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    let dir = whole.parent().filter(|dir| dir.ends_with(DATABASE));
+    let dir = whole.parent().filter(|dir| dir.ends_with(VERSION_DIR));
     match (dir.and_then(Path::parent), whole.file_name()) {
         (Some(above), Some(name)) => fixed(&above.join(name)),
         _ => fixed(path),
@@ -52,16 +52,16 @@ fn mended(path: &Path) -> PathBuf {
 
 /// Writes a copy of a log in which the checksum of every record is recomputed.
 pub(super) fn recover(path: &Path, out: Option<&Path>) -> Result<(), InspectError> {
-    let target = out.map_or_else(|| mended(path), Path::to_owned);
+    let target = out.map_or_else(|| default_output_path(path), Path::to_owned);
     let mut log = RawLog::open(path)?;
     let progress = Progress::new(path, log.len());
     let mut out = create(&target)?;
     let zone = TimeZone::system();
-    let mut lines = Lines::new();
+    let mut lines = LinePrinter::new();
     let (mut count, mut fixed) = (0_u64, 0_u64);
     let mut record_out = Vec::new();
     while let Some(record) = log.next_record()? {
-        progress.at(log.offset());
+        progress.set_position(log.offset());
         record_out.clear();
         encode_record(&record.raw, &mut record_out);
         out.write_all(&record_out)
@@ -98,7 +98,7 @@ pub(super) fn chop(path: &Path, through: Zxid, target: &Path) -> Result<(), Insp
     let (mut count, mut found) = (0_u64, false);
     let mut record_out = Vec::new();
     while let Some(record) = log.next_record()? {
-        progress.at(log.offset());
+        progress.set_position(log.offset());
         let damaged = |why: String| {
             InspectError::Damage(format!(
                 "{} is damaged at offset {} before {through}: {why}; `quorate inspect log \
@@ -146,7 +146,11 @@ mod tests {
             ("/copies/log.5", "/copies/log.5.fixed"),
             ("log.5", "log.5.fixed"),
         ] {
-            assert_eq!(mended(Path::new(log)), Path::new(copy), "{log}");
+            assert_eq!(
+                default_output_path(Path::new(log)),
+                Path::new(copy),
+                "{log}"
+            );
         }
     }
 }

@@ -11,7 +11,7 @@ use zk_wire::snapshot::SnapshotItem;
 use zk_wire::{SessionId, StatPersisted};
 
 use super::InspectError;
-use super::print::Lines;
+use super::print::LinePrinter;
 use super::progress::Progress;
 use quorate_cli::commands::base64;
 use quorate_cli::stat::date;
@@ -40,19 +40,19 @@ pub struct SnapshotArguments {
 
 /// The number of descendants of a znode, and the data bytes of its whole subtree.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Sum {
+struct SubtreeTotal {
     nodes: u64,
     bytes: u64,
 }
 
 /// The totals accumulated while a snapshot is streamed. Only sessions and the requested subtree totals are kept in
 /// memory.
-struct Seen {
+struct SnapshotStats {
     nodes: u64,
     bytes: u64,
     /// The timeout in milliseconds and the number of ephemeral znodes of each session.
     sessions: BTreeMap<SessionId, (i32, u64)>,
-    sums: BTreeMap<String, Sum>,
+    sums: BTreeMap<String, SubtreeTotal>,
 }
 
 pub(super) fn run(arguments: &SnapshotArguments) -> Result<(), InspectError> {
@@ -61,9 +61,9 @@ pub(super) fn run(arguments: &SnapshotArguments) -> Result<(), InspectError> {
         .map_err(InspectError::io(file))?
         .len();
     let progress = Progress::new(file, len);
-    let mut lines = Lines::new();
+    let mut lines = LinePrinter::new();
     let zone = TimeZone::system();
-    let mut seen = Seen {
+    let mut seen = SnapshotStats {
         nodes: 0,
         bytes: 0,
         sessions: BTreeMap::new(),
@@ -71,7 +71,7 @@ pub(super) fn run(arguments: &SnapshotArguments) -> Result<(), InspectError> {
     };
     let print_nodes = !arguments.quiet && arguments.sum.is_none();
     let end = read_snapshot(file, &mut |offset, item| {
-        progress.at(offset);
+        progress.set_position(offset);
         match item {
             SnapshotItem::Session { id, timeout_ms } => {
                 seen.sessions.insert(id, (timeout_ms, 0));
@@ -81,7 +81,7 @@ pub(super) fn run(arguments: &SnapshotArguments) -> Result<(), InspectError> {
                 path, data, stat, ..
             } => {
                 let path = if path.is_empty() { "/" } else { &path };
-                seen.note(path, data.as_deref(), &stat, arguments);
+                seen.add_node(path, data.as_deref(), &stat, arguments);
                 if print_nodes && arguments.json {
                     lines.put_json(&node_json(path, data.as_deref(), &stat, arguments.data));
                 } else if print_nodes {
@@ -97,12 +97,12 @@ pub(super) fn run(arguments: &SnapshotArguments) -> Result<(), InspectError> {
              transactions, and otherwise reports the damage"
         ))
     })?;
-    finish(&mut lines, arguments, &seen, end);
+    print_summary(&mut lines, arguments, &seen, end);
     Ok(())
 }
 
-impl Seen {
-    fn note(
+impl SnapshotStats {
+    fn add_node(
         &mut self,
         path: &str,
         data: Option<&[u8]>,
@@ -137,7 +137,7 @@ impl Seen {
 }
 
 fn node_lines(
-    lines: &mut Lines,
+    lines: &mut LinePrinter,
     path: &str,
     data: Option<&[u8]>,
     stat: &StatPersisted,
@@ -192,7 +192,12 @@ fn node_json(
 }
 
 /// Prints the output that follows the znodes: subtree totals, sessions, and the snapshot's digest and last zxid.
-fn finish(lines: &mut Lines, arguments: &SnapshotArguments, seen: &Seen, end: SnapshotEnd) {
+fn print_summary(
+    lines: &mut LinePrinter,
+    arguments: &SnapshotArguments,
+    seen: &SnapshotStats,
+    end: SnapshotEnd,
+) {
     if arguments.json {
         for (path, sum) in &seen.sums {
             let path = if path.is_empty() { "/" } else { path };

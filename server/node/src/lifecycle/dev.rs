@@ -11,7 +11,7 @@ use tracing::debug;
 use crate::lifecycle::shutdown;
 
 /// Interval between checks for a server process that has exited.
-const WATCH_PAUSE: std::time::Duration = std::time::Duration::from_millis(200);
+const POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(200);
 
 /// An error that prevents the development ensemble from starting, or stops it.
 #[derive(Debug, Error)]
@@ -63,8 +63,8 @@ pub fn run(servers: u16, dir: &Path, port: u16) -> Result<(), DevError> {
     let outcome = runtime.block_on(async {
         loop {
             tokio::select! {
-                requested = shutdown::requested() => return requested.map_err(io("signals")),
-                () = tokio::time::sleep(WATCH_PAUSE) => {}
+                requested = shutdown::wait_for_signal() => return requested.map_err(io("signals")),
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
             }
             for (n, child) in (1..).zip(&mut children) {
                 if let Some(status) = child.try_wait().map_err(io(format!("server {n}")))? {
@@ -137,20 +137,20 @@ fn write_configs(servers: u16, dir: &Path, port: u16) -> Result<Vec<PathBuf>, De
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Flags, Mode, Settings};
+    use crate::config::{JvmFlags, Mode, Settings};
 
     #[test]
     fn what_is_written_loads() {
         let dir = tempfile::tempdir().unwrap();
         let configs = write_configs(3, dir.path(), 2181).unwrap();
         for config in configs {
-            let settings = Settings::load(&config, None, &Flags::default()).unwrap();
+            let settings = Settings::load(&config, None, &JvmFlags::default()).unwrap();
             assert!(matches!(settings.mode, Mode::Ensemble { .. }));
             assert!(settings.warnings.is_empty(), "{:?}", settings.warnings);
         }
         let alone = write_configs(1, &dir.path().join("one"), 2181).unwrap();
         assert!(matches!(
-            Settings::load(&alone[0], None, &Flags::default())
+            Settings::load(&alone[0], None, &JvmFlags::default())
                 .unwrap()
                 .mode,
             Mode::Standalone

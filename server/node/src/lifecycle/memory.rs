@@ -21,11 +21,11 @@ const LINK_MAX: u64 = 256 << 20;
 const DISK_BACKLOG_MAX: u64 = 256 << 20;
 
 /// The memory limit in bytes to assume if neither `/proc` nor a cgroup reports one.
-const UNTOLD: u64 = 1 << 30;
+const FALLBACK_MEMORY: u64 = 1 << 30;
 
 /// The memory limit of this process in bytes, detected on first use.
 static MEMORY: LazyLock<u64> = LazyLock::new(|| {
-    of_this_process(Path::new("/proc"), Path::new("/sys/fs/cgroup")).unwrap_or(UNTOLD)
+    detect_memory_limit(Path::new("/proc"), Path::new("/sys/fs/cgroup")).unwrap_or(FALLBACK_MEMORY)
 });
 
 /// Bytes of memory per permitted session, which yields the default session limit. A session takes a few hundred bytes,
@@ -40,7 +40,7 @@ pub(crate) fn restore_bytes() -> u64 {
 
 /// The memory budgets for queues, watches and sessions, derived from the memory limit of the process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Shares {
+pub struct MemoryBudgets {
     /// Maximum bytes of replies and watch events that clients have not yet read.
     pub replies_bytes: u64,
     /// Maximum bytes of large requests that are being received or processed.
@@ -58,14 +58,14 @@ pub struct Shares {
     pub link_bytes: u64,
 }
 
-impl Shares {
+impl MemoryBudgets {
     /// Computes the budgets from the memory limit of this process. Limits in `settings` override the computed values.
     #[must_use]
-    pub fn here(settings: &MemoryLimits) -> Self {
-        Self::of(settings, *MEMORY)
+    pub fn for_process(settings: &MemoryLimits) -> Self {
+        Self::for_memory(settings, *MEMORY)
     }
 
-    fn of(settings: &MemoryLimits, memory: u64) -> Self {
+    fn for_memory(settings: &MemoryLimits, memory: u64) -> Self {
         let eighth = memory / 8;
         Self {
             replies_bytes: settings.replies_bytes.unwrap_or(eighth),
@@ -81,23 +81,23 @@ impl Shares {
 
 /// Returns the smaller of the machine's memory and the limits of this process's cgroups. Checks both cgroup v1 and v2,
 /// because a machine may use both.
-fn of_this_process(proc: &Path, groups: &Path) -> Option<u64> {
+fn detect_memory_limit(proc: &Path, groups: &Path) -> Option<u64> {
     let own = std::fs::read_to_string(proc.join("self/cgroup")).unwrap_or_default();
     let limits = own.lines().filter_map(|line| {
         let (_, line) = line.split_once(':')?;
         let (controllers, path) = line.split_once(':')?;
         let path = path.trim_start_matches('/');
         if controllers.is_empty() {
-            return least(groups, path, "memory.max");
+            return lowest_cgroup_limit(groups, path, "memory.max");
         }
         let is_memory = controllers.split(',').any(|name| name == "memory");
         let root = groups.join("memory");
-        is_memory.then(|| least(&root, path, "memory.limit_in_bytes"))?
+        is_memory.then(|| lowest_cgroup_limit(&root, path, "memory.limit_in_bytes"))?
     });
-    limits.chain(of_machine(proc)).min()
+    limits.chain(machine_memory(proc)).min()
 }
 
-fn of_machine(proc: &Path) -> Option<u64> {
+fn machine_memory(proc: &Path) -> Option<u64> {
     let text = std::fs::read_to_string(proc.join("meminfo")).ok()?;
     let line = text.lines().find_map(|l| l.strip_prefix("MemTotal:"))?;
     let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
@@ -106,7 +106,7 @@ fn of_machine(proc: &Path) -> Option<u64> {
 
 /// Returns the lowest limit of the cgroup `path` and its ancestors. Missing directories are skipped: a container may
 /// see the host's cgroup path while only its own cgroup is mounted, as the root.
-fn least(root: &Path, path: &str, file: &str) -> Option<u64> {
+fn lowest_cgroup_limit(root: &Path, path: &str, file: &str) -> Option<u64> {
     let group = root.join(path);
     let up = group.ancestors().take_while(|dir| dir.starts_with(root));
     let limits = up.filter_map(|dir| {
@@ -122,7 +122,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::observability::metrics::{Kind, Limit};
+    use crate::observability::metrics::{LabelValue, Limit};
 
     /// The manual page that must list every limit.
     const PAGE: &str = include_str!("../../../../docs/limits.md");
@@ -161,7 +161,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        of_this_process(&proc, &groups)
+        detect_memory_limit(&proc, &groups)
     }
 
     #[test]
@@ -191,22 +191,25 @@ mod tests {
     #[test]
     fn the_shares_leave_more_than_half_and_settings_come_first() {
         let memory = 512 << 20;
-        let all = Shares::of(&UNSET, memory);
+        let all = MemoryBudgets::for_memory(&UNSET, memory);
         assert_eq!((all.replies_bytes, all.sessions), (64 << 20, 65_536));
         let used = all.replies_bytes + all.requests_bytes + all.watches_bytes + memory / 16;
         let used = used + all.history_bytes;
         assert!(used < memory / 2);
-        assert_eq!(Shares::of(&UNSET, 64 << 30).history_bytes, HISTORY_MAX);
+        assert_eq!(
+            MemoryBudgets::for_memory(&UNSET, 64 << 30).history_bytes,
+            HISTORY_MAX
+        );
         let set = MemoryLimits {
             replies_bytes: Some(1),
             watches_bytes: Some(2),
             sessions: Some(3),
         };
-        let all = Shares::of(&set, memory);
+        let all = MemoryBudgets::for_memory(&set, memory);
         assert_eq!(
             (all.replies_bytes, all.watches_bytes, all.sessions),
             (1, 2, 3)
         );
-        assert!(Shares::here(&UNSET).sessions > 1000);
+        assert!(MemoryBudgets::for_process(&UNSET).sessions > 1000);
     }
 }

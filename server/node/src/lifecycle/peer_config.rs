@@ -7,7 +7,7 @@ use zk_wire::Sid;
 
 use crate::clock::Clock;
 use crate::config::{Limits, Mode, Settings};
-use crate::lifecycle::memory::Shares;
+use crate::lifecycle::memory::MemoryBudgets;
 use crate::net::quorum_port::field_len_max;
 
 /// The server id that a standalone server embeds in its session ids.
@@ -15,7 +15,7 @@ const STANDALONE_SID: Sid = Sid(1);
 
 /// Returns the limits, in transactions and in bytes, of the in-memory committed log.
 pub(crate) fn history_limits(s: &Settings) -> HistoryLimits {
-    let bytes = Shares::here(&s.limits.memory).history_bytes;
+    let bytes = MemoryBudgets::for_process(&s.limits.memory).history_bytes;
     HistoryLimits {
         len: s.history_len,
         bytes: usize::try_from(bytes).unwrap_or(usize::MAX),
@@ -35,7 +35,7 @@ pub(crate) fn peer_config(clock: Clock, s: &Settings) -> PeerConfig {
         Mode::Standalone => (STANDALONE_SID, None),
         Mode::Ensemble { sid, membership } => (*sid, Some(membership.clone())),
     };
-    let shares = Shares::here(&s.limits.memory);
+    let shares = MemoryBudgets::for_process(&s.limits.memory);
     PeerConfig {
         sid,
         membership,
@@ -52,13 +52,13 @@ pub(crate) fn peer_config(clock: Clock, s: &Settings) -> PeerConfig {
         history: history_limits(s),
         seed: clock.seed(),
         auth: s.auth.clone(),
-        sessions: s.sessions.kinds,
-        kinds: s.kinds,
+        session_modes: s.sessions.kinds,
+        node_settings: s.node_settings,
         roll_over_at: zk_core::config::ROLL_OVER_AT,
         observer_masters: s.observer_master_port.is_some(),
-        transfer: s.transfer,
+        transfer: s.leadership_transfer,
         like_apache: false,
-        hold: s.hold,
+        hold: s.suspension_limits,
         limits: ClientLimits {
             replies_bytes: shares.replies_bytes,
             watches_bytes: shares.watches_bytes,

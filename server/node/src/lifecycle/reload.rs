@@ -15,7 +15,7 @@ use zk_core::{Credentials, Input};
 
 use crate::config::{
     ConfigError, JAAS_KEY, LoginFiles, PodIdentity, RuntimeSettings, SUPER_PASSWORD_KEY, Settings,
-    USERS_DIR_KEY, changed_keys, is_about_users, is_runtime, read_text, revision_of,
+    USERS_DIR_KEY, affects_sasl_users, changed_keys, is_runtime, read_text, revision_of,
 };
 use crate::context::ServerContext;
 
@@ -24,25 +24,25 @@ const PERIOD: Duration = Duration::from_secs(1);
 
 /// The reloadable settings currently in effect, and the changes in the file that were not applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InForce {
+pub struct ActiveSettings {
     /// The values of the reloadable settings that are in effect.
     pub settings: RuntimeSettings,
     /// The reason why the file's current content was rejected; `None` if it was accepted.
-    pub refused: Option<Refusal>,
+    pub refused: Option<RejectedSettings>,
     /// The changed keys whose new values take effect only after a restart.
     pub pending: Vec<String>,
 }
 
 /// A version of the configuration file that could not be read or failed validation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
+pub struct RejectedSettings {
     /// The `quorate.settings.revision` of the rejected file, if it could be read.
     pub revision: Option<String>,
     /// The error message, with the location of the problem and the suggested fix.
     pub error: String,
 }
 
-impl InForce {
+impl ActiveSettings {
     /// Wraps the settings loaded at startup, with nothing rejected or pending.
     #[must_use]
     pub fn at_start(settings: RuntimeSettings) -> Self {
@@ -56,7 +56,7 @@ impl InForce {
 
 /// The content of the configuration files at the last poll, for detecting changes.
 #[derive(Clone, PartialEq, Eq)]
-struct Seen {
+struct FileContents {
     /// The text of `zoo.cfg`.
     text: String,
     /// The content of the credential files; empty before the first poll.
@@ -65,46 +65,47 @@ struct Seen {
 
 /// Polls the configuration files and applies their changes, until the task is cancelled.
 pub async fn watch(context: Arc<ServerContext>, pod: Option<PodIdentity>) {
-    let mut last = Seen {
+    let mut last = FileContents {
         text: context.settings.text.clone(),
         logins: LoginFiles::default(),
     };
     loop {
         tokio::time::sleep(PERIOD).await;
-        let was_refused = context.in_force().refused.is_some();
+        let was_refused = context.active_settings().refused.is_some();
         let (shared, pod, known) = (
             context.clone(),
             pod.clone(),
             (!was_refused).then(|| last.clone()),
         );
         // Read on a blocking thread: the file may be on a slow disk, and must not stall a thread that serves sockets.
-        let look = spawn_blocking(move || look(&shared.settings, pod.as_ref(), known.as_ref()));
+        let look =
+            spawn_blocking(move || load_if_changed(&shared.settings, pod.as_ref(), known.as_ref()));
         let Ok(look) = look.await else {
             continue;
         };
         match look {
             Ok(None) => {}
             Ok(Some((seen, new))) => {
-                take(&context, (&last, &seen.logins), &new).await;
+                apply(&context, (&last, &seen.logins), &new).await;
                 last = seen;
             }
-            Err(refusal) => refuse(&context, refusal),
+            Err(refusal) => record_rejection(&context, refusal),
         }
     }
 }
 
 /// Reads the configuration files, and parses and validates them if they differ from `known`. Returns `None` if they are
 /// unchanged.
-fn look(
+fn load_if_changed(
     Settings { path, flags, .. }: &Settings,
     pod: Option<&PodIdentity>,
-    known: Option<&Seen>,
-) -> Result<Option<(Seen, Settings)>, Refusal> {
-    let text = read_text(path).map_err(|e| Refusal {
+    known: Option<&FileContents>,
+) -> Result<Option<(FileContents, Settings)>, RejectedSettings> {
+    let text = read_text(path).map_err(|e| RejectedSettings {
         revision: None,
         error: e.to_string(),
     })?;
-    let refusal = |e: ConfigError| Refusal {
+    let refusal = |e: ConfigError| RejectedSettings {
         revision: revision_of(path, flags, &text),
         error: e.to_string(),
     };
@@ -114,19 +115,23 @@ fn look(
     }
     let settings = Settings::load(path, pod, flags).map_err(refusal)?;
     let text = settings.text.clone();
-    Ok(Some((Seen { text, logins }, settings)))
+    Ok(Some((FileContents { text, logins }, settings)))
 }
 
 /// Applies the reloadable changes, and logs the changed keys that need a restart.
-async fn take(context: &ServerContext, (last, logins): (&Seen, &LoginFiles), new: &Settings) {
+async fn apply(
+    context: &ServerContext,
+    (last, logins): (&FileContents, &LoginFiles),
+    new: &Settings,
+) {
     let (path, flags) = (context.settings.path.as_path(), &context.settings.flags);
     let may_change = |key: &String| is_runtime(key);
     let since_last = changed_keys(path, flags, &last.text, &new.text);
     let since_start = changed_keys(path, flags, &context.settings.text, &new.text);
     let pending: Vec<String> = since_start.into_iter().filter(|k| !may_change(k)).collect();
-    let before = Arc::clone(&context.in_force());
+    let before = Arc::clone(&context.active_settings());
     let settings = with_users(new, &before.settings, &pending);
-    let new_users = !settings.has_users_of(&before.settings);
+    let new_users = !settings.has_same_users(&before.settings);
     let new_super = settings.credentials.super_digests != before.settings.credentials.super_digests;
     let old = &last.logins;
     let files = [
@@ -144,7 +149,7 @@ async fn take(context: &ServerContext, (last, logins): (&Seen, &LoginFiles), new
     let taken: Vec<&str> = taken.map(String::as_str).chain(users).collect();
     // Update the core's credentials first: a client may log in as soon as the status shows the new settings as applied.
     if settings.credentials != before.settings.credentials
-        && !judge_by(context, settings.credentials.clone()).await
+        && !install_credentials(context, settings.credentials.clone()).await
     {
         return;
     }
@@ -157,7 +162,7 @@ async fn take(context: &ServerContext, (last, logins): (&Seen, &LoginFiles), new
         let pending: Vec<&str> = pending.iter().map(String::as_str).collect();
         info!("these settings need a restart: {}", listed(path, &pending));
     }
-    context.put_in_force(InForce {
+    context.set_active_settings(ActiveSettings {
         settings,
         refused: None,
         pending,
@@ -168,7 +173,7 @@ async fn take(context: &ServerContext, (last, logins): (&Seen, &LoginFiles), new
 /// new files define no users.
 fn with_users(new: &Settings, before: &RuntimeSettings, pending: &[String]) -> RuntimeSettings {
     let mut settings = new.runtime.clone();
-    if pending.iter().any(|key| is_about_users(key)) {
+    if pending.iter().any(|key| affects_sasl_users(key)) {
         settings.keep_users(before);
     } else if !settings.has_sasl() && before.has_sasl() {
         // Keep the previous users, because a partially written JAAS file also looks like one without users.
@@ -182,9 +187,9 @@ fn with_users(new: &Settings, before: &RuntimeSettings, pending: &[String]) -> R
 }
 
 /// Sends new credentials to the core and waits until it has applied them. Returns false if the server is shutting down.
-async fn judge_by(context: &ServerContext, credentials: Credentials) -> bool {
+async fn install_credentials(context: &ServerContext, credentials: Credentials) -> bool {
     let input = Input::Credentials(Box::new(credentials));
-    context.queries.tell(input).await && context.queries.ask(|_| ()).await.is_some()
+    context.queries.send_input(input).await && context.queries.inspect(|_| ()).await.is_some()
 }
 
 fn listed(path: &Path, keys: &[&str]) -> String {
@@ -192,15 +197,15 @@ fn listed(path: &Path, keys: &[&str]) -> String {
 }
 
 /// Records that the changed settings were rejected, and logs each distinct rejection once.
-fn refuse(context: &ServerContext, refusal: Refusal) {
-    let before = context.in_force();
+fn record_rejection(context: &ServerContext, refusal: RejectedSettings) {
+    let before = context.active_settings();
     if before.refused.as_ref() == Some(&refusal) {
         return;
     }
     let error = &refusal.error;
     warn!("the changed settings are refused, and the previous ones stay in force: {error}");
     context.metrics.settings_refused.inc();
-    context.put_in_force(InForce {
+    context.set_active_settings(ActiveSettings {
         refused: Some(refusal),
         ..before.as_ref().clone()
     });

@@ -3,8 +3,8 @@
 mod clients;
 mod error;
 mod http;
-mod keys;
 mod peers;
+mod tls_keys;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,16 +19,16 @@ use zk_core::Peer;
 use zk_storage::{StdFs, Storage};
 
 use crate::clock::Clock;
-use crate::config::{self, Flags, PodIdentity, Settings};
+use crate::config::{self, JvmFlags, PodIdentity, Settings};
 use crate::context::ServerContext;
 use crate::disk::{self, DiskQueue};
 use crate::driver::Keepalive;
-use crate::driver::query::Queries;
+use crate::driver::query::QuerySender;
 use crate::driver::router::Router;
 use crate::driver::{Driver, QUEUE_LEN};
 use crate::lifecycle::peer_config::peer_config;
 use crate::lifecycle::reload;
-use crate::lifecycle::shutdown::{Ending, SHUTDOWN_MAX, exit_code, fatal, requested};
+use crate::lifecycle::shutdown::{SHUTDOWN_MAX, ShutdownReason, exit_code, fatal, wait_for_signal};
 use crate::lifecycle::{shutdown, transfer};
 use crate::net::client_port::{ClientMessage, ClientPort};
 use crate::net::descriptors;
@@ -41,14 +41,14 @@ pub use error::ServeError;
 
 /// Maximum time that a pod waits for another process to release the data directory lock. It is longer than a graceful
 /// shutdown, but short enough not to slow down container restarts.
-const LOCK_PATIENCE: Duration = Duration::from_secs(20);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Minimum number of runtime worker threads, even on one CPU, so that a long task on one thread cannot block
 /// heartbeats.
 const THREADS_MIN: usize = 2;
 
 /// Interval between attempts to lock the data directory.
-const LOCK_PAUSE: Duration = Duration::from_millis(200);
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs the server until it receives SIGTERM or SIGINT, and re-executes the process if a restart is requested.
 ///
@@ -66,10 +66,10 @@ pub fn run(config: &Path, pod: Option<&PodIdentity>, log: &Log) -> Result<(), Se
         .enable_all()
         .build()?;
     // A force-deleted pod can start again while its previous process is still exiting and holds the directory lock.
-    let patience = pod.map_or(Duration::ZERO, |_| LOCK_PATIENCE);
+    let lock_timeout = pod.map_or(Duration::ZERO, |_| LOCK_TIMEOUT);
     let mut reported = false;
     let outcome = loop {
-        let settings = Settings::load(config, pod, &Flags::beside(config)?)?;
+        let settings = Settings::load(config, pod, &JvmFlags::load(config)?)?;
         if !reported {
             for warning in &settings.warnings {
                 warn!("{}: {warning}", config.display());
@@ -80,23 +80,25 @@ pub fn run(config: &Path, pod: Option<&PodIdentity>, log: &Log) -> Result<(), Se
         match outcome {
             // Retry with freshly loaded settings, because the process that holds the lock may have changed the
             // membership file.
-            Err(ServeError::Storage(locked)) if locked.is_lock() && clock.elapsed() < patience => {
+            Err(ServeError::Storage(locked))
+                if locked.is_lock() && clock.elapsed() < lock_timeout =>
+            {
                 if !reported {
                     warn!(
                         "{locked}; waiting up to {} s for that process to end",
-                        patience.as_secs()
+                        lock_timeout.as_secs()
                     );
                 }
                 reported = true;
-                std::thread::sleep(LOCK_PAUSE);
+                std::thread::sleep(LOCK_RETRY_INTERVAL);
             }
             other => break other,
         }
     };
     runtime.shutdown_background();
     match outcome? {
-        Ending::Stopped => Ok(()),
-        Ending::Restart => Err(ServeError::System(shutdown::again())),
+        ShutdownReason::Stopped => Ok(()),
+        ShutdownReason::Restart => Err(ServeError::System(shutdown::re_exec())),
     }
 }
 
@@ -106,12 +108,12 @@ async fn serve(
     pod: Option<&PodIdentity>,
     log: Log,
     runtime: Handle,
-) -> Result<Ending, ServeError> {
+) -> Result<ShutdownReason, ServeError> {
     let storage = disk::lock(&settings)?;
     let telemetry = Telemetry::start(&settings, pod, log, clock, &runtime)?;
     let outcome =
         serve_with_telemetry(clock, settings, storage, pod, telemetry.clone(), runtime).await;
-    telemetry.end(outcome.is_ok()).await;
+    telemetry.shutdown(outcome.is_ok()).await;
     outcome
 }
 
@@ -122,8 +124,8 @@ async fn serve_with_telemetry(
     pod: Option<&PodIdentity>,
     telemetry: Telemetry,
     runtime: Handle,
-) -> Result<Ending, ServeError> {
-    let (queries, query_rx) = Queries::channel();
+) -> Result<ShutdownReason, ServeError> {
+    let (queries, query_rx) = QuerySender::channel();
     let context = Arc::new(ServerContext::new(clock, settings, queries, telemetry));
     tokio::spawn(metrics::watch_space(context.clone()));
     let (client_tx, client_rx) = mpsc::channel::<ClientMessage>(QUEUE_LEN);
@@ -169,16 +171,16 @@ async fn serve_with_telemetry(
     context
         .telemetry
         .audit
-        .server("serverStart", Outcome::Success);
+        .record_server("serverStart", Outcome::Success);
     let ending = tokio::select! {
-        stopped = requested() => stopped.map(|()| Ending::Stopped)?,
-        () = context.restart.notified() => Ending::Restart,
+        stopped = wait_for_signal() => stopped.map(|()| ShutdownReason::Stopped)?,
+        () = context.restart.notified() => ShutdownReason::Restart,
     };
     transfer::before_stop(&context).await;
     context
         .telemetry
         .audit
-        .server("serverStop", Outcome::Invoked);
+        .record_server("serverStop", Outcome::Invoked);
     stop(stop_tx, driver, queue, storage_thread).await;
     // Hold these senders until the driver has stopped, so that its input channels never close while it runs.
     drop((client_tx, peer_tx));
@@ -191,15 +193,15 @@ fn read_data(
     storage: Storage<StdFs>,
 ) -> Result<(Peer, Storage<StdFs>), ServeError> {
     let (clock, settings) = (context.clock, &context.settings);
-    let opened = disk::read(storage, settings, clock, &context.reading)?;
+    let opened = disk::read(storage, settings, clock, &context.load_progress)?;
     if let Some(sid) = settings.own_id() {
-        config::settle_my_id(&settings.data_dir, sid)?;
-        config::settle_members(settings)?;
+        config::persist_my_id(&settings.data_dir, sid)?;
+        config::persist_members(settings)?;
     }
     let peer = Peer::new(peer_config(clock, settings), opened.recovery, clock.now());
-    opened.reported.show(&context.metrics);
+    opened.timings.record(&context.metrics);
     context.set_restored(opened.restored);
-    context.begin(peer.status());
+    context.finish_loading(peer.status());
     Ok((peer, opened.storage))
 }
 

@@ -30,7 +30,7 @@ pub mod exit_code {
 ///
 /// # Errors
 /// Fails if the signal handlers cannot be installed.
-pub async fn requested() -> std::io::Result<()> {
+pub async fn wait_for_signal() -> std::io::Result<()> {
     let mut term = signal(SignalKind::terminate())?;
     let mut int = signal(SignalKind::interrupt())?;
     tokio::select! {
@@ -42,7 +42,7 @@ pub async fn requested() -> std::io::Result<()> {
 
 /// The reason why a server shut down without an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ending {
+pub enum ShutdownReason {
     /// The process received SIGTERM or SIGINT.
     Stopped,
     /// The server must restart from its on-disk state.
@@ -52,7 +52,7 @@ pub enum Ending {
 /// Re-executes the program in the same process, which discards all in-memory state without terminating the container.
 /// Returns only if `exec` fails.
 #[must_use]
-pub fn again() -> std::io::Error {
+pub fn re_exec() -> std::io::Error {
     info!("starting again");
     let mut arguments = std::env::args_os();
     // On Linux, `/proc/self/exe` refers to the running binary even if its file has been replaced.

@@ -8,10 +8,10 @@ use zk_core::{ElectionCause, Input};
 use zk_wire::Sid;
 use zk_wire::election::ServerState;
 
-use crate::context::{ServerContext, Transfer};
+use crate::context::{ServerContext, TransferResult};
 
 /// Timeout of the leadership transfer before a leader shuts down.
-const BEFORE_STOP: Duration = Duration::from_secs(2);
+const SHUTDOWN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Extra time beyond a leadership transfer's timeout, for the core's timer to fire and report the result.
 const MARGIN: Duration = Duration::from_secs(1);
@@ -23,20 +23,20 @@ const SETTLE_MAX: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// Fails with a message if the transfer is refused or times out, or if its outcome is unknown.
-pub async fn run(context: &ServerContext, to: Option<Sid>, patience: Duration) -> Transfer {
+pub async fn run(context: &ServerContext, to: Option<Sid>, time_limit: Duration) -> TransferResult {
     let mut outcomes = context.transfers.subscribe();
     outcomes.mark_unchanged();
-    let patience_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
+    let patience_ms = u64::try_from(time_limit.as_millis()).unwrap_or(u64::MAX);
     let cause = ElectionCause::Transfer;
     let input = Input::Transfer {
         to,
-        patience_ms,
+        timeout_ms: patience_ms,
         cause,
     };
-    if !context.queries.tell(input).await {
+    if !context.queries.send_input(input).await {
         return Err("the server is shutting down".into());
     }
-    match timeout(patience + MARGIN, outcomes.changed()).await {
+    match timeout(time_limit + MARGIN, outcomes.changed()).await {
         Ok(Ok(())) => outcomes
             .borrow()
             .clone()
@@ -53,14 +53,14 @@ const LEAVE_MAX: Duration = Duration::from_secs(5);
 /// Prepares a leader for shutdown: transfers the leadership, then waits until the new leader has a quorum of other
 /// servers, so that stopping this server causes no outage.
 pub async fn before_stop(context: &ServerContext) {
-    if !context.settings.transfer {
+    if !context.settings.leadership_transfer {
         return;
     }
     let status = &context.published().status;
     if status.state != ServerState::Leading || status.standalone || status.learners.is_empty() {
         return;
     }
-    match run(context, None, BEFORE_STOP).await {
+    match run(context, None, SHUTDOWN_TRANSFER_TIMEOUT).await {
         Ok(to) => info!("stopping: server {to} takes over the leadership"),
         Err(why) => {
             warn!("stopping without a leadership transfer: {why}");
@@ -81,7 +81,7 @@ pub async fn before_stop(context: &ServerContext) {
         return;
     }
     let mut may_leave = context.may_leave.subscribe();
-    if !context.queries.tell(Input::Leave).await {
+    if !context.queries.send_input(Input::Leave).await {
         return;
     }
     if timeout(LEAVE_MAX, may_leave.wait_for(|may| *may))

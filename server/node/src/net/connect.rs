@@ -10,27 +10,27 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::net::listen::between_servers;
+use crate::net::listen::set_peer_socket_options;
 
 /// Default timeout for a TCP connect to one address. Equal to the time after which TCP first retransmits a SYN.
-pub const ANSWER_MAX: Duration = Duration::from_secs(1);
+pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Connects to the server at `address`, and sets the socket options for peer connections.
 ///
 /// # Errors
 /// Fails with [`io::ErrorKind::TimedOut`] if the connection is not established within `attempt_timeout`, or with the
 /// operating system's error.
-pub async fn server(address: SocketAddr, answer_max: Duration) -> io::Result<TcpStream> {
-    let stream = timeout(answer_max, TcpStream::connect(address))
+pub async fn server(address: SocketAddr, attempt_timeout: Duration) -> io::Result<TcpStream> {
+    let stream = timeout(attempt_timeout, TcpStream::connect(address))
         .await
         .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "no answer"))??;
-    between_servers(&stream)?;
+    set_peer_socket_options(&stream)?;
     Ok(stream)
 }
 
 /// Whether a connect error means that the host is unreachable or timed out, as opposed to refusing the connection.
 #[must_use]
-pub fn is_silence(error: &io::Error) -> bool {
+pub fn is_unreachable(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::TimedOut
@@ -49,7 +49,7 @@ pub(crate) mod tests {
     ///
     /// The returned sockets are the connections that fill the queue.
     #[must_use]
-    pub(crate) fn silent() -> (tokio::net::TcpListener, Vec<Socket>) {
+    pub(crate) fn unresponsive_listener() -> (tokio::net::TcpListener, Vec<Socket>) {
         let listener = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
         listener
             .bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into())
@@ -75,15 +75,15 @@ pub(crate) mod tests {
 
     #[tokio::test]
     async fn silence_is_distinguished_from_a_refusal() {
-        let (listener, _queued) = silent();
-        let error = server(listener.local_addr().unwrap(), ANSWER_MAX)
+        let (listener, _queued) = unresponsive_listener();
+        let error = server(listener.local_addr().unwrap(), ATTEMPT_TIMEOUT)
             .await
             .unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
-        assert!(is_silence(&error));
+        assert!(is_unreachable(&error));
         let refused = listener.local_addr().unwrap();
         drop(listener);
-        let error = server(refused, ANSWER_MAX).await.unwrap_err();
-        assert!(!is_silence(&error), "{error}");
+        let error = server(refused, ATTEMPT_TIMEOUT).await.unwrap_err();
+        assert!(!is_unreachable(&error), "{error}");
     }
 }

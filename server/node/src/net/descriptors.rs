@@ -15,15 +15,15 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::warn;
 
 /// A file descriptor limit below this value causes a warning at startup.
-const FEW: u64 = 512;
+const LOW_LIMIT_WARNING: u64 = 512;
 
 /// Each non-client port (admin, metrics, election, quorum, observer master) may use one eighth of the reserved file
 /// descriptors, so five eighths in total.
-const SHARES: u64 = 8;
+const PORT_SHARE_DIVISOR: u64 = 8;
 
 /// The class of a connection, which determines how many file descriptors it must leave free.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Whose {
+pub enum ConnectionClass {
     /// A connection to the client port.
     Client,
     /// A connection to any port other than the client port.
@@ -32,7 +32,7 @@ pub enum Whose {
 
 /// The file descriptor limit of this process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Descriptors {
+pub struct DescriptorLimit {
     limit: u64,
 }
 
@@ -48,15 +48,15 @@ pub fn raise() {
             warn!("cannot raise the limit of open files: {e}");
         }
     }
-    let Descriptors { limit } = Descriptors::of_process();
-    if limit < FEW {
+    let DescriptorLimit { limit } = DescriptorLimit::of_process();
+    if limit < LOW_LIMIT_WARNING {
         warn!(
             "this process may only open {limit} files, connections included; raise the limit (ulimit -n)"
         );
     }
 }
 
-impl Descriptors {
+impl DescriptorLimit {
     /// Reads the process's current soft limit on open files.
     #[must_use]
     pub fn of_process() -> Self {
@@ -67,17 +67,17 @@ impl Descriptors {
     }
 
     /// Returns the number of file descriptors that client connections may not use.
-    fn kept(self) -> u64 {
+    fn reserved(self) -> u64 {
         (self.limit / 4).clamp(128, 2048).min(self.limit / 2)
     }
 
     /// Whether enough file descriptors remain after accepting `socket`. A client connection must leave the whole
     /// reserve free. Other connections must leave a quarter of it, for the log, snapshots and outgoing connections.
     #[must_use]
-    pub fn suffice(self, whose: Whose, socket: &impl AsRawFd) -> bool {
-        let kept = match whose {
-            Whose::Client => self.kept(),
-            Whose::Other => self.kept() / 4,
+    pub fn allows(self, class: ConnectionClass, socket: &impl AsRawFd) -> bool {
+        let kept = match class {
+            ConnectionClass::Client => self.reserved(),
+            ConnectionClass::Other => self.reserved() / 4,
         };
         let number = u64::try_from(socket.as_raw_fd()).unwrap_or(u64::MAX);
         number < self.limit - kept
@@ -85,8 +85,10 @@ impl Descriptors {
 
     /// Returns the number of connection slots for each non-client port.
     #[must_use]
-    pub fn places(self) -> usize {
-        usize::try_from(self.kept() / SHARES).unwrap_or(1).max(1)
+    pub fn slots_per_port(self) -> usize {
+        usize::try_from(self.reserved() / PORT_SHARE_DIVISOR)
+            .unwrap_or(1)
+            .max(1)
     }
 }
 
@@ -112,12 +114,15 @@ mod tests {
             (1024, 768, 960, 32),
             (1_048_576, 1_046_528, 1_048_064, 256),
         ] {
-            let all = Descriptors { limit };
-            for (whose, end) in [(Whose::Client, clients), (Whose::Other, others)] {
-                assert!(all.suffice(whose, &Socket(end - 1)), "{limit}");
-                assert!(!all.suffice(whose, &Socket(end)), "{limit}");
+            let all = DescriptorLimit { limit };
+            for (whose, end) in [
+                (ConnectionClass::Client, clients),
+                (ConnectionClass::Other, others),
+            ] {
+                assert!(all.allows(whose, &Socket(end - 1)), "{limit}");
+                assert!(!all.allows(whose, &Socket(end)), "{limit}");
             }
-            assert_eq!(all.places(), places);
+            assert_eq!(all.slots_per_port(), places);
             let ports = 5 * i32::try_from(places).unwrap();
             assert!(clients + ports <= others, "all of them at once, {limit}");
         }
@@ -125,7 +130,7 @@ mod tests {
 
     #[test]
     fn a_process_without_a_limit_has_enough() {
-        let all = Descriptors { limit: u64::MAX };
-        assert!(all.suffice(Whose::Client, &Socket(RawFd::MAX)));
+        let all = DescriptorLimit { limit: u64::MAX };
+        assert!(all.allows(ConnectionClass::Client, &Socket(RawFd::MAX)));
     }
 }

@@ -33,8 +33,8 @@ use zk_wire::Sid;
 use zk_wire::election::{InitialMessage, Notification};
 use zk_wire::membership::{ADDRESSES_MAX, HostPort};
 
-use crate::net::door::Door;
-use crate::net::listen::between_servers;
+use crate::net::connection_limiter::ConnectionLimiter;
+use crate::net::listen::set_peer_socket_options;
 use crate::net::messages::PeerMessage;
 use crate::net::peer_auth::PeerAuth;
 use crate::net::tls::PeerSecurity;
@@ -43,11 +43,11 @@ pub use accept::{BindFailed, run};
 use peer_link::PeerLink;
 
 /// Maximum number of non-members that the election port tracks at the same time.
-const STRANGERS_MAX: usize = 32;
+const NON_MEMBERS_MAX: usize = 32;
 
 /// The election addresses of all members.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Addresses {
+pub struct ElectionAddresses {
     /// This server's addresses, which it advertises for dial-backs. Empty if this server is not a member.
     pub own: Vec<HostPort>,
     /// The addresses of the other members, by server id.
@@ -60,20 +60,20 @@ pub struct ElectionSettings {
     /// This server's id.
     pub sid: Sid,
     /// The initial election addresses of all members.
-    pub addresses: Addresses,
+    pub addresses: ElectionAddresses,
     /// Timeout for one attempt to connect to a peer.
     pub connect_timeout: Duration,
     /// Timeout for receiving the initial message on an accepted connection.
     pub handshake_timeout: Duration,
     /// How long an address may be unresponsive before the peer's next address is tried. `None` unless multi-address
     /// reachability checks are enabled.
-    pub silence_max: Option<Duration>,
+    pub reachability_timeout: Option<Duration>,
     /// TLS settings for connections between servers.
     pub security: PeerSecurity,
     /// SASL authentication between servers.
     pub auth: PeerAuth,
     /// Limits incoming connections that have not completed their handshake.
-    pub door: Arc<Door>,
+    pub limiter: Arc<ConnectionLimiter>,
 }
 
 /// Sends and receives leader election votes, over one connection per peer.
@@ -83,19 +83,19 @@ pub struct ElectionPort {
     sid: Sid,
     connect_timeout: Duration,
     handshake_timeout: Duration,
-    silence_max: Option<Duration>,
+    reachability_timeout: Option<Duration>,
     security: PeerSecurity,
     auth: PeerAuth,
-    door: Arc<Door>,
-    known: Mutex<Known>,
+    limiter: Arc<ConnectionLimiter>,
+    peers: Mutex<PeerTable>,
     to_core: mpsc::Sender<PeerMessage>,
 }
 
 #[derive(Debug)]
-struct Known {
+struct PeerTable {
     own: Vec<HostPort>,
     members: BTreeMap<Sid, Arc<PeerLink>>,
-    strangers: BTreeMap<Sid, Arc<PeerLink>>,
+    non_members: BTreeMap<Sid, Arc<PeerLink>>,
 }
 
 impl ElectionPort {
@@ -115,14 +115,14 @@ impl ElectionPort {
             sid: settings.sid,
             connect_timeout: settings.connect_timeout,
             handshake_timeout: settings.handshake_timeout,
-            silence_max: settings.silence_max,
+            reachability_timeout: settings.reachability_timeout,
             security: settings.security,
             auth: settings.auth,
-            door: settings.door,
-            known: Mutex::new(Known {
+            limiter: settings.limiter,
+            peers: Mutex::new(PeerTable {
                 own: vec![own],
                 members: BTreeMap::new(),
-                strangers: BTreeMap::new(),
+                non_members: BTreeMap::new(),
             }),
             to_core,
         });
@@ -130,67 +130,69 @@ impl ElectionPort {
         port
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_peers(&self) -> MutexGuard<'_, PeerTable> {
+        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Updates the member addresses, and closes the connections to members that were removed or whose addresses
     /// changed.
-    pub fn set_addresses(&self, addresses: Addresses) {
-        let mut known = self.known();
+    pub fn set_addresses(&self, addresses: ElectionAddresses) {
+        let mut known = self.lock_peers();
         if !addresses.own.is_empty() {
             known.own = addresses.own;
         }
         let mut before = std::mem::take(&mut known.members);
-        for (sid, places) in addresses.others {
-            let peer_link = before.remove(&sid).or_else(|| known.strangers.remove(&sid));
+        for (sid, peer_addresses) in addresses.others {
+            let peer_link = before
+                .remove(&sid)
+                .or_else(|| known.non_members.remove(&sid));
             let same = peer_link
                 .clone()
-                .filter(|peer_link| peer_link.configured == places);
+                .filter(|peer_link| peer_link.configured == peer_addresses);
             if let Some(moved) = peer_link.filter(|_| same.is_none()) {
                 moved.retire();
             }
-            let peer_link = same.unwrap_or_else(|| Arc::new(PeerLink::new(sid, places)));
+            let peer_link = same.unwrap_or_else(|| Arc::new(PeerLink::new(sid, peer_addresses)));
             known.members.insert(sid, peer_link);
         }
         before.values().for_each(|gone| gone.retire());
     }
 
     fn peer_link(&self, sid: Sid) -> Option<Arc<PeerLink>> {
-        let known = self.known();
+        let known = self.lock_peers();
         let peer_link = known.members.get(&sid);
-        peer_link.or_else(|| known.strangers.get(&sid)).cloned()
+        peer_link.or_else(|| known.non_members.get(&sid)).cloned()
     }
 
     /// Finds or creates the link for the server that sent `hello`. Returns `None` for a non-member that advertises no
     /// usable address or would exceed `NON_MEMBERS_MAX`.
-    fn greeted(&self, hello: &InitialMessage) -> Option<Arc<PeerLink>> {
-        let mut known = self.known();
-        let said = said_addresses(hello);
+    fn register_peer(&self, hello: &InitialMessage) -> Option<Arc<PeerLink>> {
+        let mut known = self.lock_peers();
+        let advertised = advertised_addresses(hello);
         if let Some(peer_link) = known.members.get(&hello.sid) {
-            peer_link.said(said);
+            peer_link.set_advertised(advertised);
             return Some(peer_link.clone());
         }
-        if said.is_empty() {
+        if advertised.is_empty() {
             return None;
         }
-        if let Some(peer_link) = known.strangers.get(&hello.sid) {
-            if peer_link.configured == said {
+        if let Some(peer_link) = known.non_members.get(&hello.sid) {
+            if peer_link.configured == advertised {
                 return Some(peer_link.clone());
             }
             peer_link.retire();
-            known.strangers.remove(&hello.sid);
+            known.non_members.remove(&hello.sid);
         }
-        if known.strangers.len() >= STRANGERS_MAX {
+        if known.non_members.len() >= NON_MEMBERS_MAX {
             known
-                .strangers
+                .non_members
                 .retain(|_, peer_link| peer_link.is_connected());
         }
-        if known.strangers.len() >= STRANGERS_MAX {
+        if known.non_members.len() >= NON_MEMBERS_MAX {
             return None;
         }
-        let peer_link = Arc::new(PeerLink::new(hello.sid, said));
-        known.strangers.insert(hello.sid, peer_link.clone());
+        let peer_link = Arc::new(PeerLink::new(hello.sid, advertised));
+        known.non_members.insert(hello.sid, peer_link.clone());
         Some(peer_link)
     }
 
@@ -209,7 +211,7 @@ impl ElectionPort {
         // Never dial a non-member with a larger id: it reconnects by itself when it next sends a vote. Meanwhile
         // another server may have taken over its address, and each attempt would close that server's connection.
         let comes_by_itself =
-            peer_link.sid > self.sid && self.known().strangers.contains_key(&peer_link.sid);
+            peer_link.sid > self.sid && self.lock_peers().non_members.contains_key(&peer_link.sid);
         if !comes_by_itself && peer_link.begin_dial() {
             self.runtime
                 .spawn(dial::run(self.clone(), peer_link.clone()));
@@ -217,36 +219,41 @@ impl ElectionPort {
     }
 
     /// Sets the socket options of an election connection, including `TCP_USER_TIMEOUT` if configured.
-    fn between_servers(&self, stream: &TcpStream) -> io::Result<()> {
-        between_servers(stream)?;
-        self.silence_max
+    fn configure_socket(&self, stream: &TcpStream) -> io::Result<()> {
+        set_peer_socket_options(stream)?;
+        self.reachability_timeout
             .map_or(Ok(()), |limit| limit_unacknowledged(stream, limit))
     }
 
     fn initial_message(&self) -> InitialMessage {
         InitialMessage {
             sid: self.sid,
-            addresses: self.known().own.iter().map(ToString::to_string).collect(),
+            addresses: self
+                .lock_peers()
+                .own
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
         }
     }
 }
 
 /// Parses the addresses that a server advertises in its initial message, skipping wildcard addresses and port 0.
-fn said_addresses(hello: &InitialMessage) -> Vec<HostPort> {
+fn advertised_addresses(hello: &InitialMessage) -> Vec<HostPort> {
     let address = |text: &String| {
         let (host, port) = text.rsplit_once(':')?;
         let host = host.trim_matches(['[', ']']);
-        let is_everywhere = host
+        let is_wildcard = host
             .parse::<IpAddr>()
             .is_ok_and(|address| address.is_unspecified());
         let port = port.parse().ok().filter(|port| *port != 0)?;
-        (!is_everywhere).then(|| HostPort {
+        (!is_wildcard).then(|| HostPort {
             host: host.to_owned(),
             port,
         })
     };
-    let said = hello.addresses.iter().filter_map(address);
-    said.take(ADDRESSES_MAX).collect()
+    let advertised = hello.addresses.iter().filter_map(address);
+    advertised.take(ADDRESSES_MAX).collect()
 }
 
 /// Closes the connection when sent data stays unacknowledged for `limit` (`TCP_USER_TIMEOUT`).

@@ -9,22 +9,22 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use tokio::task::spawn_blocking;
 use zk_core::ClientFrame;
-use zk_core::sasl::Judged;
-use zk_kerberos::{Accepted, Answer, Replays, Service, accept};
+use zk_core::sasl::SaslOutcome;
+use zk_kerberos::{AcceptStep, Accepted, ReplayCache, Service, accept};
 use zk_wire::client::Request;
 
 use crate::config::ServiceKerberos;
 use crate::context::ServerContext;
 use crate::net::nonce;
-use crate::observability::repeated::Repeated;
+use crate::observability::repeated::RateLimitedLog;
 
-pub use tickets::Tickets;
+pub use tickets::TicketCache;
 
 /// Process-wide Kerberos replay cache. Client and peer logins share it, because the same ticket is valid for both.
-static REPLAYS: LazyLock<Replays> = LazyLock::new(Replays::default);
+static REPLAYS: LazyLock<ReplayCache> = LazyLock::new(ReplayCache::default);
 
-static REFUSED: LazyLock<Repeated> =
-    LazyLock::new(|| Repeated::new("Kerberos logins of clients refused"));
+static REFUSED: LazyLock<RateLimitedLog> =
+    LazyLock::new(|| RateLimitedLog::new("Kerberos logins of clients refused"));
 
 /// Returns the current time as a duration since the Unix epoch.
 pub(crate) fn now() -> Duration {
@@ -41,17 +41,17 @@ pub(crate) fn random<const N: usize>() -> [u8; N] {
 
 /// The server-side state of the Kerberos (GSSAPI) login on one incoming connection.
 #[derive(Debug, Default)]
-pub enum Exchange {
+pub enum KerberosLogin {
     /// No token has been received yet.
     #[default]
-    Fresh,
+    Initial,
     /// The ticket was accepted, and the rest of the SASL exchange is in progress.
     Accepted(Box<Accepted>),
     /// The login succeeded or failed. A connection cannot log in a second time.
-    Over,
+    Finished,
 }
 
-impl Exchange {
+impl KerberosLogin {
     /// Processes the next token of the Kerberos login.
     ///
     /// # Errors
@@ -60,31 +60,31 @@ impl Exchange {
         &mut self,
         token: Bytes,
         service: &ServiceKerberos,
-    ) -> Result<Answer, String> {
-        match std::mem::replace(self, Self::Over) {
-            Self::Fresh => {
+    ) -> Result<AcceptStep, String> {
+        match std::mem::replace(self, Self::Finished) {
+            Self::Initial => {
                 let service = service.clone();
                 // Read the keytab for each login, so that new keys take effect at once. Use a blocking thread, as the
                 // disk may be slow.
-                let accepted = spawn_blocking(move || first(&token, &service)).await;
+                let accepted = spawn_blocking(move || accept_first_token(&token, &service)).await;
                 let (accepted, answer) = accepted.map_err(|e| e.to_string())??;
                 *self = Self::Accepted(Box::new(accepted));
-                Ok(Answer::Token(answer))
+                Ok(AcceptStep::Token(answer))
             }
             Self::Accepted(mut accepted) => {
                 let answer = accepted.step(&token).map_err(|e| e.to_string())?;
-                if matches!(answer, Answer::Token(_)) {
+                if matches!(answer, AcceptStep::Token(_)) {
                     *self = Self::Accepted(accepted);
                 }
                 Ok(answer)
             }
-            Self::Over => Err("the login has already ended".into()),
+            Self::Finished => Err("the login has already ended".into()),
         }
     }
 
     /// If Kerberos is configured for clients, verifies the token of a SASL request and replaces the frame with the
     /// result. Other frames are returned unchanged.
-    pub async fn judge(
+    pub async fn verify_sasl_frame(
         &mut self,
         frame: ClientFrame,
         context: &ServerContext,
@@ -98,14 +98,17 @@ impl Exchange {
         else {
             return frame;
         };
-        let Some(kerberos) = context.in_force().settings.kerberos.clone() else {
+        let Some(kerberos) = context.active_settings().settings.kerberos.clone() else {
             return frame;
         };
         let judged = match self.step(token.clone(), &kerberos.service).await {
-            Ok(Answer::Token(token)) => Ok(Judged::Challenge(token.into())),
-            Ok(Answer::Proven(principal)) => {
+            Ok(AcceptStep::Token(token)) => Ok(SaslOutcome::Challenge(token.into())),
+            Ok(AcceptStep::Authenticated(principal)) => {
                 let user = kerberos.names.name(&principal);
-                let proven = user.map(|user| Judged::Proven { user, answer: None });
+                let proven = user.map(|user| SaslOutcome::Authenticated {
+                    user,
+                    final_token: None,
+                });
                 proven.map_err(|e| e.to_string())
             }
             Err(why) => Err(why),
@@ -113,14 +116,17 @@ impl Exchange {
         let judged = judged.unwrap_or_else(|why| {
             let line = format!("Kerberos login of client {ip} refused: {why}");
             REFUSED.warn(Some(ip), line);
-            Judged::Refused
+            SaslOutcome::Refused
         });
         ClientFrame::Sasl { xid: *xid, judged }
     }
 }
 
-fn first(token: &[u8], service: &ServiceKerberos) -> Result<(Accepted, Vec<u8>), String> {
-    let keytab = service.keys()?;
+fn accept_first_token(
+    token: &[u8],
+    service: &ServiceKerberos,
+) -> Result<(Accepted, Vec<u8>), String> {
+    let keytab = service.read_keytab()?;
     let service = Service {
         principal: &service.principal,
         keytab: &keytab,

@@ -10,7 +10,7 @@ use tracing::warn;
 use zk_wire::membership::HostPort;
 
 use crate::config::BindAddress;
-use crate::observability::repeated::Repeated;
+use crate::observability::repeated::RateLimitedLog;
 
 /// Opens a TCP listener. A host name is resolved, and the first of its addresses that can be bound is used.
 ///
@@ -28,7 +28,7 @@ pub async fn listen(at: &BindAddress, backlog: u32) -> io::Result<TcpListener> {
             }
         }
         BindAddress::Host(host) => {
-            let found = quorate_dns::addresses(&host.host, host.port).await;
+            let found = quorate_dns::resolve(&host.host, host.port).await;
             let mut last = io::Error::other(format!("no address for {host}"));
             for address in found.map_err(io::Error::other)? {
                 match bind(address, backlog) {
@@ -78,7 +78,7 @@ fn bind(address: SocketAddr, backlog: u32) -> io::Result<TcpListener> {
 ///
 /// # Errors
 /// Fails if an option cannot be set, for example because the connection was already closed.
-pub fn between_servers(stream: &TcpStream) -> io::Result<()> {
+pub fn set_peer_socket_options(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     SockRef::from(stream).set_keepalive(true)
 }
@@ -91,7 +91,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub async fn accept(
     listener: &TcpListener,
     name: &str,
-    failed: &Repeated,
+    failed: &RateLimitedLog,
 ) -> (TcpStream, SocketAddr) {
     loop {
         match listener.accept().await {

@@ -5,7 +5,7 @@ use zk_wire::Sid;
 use zk_wire::membership::{HostPort, Membership, Role, ServerSpec};
 
 use crate::config::{self, BindAddress, Mode, Settings, bind};
-use crate::net::election_port::Addresses;
+use crate::net::election_port::ElectionAddresses;
 
 /// Returns this server's id and the committed and proposed membership at startup. `None` for a standalone server.
 #[must_use]
@@ -24,7 +24,7 @@ pub fn at_start(settings: &Settings) -> Option<(Sid, Configs)> {
 #[must_use]
 pub fn with_addresses(settings: &Settings, configs: Configs) -> Configs {
     match &settings.migration {
-        Some(migration) => migration.addresses(configs),
+        Some(migration) => migration.with_both_addresses(configs),
         None => configs,
     }
 }
@@ -32,20 +32,24 @@ pub fn with_addresses(settings: &Settings, configs: Configs) -> Configs {
 /// Collects the election addresses of the committed and the proposed members. `joining` is this server's own `server.N`
 /// entry, used if it is not a committed member.
 #[must_use]
-pub fn election_addresses(sid: Sid, configs: &Configs, joining: Option<&ServerSpec>) -> Addresses {
+pub fn election_addresses(
+    sid: Sid,
+    configs: &Configs,
+    joining: Option<&ServerSpec>,
+) -> ElectionAddresses {
     let members = |m: &Membership| -> Vec<(Sid, Vec<HostPort>)> {
         let servers = m.servers.iter();
         servers
-            .map(|(sid, spec)| (*sid, spec.election_places()))
+            .map(|(sid, spec)| (*sid, spec.election_addresses()))
             .collect()
     };
     let mut all = members(&configs.committed);
     all.extend(configs.proposed.iter().flat_map(members));
-    let mut addresses = Addresses::default();
+    let mut addresses = ElectionAddresses::default();
     addresses.others.extend(all);
     // This server's own address changes only when a reconfiguration is committed.
     let own = configs.committed.servers.get(&sid).or(joining);
-    addresses.own = own.map(ServerSpec::election_places).unwrap_or_default();
+    addresses.own = own.map(ServerSpec::election_addresses).unwrap_or_default();
     addresses.others.remove(&sid);
     addresses
 }
@@ -57,17 +61,17 @@ pub fn own_bind(
     sid: Sid,
     config: &Membership,
     listen_all: bool,
-    places: impl Fn(&ServerSpec) -> Vec<HostPort>,
+    addresses_of: impl Fn(&ServerSpec) -> Vec<HostPort>,
 ) -> Option<Vec<BindAddress>> {
     let own = config.servers.get(&sid)?;
-    Some(bind_of(&places(own), listen_all))
+    Some(bind_addresses(&addresses_of(own), listen_all))
 }
 
 /// Converts `addresses` to distinct bind addresses. With `listen_all`, each port is bound on all interfaces.
 #[must_use]
-pub fn bind_of(places: &[HostPort], listen_all: bool) -> Vec<BindAddress> {
+pub fn bind_addresses(addresses: &[HostPort], listen_all: bool) -> Vec<BindAddress> {
     let mut binds = Vec::new();
-    for HostPort { host, port } in places {
+    for HostPort { host, port } in addresses {
         let at = bind(if listen_all { "" } else { host }, *port);
         if !binds.contains(&at) {
             binds.push(at);
@@ -79,9 +83,13 @@ pub fn bind_of(places: &[HostPort], listen_all: bool) -> Vec<BindAddress> {
 /// Returns the client port's bind address from this server's membership entry, if it has one. `client_port_address` is
 /// the `clientPortAddress` setting.
 #[must_use]
-pub fn client_bind(sid: Sid, config: &Membership, kept_to: Option<&str>) -> Option<BindAddress> {
+pub fn client_bind(
+    sid: Sid,
+    config: &Membership,
+    client_port_address: Option<&str>,
+) -> Option<BindAddress> {
     let client = config.servers.get(&sid)?.client.as_ref()?;
-    Some(config::client_bind(client, kept_to))
+    Some(config::client_bind(client, client_port_address))
 }
 
 /// Returns the quorum addresses of leader `sid`, proposed before committed. A leader changes its address when it
@@ -92,7 +100,7 @@ pub fn quorum_addresses(configs: &Configs, sid: Sid) -> Vec<HostPort> {
     let newer_first = proposed.into_iter().chain([&configs.committed]);
     let specs = newer_first.filter_map(|config| config.servers.get(&sid));
     let mut addresses = Vec::new();
-    for address in specs.flat_map(ServerSpec::quorum_places) {
+    for address in specs.flat_map(ServerSpec::quorum_addresses) {
         if !addresses.contains(&address) {
             addresses.push(address);
         }
@@ -110,7 +118,9 @@ pub fn observer_master_addresses(configs: &Configs, sid: Sid, port: u16) -> Vec<
         return Vec::new();
     }
     let voters = members.servers.values().filter(|spec| !observes(spec));
-    voters.flat_map(|spec| spec.places_of(port)).collect()
+    voters
+        .flat_map(|spec| spec.addresses_with_port(port))
+        .collect()
 }
 
 #[cfg(test)]
@@ -151,7 +161,14 @@ mod tests {
         };
         assert_eq!(masters(2), ["a:7", "c:7"]);
         assert!(masters(1).is_empty(), "followers follow the leader");
-        let bind = |all| own_bind(Sid(1), &configs.committed, all, ServerSpec::quorum_places);
+        let bind = |all| {
+            own_bind(
+                Sid(1),
+                &configs.committed,
+                all,
+                ServerSpec::quorum_addresses,
+            )
+        };
         assert_eq!(bind(true), Some(vec![BindAddress::All(1)]));
         assert_eq!(bind(false).unwrap()[0].to_string(), "a:1");
     }
@@ -175,7 +192,7 @@ mod tests {
             ["a:9", "b:9"]
         );
         let bound = |all| -> Vec<String> {
-            let binds = bind_of(&election.own, all);
+            let binds = bind_addresses(&election.own, all);
             binds.iter().map(ToString::to_string).collect()
         };
         assert_eq!(
@@ -186,7 +203,7 @@ mod tests {
             )
         );
         assert_eq!(
-            bind_of(&quorum_addresses(&configs, Sid(1)), true),
+            bind_addresses(&quorum_addresses(&configs, Sid(1)), true),
             [BindAddress::All(1)]
         );
     }

@@ -17,7 +17,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::{Duration, Instant, timeout};
 
-pub use direct::{Direct, PlainWriter};
+pub use direct::{DirectWriter, PlainWriter};
 
 /// Payloads of at least this many bytes are queued by reference instead of copied.
 const COPY_MAX_BYTES: usize = 16 * 1024;
@@ -34,19 +34,19 @@ const PIECES_AHEAD: usize = 4;
 
 /// An outbox updates the shared `QueuedBytes` total only when its own size has drifted by more than this many bytes.
 /// Clients that keep up therefore never contend on the shared counter.
-const UNSUMMED_MAX_BYTES: usize = 4 * 1024;
+const TOTAL_DRIFT_MAX_BYTES: usize = 4 * 1024;
 
 /// Timeout for writing the last bytes of a closing connection. Long enough for a healthy peer.
-pub(crate) const DRAIN_MAX: Duration = Duration::from_secs(5);
+pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The total bytes queued in the outboxes of all client connections, and the limit on that total.
 #[derive(Debug)]
-pub struct Unread {
+pub struct QueuedBytes {
     bytes: AtomicU64,
     bytes_max: u64,
 }
 
-impl Unread {
+impl QueuedBytes {
     /// Creates a zeroed counter with a limit of `bytes_max`.
     #[must_use]
     pub fn new(bytes_max: u64) -> Arc<Self> {
@@ -58,13 +58,13 @@ impl Unread {
 
     /// Whether the total of queued bytes exceeds its limit.
     #[must_use]
-    pub fn is_too_much(&self) -> bool {
+    pub fn is_over_limit(&self) -> bool {
         self.bytes.load(Relaxed) > self.bytes_max
     }
 
     /// Whether the total of queued bytes is at most 15/16 of its limit, the level at which closing slow clients stops.
     #[must_use]
-    pub fn has_room(&self) -> bool {
+    pub fn is_below_low_watermark(&self) -> bool {
         self.bytes.load(Relaxed) <= self.bytes_max - self.bytes_max / 16
     }
 
@@ -84,7 +84,7 @@ pub struct Outbox {
     wake: Notify,
     limit_bytes: usize,
     /// The total across connections that this outbox contributes to, if any.
-    unread: Option<Arc<Unread>>,
+    total: Option<Arc<QueuedBytes>>,
 }
 
 /// One entry of the send queue.
@@ -107,17 +107,17 @@ impl fmt::Debug for Chunk {
 struct State {
     chunks: VecDeque<Chunk>,
     tail: Vec<u8>,
-    direct: Direct,
+    direct: DirectWriter,
     writer: Writer,
     /// Whether a caller has received `Pushed::First` and has not flushed yet.
-    is_touched: bool,
+    flush_pending: bool,
     queued_bytes: usize,
     /// Bytes taken from the queue but not yet written to the socket.
     writing_bytes: usize,
     /// When the write in progress started or last completed a chunk. `None` if the socket's task is not writing.
     stuck_since: Option<Instant>,
     /// This outbox's current contribution to the shared `QueuedBytes` total.
-    summed_bytes: usize,
+    reported_bytes: usize,
     finished: Option<String>,
     /// Whether the queue was discarded, after which nothing more is written.
     discarded: bool,
@@ -149,21 +149,21 @@ impl Outbox {
     /// Creates an empty outbox that holds up to `limit_bytes`.
     #[must_use]
     pub fn new(limit_bytes: usize) -> Self {
-        Self::with(limit_bytes, None)
+        Self::with_total(limit_bytes, None)
     }
 
     /// Creates an empty outbox that holds up to `limit_bytes` and contributes to the shared `total`.
     #[must_use]
-    pub fn counted(limit_bytes: usize, unread: Arc<Unread>) -> Self {
-        Self::with(limit_bytes, Some(unread))
+    pub fn counted(limit_bytes: usize, total: Arc<QueuedBytes>) -> Self {
+        Self::with_total(limit_bytes, Some(total))
     }
 
-    fn with(limit_bytes: usize, unread: Option<Arc<Unread>>) -> Self {
+    fn with_total(limit_bytes: usize, total: Option<Arc<QueuedBytes>>) -> Self {
         Self {
             state: Mutex::default(),
             wake: Notify::new(),
             limit_bytes,
-            unread,
+            total,
         }
     }
 
@@ -173,14 +173,14 @@ impl Outbox {
     }
 
     /// Attaches the socket handle that [`Outbox::flush_inline`] writes to.
-    pub fn connect(&self, direct: Direct) {
+    pub fn attach_socket(&self, direct: DirectWriter) {
         self.lock().direct = direct;
     }
 
     /// Returns the number of bytes that are queued or being written, and have not reached the socket yet.
     #[must_use]
-    pub fn held_bytes(&self) -> usize {
-        self.lock().held_bytes()
+    pub fn pending_bytes(&self) -> usize {
+        self.lock().pending_bytes()
     }
 
     /// Queues a payload with a four-byte length prefix.
@@ -193,9 +193,9 @@ impl Outbox {
         if state.reserve(4 + payload.len(), self.limit_bytes)? {
             state.copy(&len.to_be_bytes());
             state.append(payload);
-            self.sum_up(&mut state);
+            self.update_total(&mut state);
         }
-        Ok(state.touch())
+        Ok(state.mark_flush_pending())
     }
 
     /// Queues raw bytes without a length prefix.
@@ -206,9 +206,9 @@ impl Outbox {
         let mut state = self.lock();
         if state.reserve(raw.len(), self.limit_bytes)? {
             state.append(&raw);
-            self.sum_up(&mut state);
+            self.update_total(&mut state);
         }
-        Ok(state.touch())
+        Ok(state.mark_flush_pending())
     }
 
     /// Queues the contents of `buffer` and leaves it empty for reuse. A large buffer is moved, and a small one is
@@ -224,10 +224,10 @@ impl Outbox {
         let has_room = state.reserve(buffer.len(), self.limit_bytes);
         if has_room == Ok(true) {
             state.copy(buffer);
-            self.sum_up(&mut state);
+            self.update_total(&mut state);
         }
         buffer.clear();
-        has_room.map(|_| state.touch())
+        has_room.map(|_| state.mark_flush_pending())
     }
 
     /// Queues a stream of bytes whose pieces are produced only as fast as the socket accepts them.
@@ -239,15 +239,15 @@ impl Outbox {
 
     /// Wakes the socket's task to write the queued bytes. One call per turn of the core is enough.
     pub fn flush(&self) {
-        self.lock().is_touched = false;
+        self.lock().flush_pending = false;
         self.wake.notify_one();
     }
 
     /// Writes on the calling thread as much as the socket accepts without blocking, and leaves the rest to the socket's
     /// task.
-    pub fn write_here(&self) {
+    pub fn flush_inline(&self) {
         let mut state = self.lock();
-        state.is_touched = false;
+        state.flush_pending = false;
         let is_free = state.writer == Writer::Nobody && state.chunks.is_empty();
         if is_free && state.tail.is_empty() {
             return;
@@ -271,7 +271,7 @@ impl Outbox {
             state.queued_bytes += rest.len();
             state.chunks.push_front(Chunk::Bytes(rest));
         }
-        self.sum_up(&mut state);
+        self.update_total(&mut state);
         let has_more =
             !state.chunks.is_empty() || !state.tail.is_empty() || state.finished.is_some();
         drop(state);
@@ -295,7 +295,7 @@ impl Outbox {
         state.tail = Vec::new();
         (state.queued_bytes, state.writing_bytes) = (0, 0);
         state.stuck_since = None;
-        self.sum_up(&mut state);
+        self.update_total(&mut state);
         drop(state);
         drop(left);
         self.wake.notify_one();
@@ -314,11 +314,11 @@ impl Outbox {
     /// Scores how slow the reader is, for choosing clients to disconnect: pending bytes times the milliseconds without
     /// write progress.
     #[must_use]
-    pub fn burden(&self, now: Instant) -> u64 {
+    pub fn slowness_score(&self, now: Instant) -> u64 {
         let state = self.lock();
         let stuck = state.stuck_since.map(|at| now.duration_since(at));
         let stuck_ms = stuck.map_or(0, |stuck| u64::try_from(stuck.as_millis()).unwrap_or(0));
-        (state.held_bytes() as u64).saturating_mul(1 + stuck_ms)
+        (state.pending_bytes() as u64).saturating_mul(1 + stuck_ms)
     }
 
     /// Writes queued bytes to `socket` until the outbox is finished and empty. Returns the reason for which it was
@@ -367,14 +367,14 @@ impl Outbox {
             socket.flush().await
         };
         if is_last {
-            return timeout(DRAIN_MAX, write)
+            return timeout(DRAIN_TIMEOUT, write)
                 .await
                 .map_err(|_| std::io::ErrorKind::TimedOut)?;
         }
         tokio::select! {
             biased;
             done = write => done,
-            () = self.finished_for_long() => Err(std::io::ErrorKind::TimedOut.into()),
+            () = self.drain_deadline() => Err(std::io::ErrorKind::TimedOut.into()),
         }
     }
 
@@ -395,7 +395,7 @@ impl Outbox {
         };
         state.writing_bytes = std::mem::take(&mut state.queued_bytes);
         state.stuck_since = (!chunks.is_empty()).then(Instant::now);
-        self.sum_up(&mut state);
+        self.update_total(&mut state);
         (chunks, state.finished.clone())
     }
 
@@ -404,23 +404,23 @@ impl Outbox {
         let mut state = self.lock();
         state.writing_bytes = state.writing_bytes.saturating_sub(len);
         state.stuck_since = Some(Instant::now());
-        self.sum_up(&mut state);
+        self.update_total(&mut state);
     }
 
     /// Updates the shared `QueuedBytes` total if this outbox has drifted far from its last contribution or has become
     /// empty.
-    fn sum_up(&self, state: &mut State) {
-        let Some(unread) = &self.unread else { return };
-        let (held, summed) = (state.held_bytes(), state.summed_bytes);
-        if held.abs_diff(summed) > UNSUMMED_MAX_BYTES || (held == 0 && summed != 0) {
+    fn update_total(&self, state: &mut State) {
+        let Some(unread) = &self.total else { return };
+        let (held, summed) = (state.pending_bytes(), state.reported_bytes);
+        if held.abs_diff(summed) > TOTAL_DRIFT_MAX_BYTES || (held == 0 && summed != 0) {
             unread.change(summed, held);
-            state.summed_bytes = held;
+            state.reported_bytes = held;
         }
     }
 
     /// Resolves `DRAIN_TIMEOUT` after the outbox is finished, or at once if it is discarded, so that a stalled write
     /// cannot keep the socket open.
-    async fn finished_for_long(&self) {
+    async fn drain_deadline(&self) {
         loop {
             self.wake.notified().await;
             let (finished, discarded) = {
@@ -431,7 +431,7 @@ impl Outbox {
                 return;
             }
             if finished {
-                tokio::time::sleep(DRAIN_MAX).await;
+                tokio::time::sleep(DRAIN_TIMEOUT).await;
                 // Restore the notification consumed above, which the write loop may be waiting for.
                 self.wake.notify_one();
                 return;
@@ -459,15 +459,15 @@ async fn write_stream<W: AsyncWrite + Unpin>(
 
 impl Drop for Outbox {
     fn drop(&mut self) {
-        if let Some(unread) = &self.unread {
+        if let Some(unread) = &self.total {
             let state = self.state.get_mut().unwrap_or_else(PoisonError::into_inner);
-            unread.change(state.summed_bytes, 0);
+            unread.change(state.reported_bytes, 0);
         }
     }
 }
 
 impl State {
-    fn held_bytes(&self) -> usize {
+    fn pending_bytes(&self) -> usize {
         self.queued_bytes + self.writing_bytes
     }
 
@@ -478,7 +478,7 @@ impl State {
             return Ok(false);
         }
         // An empty outbox accepts a single reply of any size, even above the limit.
-        let held = self.held_bytes();
+        let held = self.pending_bytes();
         if held > 0 && held.saturating_add(len) > limit {
             return Err(Overflow);
         }
@@ -486,8 +486,8 @@ impl State {
         Ok(true)
     }
 
-    fn touch(&mut self) -> Pushed {
-        if std::mem::replace(&mut self.is_touched, true) {
+    fn mark_flush_pending(&mut self) -> Pushed {
+        if std::mem::replace(&mut self.flush_pending, true) {
             Pushed::More
         } else {
             Pushed::First

@@ -21,16 +21,18 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 use zk_core::sasl::{Client, DigestMd5, Service, Step};
 use zk_core::{Configs, Secret};
-use zk_kerberos::{Answer, Principal, connect};
+use zk_kerberos::{AcceptStep, Principal, connect};
 use zk_wire::membership::ServerSpec;
 
-use crate::config::{Accepting, Dialing, LearnerKerberos, PeerAuthSettings, ServiceKerberos};
+use crate::config::{
+    InboundPeerAuth, LearnerKerberos, OutboundPeerAuth, PeerAuthSettings, ServiceKerberos,
+};
 use crate::context::ServerContext;
-use crate::net::kerberos::{Exchange, Tickets, now, random};
+use crate::net::kerberos::{KerberosLogin, TicketCache, now, random};
 use crate::net::nonce;
 use crate::net::peer_failures::Direction;
 use crate::net::tls::PeerStream;
-use crate::observability::repeated::Repeated;
+use crate::observability::repeated::RateLimitedLog;
 
 /// The magic number that starts every SASL packet, and distinguishes it from all other messages between servers.
 const MAGIC: u64 = 0x5f24_3501_3501_edcc;
@@ -42,10 +44,10 @@ const TOKEN_LEN_MAX: usize = zk_kerberos::TOKEN_LEN_MAX;
 const TOKENS_MAX: usize = 5;
 
 /// Timeout for the whole SASL exchange with a peer.
-const DIALOGUE_MAX: Duration = Duration::from_secs(10);
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-static UNPROVEN: LazyLock<Repeated> =
-    LazyLock::new(|| Repeated::new("connections accepted from servers without SASL"));
+static UNAUTHENTICATED: LazyLock<RateLimitedLog> =
+    LazyLock::new(|| RateLimitedLog::new("connections accepted from servers without SASL"));
 
 /// The `status` field of a SASL packet between servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +61,7 @@ enum Status {
 #[derive(Debug, Clone, Default)]
 pub struct PeerAuth {
     context: Option<Arc<ServerContext>>,
-    tickets: Arc<Tickets>,
+    tickets: Arc<TicketCache>,
 }
 
 impl PeerAuth {
@@ -73,8 +75,8 @@ impl PeerAuth {
         }
     }
 
-    fn in_force(&self) -> Option<PeerAuthSettings> {
-        let in_force = self.context.as_ref()?.in_force();
+    fn current_settings(&self) -> Option<PeerAuthSettings> {
+        let in_force = self.context.as_ref()?.active_settings();
         in_force.settings.peer_auth.clone()
     }
 
@@ -82,19 +84,25 @@ impl PeerAuth {
     ///
     /// # Errors
     /// Fails if the peer rejects this server's credentials, fails to authenticate itself, or times out.
-    pub async fn dialed(&self, stream: PeerStream, host: &str) -> Result<PeerStream, String> {
-        let Some(dialing) = self.in_force().and_then(|s| s.dialing) else {
+    pub async fn authenticate_outgoing(
+        &self,
+        stream: PeerStream,
+        host: &str,
+    ) -> Result<PeerStream, String> {
+        let Some(dialing) = self.current_settings().and_then(|s| s.outbound) else {
             return Ok(stream);
         };
         let dialogue = async {
             match dialing {
-                Dialing::DigestMd5(user, password) => prove(&user, &password, stream).await,
-                Dialing::Kerberos(kerberos) => {
-                    show_ticket(&kerberos, &self.tickets, host, stream).await
+                OutboundPeerAuth::DigestMd5(user, password) => {
+                    log_in_digest(&user, &password, stream).await
+                }
+                OutboundPeerAuth::Kerberos(kerberos) => {
+                    log_in_kerberos(&kerberos, &self.tickets, host, stream).await
                 }
             }
         };
-        let outcome = timeout(DIALOGUE_MAX, dialogue)
+        let outcome = timeout(EXCHANGE_TIMEOUT, dialogue)
             .await
             .map_err(|_| "SASL: no answer in time")?;
         outcome.inspect_err(|why| self.record(Direction::To(host), why))
@@ -104,8 +112,11 @@ impl PeerAuth {
     ///
     /// # Errors
     /// Fails if the peer's login fails or times out, or if the peer skips a required login.
-    pub async fn accepted(&self, mut stream: PeerStream) -> Result<PeerStream, String> {
-        let Some(settings) = self.in_force() else {
+    pub async fn authenticate_incoming(
+        &self,
+        mut stream: PeerStream,
+    ) -> Result<PeerStream, String> {
+        let Some(settings) = self.current_settings() else {
             return Ok(stream);
         };
         let dialogue = async {
@@ -117,7 +128,7 @@ impl PeerAuth {
             let outcome = verify(self, &settings, head, stream).await;
             outcome.inspect_err(|why| self.record(Direction::From(from), why))
         };
-        timeout(DIALOGUE_MAX, dialogue)
+        timeout(EXCHANGE_TIMEOUT, dialogue)
             .await
             .map_err(|_| "SASL: no answer in time")?
     }
@@ -131,7 +142,7 @@ impl PeerAuth {
     fn is_member(&self, principal: &Principal) -> bool {
         let published = self.context.as_ref().map(|context| context.published());
         let configs = published.as_ref().and_then(|p| p.status.configs.as_ref());
-        configs.is_some_and(|configs| is_on_a_host_of(configs, principal))
+        configs.is_some_and(|configs| is_on_member_host(configs, principal))
     }
 }
 
@@ -140,17 +151,17 @@ impl PeerAuth {
 ///
 /// Apache accepts only the hosts that were members at startup, and so rejects servers that join later. Quorate accepts
 /// a host as soon as a configuration that contains it is proposed.
-fn is_on_a_host_of(configs: &Configs, principal: &Principal) -> bool {
+fn is_on_member_host(configs: &Configs, principal: &Principal) -> bool {
     let [_, host] = principal.parts.as_slice() else {
         return false;
     };
     let known = [Some(&configs.committed), configs.proposed.as_ref()];
     let servers = known.into_iter().flatten().flat_map(|c| c.servers.values());
-    let mut places = servers.flat_map(ServerSpec::election_places);
-    places.any(|place| place.host.eq_ignore_ascii_case(host))
+    let mut addresses = servers.flat_map(ServerSpec::election_addresses);
+    addresses.any(|address| address.host.eq_ignore_ascii_case(host))
 }
 
-async fn prove(
+async fn log_in_digest(
     user: &str,
     password: &Secret,
     mut stream: PeerStream,
@@ -161,19 +172,19 @@ async fn prove(
         return Err("SASL: the other server refused the login".into());
     }
     let random = nonce::fresh();
-    let client = Client::answer(Service::QUORUM, user, password, &challenge, random)
+    let client = Client::from_challenge(Service::QUORUM, user, password, &challenge, random)
         .map_err(|e| e.to_string())?;
     send(&mut stream, Status::InProgress, &client.token()).await?;
     match receive(&mut stream).await? {
-        (Status::Success, last) => client.check(&last).map_err(|e| e.to_string())?,
+        (Status::Success, last) => client.verify_server(&last).map_err(|e| e.to_string())?,
         _ => return Err("SASL: the other server refused the user name or password".into()),
     }
     Ok(stream)
 }
 
-async fn show_ticket(
+async fn log_in_kerberos(
     kerberos: &LearnerKerberos,
-    tickets: &Tickets,
+    tickets: &TicketCache,
     host: &str,
     mut stream: PeerStream,
 ) -> Result<PeerStream, String> {
@@ -185,14 +196,14 @@ async fn show_ticket(
         send(&mut stream, Status::InProgress, &token).await?;
         match receive(&mut stream).await? {
             (Status::InProgress, challenge) => {
-                token = login.answer(&challenge).map_err(|e| e.to_string())?;
+                token = login.step(&challenge).map_err(|e| e.to_string())?;
             }
-            (Status::Success, _) if login.is_proven() => return Ok(stream),
+            (Status::Success, _) if login.is_acceptor_authenticated() => return Ok(stream),
             (Status::Success, _) => {
                 return Err("SASL: the other server did not prove its identity".into());
             }
             (Status::Error, _) => {
-                tickets.doubt(kerberos, host);
+                tickets.mark_rejected(kerberos, host);
                 let own = &kerberos.own.principal;
                 return Err(format!(
                     "SASL: it refused the login of {own}; its log has the reason"
@@ -214,12 +225,12 @@ async fn verify(
             return Err("SASL: the other server did not log in, which quorum.auth.serverRequireSasl requires".into());
         }
         let line = "accepted a connection from a server that did not log in with SASL";
-        UNPROVEN.warn(None, line);
+        UNAUTHENTICATED.warn(None, line);
         return Ok(stream);
     }
-    let users = match &settings.accepting {
-        Accepting::DigestMd5(users) => users,
-        Accepting::Kerberos(service) => return take_ticket(auth, service, stream).await,
+    let users = match &settings.inbound {
+        InboundPeerAuth::DigestMd5(users) => users,
+        InboundPeerAuth::Kerberos(service) => return verify_kerberos(auth, service, stream).await,
     };
     let mut exchange = DigestMd5::new(Service::QUORUM, nonce::fresh());
     loop {
@@ -228,7 +239,10 @@ async fn verify(
             Ok(Step::Challenge(challenge)) => {
                 send(&mut stream, Status::InProgress, &challenge).await?;
             }
-            Ok(Step::Proven { answer, .. }) => {
+            Ok(Step::Authenticated {
+                final_token: answer,
+                ..
+            }) => {
                 send(&mut stream, Status::Success, &answer).await?;
                 return Ok(stream);
             }
@@ -240,24 +254,24 @@ async fn verify(
     }
 }
 
-async fn take_ticket(
+async fn verify_kerberos(
     auth: &PeerAuth,
     service: &ServiceKerberos,
     mut stream: PeerStream,
 ) -> Result<PeerStream, String> {
-    let mut exchange = Exchange::default();
+    let mut exchange = KerberosLogin::default();
     loop {
         let (_, token) = receive(&mut stream).await?;
         let why = match exchange.step(token, service).await {
-            Ok(Answer::Token(answer)) => {
+            Ok(AcceptStep::Token(answer)) => {
                 send(&mut stream, Status::InProgress, &answer).await?;
                 continue;
             }
-            Ok(Answer::Proven(principal)) if auth.is_member(&principal) => {
+            Ok(AcceptStep::Authenticated(principal)) if auth.is_member(&principal) => {
                 send(&mut stream, Status::Success, b"").await?;
                 return Ok(stream);
             }
-            Ok(Answer::Proven(principal)) => {
+            Ok(AcceptStep::Authenticated(principal)) => {
                 format!("{principal} is not on the host of any member")
             }
             Err(why) => why,
@@ -329,7 +343,7 @@ mod tests {
             committed: config(committed),
             proposed: proposed.map(config),
         };
-        is_on_a_host_of(&configs, &name.parse().unwrap())
+        is_on_member_host(&configs, &name.parse().unwrap())
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use zk_wire::Sid;
 
-use crate::observability::repeated::Repeated;
+use crate::observability::repeated::RateLimitedLog;
 
 /// How long a failure stays in the status. A peer that needs the connection retries much sooner, so a persistent
 /// failure stays visible.
@@ -35,7 +35,7 @@ pub struct PeerFailures {
     /// Recent failures, keyed by `(is_incoming, host)`. The directions are limited separately, so that incoming
     /// failures, which anyone can cause, cannot displace outgoing ones.
     recent: Mutex<BTreeMap<(bool, String), (Instant, String)>>,
-    log: Repeated,
+    log: RateLimitedLog,
     /// When a second server with each id was last refused. Contains only ids of running servers.
     duplicates: Mutex<BTreeMap<Sid, Instant>>,
 }
@@ -45,7 +45,7 @@ impl Default for PeerFailures {
         Self {
             recent: Mutex::default(),
             duplicates: Mutex::default(),
-            log: Repeated::new("connections between servers failed in TLS or SASL"),
+            log: RateLimitedLog::new("connections between servers failed in TLS or SASL"),
         }
     }
 }

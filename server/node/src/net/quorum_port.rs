@@ -19,9 +19,9 @@ use tokio::time::{Instant, timeout};
 use tracing::debug;
 use zk_core::{Input, LinkId};
 use zk_storage::TXN_LEN_MAX;
-use zk_wire::quorum::{From, Packet};
+use zk_wire::quorum::{Packet, PacketSource};
 
-use self::snapshot::Activity;
+use self::snapshot::ProgressReporter;
 use crate::net::messages::PeerMessage;
 use crate::observability::metrics::Summary;
 
@@ -33,7 +33,7 @@ pub use learner_side::{Dial, LearnerSide};
 const UNHANDLED_MAX_BYTES: usize = 4 << 20;
 
 /// How long a closing link waits for packets that are still in flight.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 
 const READ_CHUNK: usize = 64 * 1024;
 
@@ -51,7 +51,7 @@ pub(crate) fn leader_field_len_max(jute_maxbuffer: usize) -> usize {
 
 /// Interval at which a link reports progress to the core during a long transfer. On a slow network, a large packet can
 /// take longer than the link's idle timeout.
-const BYTES_PAUSE: Duration = Duration::from_millis(200);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Reads the next quorum packet from a connection.
 ///
@@ -60,7 +60,7 @@ const BYTES_PAUSE: Duration = Duration::from_millis(200);
 async fn next_packet<R: AsyncRead + Unpin>(
     reader: &mut R,
     buf: &mut BytesMut,
-    side: From,
+    side: PacketSource,
     field_len_max: usize,
 ) -> Result<Packet, String> {
     loop {
@@ -72,14 +72,14 @@ async fn next_packet<R: AsyncRead + Unpin>(
 }
 
 /// Flow control for the packets that one link sends to the core.
-struct Intake<'a> {
+struct LinkFlowControl<'a> {
     link: LinkId,
     to_core: &'a mpsc::Sender<PeerMessage>,
     /// Bytes of packets read since the core last confirmed that it had caught up.
     unhandled_bytes: usize,
 }
 
-impl<'a> Intake<'a> {
+impl<'a> LinkFlowControl<'a> {
     fn new(link: LinkId, to_core: &'a mpsc::Sender<PeerMessage>) -> Self {
         Self {
             link,
@@ -89,7 +89,7 @@ impl<'a> Intake<'a> {
     }
 
     /// Once `UNHANDLED_MAX_BYTES` have been sent to the core, waits until the core has handled them all.
-    async fn make_room(&mut self) -> Result<(), String> {
+    async fn wait_for_core(&mut self) -> Result<(), String> {
         if self.unhandled_bytes < UNHANDLED_MAX_BYTES {
             return Ok(());
         }
@@ -111,24 +111,24 @@ impl<'a> Intake<'a> {
 ///
 /// # Errors
 /// Fails if the connection closes, the packet is malformed, or the server is shutting down.
-async fn next_of_link<R: AsyncRead + Unpin>(
-    intake: &mut Intake<'_>,
+async fn next_link_packet<R: AsyncRead + Unpin>(
+    flow: &mut LinkFlowControl<'_>,
     reader: &mut R,
     buf: &mut BytesMut,
-    side: From,
+    side: PacketSource,
     field_len_max: usize,
 ) -> Result<Packet, String> {
-    intake.make_room().await?;
-    let (link, to_core) = (intake.link, intake.to_core);
+    flow.wait_for_core().await?;
+    let (link, to_core) = (flow.link, flow.to_core);
     let mut reported = Instant::now();
     loop {
         let buffered = buf.len();
         if let Some(packet) = Packet::take(buf, side, field_len_max).map_err(|e| e.to_string())? {
-            intake.unhandled_bytes += buffered - buf.len();
+            flow.unhandled_bytes += buffered - buf.len();
             return Ok(packet);
         }
-        if !buf.is_empty() && reported.elapsed() >= BYTES_PAUSE {
-            let sign = PeerMessage::Input(Input::LinkBytes { link });
+        if !buf.is_empty() && reported.elapsed() >= PROGRESS_INTERVAL {
+            let sign = PeerMessage::Input(Input::LinkProgress { link });
             let sent = to_core.send(sign).await;
             sent.map_err(|_| "shutting down".to_owned())?;
             reported = Instant::now();
@@ -140,7 +140,7 @@ async fn next_of_link<R: AsyncRead + Unpin>(
 /// Runs a link's read and write loops until one ends, and returns the reason.
 ///
 /// After a write error, reading continues briefly, to deliver the packets that the peer sent before it closed.
-async fn carry(
+async fn run_link(
     read: impl Future<Output = String>,
     write: impl Future<Output = io::Result<String>>,
 ) -> String {
@@ -149,20 +149,20 @@ async fn carry(
         why = &mut read => why,
         done = write => match done {
             Ok(why) => why,
-            Err(e) => timeout(LAST_WORDS, read).await.unwrap_or_else(|_| e.to_string()),
+            Err(e) => timeout(LINGER_TIMEOUT, read).await.unwrap_or_else(|_| e.to_string()),
         },
     }
 }
 
 /// Closes a connection gracefully: shuts down the write half, then discards input until EOF. Dropping a socket with
 /// unread data would send a TCP reset and lose the data in flight. Records the duration in `closing`.
-async fn part(
+async fn close_gracefully(
     mut reader: impl AsyncRead + Unpin,
     mut writer: impl AsyncWrite + Unpin,
     closing: Arc<Summary>,
 ) {
     let began = Instant::now();
-    let parted = timeout(LAST_WORDS, async {
+    let parted = timeout(LINGER_TIMEOUT, async {
         writer.shutdown().await?;
         tokio::io::copy(&mut reader, &mut tokio::io::sink()).await
     });
@@ -210,8 +210,8 @@ mod tests {
             pause.is_zero()
         };
         let mut buf = BytesMut::new();
-        let mut link = Intake::new(LinkId(2), &to_core);
-        let next = next_of_link(&mut link, &mut reader, &mut buf, From::Leader, 4096);
+        let mut link = LinkFlowControl::new(LinkId(2), &to_core);
+        let next = next_link_packet(&mut link, &mut reader, &mut buf, PacketSource::Leader, 4096);
         let (read, reported) = tokio::join!(next, slowly);
         assert_eq!(read, Ok(packet));
         assert!(reported);

@@ -18,7 +18,7 @@ use std::time::Duration;
 use quorate_telemetry::LogFormat;
 use thiserror::Error;
 use tracing::warn;
-use zk_core::audit::Audited;
+use zk_core::audit::AuditEntry;
 
 use crate::clock::Clock;
 use crate::config::AuditSettings;
@@ -28,7 +28,7 @@ use queue::Queue;
 use sink::Sink;
 
 /// Maximum time to wait at shutdown for the queued audit entries to be written.
-const END_MAX: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The audit log could not be opened.
 #[derive(Debug, Error)]
@@ -42,7 +42,7 @@ pub struct AuditError {
 
 /// Counters of written and lost audit log lines.
 #[derive(Debug, Default)]
-pub struct AuditLines {
+pub struct AuditCounters {
     /// Audit lines written.
     pub written: Counter,
     /// Audit lines lost because the queue was full or the file could not be written.
@@ -62,7 +62,7 @@ pub enum Outcome {
 
 /// An audited request made without a session: in a TLS handshake, or on the admin port.
 #[derive(Debug)]
-pub struct Asked {
+pub struct SessionlessRequest {
     /// IP address of the client.
     pub ip: IpAddr,
     /// The user name that the client claimed or authenticated as, if any.
@@ -77,7 +77,7 @@ pub struct Asked {
 pub const AUTHENTICATE: &str = "authenticate";
 
 impl Outcome {
-    fn of(success: bool) -> Self {
+    fn from_success(success: bool) -> Self {
         match success {
             true => Self::Success,
             false => Self::Failure,
@@ -138,63 +138,65 @@ impl Audit {
         }))))
     }
 
-    fn put(&self, entry: impl FnOnce() -> Entry) {
+    fn enqueue(&self, entry: impl FnOnce() -> Entry) {
         if let Some(shared) = &self.0 {
-            shared.queue.put(shared.clock.wall_ms(), entry());
+            shared.queue.push(shared.clock.wall_ms(), entry());
         }
     }
 
     /// Records an audit event that the core emitted.
-    pub fn note(&self, audited: &Audited) {
-        self.put(|| Entry::Core(audited.clone()));
+    pub fn record(&self, audited: &AuditEntry) {
+        self.enqueue(|| Entry::Core(audited.clone()));
     }
 
     /// Records a TLS client authentication. `subject` is that of the accepted certificate, or `None` if the client was
     /// rejected.
-    pub fn certificate(&self, from: IpAddr, subject: Option<&str>) {
-        let asked = || Asked {
+    pub fn record_certificate(&self, from: IpAddr, subject: Option<&str>) {
+        let asked = || SessionlessRequest {
             ip: from,
             user: subject.map(str::to_owned),
             operation: AUTHENTICATE,
             scheme: Some("x509".to_owned()),
         };
-        self.asked(asked, Outcome::of(subject.is_some()));
+        self.record_sessionless(asked, Outcome::from_success(subject.is_some()));
     }
 
     /// Records a request made without a session. The closure is called only if auditing is enabled.
-    pub fn asked(&self, asked: impl FnOnce() -> Asked, outcome: Outcome) {
-        self.put(|| Entry::Asked {
-            asked: asked(),
+    pub fn record_sessionless(&self, asked: impl FnOnce() -> SessionlessRequest, outcome: Outcome) {
+        self.enqueue(|| Entry::Sessionless {
+            request: asked(),
             outcome,
         });
     }
 
     /// Records an operation of the server itself, such as `serverStart`.
-    pub fn server(&self, operation: &'static str, outcome: Outcome) {
-        self.put(|| Entry::Server { operation, outcome });
+    pub fn record_server(&self, operation: &'static str, outcome: Outcome) {
+        self.enqueue(|| Entry::Server { operation, outcome });
     }
 
     /// Returns the counters of written and lost audit lines.
     #[must_use]
-    pub fn lines(&self) -> Arc<AuditLines> {
+    pub fn counters(&self) -> Arc<AuditCounters> {
         let queue = self.0.as_ref().map(|shared| &shared.queue);
-        queue.map(|queue| queue.lines().clone()).unwrap_or_default()
+        queue
+            .map(|queue| queue.counters().clone())
+            .unwrap_or_default()
     }
 
     /// Stops accepting audit entries and waits, with a timeout, until the queued ones are written.
-    pub async fn end(&self) {
+    pub async fn shutdown(&self) {
         let Some(shared) = &self.0 else { return };
         shared.queue.close();
         let Some(thread) = shared.take_thread() else {
             return;
         };
         let joined = tokio::task::spawn_blocking(move || thread.join());
-        match tokio::time::timeout(END_MAX, joined).await {
+        match tokio::time::timeout(SHUTDOWN_TIMEOUT, joined).await {
             Ok(Ok(Ok(()))) => {}
             Ok(_) => warn!("the audit log thread panicked"),
             Err(_) => warn!(
                 "the last lines of the audit log were not written within {} s",
-                END_MAX.as_secs()
+                SHUTDOWN_TIMEOUT.as_secs()
             ),
         }
     }

@@ -7,24 +7,26 @@ use std::time::Duration;
 
 use tracing::{debug, error, info, warn};
 use zk_core::status::{ClientLimit, Oversized, Phase};
-use zk_core::{HoldEnd, Mono, PeerEvent};
+use zk_core::{HoldEndReason, Mono, PeerEvent};
 use zk_wire::election::ServerState;
 
 use crate::observability::metrics::{Limit, Metrics};
-use crate::observability::repeated::Repeated;
+use crate::observability::repeated::RateLimitedLog;
 
-static EXPIRED: LazyLock<Repeated> = LazyLock::new(|| Repeated::new("sessions expired"));
+static EXPIRED: LazyLock<RateLimitedLog> =
+    LazyLock::new(|| RateLimitedLog::new("sessions expired"));
 
-static NO_ROOM: LazyLock<Repeated> =
-    LazyLock::new(|| Repeated::new("requests refused because a limit was reached"));
+static LIMIT_REACHED: LazyLock<RateLimitedLog> =
+    LazyLock::new(|| RateLimitedLog::new("requests refused because a limit was reached"));
 
-static REFUSED: LazyLock<Repeated> = LazyLock::new(|| Repeated::new("reconfigurations refused"));
+static RECONFIG_REFUSED: LazyLock<RateLimitedLog> =
+    LazyLock::new(|| RateLimitedLog::new("reconfigurations refused"));
 
-static DUPLICATES: LazyLock<Repeated> =
-    LazyLock::new(|| Repeated::new("servers refused because their id is in use"));
+static DUPLICATES: LazyLock<RateLimitedLog> =
+    LazyLock::new(|| RateLimitedLog::new("servers refused because their id is in use"));
 
-static OVERSIZED: LazyLock<Repeated> =
-    LazyLock::new(|| Repeated::new("oversized requests refused"));
+static OVERSIZED: LazyLock<RateLimitedLog> =
+    LazyLock::new(|| RateLimitedLog::new("oversized requests refused"));
 
 /// Maps an exceeded size limit to its metric label and to a log message with the cause and the remedy.
 fn oversized(limit: Oversized) -> (Limit, &'static str) {
@@ -52,7 +54,7 @@ fn oversized(limit: Oversized) -> (Limit, &'static str) {
 
 /// Logs an event of the core and updates the corresponding metrics.
 #[expect(clippy::too_many_lines, reason = "one arm per event")]
-pub fn note(metrics: &Metrics, event: &PeerEvent) {
+pub fn record(metrics: &Metrics, event: &PeerEvent) {
     match event {
         PeerEvent::Phase {
             state,
@@ -77,7 +79,7 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
             metrics.election_duration.observe(took);
             let votes = election.as_ref().map(|election| {
                 let at = Mono::from_ms(election.since.as_ms().saturating_add(*took_ms));
-                let votes = election::votes(election, at);
+                let votes = election::describe_votes(election, at);
                 format!(", round {}: {votes}", election.round.0)
             });
             info!(
@@ -86,46 +88,52 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
                 votes.unwrap_or_default()
             );
         }
-        PeerEvent::ElectionGoesOn { election, at } => {
+        PeerEvent::ElectionInProgress { election, at } => {
             let looking_ms = at.as_ms().saturating_sub(election.since.as_ms());
             warn!(
                 "no leader elected for {}, round {}: {}",
-                election::time(looking_ms),
+                election::format_duration(looking_ms),
                 election.round.0,
-                election::votes(election, *at)
+                election::describe_votes(election, *at)
             );
         }
-        PeerEvent::ConfigInForce { version, members } => {
+        PeerEvent::ConfigActivated { version, members } => {
             info!("config {version:x} is in force: {members}");
         }
-        PeerEvent::RoleLost { state, why } => warn!("no longer {state:?}: {why}"),
+        PeerEvent::RoleLost { state, reason: why } => warn!("no longer {state:?}: {why}"),
         PeerEvent::Synchronized { sid, sync } => {
-            if sync.how == "SNAP" {
+            if sync.method == "SNAP" {
                 metrics.snap.inc();
             } else {
                 metrics.diff.inc();
             }
             info!(
                 "server {sid} is in sync, by {}",
-                election::synchronized(sync)
+                election::describe_sync(sync)
             );
         }
         PeerEvent::LocalSessionExpired { session } => {
             metrics.sessions_expired.inc();
             EXPIRED.info(None, format_args!("local session {session} expired"));
         }
-        PeerEvent::WentOn { again, held, .. } => {
+        PeerEvent::ConnectionResumed {
+            resubmitted: again,
+            queued: held,
+            ..
+        } => {
             metrics.held_connections.inc();
             metrics.held_requests.add(*held);
             metrics.resubmitted_requests.add(*again);
         }
-        PeerEvent::HoldEnded { why } => {
+        PeerEvent::HoldEnded { reason: why } => {
             metrics.holds_ended.count(*why);
             let limit = match why {
-                HoldEnd::Time => Some(Limit::HoldTime),
-                HoldEnd::Requests => Some(Limit::HoldRequests),
-                HoldEnd::Bytes => Some(Limit::HoldBytes),
-                HoldEnd::Unknowable | HoldEnd::SessionGone | HoldEnd::Moved => None,
+                HoldEndReason::Time => Some(Limit::HoldTime),
+                HoldEndReason::Requests => Some(Limit::HoldRequests),
+                HoldEndReason::Bytes => Some(Limit::HoldBytes),
+                HoldEndReason::Unknowable | HoldEndReason::SessionGone | HoldEndReason::Moved => {
+                    None
+                }
             };
             if let Some(limit) = limit {
                 metrics.limits.count(limit);
@@ -139,7 +147,7 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
                 ClientLimit::Sessions => (Limit::Sessions, "sessions (quorate.sessions.max)"),
             };
             metrics.limits.count(limit);
-            NO_ROOM.info(
+            LIMIT_REACHED.info(
                 None,
                 format_args!("the limit of {what} is reached: a client is refused"),
             );
@@ -162,7 +170,7 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
             };
             warn!("the disk of this server {what}; check the volume of the data directory");
         }
-        PeerEvent::StandsBack => warn!(
+        PeerEvent::Abstains => warn!(
             "this server has failed to lead, and lets the others elect a leader first; if this repeats, check that they \
              reach its quorum port"
         ),
@@ -170,20 +178,20 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
             metrics.transfers.inc();
             info!("leadership transferred to server {to}");
         }
-        PeerEvent::TransferFailed { why } => {
+        PeerEvent::TransferFailed { reason: why } => {
             metrics.transfers_failed.inc();
             warn!("leadership transfer failed: {why}; this server stays the leader");
         }
         PeerEvent::MayLeave => info!("a quorum follows the new leader without this server"),
-        PeerEvent::Formed => info!(
+        PeerEvent::Bootstrapped => info!(
             "this server may vote with its empty data directory, to bootstrap the \
                                     ensemble"
         ),
-        PeerEvent::FormRefused { why } => warn!(
+        PeerEvent::BootstrapRefused { reason: why } => warn!(
             "this server may not vote with its data directory to \
                                                  bootstrap an ensemble: {why}"
         ),
-        PeerEvent::TransferRefused { why } => warn!("leadership transfer refused: {why}"),
+        PeerEvent::TransferRefused { reason: why } => warn!("leadership transfer refused: {why}"),
         PeerEvent::ReadOnly { serving: true } => {
             tracing::warn!(
                 "no leader: this server serves reads to clients that accept a read-only server"
@@ -195,9 +203,12 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
             metrics.sessions_expired.inc();
             EXPIRED.info(None, format_args!("session {session} expired"));
         }
-        PeerEvent::ReconfigRefused { client, why } => {
+        PeerEvent::ReconfigRefused {
+            client,
+            reason: why,
+        } => {
             let by = client.parse().ok();
-            REFUSED.info(
+            RECONFIG_REFUSED.info(
                 by,
                 format_args!("reconfiguration by {client} refused: {why}"),
             );
@@ -242,7 +253,7 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
             "this data directory has a restored backup; it becomes the data of the ensemble only if a quorum starts \
              with a restored or empty data directory"
         ),
-        PeerEvent::NobodyIsRight { digests } => {
+        PeerEvent::NoDigestQuorum { digests } => {
             let digests: Vec<String> = digests
                 .iter()
                 .map(|(sid, digest)| format!("server {sid} {digest:#x}"))
@@ -254,15 +265,15 @@ pub fn note(metrics: &Metrics, event: &PeerEvent) {
             );
         }
         // These events are not logged. The flow metrics, the namespace metrics or the audit log handle them.
-        PeerEvent::SyncsUnderWay { .. }
+        PeerEvent::SyncsInProgress { .. }
         | PeerEvent::WatchesFired { .. }
         | PeerEvent::Read { .. }
         | PeerEvent::Wrote { .. }
-        | PeerEvent::NamespaceGone { .. }
+        | PeerEvent::NamespaceDeleted { .. }
         | PeerEvent::QuotaExceeded { .. }
         | PeerEvent::ChangesProposed { .. }
         | PeerEvent::ChangesApplied { .. }
-        | PeerEvent::EnsembleNamed { .. }
+        | PeerEvent::EnsembleNameChecked { .. }
         | PeerEvent::Audited(_) => {}
         PeerEvent::Applied { zxid, .. } => debug!("applied {zxid}"),
     }

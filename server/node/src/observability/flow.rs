@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use zk_core::status::{EnsembleName, Phase, SyncKind};
+use zk_core::status::{EnsembleNameCheck, Phase, SyncKind};
 use zk_core::{ClientFrame, ConnId, DiskSeq, Input, PeerEvent};
 use zk_wire::Zxid;
 use zk_wire::client::EventKind;
@@ -11,12 +11,12 @@ use zk_wire::election::ServerState;
 use zk_wire::quorum::Packet;
 use zk_wire::txn::TxnHeader;
 
-use crate::clock::{Clock, Reading, ms};
-use crate::observability::metrics::{Metrics, Steps, Times};
+use crate::clock::{Clock, ClockReading, ms};
+use crate::observability::metrics::{Metrics, StepTimes, StepTracker};
 
 /// State for deriving latency metrics from the core's inputs and outputs. Guarded by the core's lock.
 #[derive(Debug)]
-pub(crate) struct Flow {
+pub(crate) struct FlowMetrics {
     clock: Clock,
     standalone: bool,
     /// This server's role while it serves clients; `None` during election and synchronization.
@@ -25,10 +25,10 @@ pub(crate) struct Flow {
     proposed: VecDeque<(Zxid, Duration)>,
     /// The time at which the current synchronization phase began, if one is in progress.
     sync_began: Option<Duration>,
-    steps: Steps,
+    steps: StepTracker,
 }
 
-impl Flow {
+impl FlowMetrics {
     /// Creates the state for a server that has no role yet.
     pub(crate) fn new(clock: Clock, standalone: bool) -> Self {
         Self {
@@ -37,12 +37,12 @@ impl Flow {
             serves_as: None,
             proposed: VecDeque::new(),
             sync_began: None,
-            steps: Steps::default(),
+            steps: StepTracker::default(),
         }
     }
 
     /// Counts the session revalidations and forwarded requests that arrive from learners.
-    pub(crate) fn peer_input(&self, m: &Metrics, input: &Input) {
+    pub(crate) fn on_peer_input(&self, m: &Metrics, input: &Input) {
         if let Input::LearnerPacket {
             packet: Packet::Revalidate { .. },
             ..
@@ -56,22 +56,22 @@ impl Flow {
             ..
         } = input
         {
-            m.processors.asked.inc();
+            m.processors.requests_queued.inc();
         }
     }
 
     /// Records a client's connect request as a pending write on its connection.
-    pub(crate) fn opened(&mut self, conn: ConnId, at: Reading) {
-        self.steps.opened(conn, at.elapsed);
+    pub(crate) fn on_client_opened(&mut self, conn: ConnId, at: ClockReading) {
+        self.steps.on_client_opened(conn, at.elapsed);
     }
 
     /// Forgets a closed client connection, and returns the number of replies that were still owed to it.
-    pub(crate) fn closed(&mut self, conn: ConnId) -> u64 {
-        self.steps.closed(conn)
+    pub(crate) fn on_client_closed(&mut self, conn: ConnId) -> u64 {
+        self.steps.on_client_closed(conn)
     }
 
     /// Records `count`, the number of client messages that are queued for the core.
-    pub(crate) fn waiting(&self, m: &Metrics, count: u64) {
+    pub(crate) fn record_queue_len(&self, m: &Metrics, count: u64) {
         m.stages.core_queue.observe(count);
         if let Some(ServerState::Following | ServerState::Observing) = self.serves_as {
             m.processors.learner_queue.observe(count);
@@ -79,36 +79,36 @@ impl Flow {
     }
 
     /// Records that the core is about to process a request, which was queued for it at `sent`.
-    pub(crate) fn request(
+    pub(crate) fn on_request(
         &mut self,
         m: &Metrics,
         conn: ConnId,
         frame: &ClientFrame,
         sent: Duration,
-        at: Reading,
+        at: ClockReading,
     ) {
         let times = [sent, at.elapsed];
-        self.steps.taken(&m.processors, conn, frame, times);
+        self.steps.on_request(&m.processors, conn, frame, times);
     }
 
     /// Records the reply to the oldest pending request of `conn`.
-    pub(crate) fn answered(&mut self, m: &Metrics, conn: ConnId, now: Duration) {
-        self.steps.answered(&m.processors, conn, now);
+    pub(crate) fn on_reply(&mut self, m: &Metrics, conn: ConnId, now: Duration) {
+        self.steps.on_reply(&m.processors, conn, now);
     }
 
     /// Records the end of a step: the core has handled one input, and its outputs have been dispatched.
-    pub(crate) fn step(&mut self, m: &Metrics, times: Times) {
-        self.steps.ended(&m.processors, times);
+    pub(crate) fn end_step(&mut self, m: &Metrics, times: StepTimes) {
+        self.steps.end_step(&m.processors, times);
     }
 
     /// Records the end of a turn, in which the core handled a batch of inputs.
-    pub(crate) fn turn(&mut self, m: &Metrics, at: Reading) {
-        self.steps.turned(&m.processors, at.elapsed);
+    pub(crate) fn end_turn(&mut self, m: &Metrics, at: ClockReading) {
+        self.steps.end_turn(&m.processors, at.elapsed);
     }
 
     /// Starts timing if this server is a follower and `packet` relays a commit to an observer. Returns the start time,
     /// or `None` in all other cases.
-    pub(crate) fn passing_on(&self, packet: &Packet) -> Option<Duration> {
+    pub(crate) fn start_relay(&self, packet: &Packet) -> Option<Duration> {
         let is_commit = matches!(
             packet,
             Packet::Inform { .. } | Packet::InformAndActivate { .. }
@@ -118,36 +118,42 @@ impl Flow {
     }
 
     /// Records how long relaying a commit to an observer took. `began` is the result of `start_relay`.
-    pub(crate) fn passed_on(&mut self, began: Option<Duration>) {
+    pub(crate) fn finish_relay(&mut self, began: Option<Duration>) {
         if let Some(began) = began {
             let took = self.clock.elapsed().saturating_sub(began);
-            self.steps.passed_on(took);
+            self.steps.on_commit_relayed(took);
         }
     }
 
     /// Records that a transaction was queued for the storage thread.
-    pub(crate) fn queued_for_disk(&mut self, m: &Metrics, seq: DiskSeq, raw: &[u8], at: Reading) {
+    pub(crate) fn on_queued_for_disk(
+        &mut self,
+        m: &Metrics,
+        seq: DiskSeq,
+        raw: &[u8],
+        at: ClockReading,
+    ) {
         let proposed_ms = TxnHeader::time_of(raw);
         self.steps
-            .logged(&m.processors, seq, at.elapsed, proposed_ms);
+            .on_append(&m.processors, seq, at.elapsed, proposed_ms);
         if self.serves_as == Some(ServerState::Leading) {
-            self.steps.proposed(TxnHeader::ends_session(raw));
+            self.steps.on_proposed(TxnHeader::ends_session(raw));
         }
     }
 
     /// Records that all disk operations up to `through` are durable. On a voter, this also yields the ACK latency.
-    pub(crate) fn durable(&mut self, m: &Metrics, through: DiskSeq, at: Reading) {
+    pub(crate) fn on_durable(&mut self, m: &Metrics, through: DiskSeq, at: ClockReading) {
         let votes = matches!(
             self.serves_as,
             Some(ServerState::Leading | ServerState::Following)
         );
         let wall_ms = (votes && !self.standalone).then_some(at.now.wall_ms);
         self.steps
-            .durable(&m.processors, through, at.elapsed, wall_ms);
+            .on_durable(&m.processors, through, at.elapsed, wall_ms);
     }
 
     /// Updates the proposal metrics for a transaction that is being appended to the log.
-    pub(crate) fn logged(&mut self, m: &Metrics, zxid: Zxid, raw: &[u8], at: Reading) {
+    pub(crate) fn on_append(&mut self, m: &Metrics, zxid: Zxid, raw: &[u8], at: ClockReading) {
         match self.serves_as {
             Some(ServerState::Leading) => {
                 self.proposed.push_back((zxid, at.elapsed));
@@ -170,17 +176,17 @@ impl Flow {
         clippy::wildcard_enum_match_arm,
         reason = "the others are not measured"
     )]
-    pub(crate) fn event(&mut self, m: &Metrics, event: &PeerEvent, at: Reading) {
+    pub(crate) fn on_event(&mut self, m: &Metrics, event: &PeerEvent, at: ClockReading) {
         match event {
-            PeerEvent::Phase { state, phase, .. } => self.phase(m, *state, *phase, at),
-            PeerEvent::RoleLost { .. } => self.stops_serving(m, at),
+            PeerEvent::Phase { state, phase, .. } => self.on_phase(m, *state, *phase, at),
+            PeerEvent::RoleLost { .. } => self.on_role_lost(m, at),
             PeerEvent::Applied {
                 zxid,
                 proposed_ms: Some(proposed_ms),
-                asked_here,
+                from_local_client: asked_here,
                 ..
-            } => self.applied(m, *zxid, *proposed_ms, *asked_here, at),
-            PeerEvent::SyncsUnderWay { kind, count } => match kind {
+            } => self.on_applied(m, *zxid, *proposed_ms, *asked_here, at),
+            PeerEvent::SyncsInProgress { kind, count } => match kind {
                 SyncKind::Snap => m.stages.inflight_snap.observe(*count),
                 SyncKind::Diff => m.stages.inflight_diff.observe(*count),
             },
@@ -195,32 +201,32 @@ impl Flow {
             }
             PeerEvent::ChangesProposed { count } => m.processors.changes_proposed.add(*count),
             PeerEvent::ChangesApplied { count } => m.processors.changes_applied.add(*count),
-            PeerEvent::EnsembleNamed { name } => match name {
-                EnsembleName::Known => m.ensemble_known.inc(),
-                EnsembleName::Other => m.ensemble_other.inc(),
-                EnsembleName::Unchecked => m.ensemble_unchecked.inc(),
+            PeerEvent::EnsembleNameChecked { result: name } => match name {
+                EnsembleNameCheck::Matches => m.ensemble_known.inc(),
+                EnsembleNameCheck::Mismatch => m.ensemble_other.inc(),
+                EnsembleNameCheck::Unchecked => m.ensemble_unchecked.inc(),
             },
             _ => {}
         }
     }
 
-    fn stops_serving(&mut self, m: &Metrics, at: Reading) {
+    fn on_role_lost(&mut self, m: &Metrics, at: ClockReading) {
         self.serves_as = None;
         self.proposed.clear();
         self.sync_began = None;
         m.leaderless.begin(ms(at.elapsed));
     }
 
-    fn phase(&mut self, m: &Metrics, state: ServerState, phase: Phase, at: Reading) {
+    fn on_phase(&mut self, m: &Metrics, state: ServerState, phase: Phase, at: ClockReading) {
         match phase {
-            Phase::Election => self.stops_serving(m, at),
+            Phase::Election => self.on_role_lost(m, at),
             Phase::Discovery => {}
             Phase::Synchronization => self.sync_began = Some(at.elapsed),
-            Phase::Broadcast => self.serves(m, state, at.elapsed),
+            Phase::Broadcast => self.on_serving(m, state, at.elapsed),
         }
     }
 
-    fn serves(&mut self, m: &Metrics, state: ServerState, now: Duration) {
+    fn on_serving(&mut self, m: &Metrics, state: ServerState, now: Duration) {
         self.serves_as = Some(state);
         if let Some(missed_ms) = m.leaderless.end(ms(now)) {
             m.stages.unavailable.observe(missed_ms);
@@ -239,15 +245,15 @@ impl Flow {
         }
     }
 
-    fn applied(
+    fn on_applied(
         &mut self,
         m: &Metrics,
         zxid: Zxid,
         proposed_ms: i64,
         asked_here: bool,
-        at: Reading,
+        at: ClockReading,
     ) {
-        self.steps.applied();
+        self.steps.on_applied();
         let Some(role) = self.serves_as else { return };
         if !self.standalone {
             m.processors.commits.inc();
@@ -288,7 +294,7 @@ impl Flow {
 }
 
 /// Returns the age of a timestamp from the leader's clock, or `None` if it is in the future by this server's clock.
-fn age(wall_ms: i64, at: Reading) -> Option<Duration> {
+fn age(wall_ms: i64, at: ClockReading) -> Option<Duration> {
     let age = at.now.wall_ms.checked_sub(wall_ms)?;
     u64::try_from(age).ok().map(Duration::from_millis)
 }
@@ -312,21 +318,21 @@ mod tests {
             zxid: Zxid::new(Epoch(1), counter),
             digest: 0,
             proposed_ms,
-            asked_here: counter == 1,
+            from_local_client: counter == 1,
         }
     }
 
     #[test]
     fn a_leader_measures_from_proposal_to_commit() {
         let (m, clock) = (Metrics::default(), Clock::start());
-        let (mut flow, at) = (Flow::new(clock, false), clock.read());
-        flow.event(&m, &phase(ServerState::Looking, Phase::Election), at);
-        flow.event(&m, &applied(0, None), at);
-        flow.event(&m, &phase(ServerState::Leading, Phase::Broadcast), at);
+        let (mut flow, at) = (FlowMetrics::new(clock, false), clock.read());
+        flow.on_event(&m, &phase(ServerState::Looking, Phase::Election), at);
+        flow.on_event(&m, &applied(0, None), at);
+        flow.on_event(&m, &phase(ServerState::Leading, Phase::Broadcast), at);
         assert_eq!(m.stages.leader_unavailable.count(), 1);
         for counter in [1, 2] {
-            flow.logged(&m, Zxid::new(Epoch(1), counter), &[], at);
-            flow.event(&m, &applied(counter, Some(at.now.wall_ms)), at);
+            flow.on_append(&m, Zxid::new(Epoch(1), counter), &[], at);
+            flow.on_event(&m, &applied(counter, Some(at.now.wall_ms)), at);
         }
         assert_eq!(m.stages.proposals.value(), 2);
         assert_eq!(m.stages.commits.value(), 2);
@@ -335,35 +341,35 @@ mod tests {
         assert_eq!(m.propagation_duration.buckets().count, 2);
         assert_eq!(m.stages.local_write_committed.count(), 1);
         assert_eq!(m.stages.server_write_committed.count(), 1);
-        flow.logged(&m, Zxid::new(Epoch(1), 3), &[], at);
+        flow.on_append(&m, Zxid::new(Epoch(1), 3), &[], at);
         let why = String::new();
         let state = ServerState::Leading;
-        flow.event(&m, &PeerEvent::RoleLost { state, why }, at);
+        flow.on_event(&m, &PeerEvent::RoleLost { state, reason: why }, at);
         assert!(flow.proposed.is_empty());
-        flow.event(&m, &applied(3, Some(0)), at);
+        flow.on_event(&m, &applied(3, Some(0)), at);
         assert_eq!(m.stages.commits.value(), 2, "it does not lead any more");
     }
 
     #[test]
     fn a_follower_measures_what_it_hears() {
         let (m, clock) = (Metrics::default(), Clock::start());
-        let (mut flow, at) = (Flow::new(clock, false), clock.read());
-        flow.event(&m, &phase(ServerState::Looking, Phase::Election), at);
-        flow.event(
+        let (mut flow, at) = (FlowMetrics::new(clock, false), clock.read());
+        flow.on_event(&m, &phase(ServerState::Looking, Phase::Election), at);
+        flow.on_event(
             &m,
             &phase(ServerState::Following, Phase::Synchronization),
             at,
         );
-        flow.event(&m, &phase(ServerState::Following, Phase::Broadcast), at);
+        flow.on_event(&m, &phase(ServerState::Following, Phase::Broadcast), at);
         assert_eq!(m.stages.follower_sync.count(), 1);
         assert_eq!(m.stages.unavailable.count(), 1);
         assert_eq!(m.stages.leader_unavailable.count(), 0);
         let mut raw = vec![0; 32];
         raw[20..28].copy_from_slice(&(at.now.wall_ms - 5000).to_be_bytes());
-        flow.logged(&m, Zxid::new(Epoch(1), 1), &raw, at);
+        flow.on_append(&m, Zxid::new(Epoch(1), 1), &raw, at);
         assert_eq!(m.stages.learner_proposals.value(), 1);
         assert!(m.stages.proposal_latency.min() >= 5000);
-        flow.event(&m, &applied(1, Some(clock.wall_ms() + 60_000)), at);
+        flow.on_event(&m, &applied(1, Some(clock.wall_ms() + 60_000)), at);
         assert_eq!(m.stages.learner_commits.value(), 1);
         assert_eq!(
             m.stages.propagation_latency.count(),

@@ -19,7 +19,7 @@ use crate::admin::election_page;
 const ELECTIONS_MAX: usize = 100;
 
 /// Number of recent slow fsyncs to keep.
-const SLOW_MAX: usize = 50;
+const SLOW_FSYNCS_MAX: usize = 50;
 
 /// Number of per-minute fsync summaries to keep.
 const MINUTES_MAX: usize = 60;
@@ -125,7 +125,7 @@ struct Fsyncs {
 }
 
 impl Fsyncs {
-    fn note(&mut self, at_ms: i64, took: Duration, is_slow: bool) {
+    fn record(&mut self, at_ms: i64, took: Duration, is_slow: bool) {
         if is_slow {
             let took_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
             self.slow.push(SlowFsync { at_ms, took_ms });
@@ -159,7 +159,7 @@ impl Default for History {
         Self {
             elections: Mutex::new(Ring::new(ELECTIONS_MAX)),
             fsyncs: Mutex::new(Fsyncs {
-                slow: Ring::new(SLOW_MAX),
+                slow: Ring::new(SLOW_FSYNCS_MAX),
                 minutes: Ring::new(MINUTES_MAX),
             }),
         }
@@ -168,13 +168,13 @@ impl Default for History {
 
 impl History {
     /// Records a completed election.
-    pub fn elected(&self, election: Election) {
+    pub fn record_election(&self, election: Election) {
         locked(&self.elections).push(election);
     }
 
     /// Records an fsync of the transaction log that ended at `at_ms` (ms since the Unix epoch).
-    pub fn flushed(&self, at_ms: i64, took: Duration, is_slow: bool) {
-        locked(&self.fsyncs).note(at_ms, took, is_slow);
+    pub fn record_fsync(&self, at_ms: i64, took: Duration, is_slow: bool) {
+        locked(&self.fsyncs).record(at_ms, took, is_slow);
     }
 
     /// Returns the recent elections, newest first.
@@ -214,7 +214,7 @@ mod tests {
         for n in 0..250_u64 {
             let at_ms = i64::try_from(n).unwrap();
             let cause = ElectionCause::Start;
-            history.elected(Election::new(at_ms, Sid(1), cause, n, None));
+            history.record_election(Election::new(at_ms, Sid(1), cause, n, None));
         }
         let took: Vec<u64> = history.elections().iter().map(|e| e.took_ms).collect();
         let expected: Vec<u64> = (150..250).rev().collect();
@@ -224,12 +224,12 @@ mod tests {
     #[test]
     fn only_slow_flushes_are_listed_one_by_one() {
         let history = History::default();
-        history.flushed(5, MS, false);
+        history.record_fsync(5, MS, false);
         for n in 0..60 {
-            history.flushed(10 + n, 70 * MS, true);
+            history.record_fsync(10 + n, 70 * MS, true);
         }
         let slow = history.slow_fsyncs();
-        assert_eq!(slow.len(), SLOW_MAX);
+        assert_eq!(slow.len(), SLOW_FSYNCS_MAX);
         assert_eq!(
             slow[0],
             SlowFsync {
@@ -248,7 +248,7 @@ mod tests {
             (3 * MINUTE_MS, 2 * MS),
             (MINUTE_MS, 9 * MS),
         ] {
-            history.flushed(at_ms, took, false);
+            history.record_fsync(at_ms, took, false);
         }
         let minute = |n, max_us, count| FsyncMinute {
             at_ms: n * MINUTE_MS,
@@ -260,7 +260,7 @@ mod tests {
             [minute(3, 9000, 2), minute(1, 3000, 2)]
         );
         for n in 4..200 {
-            history.flushed(n * MINUTE_MS, MS, false);
+            history.record_fsync(n * MINUTE_MS, MS, false);
         }
         assert_eq!(history.fsync_minutes().len(), MINUTES_MAX);
     }

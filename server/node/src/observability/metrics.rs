@@ -3,12 +3,12 @@
 //! Names and meanings follow Apache ZooKeeper 3.9, so that existing dashboards and alerts keep working.
 //! Quorate-specific metrics have the prefix `zk_`. One list of samples feeds both `/metrics` and `mntr`.
 
-mod families;
+mod catalog;
 mod histogram;
+mod inactive;
 mod limits;
 mod members;
 mod namespaces;
-mod own;
 mod processors;
 mod quantiles;
 mod reads;
@@ -22,25 +22,25 @@ mod values;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use zk_core::{ElectionCause, HoldEnd, PeerEvent};
+use zk_core::{ElectionCause, HoldEndReason, PeerEvent};
 
-use crate::observability::audit::AuditLines;
+use crate::observability::audit::AuditCounters;
 use crate::observability::traces::TraceCounts;
 
-pub use families::{Idle, WITHOUT_MEANING};
 pub use histogram::Histogram;
+pub use inactive::{INACTIVE_METRICS, InactiveMetric};
 pub use limits::Limit;
-pub use namespaces::Namespaces;
-pub use processors::Processors;
+pub use namespaces::NamespaceMetrics;
+pub use processors::ProcessorMetrics;
 pub(crate) use reads::AnsweredRead;
 pub use reads::SharedReads;
 pub use space::watch as watch_space;
-pub use stages::Stages;
-pub(crate) use steps::{Steps, Times};
+pub use stages::StageMetrics;
+pub(crate) use steps::{StepTimes, StepTracker};
 pub use text::{mntr_lines, prometheus_text, values};
-pub use values::{Absence, ByKind, Counter, Gauge, Kind, Sizes, Summary};
+pub use values::{Counter, Gauge, LabelValue, LabelledCounter, OutageTimer, SizeStats, Summary};
 
-impl Kind for ElectionCause {
+impl LabelValue for ElectionCause {
     const LABEL: &'static str = "cause";
     const ALL: &'static [Self] = &Self::ALL;
 
@@ -49,7 +49,7 @@ impl Kind for ElectionCause {
     }
 }
 
-impl Kind for HoldEnd {
+impl LabelValue for HoldEndReason {
     const LABEL: &'static str = "cause";
     const ALL: &'static [Self] = &Self::ALL;
 
@@ -60,7 +60,7 @@ impl Kind for HoldEnd {
 
 /// Validity period of a TLS certificate, in seconds since the Unix epoch. Both gauges are 0 if there is no certificate.
 #[derive(Debug, Default)]
-pub struct Validity {
+pub struct CertificateValidity {
     /// Start of the certificate's validity period.
     pub not_before: Gauge,
     /// End of the certificate's validity period.
@@ -69,7 +69,7 @@ pub struct Validity {
 
 /// Free and total space of a file system, in bytes. Both gauges are 0 if unknown.
 #[derive(Debug, Default)]
-pub struct Space {
+pub struct DiskSpace {
     /// Bytes available to this process.
     pub free: Gauge,
     /// Total size of the file system, in bytes.
@@ -146,7 +146,7 @@ pub struct Metrics {
     /// Runtime setting changes that were applied.
     pub settings_applied: Counter,
     /// Counters of written and lost audit log lines.
-    pub audit: Arc<AuditLines>,
+    pub audit: Arc<AuditCounters>,
     /// Counters of exported and lost request traces.
     pub traces: Arc<TraceCounts>,
     /// Runtime setting changes that were rejected.
@@ -154,11 +154,11 @@ pub struct Metrics {
     /// Number of times that this server entered the LOOKING state.
     pub looking: Counter,
     /// Completed leader elections, by cause.
-    pub elections: ByKind<ElectionCause>,
+    pub elections: LabelledCounter<ElectionCause>,
     /// Duration of leader elections.
     pub election_duration: Histogram,
     /// Total time that this server has spent without a leader.
-    pub leaderless: Absence,
+    pub leaderless: OutageTimer,
     /// Total time spent in the core's turns, which run under its exclusive lock, in ns.
     pub core_busy_ns: Counter,
     /// Successful leadership transfers from this server.
@@ -174,7 +174,7 @@ pub struct Metrics {
     /// Requests that were resubmitted to the new leader after a leader change.
     pub resubmitted_requests: Counter,
     /// Suspended client connections that were closed instead of resumed, by cause.
-    pub holds_ended: ByKind<HoldEnd>,
+    pub holds_ended: LabelledCounter<HoldEndReason>,
     /// Learners synchronized by DIFF or TRUNC.
     pub diff: Counter,
     /// Learners synchronized by SNAP.
@@ -192,9 +192,9 @@ pub struct Metrics {
     /// Latency of write requests, in ms.
     pub update_latency: Summary,
     /// Sizes of replies to clients, in bytes.
-    pub response_sizes: Sizes,
+    pub response_sizes: SizeStats,
     /// Sizes of the transactions appended to the log, in bytes.
-    pub proposal_sizes: Sizes,
+    pub proposal_sizes: SizeStats,
     /// Transaction log fsyncs that took longer than `fsync.warningthresholdms`.
     pub fsync_slow: Counter,
     /// Admin `snapshot` commands rejected by the rate limit.
@@ -224,40 +224,40 @@ pub struct Metrics {
     /// Time from the proposal of a transaction (by the leader's clock) until this server applied it.
     pub propagation_duration: Histogram,
     /// Number of times that each limit was reached.
-    pub limits: Arc<ByKind<Limit>>,
+    pub limits: Arc<LabelledCounter<Limit>>,
     /// Validity period of the client port's TLS certificate.
-    pub client_certificate: Validity,
+    pub client_certificate: CertificateValidity,
     /// Validity period of the TLS certificate for connections between servers.
-    pub quorum_certificate: Validity,
+    pub quorum_certificate: CertificateValidity,
     /// Free and total space of the file system that holds `dataDir`.
-    pub data_space: Space,
+    pub data_space: DiskSpace,
     /// Free and total space of the file system that holds `dataLogDir`.
-    pub log_space: Space,
+    pub log_space: DiskSpace,
     /// Time at which the last snapshot became durable, in seconds since the Unix epoch; 0 if there is none.
     pub snapshot_at: Gauge,
     /// Metrics per namespace, which is the first component of a znode path.
-    pub namespaces: Namespaces,
+    pub namespaces: NamespaceMetrics,
     /// Apache's metrics for replication, synchronization, startup and watches.
-    pub stages: Stages,
+    pub stages: StageMetrics,
     /// Equivalents of the metrics of Apache's request processors.
-    pub processors: Processors,
+    pub processors: ProcessorMetrics,
     /// Per-thread counts of reads answered under the shared lock, not yet merged into the other metrics.
     pub shared_reads: SharedReads,
 }
 
 impl Metrics {
     /// Updates the per-namespace metrics for an event of the core. Returns false if the event concerns no namespace.
-    pub(crate) fn namespace_event(&self, event: &PeerEvent) -> bool {
-        if matches!(event, PeerEvent::NamespaceGone { .. }) {
+    pub(crate) fn record_namespace_event(&self, event: &PeerEvent) -> bool {
+        if matches!(event, PeerEvent::NamespaceDeleted { .. }) {
             // Merge the per-thread read counts first; merging them later would recreate the deleted namespace's
             // metrics.
             self.collect_reads();
         }
-        self.namespaces.event(event, &self.limits)
+        self.namespaces.record_event(event, &self.limits)
     }
 
     /// Counts a non-TLS client connection as local or remote.
-    pub fn plain_connection(&self, from: IpAddr) {
+    pub fn count_plain_connection(&self, from: IpAddr) {
         if from.is_loopback() {
             self.plain_local.inc();
         } else {
@@ -276,7 +276,7 @@ impl Metrics {
 
     /// Resets all counters and summaries that the metrics provider exports.
     pub fn reset_provider(&self) {
-        for sample in samples::of_process(self) {
+        for sample in samples::process_samples(self) {
             sample.reset();
         }
     }
@@ -291,7 +291,7 @@ mod tests {
 
     /// Returns the value of the counter that is exported under the name `wanted`.
     fn counter(metrics: &Metrics, wanted: &str) -> u64 {
-        let shown = samples::of_process(metrics);
+        let shown = samples::process_samples(metrics);
         let value = |sample: &Sample<'_>| {
             if let Sample::Counter(name, counter) = sample {
                 (*name == wanted).then(|| counter.value())
@@ -310,7 +310,7 @@ mod tests {
             expected: 1,
             found: 2,
         };
-        crate::observability::events::note(&metrics, &differs);
+        crate::observability::events::record(&metrics, &differs);
         assert_eq!(counter(&metrics, "digest_mismatches_count"), 1);
     }
 
@@ -318,7 +318,7 @@ mod tests {
     fn plain_connections_are_distinguished() {
         let metrics = Metrics::default();
         for from in ["127.0.0.1", "::1", "192.0.2.7"] {
-            metrics.plain_connection(from.parse().unwrap());
+            metrics.count_plain_connection(from.parse().unwrap());
         }
         let counts = [&metrics.plain_local, &metrics.plain_remote].map(Counter::value);
         assert_eq!(counts, [2, 1], "{}", "non_mtls_remote_conn_count");

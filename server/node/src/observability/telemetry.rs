@@ -46,23 +46,23 @@ impl Telemetry {
         runtime: &Handle,
     ) -> Result<Self, TelemetryError> {
         let audit = Audit::start(settings.audit.as_ref(), log.format(), clock)?;
-        let about = about(settings, pod);
+        let about = resource_attributes(settings, pod);
         let traces = RequestTraces::start(settings.traces.as_ref(), about, clock, runtime)?;
         Ok(Self { log, audit, traces })
     }
 
     /// Flushes and stops the traces and the audit log. If `started` is false, first audits a failed `serverStart`.
-    pub async fn end(&self, started: bool) {
+    pub async fn shutdown(&self, started: bool) {
         if !started {
-            self.audit.server("serverStart", Outcome::Failure);
+            self.audit.record_server("serverStart", Outcome::Failure);
         }
-        self.traces.end().await;
-        self.audit.end().await;
+        self.traces.shutdown().await;
+        self.audit.shutdown().await;
     }
 }
 
 /// Returns the OpenTelemetry resource attributes that identify this server.
-fn about(settings: &Settings, pod: Option<&PodIdentity>) -> Vec<KeyValue> {
+fn resource_attributes(settings: &Settings, pod: Option<&PodIdentity>) -> Vec<KeyValue> {
     let sid = match &settings.mode {
         Mode::Standalone => None,
         Mode::Ensemble { sid, .. } => Some(*sid),
@@ -73,7 +73,7 @@ fn about(settings: &Settings, pod: Option<&PodIdentity>) -> Vec<KeyValue> {
         (None, Some(id)) => id.to_string(),
         (None, None) => "standalone".to_owned(),
     };
-    let zone = sid.and_then(|sid| settings.runtime.zones.of(sid, sid));
+    let zone = sid.and_then(|sid| settings.runtime.zones.zone_of(sid, sid));
     let mut about = vec![
         KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
         KeyValue::new("service.instance.id", instance),

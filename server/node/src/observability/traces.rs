@@ -20,8 +20,8 @@ use tracing::warn;
 use crate::clock::Clock;
 use crate::config::TraceSettings;
 use crate::observability::metrics::Counter;
-pub use request::{Answered, Traced};
-pub use writes::{WriteTimes, Writes};
+pub use request::{CompletedRequest, TracedRequest};
+pub use writes::{WriteTimes, WriteTracker};
 
 /// The default OpenTelemetry `service.name` of the server.
 const SERVICE: &str = "quorate";
@@ -33,7 +33,7 @@ const QUEUE_LEN: usize = 4096;
 #[derive(Debug, Default)]
 pub struct TraceCounts {
     /// Sampled requests whose spans were created.
-    pub made: Counter,
+    pub created: Counter,
     /// Sampled requests whose traces were dropped because the queue was full.
     pub lost: Counter,
 }
@@ -46,7 +46,7 @@ pub struct RequestTraces(Option<Arc<Shared>>);
 struct Shared {
     sampler: Sampler,
     /// Sends answered requests to the task that creates spans. A `None` message stops the task.
-    queue: mpsc::Sender<Option<Answered>>,
+    queue: mpsc::Sender<Option<CompletedRequest>>,
     counts: Arc<TraceCounts>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
@@ -69,7 +69,7 @@ impl RequestTraces {
         let traces = Traces::start(&settings.collector, SERVICE, attributes, runtime.clone())?;
         let (queue, answered) = mpsc::channel(QUEUE_LEN);
         let counts = Arc::new(TraceCounts::default());
-        let task = runtime.spawn(work(traces, answered, clock, counts.clone()));
+        let task = runtime.spawn(export_loop(traces, answered, clock, counts.clone()));
         Ok(Self(Some(Arc::new(Shared {
             sampler: Sampler::new(settings.ratio),
             queue,
@@ -80,18 +80,18 @@ impl RequestTraces {
 
     /// Whether tracing is enabled.
     #[must_use]
-    pub fn are_on(&self) -> bool {
+    pub fn is_enabled(&self) -> bool {
         self.0.is_some()
     }
 
     /// Decides whether to trace a new request. If so, returns the record that the closure builds.
-    pub fn choose(&self, about: impl FnOnce() -> Traced) -> Option<Box<Traced>> {
+    pub fn sample(&self, about: impl FnOnce() -> TracedRequest) -> Option<Box<TracedRequest>> {
         let shared = self.0.as_ref()?;
-        shared.sampler.chooses().then(|| Box::new(about()))
+        shared.sampler.should_sample().then(|| Box::new(about()))
     }
 
     /// Queues an answered request for span creation, or counts its trace as lost if the queue is full.
-    pub fn answered(&self, answered: Answered) {
+    pub fn submit(&self, answered: CompletedRequest) {
         if let Some(shared) = &self.0
             && shared.queue.try_send(Some(answered)).is_err()
         {
@@ -109,7 +109,7 @@ impl RequestTraces {
     }
 
     /// Exports the queued traces and stops the background task. Later traces are dropped.
-    pub async fn end(&self) {
+    pub async fn shutdown(&self) {
         let Some(shared) = &self.0 else { return };
         let task = shared
             .task
@@ -126,15 +126,15 @@ impl RequestTraces {
 }
 
 /// Creates the spans of each answered request until it receives `None`, then flushes the exporter.
-async fn work(
+async fn export_loop(
     traces: Traces,
-    mut answered: mpsc::Receiver<Option<Answered>>,
+    mut answered: mpsc::Receiver<Option<CompletedRequest>>,
     clock: Clock,
     counts: Arc<TraceCounts>,
 ) {
     while let Some(Some(answered)) = answered.recv().await {
-        spans::make(traces.tracer(), clock, &answered);
-        counts.made.inc();
+        spans::create(traces.tracer(), clock, &answered);
+        counts.created.inc();
     }
-    traces.end().await;
+    traces.shutdown().await;
 }

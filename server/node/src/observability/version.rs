@@ -10,7 +10,7 @@ use zk_wire::APACHE_VERSION;
 static BUILT_AT: OnceLock<i64> = OnceLock::new();
 
 /// Sets the build date to the commit time, in seconds since the Unix epoch. `None` leaves the date unknown.
-pub fn built_at(seconds: Option<i64>) {
+pub fn set_built_at(seconds: Option<i64>) {
     if let Some(seconds) = seconds {
         BUILT_AT.get_or_init(|| seconds);
     }

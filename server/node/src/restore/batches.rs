@@ -11,7 +11,7 @@ const BATCH_LEN_MAX: usize = 16 << 10;
 
 /// The receiver of the batches was dropped.
 #[derive(Debug)]
-pub(super) struct Stopped;
+pub(super) struct ReceiverDropped;
 
 /// Returns the size in bytes of a request that holds only this write. Inside a batch, the write takes less.
 pub(super) fn request_len(body: &TxnBody) -> usize {
@@ -26,11 +26,11 @@ pub(super) fn send(
     path: &str,
     len_max: usize,
     to: &Sender<TxnBody>,
-) -> Result<(), Stopped> {
+) -> Result<(), ReceiverDropped> {
     let room = len_max
         .min(BATCH_LEN_MAX)
         .saturating_sub(request_len(&TxnBody::Multi(Vec::new())));
-    let send = |body| to.blocking_send(body).map_err(|_| Stopped);
+    let send = |body| to.blocking_send(body).map_err(|_| ReceiverDropped);
     let flush = |ops: &mut Vec<TxnBody>| match ops.is_empty() {
         true => Ok(()),
         false => send(TxnBody::Multi(std::mem::take(ops))),

@@ -29,12 +29,12 @@ pub(crate) struct StagedRequest {
 
 /// The locked staging directory of a subtree restore. The directory is removed on drop.
 #[derive(Debug)]
-pub(crate) struct Staged {
+pub(crate) struct StagingDir {
     dir: PathBuf,
     _lock: File,
 }
 
-impl Staged {
+impl StagingDir {
     /// Creates and locks the staging directory. Fails if another restore holds the lock.
     pub(crate) fn open(data_dir: &Path) -> io::Result<Self> {
         let dir = data_dir.join(DIRECTORY);
@@ -56,7 +56,7 @@ impl Staged {
 
     /// Checks that the disk has space for a snapshot of `len` bytes and for the log records that restoring it will
     /// write.
-    pub(crate) fn check_room(&self, len: u64) -> io::Result<()> {
+    pub(crate) fn check_free_space(&self, len: u64) -> io::Result<()> {
         let disk = rustix::fs::statvfs(&self.dir)?;
         let (free, needed) = (
             disk.f_bavail.saturating_mul(disk.f_frsize),
@@ -72,7 +72,7 @@ impl Staged {
 
     /// Writes the snapshot file and then the request file into the staging directory.
     pub(crate) fn put(&self, state: &Database, request: &StagedRequest) -> io::Result<()> {
-        self.check_room(state.snapshot_len())?;
+        self.check_free_space(state.snapshot_len())?;
         let mut file = BufWriter::new(File::create(self.snapshot())?);
         zk_storage::snapshot_file(
             &mut file,
@@ -85,7 +85,7 @@ impl Staged {
     }
 }
 
-impl Drop for Staged {
+impl Drop for StagingDir {
     fn drop(&mut self) {
         // Remove the directory as well as its files: if it belongs to another OS user, it would block the next restore.
         if let Err(e) = fs::remove_dir_all(&self.dir) {
@@ -126,9 +126,9 @@ mod tests {
             path: "/a".into(),
             preview: false,
         };
-        let staged = Staged::open(dir.path()).unwrap();
-        assert!(Staged::open(dir.path()).is_err());
-        assert!(staged.check_room(u64::MAX).is_err());
+        let staged = StagingDir::open(dir.path()).unwrap();
+        assert!(StagingDir::open(dir.path()).is_err());
+        assert!(staged.check_free_space(u64::MAX).is_err());
         staged.put(&Database::new(), &request).unwrap();
         let left = tempfile::tempdir().unwrap();
         fs::create_dir(left.path().join(DIRECTORY)).unwrap();

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use zk_core::Database;
-use zk_core::db::{Effect, RestoreStep};
+use zk_core::db::{RestoreEffect, RestoreStep};
 use zk_wire::txn::{CreateKind, TxnBody};
 
 use super::batches::request_len;
@@ -33,7 +33,7 @@ struct Nodes {
 impl Summary {
     /// Compares the current and the earlier tree. Fails with a message for the user if the restore is not possible.
     /// Blocks.
-    pub(super) fn of(
+    pub(super) fn compute(
         present: &Database,
         earlier: &Database,
         path: &str,
@@ -51,12 +51,12 @@ impl Summary {
         Ok(summary)
     }
 
-    fn count(&mut self, effect: Effect, path: &str) {
+    fn count(&mut self, effect: RestoreEffect, path: &str) {
         let nodes = match effect {
-            Effect::Added => &mut self.added,
-            Effect::Changed => &mut self.changed,
-            Effect::Removed => &mut self.removed,
-            Effect::Kept => &mut self.kept,
+            RestoreEffect::Added => &mut self.added,
+            RestoreEffect::Changed => &mut self.changed,
+            RestoreEffect::Removed => &mut self.removed,
+            RestoreEffect::Kept => &mut self.kept,
         };
         nodes.count += 1;
         if nodes.paths.len() < LISTED_MAX {
@@ -105,7 +105,7 @@ fn check(path: &str, body: &TxnBody, settings: &Settings) -> Result<(), String> 
     }
     let has_ttl =
         matches!(body, TxnBody::Create(create) if matches!(create.kind, CreateKind::Ttl(_)));
-    if has_ttl && !settings.kinds.extended_types {
+    if has_ttl && !settings.node_settings.extended_types {
         return Err(format!(
             "{path:?} is a TTL node; set extendedTypesEnabled=true on all servers"
         ));

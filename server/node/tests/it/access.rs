@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_server::admin::{WAYS, Way};
+use quorate_server::admin::{AdminRoute, ROUTES};
 use quorate_server::config::PageLogin;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
@@ -15,7 +15,7 @@ use zk_wire::data::perms;
 use zk_wire::{Acl, Id};
 
 use crate::pki::{Authority, client_config};
-use crate::process::{PATIENCE, Server, ask, metric, page, wait_for, word};
+use crate::process::{Server, TIMEOUT, ask, metric, page, wait_for, word};
 use crate::raw_client::{Client, Stream};
 
 /// The `zoo.cfg` line that makes `super:pw` the superuser.
@@ -46,13 +46,13 @@ fn with_https(dir: &Path) -> (String, Arc<ClientConfig>) {
 }
 
 /// A transport to the admin port: its name (`http` or `https`) and a function that connects.
-type Door = (&'static str, Box<dyn Fn() -> Box<dyn Stream>>);
+type AdminTransport = (&'static str, Box<dyn Fn() -> Box<dyn Stream>>);
 
-fn doors(server: &Server, trusted: &Arc<ClientConfig>) -> [Door; 2] {
+fn doors(server: &Server, trusted: &Arc<ClientConfig>) -> [AdminTransport; 2] {
     let admin = server.admin.clone();
     let connect = move || {
         let stream = TcpStream::connect(&admin).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream
     };
     let (plain, trusted) = (connect.clone(), trusted.clone());
@@ -66,7 +66,7 @@ fn doors(server: &Server, trusted: &Arc<ClientConfig>) -> [Door; 2] {
 }
 
 /// The status of an answer, whose body may have no end.
-fn status(door: &Door, way: &Way, lines: &str) -> u16 {
+fn status(door: &AdminTransport, way: &AdminRoute, lines: &str) -> u16 {
     let path = way.path().replace("{file}", "page.css");
     let path = path.replace("{command}", "nosuch");
     let mut stream = door.1();
@@ -103,18 +103,18 @@ fn everybody_gets_what_the_list_says() {
         };
         assert_eq!(client.call(&named).unwrap().error, 0);
         for door in doors(&server, &trusted) {
-            for way in WAYS {
-                let who = way.who;
+            for way in ROUTES {
+                let who = way.access;
                 for (lines, may) in [
-                    ("", who.nobody.holds(true, login)),
-                    ("Authorization: ip\r\n", who.nobody.holds(true, login)),
+                    ("", who.anonymous.allows(true, login)),
+                    ("Authorization: ip\r\n", who.anonymous.allows(true, login)),
                     (
                         "Authorization: digest made:up\r\n",
-                        who.somebody.holds(true, login),
+                        who.authenticated.allows(true, login),
                     ),
                     (
                         "Authorization: digest boss:pw\r\n",
-                        who.named.holds(true, login),
+                        who.root_admin.allows(true, login),
                     ),
                     ("Authorization: digest super:pw\r\n", true),
                     (
@@ -154,7 +154,7 @@ fn an_invented_login_reads_nothing_that_acls_protect() {
 /// As `ask`, for bodies that are no text.
 fn raw(server: &Server, method: &str, path: &str, line: &str) -> String {
     let mut stream = TcpStream::connect(&server.admin).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let head =
         format!("{method} {path} HTTP/1.1\r\nHost: x\r\n{line}\r\nConnection: close\r\n\r\n");
     stream.write_all(head.as_bytes()).unwrap();
@@ -274,7 +274,7 @@ fn snapshots_that_nobody_reads_are_few_and_end() {
     );
     let begin = || {
         let mut stream = TcpStream::connect(&server.admin).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         let head =
             "GET /commands/snapshot HTTP/1.1\r\nHost: x\r\nAuthorization: digest super:pw\r\n\r\n";
         stream.write_all(head.as_bytes()).unwrap();
@@ -319,14 +319,14 @@ fn a_server_of_the_operator_changes_nothing_for_loopback_without_its_token() {
         "Authorization: Bearer {}",
         String::from_utf8(printed.stdout).unwrap().trim()
     );
-    let is_refused = |way: &Way, header| {
+    let is_refused = |way: &AdminRoute, header| {
         crate::process::ask(&server.admin, way.method, &way.path(), header)
             .starts_with("HTTP/1.1 401")
     };
-    let changes = |way: &&Way| {
+    let changes = |way: &&AdminRoute| {
         way.method != "GET" || way.path().contains("_reset") || way.path().contains("/set_")
     };
-    let changing: Vec<&Way> = WAYS.iter().filter(changes).collect();
+    let changing: Vec<&AdminRoute> = ROUTES.iter().filter(changes).collect();
     assert!(changing.len() >= 11);
     for way in changing {
         assert!(

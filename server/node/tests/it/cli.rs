@@ -4,16 +4,16 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use zk_client::{Client, Connect, CreateMode, Options, Removal, State};
+use zk_client::{Client, ConnectString, CreateMode, Options, State, WatchSelector};
 use zk_wire::client::ErrorCode;
 use zk_wire::{Acl, Id};
 
 use crate::pki::Authority;
-use crate::process::{PATIENCE, Server, free_ports, quorate, wait_for, write_config};
+use crate::process::{Server, TIMEOUT, free_ports, quorate, wait_for, write_config};
 
 fn options(server: &str) -> Options {
     Options {
-        connect: Connect::parse(server).unwrap(),
+        connect: ConnectString::parse(server).unwrap(),
         timeout: Duration::from_secs(10),
         read_only: false,
         tls: None,
@@ -50,8 +50,8 @@ fn a_session_goes_on_with_its_watches_when_the_server_comes_back() {
     server.kill();
     let mut server = Server::start(&config);
     server.wait_serving();
-    assert!(runtime.block_on(client.connected(PATIENCE)));
-    assert!(runtime.block_on(root.connected(PATIENCE)));
+    assert!(runtime.block_on(client.wait_connected(TIMEOUT)));
+    assert!(runtime.block_on(root.wait_connected(TIMEOUT)));
     assert_eq!(client.session(), Some(session));
     runtime.block_on(client.exists("/eph", false)).unwrap();
     let set = root.set_data("/below/watched", "y".into(), -1);
@@ -59,7 +59,7 @@ fn a_session_goes_on_with_its_watches_when_the_server_comes_back() {
     create(&root, "/below/tree", CreateMode::Persistent);
     let mut seen = Vec::new();
     while seen.last().is_none_or(|last| *last != "NodeCreated /tree") {
-        let next = tokio::time::timeout(PATIENCE, notices.recv());
+        let next = tokio::time::timeout(TIMEOUT, notices.recv());
         let notice = runtime.block_on(next).unwrap().unwrap();
         let path = notice.path.as_deref().unwrap_or(notice.state);
         seen.push(format!("{} {path}", notice.kind).leak() as &str);
@@ -72,7 +72,7 @@ fn a_session_goes_on_with_its_watches_when_the_server_comes_back() {
         "NodeCreated /tree",
     ];
     assert_eq!(seen, want);
-    let none = runtime.block_on(client.remove_watches("/watched", Removal::Data));
+    let none = runtime.block_on(client.remove_watches("/watched", WatchSelector::Data));
     assert!(none.unwrap_err().is(ErrorCode::NoWatcher));
     runtime.block_on(client.close()).unwrap();
     wait_for("the end of the client", || {

@@ -10,7 +10,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::ensemble::{configs, leader_of};
 use crate::pki::Authority;
-use crate::process::{PATIENCE, Server, free_ports, metric, page, wait_for, write_config};
+use crate::process::{Server, TIMEOUT, free_ports, metric, page, wait_for, write_config};
 use crate::raw_client::Client;
 
 /// The server's limit of open files: enough for normal operation, but fewer than the connections that the test opens.
@@ -153,7 +153,7 @@ fn no_crowd_at_any_port_stops_writes_snapshots_probes_or_servers() {
 
 /// Whether the server ends the connection by itself; what it said before.
 fn ends(mut stream: TcpStream) -> (bool, String) {
-    stream.set_read_timeout(Some(PATIENCE / 3)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT / 3)).unwrap();
     let mut said = Vec::new();
     let outcome = stream.read_to_end(&mut said);
     let ended = outcome.map_or_else(|e| is_end(e.kind()), |_| true);
@@ -190,7 +190,7 @@ fn silence_ends_a_connection_to_the_admin_port_and_a_stream_goes_on() {
     }
     // Who asks and does not read is let go, too.
     let mut greedy = connect();
-    greedy.set_write_timeout(Some(PATIENCE / 3)).unwrap();
+    greedy.set_write_timeout(Some(TIMEOUT / 3)).unwrap();
     let ask = "GET /metrics HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".repeat(100);
     let error = loop {
         if let Err(e) = greedy.write_all(ask.as_bytes()) {
@@ -200,7 +200,7 @@ fn silence_ends_a_connection_to_the_admin_port_and_a_stream_goes_on() {
     assert!(is_end(error.kind()), "{error}");
     // Between two pictures passes more time.
     let mut stream = connect();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream
         .write_all(b"GET /v1/overview/stream HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
         .unwrap();

@@ -129,7 +129,8 @@ fn is_proven(server: &Server, user: &str, password: &str) -> bool {
     let challenge = challenge.unwrap().expect("SASL is configured");
     let password = Secret(password.to_owned());
     let random = [7; NONCE_LEN];
-    let answer = sasl::Client::answer(Service::CLIENTS, user, &password, &challenge, random);
+    let answer =
+        sasl::Client::from_challenge(Service::CLIENTS, user, &password, &challenge, random);
     let token = answer.unwrap().token();
     let last = client.call(&Request::Sasl { token });
     last.is_ok_and(|reply| reply.error == 0)
@@ -306,14 +307,14 @@ const WORDS: [&str; 12] = [
 ];
 
 /// The files and ports of a server that is configured with every kind of password.
-struct Full {
+struct AllPasswordsSetup {
     dir: tempfile::TempDir,
     ports: [u16; 3],
     users: PathBuf,
     audit: PathBuf,
 }
 
-impl Full {
+impl AllPasswordsSetup {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let authority = Authority::new("authority");
@@ -402,7 +403,7 @@ fn log_in_anyhow(server: &Server) -> String {
 
 #[test]
 fn no_password_is_shown_anywhere() {
-    let full = Full::new();
+    let full = AllPasswordsSetup::new();
     let config = full.write("quorate.settings.revision=one\n");
     let mut server = Server::start_with(&config, &[("SERVER_JVMFLAGS", DEFINITIONS)]);
     server.wait_serving();
@@ -457,7 +458,7 @@ fn no_password_is_shown_anywhere() {
 
 #[test]
 fn no_refusal_to_start_shows_a_password() {
-    let full = Full::new();
+    let full = AllPasswordsSetup::new();
     let mut said = String::new();
     for bad in [
         "quorate.operatorDigest=hush-bad",

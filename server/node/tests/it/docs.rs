@@ -115,9 +115,9 @@ fn line_matches(shown: &str, came: &str) -> bool {
 
 /// The process groups that a page's commands started. They are killed on drop.
 #[derive(Default)]
-struct Groups(Vec<rustix::process::Pid>);
+struct ProcessGroups(Vec<rustix::process::Pid>);
 
-impl Drop for Groups {
+impl Drop for ProcessGroups {
     fn drop(&mut self) {
         for group in &self.0 {
             // Most are empty by now, which is what an error says.
@@ -130,7 +130,7 @@ impl Drop for Groups {
 struct Page {
     dir: tempfile::TempDir,
     ports: [String; PORTS.len()],
-    groups: Groups,
+    groups: ProcessGroups,
 }
 
 impl Page {
@@ -191,7 +191,7 @@ fn run(path: &Path) -> Option<String> {
     let mut page = Page {
         dir: tempfile::tempdir().unwrap(),
         ports: ports.map(|port| port.to_string()),
-        groups: Groups::default(),
+        groups: ProcessGroups::default(),
     };
     let config = page.with_real_ports(&config);
     let config = write_config(page.dir.path(), ports[0], ports[1], &config);

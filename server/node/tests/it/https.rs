@@ -9,7 +9,7 @@ use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
 use crate::pki::{Authority, client_config};
 use crate::process::{
-    PATIENCE, Server, free_ports, metric, page, run_refused, wait_for, write_config,
+    Server, TIMEOUT, free_ports, metric, page, run_refused, wait_for, write_config,
 };
 use crate::raw_client::Client;
 
@@ -45,7 +45,7 @@ impl Setup {
 
     fn ask(&self, config: &Arc<ClientConfig>) -> std::io::Result<String> {
         let socket = TcpStream::connect(&self.server.admin)?;
-        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.set_read_timeout(Some(TIMEOUT))?;
         let name = ServerName::try_from("127.0.0.1").unwrap();
         let tls = ClientConnection::new(config.clone(), name).map_err(std::io::Error::other)?;
         let mut stream = StreamOwned::new(tls, socket);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use zk_wire::client::Request;
 
-use crate::process::{PATIENCE, Server, free_ports, metric, wait_for, write_config};
+use crate::process::{Server, TIMEOUT, free_ports, metric, wait_for, write_config};
 use crate::raw_client::Client;
 
 /// A server with `lines` in its configuration; the directory goes when it is dropped.
@@ -38,7 +38,7 @@ pub(crate) fn reached(server: &Server, limit: &str) -> u64 {
 /// What a four-letter word answers; empty when the connection was refused.
 fn word(address: &str, word: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut answer = String::new();
     let written = stream.write_all(word.as_bytes());
     if written.is_ok() && stream.read_to_string(&mut answer).is_err() {
@@ -122,7 +122,7 @@ fn who_asks_for_no_session_must_go() {
     let (server, _dir) = server("nio.sessionlessCnxnTimeout=200\n");
     for begun in [&b""[..], b"ru", b"\0\0\0\x2d\0\0"] {
         let mut stream = TcpStream::connect(&server.client).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream.write_all(begun).unwrap();
         assert!(matches!(stream.read(&mut [0]), Ok(0) | Err(_)), "{begun:?}");
     }

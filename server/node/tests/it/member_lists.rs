@@ -9,7 +9,7 @@ use crate::raw_client::Client;
 
 /// The file that holds the `server.N` lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Lines {
+enum MemberListFile {
     /// The lines are in `zoo.cfg`.
     Static,
     /// The lines are in the named file next to `zoo.cfg`, which `dynamicConfigFile` points to.
@@ -29,7 +29,7 @@ enum Outcome {
 use Outcome::{Alone, Members, Refused};
 
 struct Case {
-    lines: Lines,
+    lines: MemberListFile,
     servers: usize,
     /// Whether the client port is in the `server.N` line instead of a `clientPort` setting.
     has_client: bool,
@@ -40,22 +40,32 @@ struct Case {
     outcome: Outcome,
 }
 
-const GUIDE: Lines = Lines::Dynamic("zoo.cfg.dynamic");
+const GUIDE: MemberListFile = MemberListFile::Dynamic("zoo.cfg.dynamic");
 
 const CASES: &[(&str, Case)] = &[
-    ("static", one(Lines::Static, false, "", Alone)),
+    ("static", one(MemberListFile::Static, false, "", Alone)),
     (
         "static, with the client port",
-        one(Lines::Static, true, "standaloneEnabled=false\n", Members),
+        one(
+            MemberListFile::Static,
+            true,
+            "standaloneEnabled=false\n",
+            Members,
+        ),
     ),
     (
         "static, an ensemble of one",
-        one(Lines::Static, false, "standaloneEnabled=false\n", Members),
+        one(
+            MemberListFile::Static,
+            false,
+            "standaloneEnabled=false\n",
+            Members,
+        ),
     ),
     (
         "static, reconfigurable",
         one(
-            Lines::Static,
+            MemberListFile::Static,
             false,
             "standaloneEnabled=false\nreconfigEnabled=true\n",
             Members,
@@ -65,7 +75,7 @@ const CASES: &[(&str, Case)] = &[
         "static, three",
         Case {
             servers: 3,
-            ..one(Lines::Static, false, "", Members)
+            ..one(MemberListFile::Static, false, "", Members)
         },
     ),
     ("dynamic", one(GUIDE, false, "", Alone)),
@@ -106,7 +116,7 @@ const CASES: &[(&str, Case)] = &[
     (
         "dynamic, as a reconfiguration names it",
         one(
-            Lines::Dynamic("zoo.cfg.dynamic.100000000"),
+            MemberListFile::Dynamic("zoo.cfg.dynamic.100000000"),
             true,
             "standaloneEnabled=false\nreconfigEnabled=true\n",
             Members,
@@ -130,7 +140,7 @@ const CASES: &[(&str, Case)] = &[
     ),
 ];
 
-const fn one(lines: Lines, has_client: bool, zoo: &'static str, outcome: Outcome) -> Case {
+const fn one(lines: MemberListFile, has_client: bool, zoo: &'static str, outcome: Outcome) -> Case {
     Case {
         lines,
         servers: 1,
@@ -142,13 +152,13 @@ const fn one(lines: Lines, has_client: bool, zoo: &'static str, outcome: Outcome
 }
 
 /// The configuration files of the servers of a test case.
-struct Written {
+struct CaseFiles {
     configs: Vec<PathBuf>,
     /// The path and the original content of each file, for rewriting it.
     texts: Vec<(PathBuf, String)>,
 }
 
-impl Written {
+impl CaseFiles {
     fn new(dir: &Path, case: &Case) -> Self {
         let ports: Vec<[u16; 4]> = (0..case.servers).map(|_| free_ports()).collect();
         let members: String = (1..)
@@ -169,8 +179,8 @@ impl Written {
             fs::write(home.join("data/myid"), format!("{id}\n")).unwrap();
             let comment = if case.has_client { "# " } else { "" };
             let (dynamic, lines) = match case.lines {
-                Lines::Static => (None, members.clone()),
-                Lines::Dynamic(name) => {
+                MemberListFile::Static => (None, members.clone()),
+                MemberListFile::Dynamic(name) => {
                     let file = home.join(name);
                     let line = format!("dynamicConfigFile={}\n", file.display());
                     (Some((file, members.clone())), line)
@@ -227,7 +237,7 @@ impl Written {
 
 fn check(name: &str, case: &Case) {
     let dir = tempfile::tempdir().unwrap();
-    let written = Written::new(dir.path(), case);
+    let written = CaseFiles::new(dir.path(), case);
     written.write("");
     if let Refused(why) = case.outcome {
         let output = run_refused(&written.configs[0], &[]);
@@ -240,7 +250,7 @@ fn check(name: &str, case: &Case) {
     written.write("");
     written.run(name, case.outcome, 2);
     // A list with a version in its name is that of a reconfiguration, and nobody's to change.
-    let has_version = matches!(case.lines, Lines::Dynamic(_)) && case.lines != GUIDE;
+    let has_version = matches!(case.lines, MemberListFile::Dynamic(_)) && case.lines != GUIDE;
     if case.outcome == Members && !has_version {
         let [quorum, election] = free_ports();
         written.write(&format!(

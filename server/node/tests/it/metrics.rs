@@ -72,12 +72,12 @@ const OF_LEADERS: [&str; 5] = [
 ];
 
 /// A parsed `/metrics` response: sample values by name and labels, and metric types by family name.
-pub(crate) struct Shown {
+pub(crate) struct MetricsScrape {
     pub(crate) samples: BTreeMap<String, f64>,
     pub(crate) types: BTreeMap<String, String>,
 }
 
-impl Shown {
+impl MetricsScrape {
     /// Reads the page of a server; it must be well formed.
     pub(crate) fn by(server: &Server) -> Self {
         let answer = page(&server.admin, "/metrics");
@@ -142,14 +142,17 @@ fn the_page_lists_what_is_served_and_apaches_names_are_there() {
     let mut client = Client::connect(&servers[follows].client, None).unwrap();
     assert_eq!(client.create("/a", b"v", 0).unwrap().error, 0);
     wait_for("the room on the disks", || {
-        let known = |s: &Server| Shown::by(s).has("zk_disk_free_bytes");
+        let known = |s: &Server| MetricsScrape::by(s).has("zk_disk_free_bytes");
         servers.iter().all(known).then_some(())
     });
     wait_for("three voters in sync", || {
-        let synced = Shown::by(&servers[leads]).samples["zk_synced_voters"];
+        let synced = MetricsScrape::by(&servers[leads]).samples["zk_synced_voters"];
         (synced >= 3.0).then_some(())
     });
-    let (leader, follower) = (Shown::by(&servers[leads]), Shown::by(&servers[follows]));
+    let (leader, follower) = (
+        MetricsScrape::by(&servers[leads]),
+        MetricsScrape::by(&servers[follows]),
+    );
     let promised = promised();
     assert!(promised.len() > 40, "{promised:?}");
     let all: BTreeMap<&str, &str> = promised.iter().map(|(n, kind, _)| (*n, *kind)).collect();
@@ -191,12 +194,12 @@ fn a_leader_sees_who_falls_behind() {
             "zk_member_{what}{{member=\"{}\",role=\"voter\"}}",
             stands + 1
         );
-        move |shown: &Shown| shown.samples.get(&name).copied()
+        move |shown: &MetricsScrape| shown.samples.get(&name).copied()
     };
     let (txns, seconds, synced) = (of("lag_txns"), of("lag_seconds"), of("synced"));
     let leader = &servers[leads];
     let level = || {
-        let shown = Shown::by(leader);
+        let shown = MetricsScrape::by(leader);
         let of_it = (txns(&shown)?, seconds(&shown)?, synced(&shown)?);
         (of_it == (0.0, 0.0, 1.0)).then_some(())
     };
@@ -209,7 +212,7 @@ fn a_leader_sees_who_falls_behind() {
     // It is let go after syncLimit.
     let mut ages = Vec::new();
     let missing = wait_for("a lag that grows", || {
-        let shown = Shown::by(leader);
+        let shown = MetricsScrape::by(leader);
         ages.extend(seconds(&shown));
         let grows = ages.last()? >= &(ages.first()? + 1.0);
         if grows { txns(&shown) } else { None }

@@ -19,7 +19,7 @@ pub(crate) struct Authority {
 }
 
 /// A certificate and its private key, both PEM-encoded.
-pub(crate) struct Signed {
+pub(crate) struct SignedCertificate {
     pub(crate) certificate: String,
     pub(crate) key: String,
 }
@@ -39,8 +39,8 @@ impl Authority {
 
     /// The same as [`Authority::sign`] in version 1: without the number of the version in front and the
     /// extensions behind the key.
-    pub(crate) fn sign_version_one(&self, name: &str, last_year: i32) -> Signed {
-        let Signed { certificate, key } = self.sign(name, last_year);
+    pub(crate) fn sign_version_one(&self, name: &str, last_year: i32) -> SignedCertificate {
+        let SignedCertificate { certificate, key } = self.sign(name, last_year);
         let der = CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap();
         let [all] = *elements(&der) else {
             panic!("not one element")
@@ -55,7 +55,7 @@ impl Authority {
         let signature = element(0x03, &signature);
         let der = sequence(&[&signed, algorithm, &signature]);
         let text = base64::engine::general_purpose::STANDARD.encode(der);
-        Signed {
+        SignedCertificate {
             certificate: format!(
                 "-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n"
             ),
@@ -64,12 +64,12 @@ impl Authority {
     }
 
     /// A certificate for 127.0.0.1, `O=Acme, Inc` and `CN=name`, which ends with `last_year`.
-    pub(crate) fn sign(&self, name: &str, last_year: i32) -> Signed {
+    pub(crate) fn sign(&self, name: &str, last_year: i32) -> SignedCertificate {
         self.sign_for("127.0.0.1", name, last_year)
     }
 
     /// The same for another host.
-    pub(crate) fn sign_for(&self, host: &str, name: &str, last_year: i32) -> Signed {
+    pub(crate) fn sign_for(&self, host: &str, name: &str, last_year: i32) -> SignedCertificate {
         let mut params = CertificateParams::new(vec![host.to_owned()]).unwrap();
         params.distinguished_name = DistinguishedName::new();
         params
@@ -83,7 +83,7 @@ impl Authority {
             ExtendedKeyUsagePurpose::ClientAuth,
         ];
         let key = KeyPair::generate().unwrap();
-        Signed {
+        SignedCertificate {
             certificate: params.signed_by(&key, &self.issuer).unwrap().pem(),
             key: key.serialize_pem(),
         }
@@ -134,7 +134,7 @@ fn sequence(parts: &[&[u8]]) -> Vec<u8> {
     element(0x30, &parts.concat())
 }
 
-impl Signed {
+impl SignedCertificate {
     /// Writes key and certificate into one file, as the key store of a server has it.
     pub(crate) fn write(&self, path: &Path) {
         std::fs::write(path, format!("{}{}", self.key, self.certificate)).unwrap();
@@ -144,7 +144,7 @@ impl Signed {
 /// The rules of a client that trusts `authority` and shows `own`.
 pub(crate) fn client_config(
     authority: &Authority,
-    own: Option<&Signed>,
+    own: Option<&SignedCertificate>,
 ) -> Arc<rustls::ClientConfig> {
     client_config_of(authority, own, rustls::ALL_VERSIONS)
 }
@@ -152,7 +152,7 @@ pub(crate) fn client_config(
 /// As [`client_config`], with these versions of TLS.
 pub(crate) fn client_config_of(
     authority: &Authority,
-    own: Option<&Signed>,
+    own: Option<&SignedCertificate>,
     versions: &[&'static rustls::SupportedProtocolVersion],
 ) -> Arc<rustls::ClientConfig> {
     let mut roots = rustls::RootCertStore::empty();

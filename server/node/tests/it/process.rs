@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 /// The timeout of every wait in these tests. Only a failing test reaches it.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A server process; killed when dropped.
 pub(crate) struct Server {
@@ -81,14 +81,14 @@ pub(crate) fn run_refused(config: &Path, arguments: &[&str]) -> Output {
 /// Asks until there is an answer.
 #[track_caller]
 pub(crate) fn wait_for<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while Instant::now() < end {
         if let Some(answer) = ask() {
             return answer;
         }
         std::thread::sleep(Duration::from_millis(10));
     }
-    panic!("{what}: not within {PATIENCE:?}");
+    panic!("{what}: not within {TIMEOUT:?}");
 }
 
 /// A page of the admin port, with its head.
@@ -99,7 +99,7 @@ pub(crate) fn page(address: &str, path: &str) -> String {
 /// What the admin port answers, with the head; `header` is one more line of the request.
 pub(crate) fn ask(address: &str, method: &str, path: &str, header: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     write!(
         stream,
         "{method} {path} HTTP/1.1\r\nHost: x\r\n{header}\r\nConnection: close\r\n\r\n"
@@ -241,7 +241,7 @@ impl Drop for Server {
 /// What a four-letter word answers.
 pub(crate) fn word(address: &str, word: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream.write_all(word.as_bytes()).unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();

@@ -9,7 +9,7 @@ use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL};
 use zk_wire::client::{ConnectRequest, ConnectResponse, Request};
 use zk_wire::{Acl, SessionId, Xid, Zxid};
 
-use crate::process::PATIENCE;
+use crate::process::TIMEOUT;
 
 /// A byte stream that carries frames, such as a TCP or TLS connection.
 pub(crate) trait Stream: Read + Write + Send {}
@@ -60,7 +60,7 @@ impl Client {
         mut stream: Box<dyn Stream>,
         old: Option<&ConnectResponse>,
     ) -> std::io::Result<Self> {
-        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.set_read_timeout(Some(TIMEOUT))?;
         socket.set_nodelay(true)?;
         let request = ConnectRequest {
             last_zxid_seen: Zxid::ZERO,

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::ensemble::{configs, leader_of, wait_equal};
-use crate::metrics::Shown;
+use crate::metrics::MetricsScrape;
 use crate::process::{Server, page, quorate, wait_for};
 use crate::raw_client::Client;
 
@@ -98,7 +98,7 @@ fn released_routes_fields_and_metrics_are_served() {
         }
     }
     let shown = wait_for("the free space on the disk", || {
-        Some(Shown::by(leader)).filter(|shown| shown.has("zk_disk_free_bytes"))
+        Some(MetricsScrape::by(leader)).filter(|shown| shown.has("zk_disk_free_bytes"))
     });
     for line in recorded("metrics.txt").lines() {
         let (name, kind) = line.split_once(' ').unwrap();

@@ -11,7 +11,7 @@ use zk_wire::client::Request;
 use zk_wire::txn::TxnBody;
 
 use crate::ensemble::{configs, leader_of, wait_equal};
-use crate::process::{PATIENCE, Server, metric, quorate, wait_for};
+use crate::process::{Server, TIMEOUT, metric, quorate, wait_for};
 use crate::raw_client::Client;
 
 const SUPER: &str = "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=\n";
@@ -19,7 +19,7 @@ const SUPER: &str = "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJ
 /// Head and body of the answer to the superuser.
 fn exchange(server: &Server, line: &str, body: &[u8]) -> (String, Vec<u8>) {
     let mut stream = TcpStream::connect(&server.admin).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let head = format!(
         "{line} HTTP/1.1\r\nHost: localhost\r\nAuthorization: digest super:pw\r\nConnection: close\r\n\
          Content-Type: application/octet-stream\r\nContent-Length: {}\r\n\r\n",

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use zk_wire::client::Request;
 
-use crate::process::{PATIENCE, Server, free_ports, page, wait_for, word, write_config};
+use crate::process::{Server, TIMEOUT, free_ports, page, wait_for, word, write_config};
 use crate::raw_client::{Client, read_frame, write_frame};
 
 fn start(dir: &std::path::Path) -> (Server, std::path::PathBuf) {
@@ -129,12 +129,12 @@ fn garbage_closes_its_own_connection() {
         b"GET / HTTP/1.1\r\n\r\n",
     ] {
         let mut stream = TcpStream::connect(&server.client).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream.write_all(raw).unwrap();
         assert!(!matches!(stream.read(&mut [0]), Ok(1)), "{raw:?}");
     }
     let mut stream = TcpStream::connect(&server.client).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     write_frame(&mut stream, b"no connect request").unwrap();
     assert!(read_frame(&mut stream).is_err());
     assert_eq!(good.create("/still", b"", 0).unwrap().error, 0);

@@ -11,7 +11,7 @@ use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use zk_wire::client::Request;
 
-use crate::pki::{Authority, Signed, client_config, client_config_of};
+use crate::pki::{Authority, SignedCertificate, client_config, client_config_of};
 use crate::process::{Server, free_ports, metric, wait_for, write_config};
 use crate::raw_client::{Client, Stream};
 
@@ -249,13 +249,13 @@ fn one_port_takes_plain_and_tls_and_words() {
 }
 
 /// A background thread that writes continuously on one session until it is stopped, and counts its writes.
-struct Load {
+struct WriteLoad {
     stop: Arc<AtomicBool>,
     writes: Arc<AtomicU64>,
     thread: std::thread::JoinHandle<()>,
 }
 
-impl Load {
+impl WriteLoad {
     fn start(mut client: Client) -> Self {
         let (stop, writes) = (
             Arc::new(AtomicBool::new(false)),
@@ -302,7 +302,7 @@ fn replace(path: &std::path::Path, text: &str) {
     std::fs::rename(&new, path).unwrap();
 }
 
-fn both(signed: &Signed) -> String {
+fn both(signed: &SignedCertificate) -> String {
     format!("{}{}", signed.key, signed.certificate)
 }
 
@@ -311,7 +311,7 @@ fn certificate_and_authority_are_renewed_under_load() {
     let setup = Setup::start("");
     let first = &setup.authority;
     let alice = client_config(first, Some(&first.sign("alice", 2090)));
-    let load = Load::start(setup.connect(&alice).unwrap());
+    let load = WriteLoad::start(setup.connect(&alice).unwrap());
 
     // A new authority is trusted beside the old one, then the server's certificate is its, then the
     // old one goes: the order in which it is done everywhere.
@@ -357,7 +357,7 @@ fn bad_files_are_refused_and_the_old_ones_stay() {
     let setup = Setup::start("");
     let authority = &setup.authority;
     let alice = client_config(authority, Some(&authority.sign("alice", 2090)));
-    let load = Load::start(setup.connect(&alice).unwrap());
+    let load = WriteLoad::start(setup.connect(&alice).unwrap());
     let (one, two) = (authority.sign("one", 2090), authority.sign("two", 2090));
     let mismatched = format!("{}{}", one.key, two.certificate);
     for (file, text, reason) in [

@@ -55,7 +55,7 @@ fn a_follower_tells_what_a_write_waited_for_and_a_read_did_not() {
         let write = of(spans, "create").is_some_and(|span| parts(spans, span).len() >= 3);
         write && of(spans, "getData").is_some()
     };
-    let spans = runtime.block_on(taker.until(SOON, wanted)).unwrap();
+    let spans = runtime.block_on(taker.wait_until(SOON, wanted)).unwrap();
     let (write, read) = (
         of(&spans, "create").unwrap(),
         of(&spans, "getData").unwrap(),

@@ -51,11 +51,11 @@ fn a_name_without_a_sync_of_its_directory_may_go() {
 fn a_blown_fuse_stops_everything() {
     let fs = SimFs::new();
     let mut file = fs.create(Path::new("/f")).unwrap();
-    fs.arm(1);
+    fs.set_crash_point(1);
     assert!(file.write_all_at(b"x", 0).is_ok());
     assert!(file.sync().is_err());
     assert!(fs.create(Path::new("/g")).is_err());
-    assert!(fs.disarm());
+    assert!(fs.clear_crash_point());
     assert!(file.sync().is_ok());
 }
 

@@ -38,7 +38,7 @@ pub(crate) struct History {
 
 impl History {
     /// Maps a zxid with counter 0 to the last transaction before its epoch. Other zxids are returned unchanged.
-    pub(crate) fn real(&self, zxid: Zxid) -> Zxid {
+    pub(crate) fn resolve(&self, zxid: Zxid) -> Zxid {
         if zxid.counter() != 0 {
             return zxid;
         }
@@ -74,7 +74,7 @@ impl History {
     }
 
     /// Whether any transaction of an epoch before `epoch` is committed.
-    pub(crate) fn is_there_before(&self, epoch: Epoch) -> bool {
+    pub(crate) fn has_commits_before(&self, epoch: Epoch) -> bool {
         let first = self.committed.keys().find(|zxid| **zxid > Zxid::ZERO);
         first.is_some_and(|zxid| zxid.epoch() < epoch)
     }
@@ -91,7 +91,7 @@ impl History {
 
     /// Whether `zxid` is committed. The empty initial state counts as committed.
     pub(crate) fn is_committed(&self, zxid: Zxid) -> bool {
-        let zxid = self.real(zxid);
+        let zxid = self.resolve(zxid);
         zxid == Zxid::ZERO || self.committed.contains_key(&zxid)
     }
 
@@ -102,7 +102,7 @@ impl History {
 
     /// Resets the last zxid in the log of server `sid` after a restart, truncation or snapshot install.
     pub(crate) fn set_log_end(&mut self, sid: u8, zxid: Zxid) {
-        let zxid = self.real(zxid);
+        let zxid = self.resolve(zxid);
         self.log_ends.insert(sid, zxid);
     }
 
@@ -114,7 +114,7 @@ impl History {
 
     /// Whether the chain of transactions that ends at `end` contains `zxid`.
     pub(crate) fn contains(&self, end: Zxid, zxid: Zxid) -> bool {
-        let (mut at, zxid) = (self.real(end), self.real(zxid));
+        let (mut at, zxid) = (self.resolve(end), self.resolve(zxid));
         while at > zxid {
             if self.committed.contains_key(&at) {
                 return self.is_committed(zxid);
@@ -129,7 +129,7 @@ impl History {
 
     /// Returns the expected tree digest after `zxid`, or `None` if it is not known yet.
     pub(crate) fn digest(&self, zxid: Zxid) -> Option<u64> {
-        let zxid = self.real(zxid);
+        let zxid = self.resolve(zxid);
         if let Some(Some(digest)) = self.committed.get(&zxid) {
             return Some(*digest);
         }
@@ -179,7 +179,7 @@ impl History {
         zxid: Zxid,
         oracle: &mut Oracle,
     ) -> Result<bool, super::Violation> {
-        let zxid = self.real(zxid);
+        let zxid = self.resolve(zxid);
         if self.is_committed(zxid) {
             return Ok(false);
         }
@@ -206,13 +206,13 @@ impl History {
     }
 
     /// Checks the tree digest that server `sid` has at `zxid` against the expected one, and records it.
-    pub(crate) fn digest_is(&mut self, sid: u8, zxid: Zxid, digest: u64) -> CheckResult {
+    pub(crate) fn check_digest(&mut self, sid: u8, zxid: Zxid, digest: u64) -> CheckResult {
         if let Some(expected) = self.digest(zxid) {
             ensure(expected == digest, NAME, || {
                 format!("server {sid} has digest {digest:#x} at {zxid}, others {expected:#x}")
             })?;
         }
-        let zxid = self.real(zxid);
+        let zxid = self.resolve(zxid);
         if let Some(known) = self.committed.get_mut(&zxid) {
             *known = Some(digest);
         }
@@ -277,7 +277,7 @@ pub(crate) mod tests {
         let mut history = history(1);
         let zxid = Zxid::new(Epoch(1), 1);
         history.commit(zxid, &mut Oracle::default()).unwrap();
-        history.digest_is(1, zxid, 7).unwrap();
-        assert!(history.digest_is(2, zxid, 8).is_err());
+        history.check_digest(1, zxid, 7).unwrap();
+        assert!(history.check_digest(2, zxid, 8).is_err());
     }
 }

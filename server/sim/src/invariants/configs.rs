@@ -19,7 +19,7 @@ const NAME: &str = "configs";
 pub(crate) struct Configs {
     /// The voter sets, keyed by the zxid of the reconfiguration that introduced them. The initial set has zxid 0.
     voters: BTreeMap<Zxid, BTreeSet<u8>>,
-    in_force: BTreeMap<u8, i64>,
+    active_versions: BTreeMap<u8, i64>,
     members: BTreeMap<i64, String>,
 }
 
@@ -58,18 +58,21 @@ impl Configs {
 
     /// Records the config version that server `sid` loaded from disk at startup.
     pub(crate) fn started(&mut self, sid: u8, version: i64) {
-        self.in_force.insert(sid, version);
+        self.active_versions.insert(sid, version);
     }
 
     /// Checks a config that server `sid` has just activated.
-    pub(crate) fn in_force(
+    pub(crate) fn activated(
         &mut self,
         sid: u8,
         version: i64,
         members: String,
         history: &History,
     ) -> CheckResult {
-        let before = self.in_force.insert(sid, version).unwrap_or_default();
+        let before = self
+            .active_versions
+            .insert(sid, version)
+            .unwrap_or_default();
         ensure(before < version, NAME, || {
             format!("server {sid} goes from config {before:x} to {version:x}")
         })?;
@@ -119,22 +122,22 @@ mod tests {
         let mut configs = Configs::new(3);
         assert!(
             configs
-                .in_force(1, z(3).to_wire(), "a".into(), &history)
+                .activated(1, z(3).to_wire(), "a".into(), &history)
                 .is_err()
         );
         assert!(
             configs
-                .in_force(2, z(2).to_wire(), "a".into(), &history)
+                .activated(2, z(2).to_wire(), "a".into(), &history)
                 .is_ok()
         );
         assert!(
             configs
-                .in_force(3, z(2).to_wire(), "b".into(), &history)
+                .activated(3, z(2).to_wire(), "b".into(), &history)
                 .is_err()
         );
         assert!(
             configs
-                .in_force(2, z(1).to_wire(), "c".into(), &history)
+                .activated(2, z(1).to_wire(), "c".into(), &history)
                 .is_err()
         );
     }

@@ -30,7 +30,7 @@ pub(crate) struct AtRest {
 pub(crate) fn check(servers: &[AtRest], acked: Zxid, history: &History) -> CheckResult {
     let last = history.last_committed();
     for server in servers {
-        let (applied, sid) = (history.real(server.applied), server.sid);
+        let (applied, sid) = (history.resolve(server.applied), server.sid);
         ensure(server.serving && applied == last, NAME, || {
             format!("{last} is committed, at rest there is {servers:?}")
         })?;

@@ -20,7 +20,7 @@ pub(crate) struct Durability {
     durable: BTreeMap<u8, Zxid>,
     /// The target zxid of each truncation or snapshot install that is in progress or was interrupted by a crash.
     /// Recovery may return either the old or the new history.
-    cuts: BTreeMap<u8, Zxid>,
+    truncations: BTreeMap<u8, Zxid>,
     /// Servers whose disk was wiped or damaged and that have not synchronized since. They still count towards quorums
     /// here, because their earlier acknowledgements were valid.
     lost: BTreeSet<u8>,
@@ -40,17 +40,17 @@ impl Durability {
     /// Drops the durable log position of server `sid`, whose previous data is no longer used.
     pub(crate) fn forget(&mut self, sid: u8) {
         self.durable.remove(&sid);
-        self.cuts.remove(&sid);
+        self.truncations.remove(&sid);
     }
 
     /// Swaps the records of two servers whose disks were swapped.
-    pub(crate) fn exchange(&mut self, a: u8, b: u8) {
-        super::exchange(&mut self.durable, a, b);
-        super::exchange(&mut self.cuts, a, b);
+    pub(crate) fn swap_disks(&mut self, a: u8, b: u8) {
+        super::swap_servers(&mut self.durable, a, b);
+        super::swap_servers(&mut self.truncations, a, b);
     }
 
     /// Records that server `sid` is back in sync after losing data.
-    pub(crate) fn found_again(&mut self, sid: u8) {
+    pub(crate) fn resynced(&mut self, sid: u8) {
         self.lost.remove(&sid);
     }
 
@@ -61,13 +61,13 @@ impl Durability {
 
     /// Records that the log of server `sid` is durable up to `zxid`.
     pub(crate) fn synced(&mut self, sid: u8, zxid: Zxid) {
-        self.cuts.remove(&sid);
+        self.truncations.remove(&sid);
         self.durable.insert(sid, zxid);
     }
 
     /// Records that server `sid` has started to replace its history with one that ends at `to`.
-    pub(crate) fn cutting(&mut self, sid: u8, to: Zxid) {
-        self.cuts.insert(sid, to);
+    pub(crate) fn truncation_started(&mut self, sid: u8, to: Zxid) {
+        self.truncations.insert(sid, to);
     }
 
     /// Checks that the committed transaction `zxid` is durable on a quorum.
@@ -91,9 +91,9 @@ impl Durability {
 
     /// Checks that server `sid`, whose recovered log ends at `end`, has not lost any durable transaction.
     pub(crate) fn recovered(&mut self, sid: u8, end: Zxid, history: &History) -> CheckResult {
-        let end = history.real(end);
+        let end = history.resolve(end);
         let kept = self.end(sid);
-        let cut = self.cuts.remove(&sid);
+        let cut = self.truncations.remove(&sid);
         self.durable.insert(sid, end);
         ensure(
             end == Zxid::ZERO || history.txn(end).is_some(),
@@ -135,7 +135,7 @@ mod tests {
         disks.synced(1, z(2));
         assert!(disks.recovered(1, z(3), &history).is_ok());
         assert!(disks.recovered(1, z(2), &history).is_err());
-        disks.cutting(1, z(1));
+        disks.truncation_started(1, z(1));
         assert!(disks.recovered(1, z(1), &history).is_ok());
     }
 }

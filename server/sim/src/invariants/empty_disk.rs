@@ -14,7 +14,7 @@ use super::{CheckResult, ensure};
 const NAME: &str = "empty disks";
 
 /// Checks that server `sid` casts no vote in notification `n` if it is in `lost`, the servers that may have lost data.
-pub(crate) fn votes(sid: u8, n: &Notification, lost: &BTreeSet<u8>) -> CheckResult {
+pub(crate) fn check_vote(sid: u8, n: &Notification, lost: &BTreeSet<u8>) -> CheckResult {
     let votes = n.state == ServerState::Looking && n.vote.leader.is_some();
     ensure(!votes || !lost.contains(&sid), NAME, || {
         format!("server {sid} votes with a history that may lack what it acknowledged: {n:?}")
@@ -22,7 +22,7 @@ pub(crate) fn votes(sid: u8, n: &Notification, lost: &BTreeSet<u8>) -> CheckResu
 }
 
 /// Checks that server `sid`, which opens its quorum port as leader, has not lost data.
-pub(crate) fn leads(sid: u8, lost: &BTreeSet<u8>) -> CheckResult {
+pub(crate) fn check_leader(sid: u8, lost: &BTreeSet<u8>) -> CheckResult {
     ensure(!lost.contains(&sid), NAME, || {
         format!("server {sid} leads, but may lack what it acknowledged")
     })
@@ -30,7 +30,7 @@ pub(crate) fn leads(sid: u8, lost: &BTreeSet<u8>) -> CheckResult {
 
 /// Checks that a server that may have lost data sends neither an ACK nor an ACKEPOCH that confirms the leader's
 /// history.
-pub(crate) fn says(sid: u8, packet: &Packet, lost: &BTreeSet<u8>) -> CheckResult {
+pub(crate) fn check_packet(sid: u8, packet: &Packet, lost: &BTreeSet<u8>) -> CheckResult {
     let counts = matches!(
         packet,
         Packet::AckEpoch {
@@ -63,17 +63,17 @@ mod tests {
             round: Round(1),
             config: None,
         };
-        assert!(votes(2, &vote(None), &lost).is_ok());
-        assert!(votes(2, &vote(Some(Sid(1))), &lost).is_err());
-        assert!(votes(1, &vote(Some(Sid(1))), &lost).is_ok());
-        assert!(leads(2, &lost).is_err() && leads(1, &lost).is_ok());
+        assert!(check_vote(2, &vote(None), &lost).is_ok());
+        assert!(check_vote(2, &vote(Some(Sid(1))), &lost).is_err());
+        assert!(check_vote(1, &vote(Some(Sid(1))), &lost).is_ok());
+        assert!(check_leader(2, &lost).is_err() && check_leader(1, &lost).is_ok());
         let ack = |current_epoch| Packet::AckEpoch {
             last_zxid: Zxid::ZERO,
             current_epoch,
         };
-        assert!(says(2, &ack(None), &lost).is_ok());
-        assert!(says(2, &ack(Some(Epoch(1))), &lost).is_err());
-        assert!(says(2, &Packet::Ack(Zxid::ZERO), &lost).is_err());
-        assert!(says(1, &Packet::Ack(Zxid::ZERO), &lost).is_ok());
+        assert!(check_packet(2, &ack(None), &lost).is_ok());
+        assert!(check_packet(2, &ack(Some(Epoch(1))), &lost).is_err());
+        assert!(check_packet(2, &Packet::Ack(Zxid::ZERO), &lost).is_err());
+        assert!(check_packet(1, &Packet::Ack(Zxid::ZERO), &lost).is_ok());
     }
 }

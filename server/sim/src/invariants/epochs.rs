@@ -39,9 +39,9 @@ impl Epochs {
     }
 
     /// Swaps the epochs of two servers whose disks were swapped.
-    pub(crate) fn exchange(&mut self, a: u8, b: u8) {
-        super::exchange(&mut self.accepted, a, b);
-        super::exchange(&mut self.current, a, b);
+    pub(crate) fn swap_disks(&mut self, a: u8, b: u8) {
+        super::swap_servers(&mut self.accepted, a, b);
+        super::swap_servers(&mut self.current, a, b);
     }
 
     /// Drops both epochs of server `sid`, whose disk was wiped or replaced.

@@ -24,12 +24,12 @@ pub(crate) struct ExactlyOnce {
     ended: BTreeMap<SessionId, Zxid>,
     /// For each session, the first xid of the latest connection on which it synced, and the zxid of the first sync
     /// reply on that connection.
-    settled: BTreeMap<SessionId, (Xid, Zxid)>,
+    first_syncs: BTreeMap<SessionId, (Xid, Zxid)>,
     begun: BTreeMap<SessionId, Zxid>,
     /// Whether local sessions are enabled, so that a session may write before its `createSession` is committed.
     pub local_sessions: bool,
     /// Whether clients restart their xids on each connection, so that an xid does not identify a request.
-    pub numbers_anew: bool,
+    pub resets_xids: bool,
 }
 
 impl ExactlyOnce {
@@ -47,7 +47,7 @@ impl ExactlyOnce {
                 });
             }
             // Error transactions have no effect, so they may follow the close of their session.
-            body if is_fruitless(body) => {}
+            body if is_error_only(body) => {}
             TxnBody::Error { .. } => {}
             // A duplicate `closeSession` is allowed: an earlier request may have been queued on another server. Apache
             // does not check that the session is open either.
@@ -71,9 +71,9 @@ impl ExactlyOnce {
             self.ended.insert(session, zxid);
         }
         // Transactions that the ensemble issues for a session, such as its expiry, have no client xid.
-        if xid.0 > 0 && !self.numbers_anew {
-            self.in_order(txn)?;
-            self.not_given_up(txn)?;
+        if xid.0 > 0 && !self.resets_xids {
+            self.check_order(txn)?;
+            self.check_no_late_commit(txn)?;
             let first = *self.requests.entry((session, xid)).or_insert(zxid);
             ensure(first == zxid, NAME, || {
                 format!("request {xid} of session {session} is both {first} and {zxid}")
@@ -83,10 +83,10 @@ impl ExactlyOnce {
     }
 
     /// Checks that a session's requests take effect in xid order, even across connections.
-    fn in_order(&mut self, txn: &Txn) -> CheckResult {
+    fn check_order(&mut self, txn: &Txn) -> CheckResult {
         let closes = matches!(txn.body, TxnBody::CloseSession { .. });
         // As in Apache, `closeSession` is accepted from any server without an owner check, so it may be out of order.
-        if is_fruitless(&txn.body) || closes {
+        if is_error_only(&txn.body) || closes {
             return Ok(());
         }
         let (session, xid, zxid) = (txn.header.session, txn.header.xid, txn.header.zxid);
@@ -98,7 +98,7 @@ impl ExactlyOnce {
 
     /// Records a sync reply at `zxid` on the session's connection whose first xid is `first`.
     pub(crate) fn synced(&mut self, session: SessionId, first: Xid, zxid: Zxid) {
-        let settled = self.settled.entry(session).or_insert((first, zxid));
+        let settled = self.first_syncs.entry(session).or_insert((first, zxid));
         if settled.0 != first {
             *settled = (first, zxid);
         }
@@ -106,14 +106,14 @@ impl ExactlyOnce {
 
     /// Checks that a write from an earlier connection is not committed after a sync on a newer connection showed it to
     /// be absent.
-    fn not_given_up(&self, txn: &Txn) -> CheckResult {
+    fn check_no_late_commit(&self, txn: &Txn) -> CheckResult {
         let (session, xid, zxid) = (txn.header.session, txn.header.xid, txn.header.zxid);
         let closes = matches!(txn.body, TxnBody::CloseSession { .. });
-        let Some((first, seen)) = self.settled.get(&session).filter(|_| !closes) else {
+        let Some((first, seen)) = self.first_syncs.get(&session).filter(|_| !closes) else {
             return Ok(());
         };
         ensure(
-            xid >= *first || zxid <= *seen || is_fruitless(&txn.body),
+            xid >= *first || zxid <= *seen || is_error_only(&txn.body),
             NAME,
             || {
                 format!(
@@ -131,9 +131,9 @@ impl ExactlyOnce {
 }
 
 /// Whether a transaction only records an error: an error transaction or a failed multi.
-fn is_fruitless(body: &TxnBody) -> bool {
+fn is_error_only(body: &TxnBody) -> bool {
     if let TxnBody::Multi(bodies) = body {
-        return bodies.iter().all(is_fruitless);
+        return bodies.iter().all(is_error_only);
     }
     matches!(body, TxnBody::Error { .. })
 }

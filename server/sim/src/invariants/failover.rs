@@ -11,7 +11,7 @@ const NAME: &str = "failover";
 
 /// The leadership behavior that the current drill expects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Expected {
+pub(crate) enum FailoverExpectation {
     /// Leader changes and outages of any length are allowed.
     #[default]
     Anything,
@@ -24,47 +24,48 @@ pub(crate) enum Expected {
 /// Tracks the current leader and the time at which it was lost.
 #[derive(Debug, Default)]
 pub(crate) struct Failover {
-    expected: Expected,
+    expected: FailoverExpectation,
     leader: Option<u8>,
     lost_at: Option<Us>,
 }
 
 impl Failover {
     /// Sets the expectation that applies from now on, and discards any outage being timed.
-    pub(crate) fn expect(&mut self, expected: Expected) {
+    pub(crate) fn expect(&mut self, expected: FailoverExpectation) {
         self.expected = expected;
         self.lost_at = None;
     }
 
     /// Records that server `sid` starts to serve as leader, and checks the change against the expectation.
-    pub(crate) fn leads(&mut self, sid: u8, now: Us) -> CheckResult {
+    pub(crate) fn on_leading(&mut self, sid: u8, now: Us) -> CheckResult {
         self.check(now)?;
         self.lost_at = None;
         let before = self.leader.replace(sid);
-        ensure(self.expected != Expected::Steady, NAME, || {
+        ensure(self.expected != FailoverExpectation::Steady, NAME, || {
             format!("server {sid} leads in place of {before:?}, which was not lost")
         })
     }
 
     /// Starts timing an outage if `sid` is the leader. Called when a server fails or is asked to transfer its
     /// leadership.
-    pub(crate) fn goes(&mut self, sid: u8, now: Us) {
+    pub(crate) fn on_server_lost(&mut self, sid: u8, now: Us) {
         if self.leader == Some(sid) {
             self.lost_at.get_or_insert(now);
         }
     }
 
     /// Records that server `sid` left its role, which is a violation if the leadership must stay stable.
-    pub(crate) fn leaves_role(&mut self, sid: u8, why: &str, now: Us) -> CheckResult {
-        self.goes(sid, now);
-        ensure(self.expected != Expected::Steady, NAME, || {
+    pub(crate) fn on_role_lost(&mut self, sid: u8, why: &str, now: Us) -> CheckResult {
+        self.on_server_lost(sid, now);
+        ensure(self.expected != FailoverExpectation::Steady, NAME, || {
             format!("server {sid} gives up though nobody was lost: {why}")
         })
     }
 
     /// Checks that the current outage has not exceeded its limit.
     pub(crate) fn check(&self, now: Us) -> CheckResult {
-        let (Expected::Within(max), Some(lost_at)) = (self.expected, self.lost_at) else {
+        let (FailoverExpectation::Within(max), Some(lost_at)) = (self.expected, self.lost_at)
+        else {
             return Ok(());
         };
         ensure(now <= lost_at + max, NAME, || {
@@ -85,26 +86,26 @@ mod tests {
     #[test]
     fn a_gap_that_is_too_long_is_found_before_and_when_it_ends() {
         let mut failover = Failover::default();
-        failover.leads(1, 0).unwrap();
-        failover.expect(Expected::Within(100));
-        failover.goes(2, 10);
+        failover.on_leading(1, 0).unwrap();
+        failover.expect(FailoverExpectation::Within(100));
+        failover.on_server_lost(2, 10);
         assert!(failover.check(1_000).is_ok(), "2 did not lead");
-        failover.goes(1, 1_000);
-        failover.goes(1, 1_050);
+        failover.on_server_lost(1, 1_000);
+        failover.on_server_lost(1, 1_050);
         assert!(failover.check(1_100).is_ok());
         assert!(failover.check(1_101).is_err());
-        assert!(failover.leads(2, 1_101).is_err());
-        failover.expect(Expected::Anything);
-        assert!(failover.leads(2, 9_000).is_ok());
+        assert!(failover.on_leading(2, 1_101).is_err());
+        failover.expect(FailoverExpectation::Anything);
+        assert!(failover.on_leading(2, 9_000).is_ok());
     }
 
     #[test]
     fn a_change_without_a_loss_is_found() {
         let mut failover = Failover::default();
-        failover.leads(1, 0).unwrap();
-        failover.expect(Expected::Steady);
+        failover.on_leading(1, 0).unwrap();
+        failover.expect(FailoverExpectation::Steady);
         assert!(failover.check(9_000).is_ok());
-        assert!(failover.leaves_role(2, "silence", 9_000).is_err());
-        assert!(failover.leads(2, 9_000).is_err());
+        assert!(failover.on_role_lost(2, "silence", 9_000).is_err());
+        assert!(failover.on_leading(2, 9_000).is_err());
     }
 }

@@ -21,7 +21,7 @@ pub(crate) struct Leadership {
 
 impl Leadership {
     /// Checks that server `sid` is the only server that sends NEWLEADER for `epoch`.
-    pub(crate) fn announces(&mut self, epoch: Epoch, sid: u8) -> CheckResult {
+    pub(crate) fn on_new_leader_sent(&mut self, epoch: Epoch, sid: u8) -> CheckResult {
         let first = *self.announced.entry(epoch).or_insert(sid);
         ensure(first == sid, NAME, || {
             format!("servers {first} and {sid} both announce epoch {epoch}")
@@ -29,7 +29,12 @@ impl Leadership {
     }
 
     /// Checks that a leader entering the broadcast phase is the only one in `epoch` and has all earlier commits.
-    pub(crate) fn activates(&mut self, epoch: Epoch, sid: u8, history: &History) -> CheckResult {
+    pub(crate) fn on_broadcast_start(
+        &mut self,
+        epoch: Epoch,
+        sid: u8,
+        history: &History,
+    ) -> CheckResult {
         let first = *self.activated.entry(epoch).or_insert(sid);
         ensure(first == sid, NAME, || {
             format!("servers {first} and {sid} both lead epoch {epoch}")
@@ -63,11 +68,19 @@ mod tests {
     fn two_leaders_of_one_epoch_are_found() {
         let mut leadership = Leadership::default();
         let history = history(0);
-        leadership.activates(Epoch(1), 1, &history).unwrap();
-        leadership.activates(Epoch(2), 2, &history).unwrap();
-        assert!(leadership.activates(Epoch(1), 2, &history).is_err());
-        leadership.announces(Epoch(3), 1).unwrap();
-        assert!(leadership.announces(Epoch(3), 2).is_err());
+        leadership
+            .on_broadcast_start(Epoch(1), 1, &history)
+            .unwrap();
+        leadership
+            .on_broadcast_start(Epoch(2), 2, &history)
+            .unwrap();
+        assert!(
+            leadership
+                .on_broadcast_start(Epoch(1), 2, &history)
+                .is_err()
+        );
+        leadership.on_new_leader_sent(Epoch(3), 1).unwrap();
+        assert!(leadership.on_new_leader_sent(Epoch(3), 2).is_err());
     }
 
     #[test]
@@ -77,7 +90,11 @@ mod tests {
         history.commit(last, &mut Oracle::default()).unwrap();
         history.set_log_end(2, Zxid::new(Epoch(1), 2));
         let mut leadership = Leadership::default();
-        assert!(leadership.activates(Epoch(2), 2, &history).is_err());
-        assert!(leadership.activates(Epoch(3), 1, &history).is_ok());
+        assert!(
+            leadership
+                .on_broadcast_start(Epoch(2), 2, &history)
+                .is_err()
+        );
+        assert!(leadership.on_broadcast_start(Epoch(3), 1, &history).is_ok());
     }
 }

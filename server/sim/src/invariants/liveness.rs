@@ -61,7 +61,7 @@ impl Liveness {
 
     /// Checks that no deadline for a successful write has passed. `describe` supplies the ensemble's state for the
     /// report.
-    pub(crate) fn check(&self, now: Us, picture: impl FnOnce() -> String) -> CheckResult {
+    pub(crate) fn check(&self, now: Us, describe: impl FnOnce() -> String) -> CheckResult {
         if let Some(expected) = self.expected
             && now.min(expected.until) > expected.last_at + expected.gap_max
         {
@@ -69,7 +69,7 @@ impl Liveness {
             return ensure(false, NAME, || {
                 format!(
                     "no write succeeded for {seconds} s, with a healthy quorum: {}",
-                    picture()
+                    describe()
                 )
             });
         }
@@ -78,7 +78,7 @@ impl Liveness {
             format!(
                 "no write succeeded within {} s after the faults ended: {}",
                 RECOVERY_MAX_US / 1_000_000,
-                picture()
+                describe()
             )
         })
     }

@@ -22,27 +22,27 @@ pub(crate) struct LocalSessions {
     /// The negotiated timeout of every session, in milliseconds.
     timeouts: BTreeMap<SessionId, u64>,
     /// Sessions whose client has requested an ephemeral node.
-    asked: BTreeSet<SessionId>,
+    wants_ephemeral: BTreeSet<SessionId>,
     /// Sessions whose `createSession` transaction is in some server's log.
     logged: BTreeSet<SessionId>,
     /// Sessions whose `createSession` transaction is committed.
-    known: BTreeSet<SessionId>,
+    global: BTreeSet<SessionId>,
 }
 
 impl LocalSessions {
     /// Records the timeout that a server granted in its connect response.
-    pub(crate) fn answered(&mut self, session: SessionId, timeout_ms: u64) {
+    pub(crate) fn on_connect_response(&mut self, session: SessionId, timeout_ms: u64) {
         self.timeouts.insert(session, timeout_ms);
     }
 
     /// Records that the client of `session` requested an ephemeral node.
-    pub(crate) fn asks(&mut self, session: SessionId) {
-        self.asked.insert(session);
+    pub(crate) fn on_ephemeral_request(&mut self, session: SessionId) {
+        self.wants_ephemeral.insert(session);
     }
 
     /// Whether `session` may still be local, in which case it can end without a transaction.
     pub(crate) fn may_be_local(&self, session: SessionId) -> bool {
-        self.enabled && !self.known.contains(&session)
+        self.enabled && !self.global.contains(&session)
     }
 
     /// Whether `session` is certainly local, because no server has logged its `createSession`.
@@ -55,7 +55,7 @@ impl LocalSessions {
         let session = txn.header.session;
         if matches!(txn.body, TxnBody::CreateSession { .. }) {
             self.logged.insert(session);
-            let wanted = !self.enabled || self.asked.contains(&session);
+            let wanted = !self.enabled || self.wants_ephemeral.contains(&session);
             return ensure(wanted, NAME, || {
                 let zxid = txn.header.zxid;
                 format!("{zxid} begins {session}, whose client asked for no ephemeral")
@@ -71,7 +71,7 @@ impl LocalSessions {
     pub(crate) fn committed(&mut self, txn: &Txn) -> CheckResult {
         let (session, zxid) = (txn.header.session, txn.header.zxid);
         if matches!(txn.body, TxnBody::CreateSession { .. }) {
-            self.known.insert(session);
+            self.global.insert(session);
         }
         self.check_owner(session, zxid, &txn.body)?;
         if let TxnBody::Multi(parts) = &txn.body
@@ -87,14 +87,14 @@ impl LocalSessions {
     fn check_owner(&self, session: SessionId, zxid: Zxid, body: &TxnBody) -> CheckResult {
         let ephemeral =
             matches!(body, TxnBody::Create(create) if create.kind == CreateKind::Ephemeral);
-        ensure(!ephemeral || self.known.contains(&session), NAME, || {
+        ensure(!ephemeral || self.global.contains(&session), NAME, || {
             format!("{zxid} makes an ephemeral of {session}, which began nowhere")
         })
     }
 
     /// Checks that server `sid` expires a local session no earlier than one timeout after the last contact, at
     /// `heard_ms`.
-    pub(crate) fn expires(
+    pub(crate) fn on_expiry(
         &self,
         sid: u8,
         session: SessionId,
@@ -144,7 +144,7 @@ mod tests {
         assert!(local().logged(&begin).is_err());
         assert!(local().logged(&end).is_err());
         let mut upgraded = local();
-        upgraded.asks(SessionId(1));
+        upgraded.on_ephemeral_request(SessionId(1));
         assert!(upgraded.is_local(SessionId(1)));
         assert!(upgraded.logged(&begin).is_ok() && upgraded.logged(&end).is_ok());
         assert!(!upgraded.is_local(SessionId(1)) && upgraded.may_be_local(SessionId(1)));
@@ -165,15 +165,15 @@ mod tests {
     #[test]
     fn an_end_too_early_is_found() {
         let mut sessions = local();
-        sessions.answered(SessionId(1), 400);
+        sessions.on_connect_response(SessionId(1), 400);
         assert!(
             sessions
-                .expires(1, SessionId(1), Some(1_000), 1_399)
+                .on_expiry(1, SessionId(1), Some(1_000), 1_399)
                 .is_err()
         );
         assert!(
             sessions
-                .expires(1, SessionId(1), Some(1_000), 1_400)
+                .on_expiry(1, SessionId(1), Some(1_000), 1_400)
                 .is_ok()
         );
     }

@@ -21,7 +21,7 @@ const NAME: &str = "mutual exclusion";
 
 /// The session and send time of a frame that a client has received.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Heard {
+pub(crate) struct ReceivedFrame {
     pub session: SessionId,
     pub timeout_us: Us,
     pub sent_at: Us,
@@ -47,7 +47,12 @@ impl Locks {
 
     /// Restarts a client's read timeout. `connects` is true for a connect response, after which the client relies on
     /// its locks again.
-    pub(crate) fn heard(&mut self, client: u8, heard: Heard, connects: bool) -> CheckResult {
+    pub(crate) fn on_frame(
+        &mut self,
+        client: u8,
+        heard: ReceivedFrame,
+        connects: bool,
+    ) -> CheckResult {
         let arrived = self.now.min(heard.sent_at + heard.timeout_us / 30);
         let until = arrived + heard.timeout_us * 2 / 3;
         self.connected.insert(client, (heard.session, until));
@@ -112,12 +117,12 @@ mod tests {
         oracle.apply(&lock);
         let session = lock.header.session;
         locks.acquired(session, "/lock");
-        let heard = Heard {
+        let heard = ReceivedFrame {
             session,
             timeout_us: 3_000_000,
             sent_at: 0,
         };
-        locks.heard(1, heard, true)?;
+        locks.on_frame(1, heard, true)?;
         if disconnects {
             locks.disconnected(1);
         }

@@ -59,7 +59,7 @@ fn created_path(create: &CreateRequest, oracle: &Oracle, at: Zxid) -> String {
 }
 
 /// Returns the error that `op` must produce in the state at zxid `at`, or `None` if it must succeed.
-fn outcome(op: &MultiOp, oracle: &Oracle, at: Zxid) -> Option<ErrorCode> {
+fn expected_error(op: &MultiOp, oracle: &Oracle, at: Zxid) -> Option<ErrorCode> {
     let versioned = |path: &str, version: i32| match oracle.node(path, at) {
         None => Some(ErrorCode::NoNode),
         Some(node) if version != -1 && version != node.version => Some(ErrorCode::BadVersion),
@@ -137,7 +137,7 @@ pub(crate) fn check_write(
         NAME,
         || format!("{}: that is {:?}", about(), txn.header),
     )?;
-    ensure(tells_of(request, &txn.body), NAME, || {
+    ensure(matches_request(request, &txn.body), NAME, || {
         format!("{}: that is {:?}", about(), txn.body)
     })?;
     if reply.header.err == ErrorCode::SessionExpired.to_wire() {
@@ -164,7 +164,7 @@ pub(crate) fn check_write(
     let Some(op) = as_op(request) else {
         return Ok(());
     };
-    let expected = outcome(&op, oracle, before).map_or(0, ErrorCode::to_wire);
+    let expected = expected_error(&op, oracle, before).map_or(0, ErrorCode::to_wire);
     ensure(expected == reply.header.err, NAME, || {
         format!(
             "{}: error {}, must be {expected}",
@@ -185,7 +185,7 @@ pub(crate) fn check_write(
 }
 
 /// Whether `body` can be the transaction of `request`. Relies on the workload writing unique values.
-fn tells_of(request: &Request, body: &TxnBody) -> bool {
+fn matches_request(request: &Request, body: &TxnBody) -> bool {
     match (request, body) {
         (Request::Create { create, .. }, TxnBody::Create(made)) => create.data == made.data,
         (
@@ -306,7 +306,7 @@ fn check_multi(
     })?;
     let failed = ops
         .iter()
-        .position(|op| outcome(op, oracle, before).is_some());
+        .position(|op| expected_error(op, oracle, before).is_some());
     for (i, (op, result)) in ops.iter().zip(&results).enumerate() {
         let code = match failed {
             None => {
@@ -314,7 +314,7 @@ fn check_multi(
                 continue;
             }
             Some(at) if i < at => 0,
-            Some(at) if i == at => outcome(op, oracle, before).map_or(0, ErrorCode::to_wire),
+            Some(at) if i == at => expected_error(op, oracle, before).map_or(0, ErrorCode::to_wire),
             Some(_) => ErrorCode::RuntimeInconsistency.to_wire(),
         };
         ensure(*result == MultiResult::Error(code), NAME, || {
@@ -433,7 +433,7 @@ mod tests {
             path: "/n2".into(),
             watch: false,
         };
-        let stat = oracle.now("/n2").unwrap().stat();
+        let stat = oracle.latest("/n2").unwrap().stat();
         let good = reply(&Response::Stat(stat), z(2));
         assert_eq!(check_read(&request, &good, &history, &oracle), Ok(()));
         let early = reply(&Response::Stat(stat), z(1));

@@ -16,27 +16,27 @@ const NAME: &str = "session expiry";
 #[derive(Debug, Default)]
 pub(crate) struct SessionExpiry {
     leads_since: BTreeMap<u8, u64>,
-    heard: BTreeMap<(u8, SessionId), u64>,
+    touched_ms: BTreeMap<(u8, SessionId), u64>,
 }
 
 impl SessionExpiry {
     /// Records when server `sid` entered the broadcast phase as leader, which restarts all session timeouts.
-    pub(crate) fn activates(&mut self, sid: u8, now_ms: u64) {
+    pub(crate) fn on_broadcast_start(&mut self, sid: u8, now_ms: u64) {
         self.leads_since.insert(sid, now_ms);
     }
 
     /// Records that server `sid` saw activity of `session`, either from the client or in a learner's ping reply.
-    pub(crate) fn hears(&mut self, sid: u8, session: SessionId, now_ms: u64) {
-        self.heard.insert((sid, session), now_ms);
+    pub(crate) fn touch(&mut self, sid: u8, session: SessionId, now_ms: u64) {
+        self.touched_ms.insert((sid, session), now_ms);
     }
 
     /// Returns when server `sid` last saw activity of `session`, in milliseconds.
-    pub(crate) fn heard(&self, sid: u8, session: SessionId) -> Option<u64> {
-        self.heard.get(&(sid, session)).copied()
+    pub(crate) fn last_touch_ms(&self, sid: u8, session: SessionId) -> Option<u64> {
+        self.touched_ms.get(&(sid, session)).copied()
     }
 
     /// Checks that leader `sid` expires `session` only after a full timeout without activity under its leadership.
-    pub(crate) fn expires(
+    pub(crate) fn on_expiry(
         &self,
         sid: u8,
         session: SessionId,
@@ -44,7 +44,7 @@ impl SessionExpiry {
         now_ms: u64,
     ) -> CheckResult {
         let since = self.leads_since.get(&sid).copied();
-        let heard = self.heard.get(&(sid, session)).copied();
+        let heard = self.touched_ms.get(&(sid, session)).copied();
         let Some(last) = since.max(heard) else {
             return ensure(false, NAME, || {
                 format!("server {sid} expires {session} and never led")
@@ -68,12 +68,12 @@ mod tests {
     fn an_expiry_too_early_after_contact_or_election_is_found() {
         let mut expiry = SessionExpiry::default();
         let session = SessionId(7);
-        expiry.activates(1, 1_000);
-        assert!(expiry.expires(1, session, 400, 1_300).is_err());
-        assert!(expiry.expires(1, session, 400, 1_500).is_ok());
-        expiry.hears(1, session, 1_450);
-        assert!(expiry.expires(1, session, 400, 1_800).is_err());
-        assert!(expiry.expires(1, session, 400, 1_850).is_ok());
-        assert!(expiry.expires(2, session, 400, 9_000).is_err());
+        expiry.on_broadcast_start(1, 1_000);
+        assert!(expiry.on_expiry(1, session, 400, 1_300).is_err());
+        assert!(expiry.on_expiry(1, session, 400, 1_500).is_ok());
+        expiry.touch(1, session, 1_450);
+        assert!(expiry.on_expiry(1, session, 400, 1_800).is_err());
+        assert!(expiry.on_expiry(1, session, 400, 1_850).is_ok());
+        assert!(expiry.on_expiry(2, session, 400, 9_000).is_err());
     }
 }

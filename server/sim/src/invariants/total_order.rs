@@ -26,7 +26,7 @@ impl TotalOrder {
     /// Checks that the transaction applied by server `sid` directly follows the one it applied before.
     pub(crate) fn applied(&mut self, sid: u8, zxid: Zxid, history: &History) -> CheckResult {
         let last = self.applied.insert(sid, zxid).unwrap_or(Zxid::ZERO);
-        let last = history.real(last);
+        let last = history.resolve(last);
         let expected = history.before(zxid);
         ensure(expected == Some(last), NAME, || {
             format!("server {sid} applies {zxid} after {last}, but before it comes {expected:?}")

@@ -22,7 +22,7 @@ pub(crate) struct Transfers {
 
 impl Transfers {
     /// Checks a transfer from `sid`, the leader of `epoch`, to server `to`.
-    pub(crate) fn passed_on(
+    pub(crate) fn on_transfer(
         &mut self,
         sid: u8,
         to: u8,
@@ -73,7 +73,7 @@ mod tests {
     fn a_transfer_that_is_too_early_is_found() {
         let (mut history, mut disks) = (history(3), Durability::default());
         let pass = |to, history: &History, disks: &Durability| {
-            Transfers::default().passed_on(1, to, Epoch(1), history, disks)
+            Transfers::default().on_transfer(1, to, Epoch(1), history, disks)
         };
         disks.synced(2, z(3));
         assert!(pass(2, &history, &disks).is_err(), "not committed");
@@ -90,7 +90,7 @@ mod tests {
         let (mut history, disks) = (history(2), Durability::default());
         history.commit(z(2), &mut Oracle::default()).unwrap();
         let mut leads = Transfers::default();
-        leads.passed_on(1, 1, Epoch(1), &history, &disks).unwrap();
+        leads.on_transfer(1, 1, Epoch(1), &history, &disks).unwrap();
         assert!(leads.appended(2, z(2)).is_ok());
         assert!(leads.appended(1, z(3)).is_err());
         assert!(leads.appended(1, Zxid::new(Epoch(2), 1)).is_ok());

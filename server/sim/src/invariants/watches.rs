@@ -7,10 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zk_wire::client::{CarriedWatches, EventKind, Request};
+use zk_wire::client::{EventKind, Request, SetWatchesRequest};
 use zk_wire::{Xid, Zxid};
 
-use super::lasting::Lasting;
+use super::persistent_watches::PersistentWatchChecker;
 use super::{CheckResult, ensure};
 use crate::oracle::{Change, Oracle};
 
@@ -35,7 +35,7 @@ struct Armed {
 #[derive(Debug, Default)]
 pub(crate) struct Watches {
     armed: BTreeMap<String, Armed>,
-    lasting: Lasting,
+    persistent: PersistentWatchChecker,
     /// Paths whose watches are being re-registered by a `setWatches` request that is in flight.
     catching_up: BTreeSet<String>,
 }
@@ -43,13 +43,13 @@ pub(crate) struct Watches {
 impl Watches {
     /// Returns the number of paths with one-shot watches plus the number with persistent watches.
     pub(crate) fn len(&self) -> usize {
-        self.armed.len() + self.lasting.len()
+        self.armed.len() + self.persistent.len()
     }
 
     /// Records the watch, if any, set by a read that was answered at `zxid`. `found` is whether the node existed.
     pub(crate) fn read(&mut self, request: &Request, zxid: Zxid, found: bool) {
         if let Request::AddWatch { path, mode } = request {
-            self.lasting.added(path, *mode == 1, zxid);
+            self.persistent.added(path, *mode == 1, zxid);
             return;
         }
         let (Request::GetData { path, watch: true }
@@ -80,7 +80,7 @@ impl Watches {
     /// Returns the `setWatches` request to send on a new connection, or `None` if there are no watches.
     pub(crate) fn reconnect(&mut self, last_seen: Zxid) -> Option<Request> {
         self.catching_up = self.armed.keys().cloned().collect();
-        let persistent = self.lasting.reconnect();
+        let persistent = self.persistent.reconnect();
         if self.armed.is_empty() && persistent.is_none() {
             return None;
         }
@@ -90,13 +90,13 @@ impl Watches {
                 .map(|(path, _)| path.clone())
                 .collect()
         };
-        Some(Request::SetWatches(CarriedWatches {
+        Some(Request::SetWatches(SetWatchesRequest {
             relative_zxid: last_seen,
             data: list(|armed| armed.data.is_some()),
             exist: list(|armed| armed.exist.is_some()),
             child: list(|armed| armed.child.is_some()),
             persistent,
-            ..CarriedWatches::default()
+            ..SetWatchesRequest::default()
         }))
     }
 
@@ -124,7 +124,7 @@ impl Watches {
         let child = armed.child.filter(|_| CHILD.contains(&change));
         let catching_up = self.catching_up.contains(path);
         let lasts = match zxid {
-            Some(zxid) => self.lasting.event(client, path, change, zxid)?,
+            Some(zxid) => self.persistent.event(client, path, change, zxid)?,
             None => false,
         };
         ensure(
@@ -178,7 +178,7 @@ impl Watches {
     ) -> CheckResult {
         if xid == SET_WATCHES_XID {
             self.catching_up.clear();
-            self.lasting.set_again(zxid);
+            self.persistent.reregistered(zxid);
             // A node that was created and deleted while the client was disconnected triggers no event.
             for (path, armed) in &mut self.armed {
                 if armed.exist.is_some() && oracle.node(path, zxid).is_none() {
@@ -189,7 +189,7 @@ impl Watches {
         if !self.catching_up.is_empty() {
             return Ok(());
         }
-        self.lasting.revealed(client, zxid, oracle)?;
+        self.persistent.revealed(client, zxid, oracle)?;
         for (path, armed) in &self.armed {
             let first = |since: Option<Zxid>, kinds: &[Change]| {
                 oracle.first_change(path, kinds, since?, zxid)

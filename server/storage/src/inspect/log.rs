@@ -177,11 +177,11 @@ pub struct LogEnd {
 ///
 /// # Errors
 /// Fails on an I/O error, or on corruption, whose offset is reported.
-pub fn judge_log(path: &Path, seen: &mut dyn FnMut(u64)) -> Result<LogEnd, StorageError> {
-    let mut reader = LogReader::open(&StdFs, path.to_owned(), Source::Memory)?;
+pub fn validate_log(path: &Path, progress: &mut dyn FnMut(u64)) -> Result<LogEnd, StorageError> {
+    let mut reader = LogReader::open(&StdFs, path.to_owned(), Source::Cached)?;
     loop {
         match reader.next()? {
-            Step::Record { end, .. } => seen(end),
+            Step::Record { end, .. } => progress(end),
             Step::End { at, torn } => return Ok(LogEnd { at, torn }),
         }
     }

@@ -7,7 +7,7 @@ use zk_wire::recovery::RecoverySink;
 
 use crate::error::{IoContext, StorageError};
 use crate::fs::{Fs, StdFs};
-use crate::recovery::{self, Dirs, Extent};
+use crate::recovery::{self, Dirs, ScanOptions};
 use crate::snapshot::format as snap_format;
 use crate::snapshot::reader::looks_complete;
 use crate::storage::TxnIter;
@@ -40,9 +40,9 @@ pub fn replay<F: Fs>(
         snap: data.to_owned(),
         log: log.to_owned(),
     };
-    let extent = Extent {
+    let extent = ScanOptions {
         limit,
-        ..Extent::default()
+        ..ScanOptions::default()
     };
     let scan = recovery::scan(fs, &dirs, extent, sink)?;
     Ok(Replayed {
@@ -96,7 +96,7 @@ pub fn transactions<F: Fs>(
     let names = files::logs(fs, log)?;
     let base = Zxid::from_u64(first.as_u64().saturating_sub(1));
     let chain = LogChain::new(fs, log.to_owned(), &names, base);
-    Ok(TxnIter::over(chain.unanchored().up_to(last)))
+    Ok(TxnIter::new(chain.unanchored().up_to(last)))
 }
 
 /// Whether `dir` exists and contains a snapshot or a log file.

@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use zk_wire::recovery::RecoverySink;
-use zk_wire::text_file::text_of;
+use zk_wire::text_file::decode_text;
 use zk_wire::{Epoch, Zxid};
 
 use super::replay::{snapshots, version_dir};
 use crate::error::{IoContext, StorageError};
 use crate::fs::{Fs, StdFs};
-use crate::recovery::{self, Dirs, Extent};
+use crate::recovery::{self, Dirs, ScanOptions};
 use crate::txnlog::format as log_format;
 use crate::txnlog::recover::TornTail;
 use crate::{durable, epochs, files, outvoted};
@@ -86,8 +86,8 @@ pub fn survey(
         logs.push(LogFile { path, zxid, len });
     }
     let my_id = durable::read_bytes(&StdFs, &data_dir.join("myid"), MYID_LEN_MAX)?;
-    let my_id = my_id.map(|raw| text_of(&raw));
-    let scan = recovery::scan(&StdFs, &dirs, Extent::default(), sink)?;
+    let my_id = my_id.map(|raw| decode_text(&raw));
+    let scan = recovery::scan(&StdFs, &dirs, ScanOptions::default(), sink)?;
     let last = scan.snapshot.map(|_| scan.last);
     let (accepted_epoch, current_epoch) = epochs::load(&StdFs, &dirs.snap, last)?;
     outvoted::check(&StdFs, &dirs.snap)?;

@@ -27,13 +27,13 @@ pub(crate) enum Compression {
 }
 
 /// A reader that yields the decompressed bytes of a snapshot file.
-pub(crate) enum Source<R> {
+pub(crate) enum Decompressor<R> {
     Plain(R),
     Gzip(Box<MultiGzDecoder<R>>),
     Snappy(Snappy<R>),
 }
 
-impl<R: Read> Source<R> {
+impl<R: Read> Decompressor<R> {
     pub(crate) fn new(reader: R, compression: Option<Compression>) -> Self {
         match compression {
             None => Self::Plain(reader),
@@ -43,7 +43,7 @@ impl<R: Read> Source<R> {
     }
 }
 
-impl<R: Read> Read for Source<R> {
+impl<R: Read> Read for Decompressor<R> {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
         match self {
             Self::Plain(reader) => reader.read(buf),
@@ -56,7 +56,7 @@ impl<R: Read> Read for Source<R> {
 /// Decompresses the chunked stream format of snappy-java.
 pub(crate) struct Snappy<R> {
     reader: R,
-    began: bool,
+    header_read: bool,
     chunk: Vec<u8>,
     at: usize,
 }
@@ -65,7 +65,7 @@ impl<R: Read> Snappy<R> {
     fn new(reader: R) -> Self {
         Self {
             reader,
-            began: false,
+            header_read: false,
             chunk: Vec::new(),
             at: 0,
         }
@@ -73,13 +73,13 @@ impl<R: Read> Snappy<R> {
 
     /// Reads and decompresses the next chunk. Returns false at the end of the file.
     fn next_chunk(&mut self) -> io::Result<bool> {
-        if !self.began {
+        if !self.header_read {
             let mut header = [0; HEADER_LEN];
             self.reader.read_exact(&mut header)?;
             if !header.starts_with(&MAGIC) {
                 return Err(bad("no snappy container"));
             }
-            self.began = true;
+            self.header_read = true;
         }
         let mut len = [0; 4];
         let got = self.reader.read(&mut len)?;
@@ -231,21 +231,21 @@ mod tests {
             raw.extend_from_slice(&chunk);
         }
         let mut text = String::new();
-        let mut source = Source::new(raw.as_slice(), Some(Compression::Snappy));
+        let mut source = Decompressor::new(raw.as_slice(), Some(Compression::Snappy));
         source.read_to_string(&mut text).unwrap();
         assert_eq!(text, "oneone");
-        let mut cut = Source::new(&raw[..raw.len() - 1], Some(Compression::Snappy));
+        let mut cut = Decompressor::new(&raw[..raw.len() - 1], Some(Compression::Snappy));
         assert!(cut.read_to_string(&mut text).is_err());
     }
 
     /// Builds a raw snappy block element by element, together with its expected decompressed output.
     #[derive(Default)]
-    struct Pieces {
+    struct SnappyBlockBuilder {
         raw: Vec<u8>,
         text: Vec<u8>,
     }
 
-    impl Pieces {
+    impl SnappyBlockBuilder {
         /// Appends a literal of `len` bytes. Its length is encoded in `wide` extra bytes, or in the tag if `wide` is 0.
         fn literal(&mut self, len: usize, wide: usize) {
             let fresh = (0..len).map(|n| u8::try_from(n * n % 251).unwrap());
@@ -305,7 +305,7 @@ mod tests {
 
     #[test]
     fn pieces_of_every_kind_and_width() {
-        let mut pieces = Pieces::default();
+        let mut pieces = SnappyBlockBuilder::default();
         for (len, wide) in [
             (1, 0),
             (60, 0),
@@ -328,7 +328,7 @@ mod tests {
             pieces.copy(offset, len, wide);
         }
         assert!(decompress(&pieces.chunk()).as_ref() == Some(&pieces.text));
-        let mut round = Pieces::default();
+        let mut round = SnappyBlockBuilder::default();
         round.literal(128, 1);
         assert_eq!(decompress(&round.chunk()), Some(round.text));
         // A block that decompresses to more than its declared length is rejected.

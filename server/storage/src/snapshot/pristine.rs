@@ -11,7 +11,7 @@ use zk_wire::snapshot::{ACL_OPEN_UNSAFE, BodyParser, BodyWriter, Progress, Snaps
 use zk_wire::{Acl, StatPersisted, Zxid};
 
 use super::format;
-use super::writer::{self, Sections};
+use super::writer::{self, TrailerSections};
 use crate::durable;
 use crate::error::StorageError;
 use crate::fs::Fs;
@@ -37,14 +37,14 @@ pub(crate) fn body() -> Bytes {
 
 /// Passes each snapshot item of the initial tree to the callback.
 pub(crate) fn items(
-    take: &mut dyn FnMut(SnapshotItem) -> Result<(), String>,
+    on_item: &mut dyn FnMut(SnapshotItem) -> Result<(), String>,
 ) -> Result<(), String> {
     let body = body();
     let mut parser = BodyParser::new(body.len());
     let mut rest = BytesMut::from(&*body);
     loop {
         match parser.next(&mut rest).map_err(|e| e.to_string())? {
-            Progress::Item(item) => take(item)?,
+            Progress::Item(item) => on_item(item)?,
             Progress::End | Progress::NeedMore => return Ok(()),
         }
     }
@@ -53,7 +53,7 @@ pub(crate) fn items(
 /// Durably writes `snapshot.0` with the initial tree.
 pub(crate) fn write<F: Fs>(fs: &F, dir: &Path) -> Result<(), StorageError> {
     let tmp = dir.join("quorate-pristine.tmp");
-    let sections = Sections {
+    let sections = TrailerSections {
         digest: (Zxid::ZERO, 0),
         last_zxid: Zxid::ZERO,
     };

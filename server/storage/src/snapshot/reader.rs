@@ -9,7 +9,7 @@ use zk_wire::Zxid;
 use zk_wire::snapshot::{BodyParser, Progress, SnapshotItem};
 use zk_wire::txn::DIGEST_VERSION;
 
-use super::compressed::{Compression, Source};
+use super::compressed::{Compression, Decompressor};
 use super::format::{
     DIGEST_LEN, END, HEADER, LAST_ZXID_LEN, MAGIC_LEN, SEAL_LEN, TRAILER_LEN_MAX, seal,
 };
@@ -32,7 +32,7 @@ pub(crate) struct Trailer {
 
 impl Trailer {
     /// Returns the highest zxid that the snapshot may contain, given the zxid `name` in its file name.
-    pub(crate) fn holds_up_to(&self, name: Zxid) -> Zxid {
+    pub(crate) fn highest_zxid(&self, name: Zxid) -> Zxid {
         let digest = self.digest.map_or(name, |(zxid, _)| zxid);
         // The name can be higher than the trailer's zxids: a leader names its first snapshot after the start of its
         // epoch.
@@ -88,11 +88,11 @@ pub(crate) fn read<F: Fs>(
     compression: Option<Compression>,
     item: &mut dyn FnMut(SnapshotItem) -> Result<(), String>,
 ) -> Result<Trailer, StorageError> {
-    read_at(fs, path, compression, &mut |_, next| item(next))
+    read_with_offsets(fs, path, compression, &mut |_, next| item(next))
 }
 
 /// Like [`read`], but also passes the offset of each snapshot item.
-pub(crate) fn read_at<F: Fs>(
+pub(crate) fn read_with_offsets<F: Fs>(
     fs: &F,
     path: &Path,
     compression: Option<Compression>,
@@ -118,7 +118,7 @@ pub(crate) fn read_stream<R: Read>(
         let before = input.offset();
         match parser.next(&mut input.buf) {
             Ok(Progress::NeedMore) => {
-                if !input.more()? {
+                if !input.read_more()? {
                     return Err(input.corrupt("the file ends inside the tree"));
                 }
             }
@@ -134,7 +134,7 @@ pub(crate) fn read_stream<R: Read>(
 
 struct Input<R> {
     path: PathBuf,
-    reader: Source<R>,
+    reader: Decompressor<R>,
     /// The uncompressed length of the snapshot.
     file_len: u64,
     /// Scratch buffer for each read from the file.
@@ -162,15 +162,15 @@ impl<R: Read> Input<R> {
             // Decompress once to learn the length, which is needed to locate the trailer. This pass also validates the
             // compressed stream.
             Some(_) => {
-                let mut source = Source::new(open()?, compression);
+                let mut source = Decompressor::new(open()?, compression);
                 std::io::copy(&mut source, &mut std::io::sink())
-                    .map_err(|e| unpacked(path, 0, e))?
+                    .map_err(|e| decompression_error(path, 0, e))?
             }
         };
         Ok(Self {
             path: path.to_owned(),
             file_len,
-            reader: Source::new(open()?, compression),
+            reader: Decompressor::new(open()?, compression),
             chunk: Vec::new(),
             buf: BytesMut::new(),
             read: 0,
@@ -192,7 +192,7 @@ impl<R: Read> Input<R> {
 
     /// Reads more input into `buf`, and returns false at the end of the file. The read size grows with `buf`, which
     /// holds one incomplete field.
-    fn more(&mut self) -> Result<bool, StorageError> {
+    fn read_more(&mut self) -> Result<bool, StorageError> {
         let room = CHUNK_LEN.max(self.buf.len());
         // #[gamma::skip(relational.lt_to_le, reason = "grows by nothing")]
         if self.chunk.len() < room {
@@ -221,7 +221,7 @@ impl<R: Read> Input<R> {
     fn header(&mut self) -> Result<(), StorageError> {
         // #[gamma::skip(relational.lt_to_le, reason = "only the speed")]
         while self.buf.len() < HEADER.len() {
-            if !self.more()? {
+            if !self.read_more()? {
                 return Err(self.corrupt("the file ends inside its header"));
             }
         }
@@ -234,7 +234,7 @@ impl<R: Read> Input<R> {
 
     /// Parses the optional sections after the snapshot body and verifies all checksums.
     fn trailer(mut self) -> Result<Trailer, StorageError> {
-        while self.more()? {
+        while self.read_more()? {
             // #[gamma::skip(relational.gt_to_ge, reason = "no trailer has this length")]
             if self.buf.len() > TRAILER_LEN_MAX {
                 break;
@@ -254,19 +254,19 @@ impl<R: Read> Input<R> {
         let body_end = self.tail.get(..skip).unwrap_or_default();
         self.adler.write(body_end);
         let mut trailer = Trailer::default();
-        self.seal()?;
+        self.verify_seal()?;
         if digest {
             let section = self.section::<DIGEST_LEN>()?;
             let [z, v, d] = [0..8, 8..12, 12..20].map(|r| section.get(r).unwrap_or_default());
             if v == DIGEST_VERSION.to_be_bytes() {
                 trailer.digest = Some((Zxid::from_u64(number(z)), number(d)));
             }
-            self.seal()?;
+            self.verify_seal()?;
         }
         if last {
             let section = self.section::<LAST_ZXID_LEN>()?;
             trailer.last_zxid = Some(Zxid::from_u64(number(&section)));
-            self.seal()?;
+            self.verify_seal()?;
         }
         Ok(trailer)
     }
@@ -280,7 +280,7 @@ impl<R: Read> Input<R> {
         Ok(section)
     }
 
-    fn seal(&mut self) -> Result<(), StorageError> {
+    fn verify_seal(&mut self) -> Result<(), StorageError> {
         let want = seal(self.adler.finish());
         if self.buf.first_chunk::<SEAL_LEN>() != Some(&want) {
             return Err(self.corrupt("a checksum is wrong"));
@@ -296,7 +296,7 @@ impl<R: Read> Input<R> {
 }
 
 /// Maps a decompression error to `Corrupt` if the data is invalid or truncated, and to `Io` otherwise.
-fn unpacked(path: &Path, offset: u64, e: std::io::Error) -> StorageError {
+fn decompression_error(path: &Path, offset: u64, e: std::io::Error) -> StorageError {
     use std::io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
     if matches!(e.kind(), InvalidData | InvalidInput | UnexpectedEof) {
         return StorageError::corrupt(path, offset, format!("the compressed file: {e}"));

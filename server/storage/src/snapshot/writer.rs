@@ -17,11 +17,11 @@ use crate::fs::{Fs, FsFile as _};
 const UNSYNCED_MAX: u64 = 1 << 20;
 
 /// The serialized body of a snapshot, as a sequence of chunks.
-pub(crate) type Pieces = Box<dyn Iterator<Item = Bytes> + Send>;
+pub(crate) type BodyChunks = Box<dyn Iterator<Item = Bytes> + Send>;
 
 /// The values for the sections that follow the body of a snapshot file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Sections {
+pub(crate) struct TrailerSections {
     /// The tree digest, and the zxid at which it was computed.
     pub(crate) digest: (Zxid, u64),
     /// The zxid of the last transaction in the snapshot.
@@ -38,7 +38,7 @@ pub fn file(
     zxid: Zxid,
     digest: u64,
 ) -> io::Result<u64> {
-    let sections = Sections {
+    let sections = TrailerSections {
         digest: (zxid, digest),
         last_zxid: zxid,
     };
@@ -55,7 +55,7 @@ pub(crate) fn write<F: Fs>(
     fs: &F,
     path: &Path,
     body: impl IntoIterator<Item = Bytes>,
-    sections: Sections,
+    sections: TrailerSections,
 ) -> Result<(), StorageError> {
     let mut file = fs.create(path).on("create", path)?;
     let (mut offset, mut synced) = (0, 0);
@@ -75,7 +75,7 @@ pub(crate) fn write<F: Fs>(
 /// Serializes a snapshot file (header, body, trailer and checksums) and passes the bytes to `put` in order.
 fn emit<E>(
     body: impl IntoIterator<Item = Bytes>,
-    sections: Sections,
+    sections: TrailerSections,
     mut put: impl FnMut(&[u8]) -> Result<(), E>,
 ) -> Result<(), E> {
     let mut adler = Adler32::new();

@@ -4,7 +4,7 @@
 use zk_wire::{Epoch, Zxid};
 
 use super::mem_fs::{MemFs, Tearing};
-use super::{Choices, body, start, txn, z};
+use super::{SeededRng, body, start, txn, z};
 use crate::{SnapshotOutcome, Storage, StorageConfig, StorageError, TruncOutcome};
 
 /// A model of the state that recovery may find on the disk.
@@ -20,7 +20,7 @@ struct Model {
 
 /// Additional states that recovery may find if the crash interrupted an operation.
 #[derive(Debug, Clone, Default)]
-struct Underway {
+struct InFlightEffects {
     /// A history that may have replaced the old one.
     history: Option<Vec<Zxid>>,
     /// Set during a truncation: any prefix of the old history with at least this length is valid.
@@ -34,9 +34,9 @@ struct Run {
     fs: MemFs,
     config: StorageConfig,
     tearing: Tearing,
-    chance: Choices,
+    chance: SeededRng,
     model: Model,
-    underway: Underway,
+    underway: InFlightEffects,
 }
 
 fn config(separate: bool) -> StorageConfig {
@@ -53,9 +53,9 @@ impl Run {
             fs: MemFs::default(),
             config: config(seed % 2 == 1),
             tearing: [Tearing::Prefix, Tearing::Sectors][usize::from(seed % 4 < 2)],
-            chance: Choices(seed),
+            chance: SeededRng(seed),
             model: Model::default(),
-            underway: Underway::default(),
+            underway: InFlightEffects::default(),
         }
     }
 
@@ -152,7 +152,7 @@ impl Run {
         storage.install_snapshot(zxid, [body(&history)], (zxid, 1))?;
         self.model.history = history;
         self.model.tail.clear();
-        self.underway = Underway::default();
+        self.underway = InFlightEffects::default();
         Ok(())
     }
 
@@ -171,7 +171,7 @@ impl Run {
             storage.recover(&mut sink)?;
             assert_eq!(sink.0, self.model.history);
         }
-        self.underway = Underway::default();
+        self.underway = InFlightEffects::default();
         Ok(())
     }
 
@@ -185,7 +185,7 @@ impl Run {
         self.underway.current = Some(next);
         storage.write_current_epoch(next)?;
         self.model.current = Some(next);
-        self.underway = Underway::default();
+        self.underway = InFlightEffects::default();
         Ok(())
     }
 
@@ -193,7 +193,7 @@ impl Run {
         self.underway.accepted = Some(epoch);
         storage.write_accepted_epoch(epoch)?;
         self.model.accepted = Some(epoch);
-        self.underway = Underway::default();
+        self.underway = InFlightEffects::default();
         Ok(())
     }
 
@@ -256,7 +256,7 @@ fn a_crash_at_any_call_loses_nothing_promised_and_invents_nothing() {
                     matches!(error, StorageError::Io { .. }),
                     "seed {seed} at {at}: {error}"
                 );
-                run.chance = Choices(seed << 32 | at as u64);
+                run.chance = SeededRng(seed << 32 | at as u64);
                 run.crash(power_loss);
                 // The recovery is interrupted as well.
                 let again = run.chance.below(8);
@@ -266,7 +266,7 @@ fn a_crash_at_any_call_loses_nothing_promised_and_invents_nothing() {
                 let mut storage = run.check();
                 run.append(&mut storage).unwrap();
                 drop(storage);
-                run.underway = Underway::default();
+                run.underway = InFlightEffects::default();
                 run.fs.power_loss(&mut run.chance, run.tearing);
                 run.check();
             }
@@ -291,7 +291,7 @@ fn after_a_failed_sync_only_what_the_disk_has_is_promised() {
             let mut storage = run.check();
             run.append(&mut storage).unwrap();
             drop(storage);
-            run.underway = Underway::default();
+            run.underway = InFlightEffects::default();
             run.fs.power_loss(&mut run.chance, run.tearing);
             run.check();
         }
@@ -303,7 +303,7 @@ fn a_batch_torn_by_sectors_is_cut_off() {
     let batch: Vec<_> = (2..=9).map(|n| z(1, n)).collect();
     let mut lengths = [0; 10];
     for seed in 0..600 {
-        let mut chance = Choices(seed);
+        let mut chance = SeededRng(seed);
         let fs = MemFs::default();
         let (mut storage, ..) = start(&fs, config(false)).unwrap();
         super::log(&mut storage, &[z(1, 1)]);
@@ -381,7 +381,7 @@ fn a_crash_does_not_bring_back_what_was_outvoted() {
             let (mut storage, ..) = start(&fs, config(true)).unwrap();
             super::log(&mut storage, &old);
             fs.stop_after(at);
-            let said = storage.distrust().is_ok();
+            let said = storage.mark_diverged().is_ok();
             let digest = (z(2, 1), 1);
             installed = said
                 && storage
@@ -389,7 +389,7 @@ fn a_crash_does_not_bring_back_what_was_outvoted() {
                     .is_ok();
             drop(storage);
             if power_loss {
-                fs.power_loss(&mut Choices(at as u64), Tearing::Prefix);
+                fs.power_loss(&mut SeededRng(at as u64), Tearing::Prefix);
             } else {
                 fs.revive();
             }

@@ -9,7 +9,7 @@ use zk_wire::{Epoch, Zxid};
 use super::damage::record;
 use super::{History, body, log, start, txn, z};
 use crate::inspect::{LogEnd, RawLog, RawRecord, SnapshotEnd};
-use crate::inspect::{encode_record, file_header, judge_log, read_snapshot, survey};
+use crate::inspect::{encode_record, file_header, read_snapshot, survey, validate_log};
 use crate::{StdFs, StorageConfig, StorageError};
 
 const END_OF_LOG: usize = record(3);
@@ -109,7 +109,7 @@ fn a_log_that_a_tool_writes_is_good_for_a_start() {
     }
     fs::write(&path, &raw).unwrap();
     let mut seen = Vec::new();
-    let end = judge_log(&path, &mut |at| seen.push(at)).unwrap();
+    let end = validate_log(&path, &mut |at| seen.push(at)).unwrap();
     let (at, torn) = (raw.len() as u64, None);
     assert_eq!((end, seen), (LogEnd { at, torn }, ends));
     let (.., history) = start(&StdFs, StorageConfig::new(dir.path())).unwrap();
@@ -151,7 +151,11 @@ fn a_snapshot_is_shown_with_the_place_of_each_piece_compressed_or_not() {
         false => Ok(()),
     });
     match refused {
-        Err(StorageError::Corrupt { offset, why, .. }) => {
+        Err(StorageError::Corrupt {
+            offset,
+            reason: why,
+            ..
+        }) => {
             assert_eq!((offset, why.as_str()), (places[1], "odd"));
         }
         other => panic!("{other:?}"),

@@ -45,7 +45,7 @@ fn damage_stays_until_a_leaders_state_replaces_it() {
     let mut storage = Storage::open(fs.clone(), config()).unwrap();
     let damage = storage.recover(&mut super::History::default()).unwrap_err();
     assert!(damage.is_damage(), "{damage}");
-    let found = storage.go_on_without().unwrap();
+    let found = storage.continue_without_data().unwrap();
     assert!(!found.trusted && found.last_zxid == Zxid::ZERO);
     assert_eq!(fs.get(LOG), before, "nothing is touched yet");
     let refused = storage.append(z(1, 4), &super::txn(z(1, 4), 6));
@@ -65,7 +65,7 @@ fn a_damaged_snapshot_is_set_aside_even_by_one_of_its_name() {
     fs.put(SNAP2, &damaged);
     let mut storage = Storage::open(fs.clone(), config()).unwrap();
     storage.recover(&mut super::History::default()).unwrap_err();
-    storage.go_on_without().unwrap();
+    storage.continue_without_data().unwrap();
     let history = [z(1, 1), z(1, 2)];
     let digest = (z(1, 2), 7);
     storage
@@ -83,7 +83,7 @@ fn what_was_outvoted_is_not_served_again_after_a_kill() {
     let mut storage = started(&fs);
     log(&mut storage, &three());
     let before = fs.get(LOG);
-    storage.distrust().unwrap();
+    storage.mark_diverged().unwrap();
     // Killed here: nothing of a leader has come.
     drop(storage);
 
@@ -98,7 +98,7 @@ fn what_was_outvoted_is_not_served_again_after_a_kill() {
     }
     let mut storage = Storage::open(fs.clone(), config()).unwrap();
     storage.recover(&mut super::History::default()).unwrap_err();
-    assert!(!storage.go_on_without().unwrap().trusted);
+    assert!(!storage.continue_without_data().unwrap().trusted);
     let history = vec![z(1, 1), z(2, 1)];
     check_replaced(&fs, storage, &history, &before);
 }

@@ -49,7 +49,7 @@ fn a_lost_log_is_damage_until_a_snapshot_is_installed() {
     assert_lost(&fs, separate());
     let mut storage = Storage::open(fs.clone(), separate()).unwrap();
     assert!(storage.recover(&mut History::default()).is_err());
-    assert!(!storage.go_on_without().unwrap().trusted);
+    assert!(!storage.continue_without_data().unwrap().trusted);
     install(&mut storage, &[z(1, 1), z(1, 2)]);
     drop(storage);
     assert_eq!(start(&fs, separate()).unwrap().2, [z(1, 1), z(1, 2)]);

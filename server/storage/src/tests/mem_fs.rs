@@ -5,7 +5,7 @@ use std::io::{self, Cursor, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use super::Choices;
+use super::SeededRng;
 use crate::{Fs, FsFile};
 
 const SECTOR: usize = 512;
@@ -154,7 +154,7 @@ impl MemFs {
     }
 
     /// The disk works again; of what was not synced, chance decided.
-    pub(super) fn power_loss(&self, chance: &mut Choices, tearing: Tearing) {
+    pub(super) fn power_loss(&self, chance: &mut SeededRng, tearing: Tearing) {
         self.with(|d| {
             d.stop_at = None;
             for inode in &mut d.inodes {
@@ -279,7 +279,7 @@ fn write_sectors(
     }
 }
 
-fn tear(change: Change, data: &mut Vec<u8>, chance: &mut Choices, tearing: Tearing) {
+fn tear(change: Change, data: &mut Vec<u8>, chance: &mut SeededRng, tearing: Tearing) {
     let Change::Write(at, bytes) = &change else {
         if chance.below(2) == 0 {
             change.apply(data);

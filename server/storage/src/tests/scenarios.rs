@@ -4,7 +4,7 @@ use bytes::Bytes;
 use zk_wire::{Epoch, Sid, Zxid};
 
 use super::mem_fs::{MemFs, Tearing};
-use super::{Choices, History, body, config, log, start, txn, z};
+use super::{History, SeededRng, body, config, log, start, txn, z};
 use crate::{SnapshotOutcome, StdFs, Storage, StorageConfig, StorageError, TruncOutcome};
 
 const DIR: &str = "/data/version-2";
@@ -252,7 +252,7 @@ fn the_word_can_be_given_while_it_runs_and_survives_a_power_loss() {
     assert!(!found.trusted);
     storage.initialize().unwrap();
     drop(storage);
-    fs.power_loss(&mut Choices(1), Tearing::Sectors);
+    fs.power_loss(&mut SeededRng(1), Tearing::Sectors);
     let (mut storage, found, _) = start(&fs, careful.clone()).unwrap();
     assert!(found.trusted);
     storage.initialize().unwrap();

@@ -42,7 +42,7 @@ const SECTOR_LEN: usize = 512;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Source {
     /// Read through the page cache, which may hold data that never reached the disk.
-    Memory,
+    Cached,
     /// Bypass the page cache for the part of the file that is not known to be durable.
     Disk,
 }
@@ -87,7 +87,7 @@ impl<F: Fs> LogReader<F> {
     pub(crate) fn open(fs: &F, path: PathBuf, source: Source) -> Result<Self, StorageError> {
         let file_len = fs.len(&path).on("access", &path)?.unwrap_or(0);
         let disk_from = match source {
-            Source::Memory => u64::MAX,
+            Source::Cached => u64::MAX,
             // A cached watermark is safe to use: the data before it was synced before the watermark was written.
             Source::Disk => watermark_of(fs, &path)?.unwrap_or(0),
         };
@@ -126,25 +126,25 @@ impl<F: Fs> LogReader<F> {
         }
         let prefix = Prefix::decode(prefix);
         if prefix.is_blank() {
-            return self.judge(prefix, "zeros are followed by other bytes");
+            return self.classify_tail(prefix, "zeros are followed by other bytes");
         }
         let Some(len) = prefix.body_len() else {
-            return self.judge(prefix, "a record has an impossible length");
+            return self.classify_tail(prefix, "a record has an impossible length");
         };
         let end = self.offset + PREFIX_LEN as u64 + u64::from(len) + 1;
         if end > self.file_len {
-            return self.judge(prefix, "the file ends inside a record");
+            return self.classify_tail(prefix, "the file ends inside a record");
         }
         let mut body = vec![0; len as usize + 1];
         // A short read means that the file shrank concurrently. The checks below then reject the record.
         self.fill(&mut body)?;
         let last = body.pop();
         if !prefix.matches(&body) {
-            return self.judge(prefix, "the checksum of a record is wrong");
+            return self.classify_tail(prefix, "the checksum of a record is wrong");
         }
         match last {
             Some(END_OF_RECORD) => {}
-            Some(0) => return self.judge(prefix, "the end of a record is missing"),
+            Some(0) => return self.classify_tail(prefix, "the end of a record is missing"),
             _ => return Err(self.corrupt("a record does not end with its mark")),
         }
         self.offset = end;
@@ -202,7 +202,7 @@ impl<F: Fs> LogReader<F> {
             len: 0,
         };
         let why = "the file has no header";
-        Ok(Some(match self.judge(blank, why)? {
+        Ok(Some(match self.classify_tail(blank, why)? {
             Step::End { at, .. } => Step::End {
                 at,
                 torn: Some(why),
@@ -213,7 +213,7 @@ impl<F: Fs> LogReader<F> {
 
     /// Classifies the bytes from the current offset on as a clean end, a torn write or damage (an error). The module
     /// documentation gives the rules.
-    fn judge(&mut self, prefix: Prefix, why: &'static str) -> Result<Step, StorageError> {
+    fn classify_tail(&mut self, prefix: Prefix, why: &'static str) -> Result<Step, StorageError> {
         let rest = Bytes::from(self.nonzero_rest()?);
         if rest.is_empty() {
             return Ok(self.end(None));
@@ -221,16 +221,16 @@ impl<F: Fs> LogReader<F> {
         if is_altered_record(&rest, self.offset) {
             return Err(self.corrupt(why));
         }
-        let reach = match prefix.body_len() {
+        let record_len = match prefix.body_len() {
             Some(len) => PREFIX_LEN + len as usize + 1,
             // The record's prefix never reached the disk, so its length is unknown.
             None if prefix.is_blank() => rest.len(),
             None => PREFIX_LEN,
         };
-        let last = rest.len() <= reach.min(EXAMINED_LEN_MAX)
-            && (self.is_next_transaction(&rest) || !holds_a_record(&rest));
-        let recent = self.watermark.is_some_and(|durable| self.offset >= durable);
-        if last || recent && misses_a_sector(&rest, self.offset, reach) {
+        let last = rest.len() <= record_len.min(EXAMINED_LEN_MAX)
+            && (self.is_next_transaction(&rest) || !contains_later_record(&rest));
+        let past_watermark = self.watermark.is_some_and(|durable| self.offset >= durable);
+        if last || past_watermark && has_unwritten_sector(&rest, self.offset, record_len) {
             return Ok(self.end(Some(why)));
         }
         Err(self.corrupt(why))
@@ -351,17 +351,17 @@ pub(crate) fn fill(input: &mut impl Read, out: &mut [u8]) -> io::Result<usize> {
 
 /// Whether the record at the start of `rest` overlaps a sector that was never written, meaning that its part of the
 /// sector is all zeros. The record starts at file offset `offset` and is `record_len` bytes long.
-fn misses_a_sector(rest: &[u8], offset: u64, reach: usize) -> bool {
+fn has_unwritten_sector(rest: &[u8], offset: u64, record_len: usize) -> bool {
     // Every record starts with four zero bytes (the upper half of its checksum), so only a longer run shows an
     // unwritten sector.
-    const TELLING: usize = 5;
+    const ZERO_RUN_MIN: usize = 5;
     let in_sector = usize::try_from(offset % SECTOR_LEN as u64).unwrap_or(0);
     let mut from = 0;
     let mut to = SECTOR_LEN - in_sector;
-    while from < reach.min(rest.len()) {
+    while from < record_len.min(rest.len()) {
         let part = rest.get(from..to.min(rest.len())).unwrap_or_default();
         // #[gamma::skip(arith.sub_to_add, reason = "the first part begins at 0, the others are whole sectors")]
-        if part.iter().all(|b| *b == 0) && to - from >= TELLING {
+        if part.iter().all(|b| *b == 0) && to - from >= ZERO_RUN_MIN {
             return true;
         }
         from = to;
@@ -381,7 +381,7 @@ fn is_altered_record(rest: &[u8], offset: u64) -> bool {
         .is_some_and(|len| len as usize == body.len())
     {
         // The checksum can match here if a running server completed the record after the first read.
-        !prefix.matches(body) && !misses_a_sector(rest, offset, rest.len())
+        !prefix.matches(body) && !has_unwritten_sector(rest, offset, rest.len())
     } else {
         // If the checksum matches, the record is complete and only its length field is corrupt.
         prefix.matches(body)
@@ -389,7 +389,7 @@ fn is_altered_record(rest: &[u8], offset: u64) -> bool {
 }
 
 /// Whether a complete, valid record starts anywhere in `rest` after its first byte.
-fn holds_a_record(rest: &[u8]) -> bool {
+fn contains_later_record(rest: &[u8]) -> bool {
     (1..rest.len()).any(|at| record_at(rest, at).is_some())
 }
 
@@ -419,7 +419,7 @@ mod tests {
     fn the_zeros_that_begin_a_record_are_no_missing_sector() {
         let rest = [[0; 5], [1; 5]].concat();
         let sector_end = SECTOR_LEN as u64;
-        assert!(misses_a_sector(&rest, sector_end - 5, rest.len()));
-        assert!(!misses_a_sector(&rest, sector_end - 4, rest.len()));
+        assert!(has_unwritten_sector(&rest, sector_end - 5, rest.len()));
+        assert!(!has_unwritten_sector(&rest, sector_end - 4, rest.len()));
     }
 }

@@ -19,7 +19,7 @@ pub struct TornTail {
     /// The offset at which the valid part of the file ends.
     pub offset: u64,
     /// A description of the torn write, for log messages.
-    pub why: &'static str,
+    pub reason: &'static str,
 }
 
 /// A transaction from the log, both decoded and serialized.
@@ -45,8 +45,8 @@ pub(crate) struct LogChain<F: Fs> {
     fs: F,
     dir: PathBuf,
     /// The log files not yet opened, newest first, so that `pop` yields the next one.
-    todo: Vec<Zxid>,
-    open: Option<Open<F>>,
+    remaining_files: Vec<Zxid>,
+    open: Option<OpenLogFile<F>>,
     base: Zxid,
     /// Whether the first record after `base` must directly follow it. True for recovery, false for inspection.
     anchored: bool,
@@ -58,7 +58,7 @@ pub(crate) struct LogChain<F: Fs> {
     end: ChainEnd,
 }
 
-struct Open<F: Fs> {
+struct OpenLogFile<F: Fs> {
     name: Zxid,
     reader: LogReader<F>,
     has_records: bool,
@@ -70,7 +70,7 @@ enum Skipped {
     ToEnd,
 }
 
-impl<F: Fs> Open<F> {
+impl<F: Fs> OpenLogFile<F> {
     /// Skips damage after the record `last` if the snapshot at `base` contains every affected transaction. Otherwise
     /// returns `None`.
     fn skip_covered_damage(
@@ -114,11 +114,11 @@ impl<F: Fs> LogChain<F> {
         Self {
             fs: fs.clone(),
             dir,
-            todo,
+            remaining_files: todo,
             open: None,
             base,
             anchored: true,
-            source: Source::Memory,
+            source: Source::Cached,
             limit: Zxid::from_u64(u64::MAX),
             last: None,
             end: ChainEnd::default(),
@@ -146,7 +146,7 @@ impl<F: Fs> LogChain<F> {
 
     /// Returns the next record after `base`, or `None` at the end of the log or at the limit.
     pub(crate) fn next(&mut self) -> Result<Option<LogRecord>, StorageError> {
-        while let Some((txn, raw)) = self.next_of_any()? {
+        while let Some((txn, raw)) = self.next_unfiltered()? {
             if txn.header.zxid > self.base {
                 return Ok(Some(LogRecord { txn, raw }));
             }
@@ -169,13 +169,13 @@ impl<F: Fs> LogChain<F> {
         self.end.last
     }
 
-    fn next_of_any(&mut self) -> Result<Option<(Txn, Bytes)>, StorageError> {
+    fn next_unfiltered(&mut self) -> Result<Option<(Txn, Bytes)>, StorageError> {
         loop {
             let Some(open) = &mut self.open else {
-                let Some(name) = self.todo.pop() else {
+                let Some(name) = self.remaining_files.pop() else {
                     return Ok(None);
                 };
-                self.open = Some(Open {
+                self.open = Some(OpenLogFile {
                     name,
                     reader: LogReader::open(&self.fs, format::path(&self.dir, name), self.source)?,
                     has_records: false,
@@ -184,7 +184,7 @@ impl<F: Fs> LogChain<F> {
             };
             let start = open.reader.offset().max(format::HEADER_LEN as u64);
             let step = match open.reader.next() {
-                Err(damage) if damage.is_content() && self.anchored => {
+                Err(damage) if damage.is_corrupt() && self.anchored => {
                     let Some(skipped) = open.skip_covered_damage(self.last, self.base)? else {
                         return Err(damage);
                     };
@@ -203,12 +203,12 @@ impl<F: Fs> LogChain<F> {
             match step {
                 Step::Record { raw, .. } if Txn::zxid_of(&raw).is_ok_and(|z| z > self.limit) => {
                     self.open = None;
-                    self.todo.clear();
+                    self.remaining_files.clear();
                 }
                 Step::Record { raw, end } => {
                     let (name, first) = (open.name, !open.has_records);
                     open.has_records = true;
-                    let txn = self.accept(&raw, name, start, first)?;
+                    let txn = self.validate_record(&raw, name, start, first)?;
                     self.end.last = Some((name, end));
                     self.end.empty.clear();
                     self.end.torn = None;
@@ -225,7 +225,7 @@ impl<F: Fs> LogChain<F> {
                         self.end.torn = Some(TornTail {
                             file,
                             offset: at,
-                            why,
+                            reason: why,
                         });
                     }
                     self.open = None;
@@ -235,7 +235,7 @@ impl<F: Fs> LogChain<F> {
     }
 
     /// Decodes a record, and checks its zxid against the file name and the preceding record.
-    fn accept(
+    fn validate_record(
         &mut self,
         raw: &Bytes,
         name: Zxid,
@@ -255,7 +255,7 @@ impl<F: Fs> LogChain<F> {
         if let Some(torn) = &self.end.torn
             && self.last().next() != Some(zxid)
         {
-            let why = format!("{}, and it is followed by {zxid}", torn.why);
+            let why = format!("{}, and it is followed by {zxid}", torn.reason);
             return Err(StorageError::corrupt(&torn.file, torn.offset, why));
         }
         let checked = zxid > self.base && (self.anchored || self.last.is_some());

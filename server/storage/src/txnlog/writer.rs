@@ -108,7 +108,7 @@ impl<F: Fs> LogWriter<F> {
         let end = open.end + self.batch.len() as u64;
         open.reserve(end, self.prealloc)?;
         if !self.dirty {
-            open.mark_durable()?;
+            open.update_watermark()?;
         }
         open.file
             .write_all_at(&self.batch, open.end)
@@ -146,7 +146,7 @@ impl<F: Fs> OpenLog<F> {
 
     /// Advances the header's watermark to `end` if it lags by at least `WATERMARK_LAG`. Call only when all written data
     /// is synced.
-    fn mark_durable(&mut self) -> Result<(), StorageError> {
+    fn update_watermark(&mut self) -> Result<(), StorageError> {
         if self.end - self.watermark < WATERMARK_LAG {
             return Ok(());
         }

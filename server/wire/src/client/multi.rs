@@ -77,7 +77,7 @@ pub enum MultiResult {
     Error(i32),
 }
 
-pub(crate) fn header(w: &mut Writer, kind: i32, done: bool, err: i32) {
+pub(crate) fn write_entry_header(w: &mut Writer, kind: i32, done: bool, err: i32) {
     w.i32(kind);
     w.bool(done);
     w.i32(err);
@@ -103,7 +103,7 @@ pub(crate) fn decode_entries<T>(
 
 pub(crate) fn decode_request(r: &mut Reader) -> Result<Vec<MultiOp>, DecodeError> {
     // Apache reports null paths and all-read lists only after decoding the whole list, so defer those errors.
-    let mut late = None;
+    let mut deferred_error = None;
     let mut first_is_read = None;
     let ops = decode_entries(r, |kind, r| {
         let not_an_operation = DecodeError::UnknownType {
@@ -113,7 +113,7 @@ pub(crate) fn decode_request(r: &mut Reader) -> Result<Vec<MultiOp>, DecodeError
         let mut path = |r: &mut Reader| -> Result<String, DecodeError> {
             let path = r.string()?;
             if path.is_none() {
-                late = Some(DecodeError::Null("path"));
+                deferred_error = Some(DecodeError::Null("path"));
             }
             Ok(path.unwrap_or_default())
         };
@@ -146,11 +146,11 @@ pub(crate) fn decode_request(r: &mut Reader) -> Result<Vec<MultiOp>, DecodeError
             return Err(not_an_operation);
         }
         if op.is_none() {
-            late = Some(not_an_operation);
+            deferred_error = Some(not_an_operation);
         }
         Ok(op)
     })?;
-    late.map_or_else(|| Ok(ops.into_iter().flatten().collect()), Err)
+    deferred_error.map_or_else(|| Ok(ops.into_iter().flatten().collect()), Err)
 }
 
 /// Decodes a create inside a multi and normalizes its opcode as Apache does (`MultiOperationRecord`, `Op.create`).
@@ -158,7 +158,7 @@ pub(crate) fn decode_request(r: &mut Reader) -> Result<Vec<MultiOp>, DecodeError
 /// The container flag always selects createContainer, and createTTL with non-TTL flags becomes a plain create. Invalid
 /// flags fail the decoding of the whole multi, except in createTTL, where only that operation fails later.
 fn decode_create(sent: CreateOp, path: String, r: &mut Reader) -> Result<MultiOp, DecodeError> {
-    let mut create = CreateRequest::decode_behind_path(path, sent, r)?;
+    let mut create = CreateRequest::decode_after_path(path, sent, r)?;
     if sent != CreateOp::Ttl && (0..=6).contains(&create.flags) && create.acl.is_none() {
         return Err(NULL_ACL);
     }
@@ -178,7 +178,7 @@ fn decode_create(sent: CreateOp, path: String, r: &mut Reader) -> Result<MultiOp
 
 pub(crate) fn encode_request(ops: &[MultiOp], w: &mut Writer) {
     for op in ops {
-        header(w, op.op().to_wire(), false, -1);
+        write_entry_header(w, op.op().to_wire(), false, -1);
         match op {
             MultiOp::Create { create, op } => create.encode(*op, w),
             MultiOp::SetData {
@@ -196,34 +196,34 @@ pub(crate) fn encode_request(ops: &[MultiOp], w: &mut Writer) {
             }
         }
     }
-    header(w, -1, true, -1);
+    write_entry_header(w, -1, true, -1);
 }
 
 pub(crate) fn encode_results(results: &[MultiResult], w: &mut Writer) {
     for result in results {
         match result {
             MultiResult::Create(path) => {
-                header(w, OpCode::Create.to_wire(), false, 0);
+                write_entry_header(w, OpCode::Create.to_wire(), false, 0);
                 w.string(path);
             }
             MultiResult::Create2(path, stat) => {
-                header(w, OpCode::Create2.to_wire(), false, 0);
+                write_entry_header(w, OpCode::Create2.to_wire(), false, 0);
                 w.string(path);
                 stat.encode(w);
             }
-            MultiResult::Delete => header(w, OpCode::Delete.to_wire(), false, 0),
+            MultiResult::Delete => write_entry_header(w, OpCode::Delete.to_wire(), false, 0),
             MultiResult::SetData(stat) => {
-                header(w, OpCode::SetData.to_wire(), false, 0);
+                write_entry_header(w, OpCode::SetData.to_wire(), false, 0);
                 stat.encode(w);
             }
-            MultiResult::Check => header(w, OpCode::Check.to_wire(), false, 0),
+            MultiResult::Check => write_entry_header(w, OpCode::Check.to_wire(), false, 0),
             MultiResult::Error(code) => {
-                header(w, TYPE_ERROR, false, *code);
+                write_entry_header(w, TYPE_ERROR, false, *code);
                 w.i32(*code);
             }
         }
     }
-    header(w, -1, true, -1);
+    write_entry_header(w, -1, true, -1);
 }
 
 /// Decodes the results in a multi reply.

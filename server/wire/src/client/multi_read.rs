@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::client::multi::{TYPE_ERROR, decode_entries, header};
+use crate::client::multi::{TYPE_ERROR, decode_entries, write_entry_header};
 use crate::client::opcode::OpCode;
 use crate::data::Stat;
 use crate::error::DecodeError;
@@ -58,32 +58,32 @@ pub(crate) fn encode_request(ops: &[ReadOp], w: &mut Writer) {
             ReadOp::GetData { path } => (OpCode::GetData, path),
             ReadOp::GetChildren { path } => (OpCode::GetChildren, path),
         };
-        header(w, kind.to_wire(), false, -1);
+        write_entry_header(w, kind.to_wire(), false, -1);
         w.string(path);
         w.bool(false);
     }
-    header(w, -1, true, -1);
+    write_entry_header(w, -1, true, -1);
 }
 
 pub(crate) fn encode_results(results: &[ReadResult], w: &mut Writer) {
     for result in results {
         match result {
             ReadResult::Data(data, stat) => {
-                header(w, OpCode::GetData.to_wire(), false, 0);
+                write_entry_header(w, OpCode::GetData.to_wire(), false, 0);
                 w.buffer(data.as_deref());
                 stat.encode(w);
             }
             ReadResult::Children(names) => {
-                header(w, OpCode::GetChildren.to_wire(), false, 0);
+                write_entry_header(w, OpCode::GetChildren.to_wire(), false, 0);
                 w.strings(names);
             }
             ReadResult::Error(code) => {
-                header(w, TYPE_ERROR, false, *code);
+                write_entry_header(w, TYPE_ERROR, false, *code);
                 w.i32(*code);
             }
         }
     }
-    header(w, -1, true, -1);
+    write_entry_header(w, -1, true, -1);
 }
 
 /// Decodes the results in a multiRead reply.

@@ -158,7 +158,7 @@ pub enum Request {
     /// A batch of reads that succeed or fail independently.
     MultiRead(Vec<ReadOp>),
     /// Re-registers watches after a reconnect (setWatches or setWatches2).
-    SetWatches(CarriedWatches),
+    SetWatches(SetWatchesRequest),
     /// Replaces the ACL of a znode.
     SetAcl {
         /// Path of the znode to update. A null path decodes as empty, because both are rejected with the same error.
@@ -225,7 +225,7 @@ pub enum Request {
 
 /// Watches that a client re-registers after a reconnect (`SetWatches`, `SetWatches2`).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct CarriedWatches {
+pub struct SetWatchesRequest {
     /// The last zxid that the client saw. Watches on znodes changed since then fire immediately.
     pub relative_zxid: Zxid,
     /// Paths with a data watch.
@@ -238,7 +238,7 @@ pub struct CarriedWatches {
     pub persistent: Option<PersistentWatches>,
     /// Whether the request contained a null list or path. The watches before the null are registered, the rest are
     /// dropped, and the reply is `MarshallingError`.
-    pub cut_short: bool,
+    pub truncated_at_null: bool,
 }
 
 /// The lists of persistent watches in a setWatches2 request.

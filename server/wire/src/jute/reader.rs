@@ -116,7 +116,7 @@ impl Reader {
         let Some(len) = self.field_len()? else {
             return Ok(None);
         };
-        let text = text(self.rest.get(..len).ok_or(DecodeError::UnexpectedEnd)?);
+        let text = decode_utf8_lossy(self.rest.get(..len).ok_or(DecodeError::UnexpectedEnd)?);
         bytes::Buf::advance(&mut self.rest, len);
         Ok(Some(text))
     }
@@ -154,7 +154,7 @@ impl Reader {
 
 /// Decodes UTF-8 as Java does, replacing each malformed sequence with one U+FFFD. Java treats an encoded surrogate as a
 /// single malformed sequence, whereas Rust's standard library reports one per byte.
-fn text(raw: &[u8]) -> String {
+fn decode_utf8_lossy(raw: &[u8]) -> String {
     if let Ok(text) = std::str::from_utf8(raw) {
         return text.to_owned();
     }
@@ -227,9 +227,15 @@ mod tests {
 
     #[test]
     fn malformed_text_reads_as_in_java() {
-        assert_eq!(text(b"a\xffb"), "a\u{fffd}b");
-        assert_eq!(text(b"\xed\xa0\xbd\xed\xb8\x80"), "\u{fffd}\u{fffd}");
-        assert_eq!(text(b"\xed\xa0x\xed\x80\x80"), "\u{fffd}x\u{d000}");
-        assert_eq!(text(b"\xe2(\xf0\x9f\x98"), "\u{fffd}(\u{fffd}");
+        assert_eq!(decode_utf8_lossy(b"a\xffb"), "a\u{fffd}b");
+        assert_eq!(
+            decode_utf8_lossy(b"\xed\xa0\xbd\xed\xb8\x80"),
+            "\u{fffd}\u{fffd}"
+        );
+        assert_eq!(
+            decode_utf8_lossy(b"\xed\xa0x\xed\x80\x80"),
+            "\u{fffd}x\u{d000}"
+        );
+        assert_eq!(decode_utf8_lossy(b"\xe2(\xf0\x9f\x98"), "\u{fffd}(\u{fffd}");
     }
 }

@@ -24,7 +24,7 @@ impl Writer {
     }
 
     /// Creates a writer that appends to the existing content of `out`.
-    pub(crate) fn behind(out: Vec<u8>) -> Self {
+    pub(crate) fn appending_to(out: Vec<u8>) -> Self {
         Self { out }
     }
 

@@ -58,7 +58,7 @@ pub struct ServerSpec {
     /// Port for leader election messages.
     pub election_port: u16,
     /// Additional addresses of a multi-address server, sorted as Apache writes them.
-    pub more: Vec<PeerAddress>,
+    pub extra_addresses: Vec<PeerAddress>,
     /// Whether the server is a voter or an observer.
     pub role: Role,
     /// Address of the client port, if the `server.N=` line specifies one.
@@ -72,19 +72,19 @@ impl ServerSpec {
     /// Fails if the value is malformed; the message describes the problem.
     pub fn parse(text: &str) -> Result<Self, DecodeError> {
         let bad = |why: String| DecodeError::Invalid(format!("{text:?}: {why}"));
-        let (address, client) = match parts(text, ';').as_slice() {
+        let (address, client) = match split_trimmed(text, ';').as_slice() {
             [address] => (*address, None),
             [address, client] => (*address, Some(*client)),
             [] => return Err(bad("the value is empty; write host:2888:3888".into())),
             _ => return Err(bad("it has more than one ';'".into())),
         };
-        let (mut places, mut roles) = (Vec::new(), Vec::new());
-        for part in parts(address, '|') {
-            let (place, role) = of_peers(part).map_err(bad)?;
-            places.push(place);
+        let (mut addresses, mut roles) = (Vec::new(), Vec::new());
+        for part in split_trimmed(address, '|') {
+            let (peer_address, role) = parse_peer_address(part).map_err(bad)?;
+            addresses.push(peer_address);
             roles.extend(role);
         }
-        if places.len() > ADDRESSES_MAX {
+        if addresses.len() > ADDRESSES_MAX {
             return Err(bad(format!("it has more than {ADDRESSES_MAX} addresses")));
         }
         roles.dedup();
@@ -93,58 +93,58 @@ impl ServerSpec {
             [role] => *role,
             _ => return Err(bad("its addresses have different roles".into())),
         };
-        places.sort_unstable();
-        places.dedup();
-        let mut places = places.into_iter();
-        let first = places.next();
+        addresses.sort_unstable();
+        addresses.dedup();
+        let mut addresses = addresses.into_iter();
+        let first = addresses.next();
         let first =
             first.ok_or_else(|| bad("the address is missing; write host:2888:3888".into()))?;
         Ok(Self {
             host: first.host,
             quorum_port: first.quorum_port,
             election_port: first.election_port,
-            more: places.collect(),
+            extra_addresses: addresses.collect(),
             role,
-            client: client.map(of_clients).transpose().map_err(bad)?,
+            client: client.map(parse_client_address).transpose().map_err(bad)?,
         })
     }
 
-    fn at(&self, port: impl Fn(&PeerAddress) -> u16) -> Vec<HostPort> {
+    fn addresses_by(&self, port: impl Fn(&PeerAddress) -> u16) -> Vec<HostPort> {
         let first = PeerAddress {
             host: self.host.clone(),
             quorum_port: self.quorum_port,
             election_port: self.election_port,
         };
-        let places = std::iter::once(&first).chain(&self.more);
-        places
-            .map(|place| HostPort {
-                host: place.host.clone(),
-                port: port(place),
+        let addresses = std::iter::once(&first).chain(&self.extra_addresses);
+        addresses
+            .map(|address| HostPort {
+                host: address.host.clone(),
+                port: port(address),
             })
             .collect()
     }
 
     /// Returns all addresses of the server's quorum port.
     #[must_use]
-    pub fn quorum_places(&self) -> Vec<HostPort> {
-        self.at(|place| place.quorum_port)
+    pub fn quorum_addresses(&self) -> Vec<HostPort> {
+        self.addresses_by(|address| address.quorum_port)
     }
 
     /// Returns all addresses of the server's election port.
     #[must_use]
-    pub fn election_places(&self) -> Vec<HostPort> {
-        self.at(|place| place.election_port)
+    pub fn election_addresses(&self) -> Vec<HostPort> {
+        self.addresses_by(|address| address.election_port)
     }
 
     /// Returns each of the server's peer hosts combined with `port`, for example the observer master port.
     #[must_use]
-    pub fn places_of(&self, port: u16) -> Vec<HostPort> {
-        self.at(|_| port)
+    pub fn addresses_with_port(&self, port: u16) -> Vec<HostPort> {
+        self.addresses_by(|_| port)
     }
 }
 
 /// Splits like Java's `String.split`, which drops trailing empty parts, and trims each part.
-fn parts(text: &str, separator: char) -> Vec<&str> {
+fn split_trimmed(text: &str, separator: char) -> Vec<&str> {
     let mut parts: Vec<&str> = text.split(separator).map(str::trim).collect();
     while parts.last().is_some_and(|part| part.is_empty()) {
         parts.pop();
@@ -155,26 +155,26 @@ fn parts(text: &str, separator: char) -> Vec<&str> {
 /// Splits `host:port:..` at colons, keeping a bracketed IPv6 host in one piece and removing its brackets.
 fn split_host(text: &str) -> Result<Vec<&str>, String> {
     let Some(rest) = text.strip_prefix('[') else {
-        return Ok(parts(text, ':'));
+        return Ok(split_trimmed(text, ':'));
     };
     let (host, rest) = rest.split_once(']').ok_or("the closing ] is missing")?;
     let mut all = vec![host];
     match rest.strip_prefix(':') {
-        Some(rest) => all.extend(parts(rest, ':')),
+        Some(rest) => all.extend(split_trimmed(rest, ':')),
         None if rest.is_empty() => {}
         None => return Err("the colon after ] is missing".into()),
     }
     Ok(all)
 }
 
-fn port(text: &str) -> Result<u16, String> {
+fn parse_port(text: &str) -> Result<u16, String> {
     let port = text.parse::<u16>();
     port.map_err(|_| format!("{text:?} is not a port; write a number up to 65535"))
 }
 
 /// Validates a host. A bracketed host could otherwise contain separators or whitespace, and would parse differently
 /// after being written back.
-fn host(text: &str) -> Result<&str, String> {
+fn validate_host(text: &str) -> Result<&str, String> {
     let unnameable = |c: char| c.is_whitespace() || c.is_control() || r"\,=|[]".contains(c);
     if text.is_empty() {
         return Err("the host before the port is missing".into());
@@ -186,7 +186,7 @@ fn host(text: &str) -> Result<&str, String> {
 }
 
 /// Parses `host:quorumPort:electionPort[:role]`.
-fn of_peers(text: &str) -> Result<(PeerAddress, Option<Role>), String> {
+fn parse_peer_address(text: &str) -> Result<(PeerAddress, Option<Role>), String> {
     let (name, quorum, election, role) = match split_host(text)?.as_slice() {
         [name, quorum, election] => (*name, *quorum, *election, None),
         [name, quorum, election, role] => (*name, *quorum, *election, Some(*role)),
@@ -207,12 +207,12 @@ fn of_peers(text: &str) -> Result<(PeerAddress, Option<Role>), String> {
         Some("observer") => Some(Role::Observer),
         Some(_) => return Err("the role is neither participant nor observer".into()),
     };
-    let (quorum, election) = (port(quorum)?, port(election)?);
+    let (quorum, election) = (parse_port(quorum)?, parse_port(election)?);
     if quorum == election {
         return Err("quorum port and election port are the same".into());
     }
     let place = PeerAddress {
-        host: host(name)?.to_owned(),
+        host: validate_host(name)?.to_owned(),
         quorum_port: quorum,
         election_port: election,
     };
@@ -220,28 +220,31 @@ fn of_peers(text: &str) -> Result<(PeerAddress, Option<Role>), String> {
 }
 
 /// Parses `[host:]clientPort`. The host defaults to `0.0.0.0`.
-fn of_clients(text: &str) -> Result<HostPort, String> {
+fn parse_client_address(text: &str) -> Result<HostPort, String> {
     let (name, number) = match split_host(text)?.as_slice() {
         [number] => ("0.0.0.0", *number),
         [name, number] => (*name, *number),
         _ => return Err("the client part is not [host:]port".into()),
     };
     Ok(HostPort {
-        host: host(name)?.to_owned(),
-        port: port(number)?,
+        host: validate_host(name)?.to_owned(),
+        port: parse_port(number)?,
     })
 }
 
 impl std::fmt::Display for ServerSpec {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let places = self.quorum_places().into_iter().zip(self.election_places());
-        let places = places.map(|(quorum, election)| format!("{quorum}:{}", election.port));
-        let places: Vec<String> = places.collect();
+        let addresses = self
+            .quorum_addresses()
+            .into_iter()
+            .zip(self.election_addresses());
+        let addresses = addresses.map(|(quorum, election)| format!("{quorum}:{}", election.port));
+        let addresses: Vec<String> = addresses.collect();
         let role = match self.role {
             Role::Participant => "participant",
             Role::Observer => "observer",
         };
-        write!(f, "{}:{role}", places.join("|"))?;
+        write!(f, "{}:{role}", addresses.join("|"))?;
         match &self.client {
             Some(client) => write!(f, ";{client}"),
             None => Ok(()),
@@ -294,7 +297,7 @@ mod tests {
     fn a_server_has_a_bounded_number_of_addresses() {
         let line = |n: usize| {
             let all: Vec<String> = (0..n).map(|n| format!("h{n}:1:2")).collect();
-            ServerSpec::parse(&all.join("|")).map(|spec| spec.quorum_places().len())
+            ServerSpec::parse(&all.join("|")).map(|spec| spec.quorum_addresses().len())
         };
         assert_eq!(line(ADDRESSES_MAX), Ok(ADDRESSES_MAX));
         assert!(line(ADDRESSES_MAX + 1).is_err());

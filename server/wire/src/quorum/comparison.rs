@@ -8,7 +8,7 @@ use crate::jute::{Reader, Writer};
 
 /// A step of the digest comparison between the leader and its learners. Apache servers ignore these packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Comparison {
+pub enum ComparisonPacket {
     /// Learner to leader: after applying a transaction, the learner's tree digest differs from the one in the
     /// transaction.
     Differs,
@@ -25,7 +25,7 @@ pub enum Comparison {
     Outvoted,
 }
 
-impl Comparison {
+impl ComparisonPacket {
     pub(super) fn parts(self) -> (Zxid, Bytes) {
         let (zxid, step, digest) = match self {
             Self::Differs => (Zxid::ZERO, 1, 0),

@@ -24,7 +24,7 @@ pub struct LearnerInfo {
     pub supports_transfer: bool,
     /// Whether the learner supports [`super::Packet::Heartbeat`]. Sent as a capability bit after the fields that Apache
     /// reads.
-    pub heartbeats: bool,
+    pub supports_heartbeats: bool,
     /// Identifies the learner's process. `None` for Apache servers and earlier Quorate releases, which do not support
     /// [`super::Packet::Sessions`].
     pub instance: Option<Instance>,
@@ -46,11 +46,11 @@ const CAPABILITIES_MAGIC: i32 = 0x5152_5431;
 const SUPPORTS_TRANSFER: i32 = 1;
 
 /// Capability bit: the learner supports [`super::Packet::Heartbeat`].
-const HEARTBEATS: i32 = 2;
+const SUPPORTS_HEARTBEATS: i32 = 2;
 
 /// A step of a leadership transfer or graceful shutdown. Sent only to servers that announced support for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Transfer {
+pub enum TransferPacket {
     /// Leader to successor: offers the leadership, provided that the successor's history ends at this zxid.
     Offer(Zxid),
     /// Successor to leader: the successor accepts the offer and becomes the leader.
@@ -68,7 +68,7 @@ pub enum Transfer {
     Moved(SessionId),
 }
 
-impl Transfer {
+impl TransferPacket {
     pub(super) fn parts(self) -> (Zxid, Bytes) {
         let (zxid, step, sid) = match self {
             Self::Offer(zxid) => (zxid, 1, 0),
@@ -122,9 +122,9 @@ impl LearnerInfo {
         w.i64(self.sid.0);
         w.i32(PROTOCOL_VERSION);
         w.i64(self.config_version);
-        let said = |can: bool, what: i32| if can { what } else { 0 };
-        let capabilities =
-            said(self.supports_transfer, SUPPORTS_TRANSFER) | said(self.heartbeats, HEARTBEATS);
+        let bit_if = |can: bool, what: i32| if can { what } else { 0 };
+        let capabilities = bit_if(self.supports_transfer, SUPPORTS_TRANSFER)
+            | bit_if(self.supports_heartbeats, SUPPORTS_HEARTBEATS);
         if capabilities != 0 || self.instance.is_some() {
             w.i32(CAPABILITIES_MAGIC);
             w.i32(capabilities);
@@ -150,7 +150,7 @@ impl LearnerInfo {
         let instance = match is_extended && r.remaining() >= 12 {
             true => Some(Instance {
                 id: r.i64()?.cast_unsigned(),
-                current_epoch: super::epoch_of(r.i32()?),
+                current_epoch: super::epoch_from_wire(r.i32()?),
             }),
             false => None,
         };
@@ -159,7 +159,7 @@ impl LearnerInfo {
             sid,
             config_version,
             supports_transfer: capabilities & SUPPORTS_TRANSFER != 0,
-            heartbeats: capabilities & HEARTBEATS != 0,
+            supports_heartbeats: capabilities & SUPPORTS_HEARTBEATS != 0,
             instance,
         })
     }

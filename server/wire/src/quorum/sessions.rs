@@ -91,7 +91,7 @@ impl SessionPacket {
                 Self::Moves(moves)
             }
             3 => Self::MovesEnd {
-                complete_since: super::epoch_of(r.i32()?),
+                complete_since: super::epoch_from_wire(r.i32()?),
             },
             4 => Self::EpochSealed,
             5 => Self::Renew(decode_touched(Some(r.into_rest()))?),

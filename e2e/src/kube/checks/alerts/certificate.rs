@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use super::{Watch, nothing_lost};
+use super::{AlertMonitor, nothing_lost};
 use crate::kube::authority::Authority;
-use crate::kube::checks::refusals::set;
-use crate::kube::checks::{Bench, READY_LIMIT, manifest};
+use crate::kube::checks::validation::set;
+use crate::kube::checks::{CheckContext, READY_LIMIT, manifest};
 use crate::kube::load::Load;
 use crate::kube::zke::Zke;
 
@@ -34,8 +34,8 @@ const LEFT: Duration = Duration::from_secs(5 * 3600);
 const RENEWED: Duration = Duration::from_secs(100 * 3600);
 
 /// Both severities fire after their quarter of an hour, and end when the servers have the renewed one.
-pub(in crate::kube::checks) fn certificate_expires(bench: &Bench<'_>) -> Result<String> {
-    let bench = &Bench {
+pub(in crate::kube::checks) fn certificate_expires(bench: &CheckContext<'_>) -> Result<String> {
+    let bench = &CheckContext {
         zke: Zke {
             name: ENSEMBLE,
             ..bench.zke.clone()
@@ -51,7 +51,7 @@ pub(in crate::kube::checks) fn certificate_expires(bench: &Bench<'_>) -> Result<
     set(&mut wanted, "/spec/tls", tls)?;
     kubectl.apply(namespace, &wanted)?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let watch = Watch::start(bench)?;
+    let watch = AlertMonitor::start(bench)?;
     let seen = Instant::now();
     let load = Load::start(bench.service()?, "/expiring", WRITERS)?;
     let instances = bench.zke.instances()?;

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-use super::{MINUTE, Watch, kill_server, nothing_lost};
+use super::{AlertMonitor, MINUTE, kill_server, nothing_lost};
 use crate::cluster::foreign_kubeconfig;
-use crate::kube::checks::Bench;
+use crate::kube::checks::CheckContext;
 use crate::kube::load::Load;
 
 /// A single writer, because every write is read back from every pod at the end.
@@ -24,11 +24,11 @@ const WINDOW: Duration = Duration::from_secs(15 * 60);
 const BETWEEN: usize = 200;
 
 /// The alert fires after the third or fourth, and ends when they are a quarter of an hour ago.
-pub(in crate::kube::checks) fn leaders_die(bench: &Bench<'_>) -> Result<String> {
+pub(in crate::kube::checks) fn leaders_die(bench: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(bench.layout).is_some() {
         bail!("the containers of a cluster of somebody else are not killed");
     }
-    let watch = Watch::start(bench)?;
+    let watch = AlertMonitor::start(bench)?;
     let load = Load::start(bench.service()?, "/churn", WRITERS)?;
     let churn = watch.expected("ZkElectionChurn", "warning", &[]);
     let mut last = Instant::now();

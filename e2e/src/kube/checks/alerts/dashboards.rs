@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 
-use super::{MINUTE, Watch, kill_server, nothing_lost};
+use super::{AlertMonitor, MINUTE, kill_server, nothing_lost};
 use crate::cluster::foreign_kubeconfig;
 use crate::kube::checks::observers::{with_observers, zones};
-use crate::kube::checks::refusals::set;
-use crate::kube::checks::{Bench, as_before, backups};
+use crate::kube::checks::validation::set;
+use crate::kube::checks::{CheckContext, as_before, backups};
 use crate::kube::load::Load;
 use crate::kube::prometheus::Sample;
 use crate::kube::zke::condition;
@@ -46,7 +46,7 @@ struct Query {
 
 /// Rolls, transfers the leadership, loses the leader, refuses a spec and connections, and looks at the queries all the
 /// time: each has to be answered with a number at some time.
-pub(in crate::kube::checks) fn queries_are_answered(bench: &Bench<'_>) -> Result<String> {
+pub(in crate::kube::checks) fn queries_are_answered(bench: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(bench.layout).is_some() {
         bail!("the containers of a cluster of somebody else are not killed");
     }
@@ -64,7 +64,7 @@ pub(in crate::kube::checks) fn queries_are_answered(bench: &Bench<'_>) -> Result
     set(&mut wanted, "/spec/config", most)?;
     apply(&wanted)?;
     bench.zke.wait_ready(bench.progress, WORK_LIMIT)?;
-    let watch = Watch::start(bench)?;
+    let watch = AlertMonitor::start(bench)?;
     let load = Load::start(bench.service()?, "/dashboards", WRITERS)?;
     let mut open = queries(bench)?;
     let all = open.len();
@@ -104,7 +104,11 @@ pub(in crate::kube::checks) fn queries_are_answered(bench: &Bench<'_>) -> Result
 
 /// Applies a change with restarts paused and with a backup, then as it is. An operator that is not paused waits too
 /// briefly for a scrape.
-fn paused_with_a_backup(watch: &Watch<'_>, open: &mut Vec<Query>, wanted: &Value) -> Result<()> {
+fn paused_with_a_backup(
+    watch: &AlertMonitor<'_>,
+    open: &mut Vec<Query>,
+    wanted: &Value,
+) -> Result<()> {
     let zke = &watch.bench.zke;
     let mut paused = wanted.clone();
     set(&mut paused, "/spec/updates", json!({ "paused": true }))?;
@@ -124,7 +128,7 @@ fn paused_with_a_backup(watch: &Watch<'_>, open: &mut Vec<Query>, wanted: &Value
 }
 
 /// All of them, for this ensemble.
-fn queries(bench: &Bench<'_>) -> Result<Vec<Query>> {
+fn queries(bench: &CheckContext<'_>) -> Result<Vec<Query>> {
     let mut all = Vec::new();
     for name in monitoring::names(dashboards::DIRECTORY)? {
         let dashboard = dashboards::read(&name)?;
@@ -167,7 +171,7 @@ fn reported(open: &[Query]) -> String {
 }
 
 /// Looks at the queries until the ensemble is as wished.
-fn until_ready(watch: &Watch<'_>, open: &mut Vec<Query>) -> Result<()> {
+fn until_ready(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Result<()> {
     look_until(watch, open, WORK_LIMIT, || {
         let object = watch.bench.zke.get()?;
         let ready = condition(&object, "Ready").context("no condition Ready")?;
@@ -177,7 +181,7 @@ fn until_ready(watch: &Watch<'_>, open: &mut Vec<Query>) -> Result<()> {
 }
 
 /// Whether the operator refuses what is asked for.
-fn degraded(bench: &Bench<'_>) -> Result<bool> {
+fn degraded(bench: &CheckContext<'_>) -> Result<bool> {
     let object = bench.zke.get()?;
     let degraded = condition(&object, "Degraded").and_then(|c| c.get("status"));
     Ok(degraded == Some(&json!("True")))
@@ -185,7 +189,7 @@ fn degraded(bench: &Bench<'_>) -> Result<bool> {
 
 /// Asks the queries that were not answered, again and again until something is so.
 fn look_until(
-    watch: &Watch<'_>,
+    watch: &AlertMonitor<'_>,
     open: &mut Vec<Query>,
     limit: Duration,
     is_so: impl Fn() -> Result<bool>,

@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-use super::{Watch, nothing_lost};
+use super::{AlertMonitor, nothing_lost};
 use crate::cluster::foreign_kubeconfig;
-use crate::kube::checks::disks;
 use crate::kube::checks::restarts::is_ready;
-use crate::kube::checks::{Bench, READY_LIMIT};
+use crate::kube::checks::volume_loss;
+use crate::kube::checks::{CheckContext, READY_LIMIT};
 use crate::kube::load::Load;
 use crate::kube::small_disk::{SmallDisk, volume_of};
 use crate::kube::zke::{pod_name, uid};
@@ -23,7 +23,7 @@ const LEFT_PER_MILLE: u64 = 25;
 const FULL_FOR: Duration = Duration::from_secs(60);
 
 /// The critical alert names the pod, and ends when there is room again.
-pub(in crate::kube::checks) fn disk_fills(bench: &Bench<'_>) -> Result<String> {
+pub(in crate::kube::checks) fn disk_fills(bench: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(bench.layout).is_some() {
         bail!("the volumes of a cluster of somebody else stay as they are");
     }
@@ -38,7 +38,7 @@ pub(in crate::kube::checks) fn disk_fills(bench: &Bench<'_>) -> Result<String> {
         &format!("data-{victim}"),
     )?)?;
     replace(bench, &victim)?;
-    let watch = Watch::start(bench)?;
+    let watch = AlertMonitor::start(bench)?;
     let full = watch.expected(
         "ZkDiskWillFill",
         "critical",
@@ -53,7 +53,7 @@ pub(in crate::kube::checks) fn disk_fills(bench: &Bench<'_>) -> Result<String> {
     watch.nothing_but(&["ZkDiskWillFill"])?;
     drop(small);
     // What was under the small file system is old by now, and must not come back.
-    disks::lose(bench, &load, &victim)?;
+    volume_loss::lose(bench, &load, &victim)?;
     let writes = nothing_lost(bench, load)?;
     Ok(format!(
         "the disk of {victim} was filled: ZkDiskWillFill fired after {:.0} s and ended {:.0} s after there was \
@@ -64,7 +64,7 @@ pub(in crate::kube::checks) fn disk_fills(bench: &Bench<'_>) -> Result<String> {
 }
 
 /// Deletes a pod, and waits for the one in its place.
-fn replace(bench: &Bench<'_>, name: &str) -> Result<()> {
+fn replace(bench: &CheckContext<'_>, name: &str) -> Result<()> {
     let before = super::pod(bench, name)?;
     bench
         .zke

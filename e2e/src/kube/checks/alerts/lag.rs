@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
-use super::{Expected, Watch, node, nothing_lost, pod};
+use super::{AlertMonitor, ExpectedAlert, node, nothing_lost, pod};
 use crate::cluster::foreign_kubeconfig;
-use crate::cluster::slow::Slow;
+use crate::cluster::throttle::PodThrottle;
 use crate::kube::checks::observers::{role, with_observers, zones};
-use crate::kube::checks::{Bench, READY_LIMIT, as_before};
+use crate::kube::checks::{CheckContext, READY_LIMIT, as_before};
 use crate::kube::load::Load;
 use crate::kube::zke::pod_name;
 
@@ -38,14 +38,14 @@ const ALONG: [&str; 4] = [
 ];
 
 /// Each is named with its pod and zone, and the alerts end when the lines are good again.
-pub(in crate::kube::checks) fn networks_are_slow(bench: &Bench<'_>) -> Result<String> {
+pub(in crate::kube::checks) fn networks_are_slow(bench: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(bench.layout).is_some() {
         bail!("the network of a cluster of somebody else stays as it is");
     }
     let wanted = with_observers(&zones(bench)?, 3)?;
     bench.zke.kubectl.apply(bench.zke.namespace, &wanted)?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let watch = Watch::start(bench)?;
+    let watch = AlertMonitor::start(bench)?;
     let load = Load::start_with(bench.service()?, "/slow", WRITERS, DATA_LEN)?;
     let leader = bench.zke.leader_pod()?;
     let follower = chosen(bench, |pod| {
@@ -75,16 +75,16 @@ pub(in crate::kube::checks) fn networks_are_slow(bench: &Bench<'_>) -> Result<St
     ))
 }
 
-fn chosen(bench: &Bench<'_>, which: impl Fn(&Value) -> bool) -> Result<String> {
+fn chosen(bench: &CheckContext<'_>, which: impl Fn(&Value) -> bool) -> Result<String> {
     let pods = bench.zke.pods()?;
     let found = pods.iter().find(|pod| which(pod));
     Ok(pod_name(found.context("no such pod")?))
 }
 
-fn slow(bench: &Bench<'_>, name: &str) -> Result<Slow> {
+fn slow(bench: &CheckContext<'_>, name: &str) -> Result<PodThrottle> {
     let pod = pod(bench, name)?;
     let word = |pointer: &str| pod.pointer(pointer).and_then(Value::as_str);
-    Slow::new(
+    PodThrottle::new(
         &node(bench, &pod)?,
         word("/status/podIP").context("a pod without an address")?,
         RATE,
@@ -92,7 +92,7 @@ fn slow(bench: &Bench<'_>, name: &str) -> Result<Slow> {
 }
 
 /// The warning about the member in this pod.
-fn about(watch: &Watch<'_>, alert: &'static str, name: &str) -> Result<Expected> {
+fn about(watch: &AlertMonitor<'_>, alert: &'static str, name: &str) -> Result<ExpectedAlert> {
     let members = watch.prometheus.query(&format!(
         "zke_member_info{} and on (pod) zke_member_info{{pod=\"{name}\"}}",
         watch.selector()

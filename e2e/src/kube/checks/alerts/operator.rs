@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use super::{Expected, Watch, nothing_lost};
-use crate::kube::checks::{Bench, READY_LIMIT};
+use super::{AlertMonitor, ExpectedAlert, nothing_lost};
+use crate::kube::checks::{CheckContext, READY_LIMIT};
 use crate::kube::load::Load;
 use crate::kube::zke::pod_name;
 use crate::kube::{Kubectl, OPERATOR_NAMESPACE};
@@ -18,13 +18,13 @@ const WRITERS: usize = 1;
 const ABSENT_FOR: Duration = Duration::from_secs(600);
 
 /// Keeps the operator's Deployment scaled to zero until dropped.
-struct Stopped<'a> {
+struct StoppedOperator<'a> {
     kubectl: &'a Kubectl,
     deployment: String,
     replicas: u64,
 }
 
-impl<'a> Stopped<'a> {
+impl<'a> StoppedOperator<'a> {
     fn new(kubectl: &'a Kubectl) -> Result<Self> {
         let list = kubectl.get(OPERATOR_NAMESPACE, &["deployments"])?;
         let deployment = list.pointer("/items/0").context("no Deployment")?;
@@ -46,7 +46,7 @@ impl<'a> Stopped<'a> {
     }
 }
 
-impl Drop for Stopped<'_> {
+impl Drop for StoppedOperator<'_> {
     fn drop(&mut self) {
         // A second time changes nothing.
         if let Err(error) = self.scale(self.replicas) {
@@ -56,12 +56,12 @@ impl Drop for Stopped<'_> {
 }
 
 /// The alert fires after its ten minutes, and ends when operators are back; the ensemble serves on.
-pub(in crate::kube::checks) fn operators_are_gone(bench: &Bench<'_>) -> Result<String> {
-    let watch = Watch::start(bench)?;
+pub(in crate::kube::checks) fn operators_are_gone(bench: &CheckContext<'_>) -> Result<String> {
+    let watch = AlertMonitor::start(bench)?;
     let load = Load::start(bench.service()?, "/no-operator", WRITERS)?;
-    let absent = Expected::of_all("ZkeOperatorAbsent", "warning");
+    let absent = ExpectedAlert::of_all("ZkeOperatorAbsent", "warning");
     let gone = Instant::now();
-    let stopped = Stopped::new(bench.zke.kubectl)?;
+    let stopped = StoppedOperator::new(bench.zke.kubectl)?;
     let fired = watch.fires(&absent, gone, ABSENT_FOR)?;
     let back = Instant::now();
     drop(stopped);

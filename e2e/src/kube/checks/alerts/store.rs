@@ -7,17 +7,17 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use serde_json::Value;
 
-use super::{Expected, MINUTE, Watch};
+use super::{AlertMonitor, ExpectedAlert, MINUTE};
 use crate::kube::checks::backups::{UPLOADED_LIMIT, begin, delete, in_s3, with_name};
-use crate::kube::checks::broken_pods::{Said, wait_said};
-use crate::kube::checks::disasters::wait_proven;
+use crate::kube::checks::broken_pods::{ExpectedCondition, wait_said};
+use crate::kube::checks::disaster_recovery::wait_proven;
 use crate::kube::checks::faults::check_writes;
 use crate::kube::checks::plugin::plugin;
-use crate::kube::checks::refusals::set;
-use crate::kube::checks::{Bench, READY_LIMIT};
+use crate::kube::checks::validation::set;
+use crate::kube::checks::{CheckContext, READY_LIMIT};
 use crate::kube::connect;
+use crate::kube::library_clients::LibraryClients;
 use crate::kube::load::Load;
-use crate::kube::locks::Locks;
 use crate::kube::s3::{S3, StoreFault};
 use crate::kube::zke::Zke;
 
@@ -49,15 +49,15 @@ struct Case<'a> {
 }
 
 /// Writes go on, the condition and the alert say so, and the backup catches up.
-pub(in crate::kube::checks) fn stores_fail(bench: &Bench<'_>) -> Result<String> {
+pub(in crate::kube::checks) fn stores_fail(bench: &CheckContext<'_>) -> Result<String> {
     let cases = FAULTS
         .iter()
         .map(|(name, fault)| Case::start(bench, name, *fault));
     let mut cases = cases.collect::<Result<Vec<_>>>()?;
-    let watch = Watch::start(bench)?;
+    let watch = AlertMonitor::start(bench)?;
     let first = cases.first().map(|case| case.zke.client_address());
     let locks = first
-        .map(|address| Locks::start(bench.progress, address?))
+        .map(|address| LibraryClients::start(bench.progress, address?))
         .transpose()?;
 
     let began = Instant::now();
@@ -86,7 +86,7 @@ pub(in crate::kube::checks) fn stores_fail(bench: &Bench<'_>) -> Result<String> 
         repaired.elapsed().as_secs_f32()
     ));
     watch.nothing_but(&["ZkBackupFailing"])?;
-    reported.extend(locks.map(Locks::finish).transpose()?);
+    reported.extend(locks.map(LibraryClients::finish).transpose()?);
     for case in cases {
         reported.push(case.has_caught_up(bench)?);
     }
@@ -94,7 +94,7 @@ pub(in crate::kube::checks) fn stores_fail(bench: &Bench<'_>) -> Result<String> 
 }
 
 impl<'a> Case<'a> {
-    fn start(bench: &Bench<'a>, name: &'a str, fault: StoreFault) -> Result<Self> {
+    fn start(bench: &CheckContext<'a>, name: &'a str, fault: StoreFault) -> Result<Self> {
         let zke = Zke {
             name,
             ..bench.zke.clone()
@@ -116,12 +116,12 @@ impl<'a> Case<'a> {
         })
     }
 
-    fn alert(&self, watch: &Watch<'_>) -> Expected {
+    fn alert(&self, watch: &AlertMonitor<'_>) -> ExpectedAlert {
         watch.expected("ZkBackupFailing", "warning", &[("ensemble", self.zke.name)])
     }
 
     fn condition(&self) -> Result<String> {
-        let said = Said {
+        let said = ExpectedCondition {
             kind: "BackupHealthy",
             reason: "BackupFailed",
             words: &["s3://backups/"],
@@ -131,7 +131,7 @@ impl<'a> Case<'a> {
     }
 
     /// A restore has all writes, also those of the time without a store.
-    fn has_caught_up(self, bench: &Bench<'_>) -> Result<String> {
+    fn has_caught_up(self, bench: &CheckContext<'_>) -> Result<String> {
         let (zke, written) = (&self.zke, self.load.finish()?);
         ensure!(!written.is_empty(), "nothing was written");
         plugin(bench, &["backup", zke.name])?;

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use serde_json::Value;
 
-use super::{Watch, nothing_lost};
+use super::{AlertMonitor, nothing_lost};
 use crate::cluster::{Node, foreign_kubeconfig, network};
-use crate::kube::checks::losses::victim;
+use crate::kube::checks::node_loss::victim;
 use crate::kube::checks::observers::{with_observers, zones};
-use crate::kube::checks::{Bench, READY_LIMIT, as_before};
+use crate::kube::checks::{CheckContext, READY_LIMIT, as_before};
 use crate::kube::load::Load;
 use crate::kube::zke::condition;
 use crate::peers::wait_for;
@@ -26,9 +26,9 @@ const ZONE_EMPTY_FOR: Duration = Duration::from_secs(600);
 const ALONG: [&str; 2] = ["ZkQuorumAtRisk", "ZkObserverZoneEmpty"];
 
 /// A node that is disconnected from the network. Dropping it reconnects the node.
-struct Cut(Node);
+struct IsolatedNode(Node);
 
-impl Drop for Cut {
+impl Drop for IsolatedNode {
     fn drop(&mut self) {
         if let Err(error) = network::rejoin(&self.0) {
             eprintln!("node {} stays cut off: {error:#}", self.0.name);
@@ -37,14 +37,14 @@ impl Drop for Cut {
 }
 
 /// The alerts about the voter and about the observer fire, and end when the zone is back.
-pub(in crate::kube::checks) fn zone_is_cut(bench: &Bench<'_>) -> Result<String> {
+pub(in crate::kube::checks) fn zone_is_cut(bench: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(bench.layout).is_some() {
         bail!("the nodes of a cluster of somebody else are not taken away");
     }
     let wanted = with_observers(&zones(bench)?, 3)?;
     bench.zke.kubectl.apply(bench.zke.namespace, &wanted)?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
-    let watch = Watch::start(bench)?;
+    let watch = AlertMonitor::start(bench)?;
     let load = Load::start(bench.service()?, "/zone-cut", WRITERS)?;
     let node = victim(bench, true)?;
     let voter = bench.zke.leader_pod()?;
@@ -53,7 +53,7 @@ pub(in crate::kube::checks) fn zone_is_cut(bench: &Bench<'_>) -> Result<String> 
     let empty = watch.expected("ZkObserverZoneEmpty", "warning", &[("zone", &zone)]);
     let gone = Instant::now();
     network::isolate(&node)?;
-    let cut = Cut(node);
+    let cut = IsolatedNode(node);
     let risk_fired = watch.fires(&at_risk, gone, AT_RISK_FOR)?;
     let empty_fired = watch.fires(&empty, gone, ZONE_EMPTY_FOR)?;
     let back = Instant::now();
@@ -76,7 +76,7 @@ pub(in crate::kube::checks) fn zone_is_cut(bench: &Bench<'_>) -> Result<String> 
 
 /// Kubernetes has evicted the voter. Its volume belongs to no zone, so it may have come back in another one, which
 /// would make an alert fire in later checks.
-fn spread_again(bench: &Bench<'_>, voter: &str) -> Result<()> {
+fn spread_again(bench: &CheckContext<'_>, voter: &str) -> Result<()> {
     let zke = &bench.zke;
     zke.kubectl.delete_pods(zke.namespace, &[voter])?;
     wait_for("a voter in each zone", READY_LIMIT, || {

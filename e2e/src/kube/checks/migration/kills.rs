@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow, ensure};
 
 use crate::kube::OPERATOR_NAMESPACE;
-use crate::kube::checks::Bench;
+use crate::kube::checks::CheckContext;
 use crate::kube::checks::faults::delete_by_force;
 use crate::kube::checks::operators::operator_pods;
 use crate::kube::watch::Watch;
@@ -31,7 +31,10 @@ pub(super) struct Kill {
 }
 
 /// Does `work`, and at each new state of the migration kills the operators, or every third time the leader.
-pub(super) fn during(bench: &Bench<'_>, work: impl FnOnce() -> Result<()>) -> Result<Vec<Kill>> {
+pub(super) fn during(
+    bench: &CheckContext<'_>,
+    work: impl FnOnce() -> Result<()>,
+) -> Result<Vec<Kill>> {
     let is_done = AtomicBool::new(false);
     thread::scope(|scope| {
         let killer = scope.spawn(|| {
@@ -71,7 +74,7 @@ pub(super) fn during(bench: &Bench<'_>, work: impl FnOnce() -> Result<()>) -> Re
 }
 
 /// Kills this leader, or else the operators.
-fn kill(bench: &Bench<'_>, leader: Option<&str>) -> Result<Kill> {
+fn kill(bench: &CheckContext<'_>, leader: Option<&str>) -> Result<Kill> {
     let kubectl = bench.zke.kubectl;
     let began = Instant::now();
     if let Some(pod) = leader {

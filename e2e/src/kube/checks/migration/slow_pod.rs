@@ -8,21 +8,21 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use crate::kube::checks::plugin::plugin;
-use crate::kube::checks::{Bench, READY_LIMIT};
+use crate::kube::checks::{CheckContext, READY_LIMIT};
 use crate::kube::old_ensemble::Origin;
 use crate::kube::zke::{condition, is_true};
-use crate::progress::Look;
+use crate::progress::PollResult;
 
 fn wait_until(
-    bench: &Bench<'_>,
+    bench: &CheckContext<'_>,
     what: &str,
     holds: impl Fn(&Value) -> Result<bool>,
 ) -> Result<Value> {
     bench.progress.wait(what, READY_LIMIT, || {
         let object = bench.zke.get()?;
         Ok(match holds(&object)? {
-            true => Look::Done(object),
-            false => Look::Waiting(
+            true => PollResult::Done(object),
+            false => PollResult::Waiting(
                 condition(&object, "Progressing")
                     .map(Value::to_string)
                     .unwrap_or_default(),
@@ -31,7 +31,7 @@ fn wait_until(
     })
 }
 
-pub(super) fn switch(bench: &Bench<'_>, origin: Origin) -> Result<String> {
+pub(super) fn switch(bench: &CheckContext<'_>, origin: Origin) -> Result<String> {
     let (kubectl, namespace, name) = (bench.zke.kubectl, bench.zke.namespace, bench.zke.name);
     let run = |words: &[&str]| kubectl.run(&[words, &["--namespace", namespace]].concat());
     run(&[

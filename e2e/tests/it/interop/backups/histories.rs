@@ -38,7 +38,7 @@ enum Event {
 }
 
 /// A past state of the ensemble, and the restore options that select it.
-struct Point {
+struct RecoveryPoint {
     options: [String; 2],
     tree: Tree,
     is_promised: bool,
@@ -51,12 +51,12 @@ struct Run {
     source: u8,
     backup: Backup,
     folder: PathBuf,
-    points: Vec<Point>,
+    points: Vec<RecoveryPoint>,
 }
 
 impl Run {
     fn note(&mut self, option: &str, value: impl ToString, tree: &Tree, is_promised: bool) {
-        self.points.push(Point {
+        self.points.push(RecoveryPoint {
             options: [option.to_owned(), value.to_string()],
             tree: tree.clone(),
             is_promised,
@@ -194,7 +194,7 @@ impl Run {
     /// Restores all points; returns how many were exact and how many refused.
     fn check(&mut self) -> Result<[usize; 2]> {
         let mut counts = [0, 0];
-        for Point {
+        for RecoveryPoint {
             options,
             tree,
             is_promised,

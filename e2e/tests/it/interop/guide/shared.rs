@@ -10,7 +10,7 @@ use quorate_e2e::peers::{Kind, apache};
 use quorate_e2e::shell;
 use tempfile::TempDir;
 
-use super::forms::{self, Outcome};
+use super::examples::{self, Outcome};
 use super::{outcome, start};
 use crate::interop::stores::keytool;
 
@@ -26,12 +26,12 @@ const STEPS: [&str; 3] = [
 ];
 
 /// The key stores and JVM options, prepared once for all example configurations.
-pub(super) struct Shared {
+pub(super) struct SharedFixtures {
     directory: TempDir,
     java_options: String,
 }
 
-impl Shared {
+impl SharedFixtures {
     pub(super) fn prepare() -> Result<Self> {
         apache::jars()?;
         let directory = tempfile::tempdir()?;
@@ -58,7 +58,7 @@ impl Shared {
     /// Has a server of Apache's write down its classes: the others begin in half the time then.
     fn archive_classes(&self) -> Result<()> {
         let home = tempfile::tempdir()?;
-        let (mut process, doors) = start(Kind::Apache, &forms::TYPICAL, home.path(), self)?;
+        let (mut process, doors) = start(Kind::Apache, &examples::TYPICAL, home.path(), self)?;
         let outcome = outcome(&mut process, &doors)?;
         ensure!(outcome == Outcome::Serves, "{}", process.log_tail());
         process.terminate()?;

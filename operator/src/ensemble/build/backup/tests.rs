@@ -3,14 +3,17 @@
 use quorate_crd::{Bootstrap, FromBackup};
 use serde_json::{Value, json};
 
-use crate::ensemble::build::{Claims, ConfigHashes, Resources, Zones, build};
+use crate::ensemble::build::{ClaimSettings, ConfigHashes, DesiredObjects, Zones, build};
 use crate::ensemble::validate::{ValidatedEnsemble, validate};
 use crate::fixtures::{
     backup, defaults, ensemble, from_backup, valid, valid_from_backup, valid_with_backup,
 };
 
-fn built(ensemble: &ValidatedEnsemble) -> Resources {
-    let (members, claims) = (ensemble.founders(), Claims::wanted(ensemble));
+fn built(ensemble: &ValidatedEnsemble) -> DesiredObjects {
+    let (members, claims) = (
+        ensemble.initial_membership(),
+        ClaimSettings::from_spec(ensemble),
+    );
     let (config_hashes, zones) = (ConfigHashes::default(), Zones::default());
     build(ensemble, &members, 3, &claims, &config_hashes, &zones)
 }
@@ -95,7 +98,7 @@ fn a_volume_is_mounted_and_a_key_is_a_file() {
 #[test]
 fn voters_restore_until_the_ensemble_has_begun() {
     let mut begins = valid_from_backup(3);
-    assert_eq!(begins.founders().voters, [1].into());
+    assert_eq!(begins.initial_membership().voters, [1].into());
     let set = json!(built(&begins).voters);
     let restorer = &set["spec"]["template"]["spec"]["initContainers"][0];
     assert_eq!(

@@ -117,10 +117,10 @@ fn certificate_is_a_directory_that_no_template_depends_on() {
     let template = at(&built.voters, "/spec/template").to_string();
     assert!(!template.contains("demo-ca"), "servers have no use for it");
     // Which Secret it is, a restart has to bring; what is in it, none.
-    let before = template_fingerprint(&ensemble, Servers::Voters, &ConfigHashes::default());
+    let before = template_fingerprint(&ensemble, ServerGroup::Voters, &ConfigHashes::default());
     ensemble.tls.source = CertificateSource::Secret("from-elsewhere".to_owned());
     assert_ne!(
-        template_fingerprint(&ensemble, Servers::Voters, &ConfigHashes::default()),
+        template_fingerprint(&ensemble, ServerGroup::Voters, &ConfigHashes::default()),
         before
     );
     let plain = at(&build_of(&valid(3)).voters, pod).to_string();

@@ -1,4 +1,5 @@
 //! Tests the EndpointSlices and selector patches that route the old Services to the new servers during a migration.
+
 use k8s_openapi::api::core::v1::{PodTemplateSpec, Service};
 use kube::ResourceExt;
 use serde_json::{Value, json};

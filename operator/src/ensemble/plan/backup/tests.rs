@@ -8,7 +8,7 @@ use crate::ensemble::validate::ValidatedEnsemble;
 use crate::fixtures::{
     healthy, now, seconds_ago, valid_from_backup, valid_with_backup, volume, voter,
 };
-use crate::members::History;
+use crate::members::ReportedHistory;
 
 fn step(ensemble: &ValidatedEnsemble, observed: &Observed) -> String {
     let step = plan(ensemble, observed, now()).step;
@@ -42,17 +42,17 @@ fn an_ensemble_rests_without_a_healthy_backup_and_is_looked_at_sooner() {
         ..BackupPage::default()
     });
     let fails = plan(&ensemble, &observed, now());
-    assert!(well.rests && fails.rests);
-    assert!(fails.look_again < well.look_again);
+    assert!(well.is_converged && fails.is_converged);
+    assert!(fails.requeue_after < well.requeue_after);
 }
 
 /// The first pod of an ensemble that begins with a backup, which is restored.
 fn restored(ensemble: &ValidatedEnsemble) -> Observed {
     let mut observed = healthy(ensemble, 1).leaderless();
     let first = observed.voter_mut(1);
-    (first.restores, first.ready_since) = (true, None);
+    (first.has_restore_container, first.ready_since) = (true, None);
     let report = first.report.as_mut().unwrap();
-    (report.history, report.epoch) = (History::Lost, 0);
+    (report.history, report.epoch) = (ReportedHistory::Lost, 0);
     report.zxid_logged = "0x0".to_owned();
     report.restored = Some("0x700000003".to_owned());
     observed
@@ -73,7 +73,7 @@ fn the_first_server_begins_with_what_was_restored() {
     // It has taken it, and looks for a leader.
     let mut taken = restored(&ensemble);
     let report = taken.voter_mut(1).report.as_mut().unwrap();
-    (report.history, report.restored) = (History::Whole, None);
+    (report.history, report.restored) = (ReportedHistory::Whole, None);
     report.zxid_logged = "0x700000003".to_owned();
     assert_eq!(step(&ensemble, &taken), "");
 }
@@ -116,7 +116,7 @@ fn a_backup_does_not_replace_newer_data_on_other_volumes() {
 fn the_first_voter_gives_up_the_backup_before_others_get_a_vote_whatever_the_windows() {
     let mut ensemble = valid_from_backup(3);
     let mut observed = healthy(&ensemble, 1);
-    observed.voter_mut(1).restores = true;
+    observed.voter_mut(1).has_restore_container = true;
     let planned = plan(&ensemble, &observed, now());
     assert_eq!(
         (planned.voter_replicas, planned.step),
@@ -125,14 +125,14 @@ fn the_first_voter_gives_up_the_backup_before_others_get_a_vote_whatever_the_win
     );
     ensemble.formation.complete = true;
     let mut observed = healthy(&ensemble, 1).outdated(&[1]);
-    observed.voter_mut(1).restores = true;
+    observed.voter_mut(1).has_restore_container = true;
     for id in [2, 3] {
         let mut joining = voter(&ensemble, id, &[1].into(), 1);
         joining.created = Some(seconds_ago(5));
         observed.voters.insert(id, joining);
     }
     ensemble.updates =
-        crate::ensemble::validate::windows::UpdateTimes::read(Some(&quorate_crd::Updates {
+        crate::ensemble::validate::windows::UpdateSchedule::read(Some(&quorate_crd::Updates {
             paused: true,
             windows: Vec::new(),
         }))
@@ -143,7 +143,7 @@ fn the_first_voter_gives_up_the_backup_before_others_get_a_vote_whatever_the_win
             &step,
             Some(Step::Restart {
                 server_id: 1,
-                why: RestartReason::Restored,
+                reason: RestartReason::Restored,
                 ..
             })
         ),

@@ -3,7 +3,7 @@
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{MemberState, condition_type};
 
-use super::{Facts, shorten};
+use super::{ConditionInputs, join_truncated};
 use crate::ensemble::build::{RESTORE_CONTAINER, SERVER_CONTAINER};
 use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{Fault, ServerPod};
@@ -11,12 +11,12 @@ use crate::ensemble::plan::{START_GRACE_S, member_state, seconds_since};
 
 /// Seconds that a pod may stay unscheduled before that is reported as a fault. Its volume may still be being
 /// provisioned.
-const PLACE_GRACE_S: i64 = 10;
+const SCHEDULING_GRACE_S: i64 = 10;
 
 /// Describes a server that does not serve, has a fault, or has been unready for too long. Returns `None` for a healthy
 /// server.
-fn about(pod: &str, server: Option<&ServerPod>, now: Timestamp) -> Option<String> {
-    let is_wrong = |server: &ServerPod| server.fault.is_some() || is_unready(server, now);
+fn describe_unhealthy(pod: &str, server: Option<&ServerPod>, now: Timestamp) -> Option<String> {
+    let is_wrong = |server: &ServerPod| server.fault.is_some() || is_unready_too_long(server, now);
     let what = match member_state(server) {
         MemberState::Serving if !server.is_some_and(is_wrong) => return None,
         MemberState::Serving => "serves clients, but its pod is not ready",
@@ -27,10 +27,10 @@ fn about(pod: &str, server: Option<&ServerPod>, now: Timestamp) -> Option<String
         MemberState::Unreachable => "does not answer",
         MemberState::Joining => "is looking for a leader or synchronizing",
     };
-    if let Some(departure) = server.and_then(|server| server.departure.as_ref()) {
-        return Some(format!("{pod} {}, and {what}", departure.words));
+    if let Some(departure) = server.and_then(|server| server.outage_cause.as_ref()) {
+        return Some(format!("{pod} {}, and {what}", departure.description));
     }
-    let trouble = server.and_then(|server| server.trouble.as_deref());
+    let trouble = server.and_then(|server| server.problem.as_deref());
     let failure = server.and_then(|server| server.report.as_ref()?.peer_failure.as_deref());
     Some(match trouble.or(failure) {
         Some(trouble) => format!("{pod} {what} ({trouble})"),
@@ -39,16 +39,16 @@ fn about(pod: &str, server: Option<&ServerPod>, now: Timestamp) -> Option<String
 }
 
 /// Whether the pod has been unready for longer than `START_GRACE_S`.
-pub(super) fn is_unready(server: &ServerPod, now: Timestamp) -> bool {
+pub(super) fn is_unready_too_long(server: &ServerPod, now: Timestamp) -> bool {
     let since = server.unready_since;
     since.is_some_and(|since| seconds_since(since, now) > START_GRACE_S)
 }
 
 /// If the server refuses to start because its volume belongs to another ensemble, extracts that ensemble's id from the
 /// termination message.
-fn volume_of(server: &ServerPod) -> Option<&str> {
+fn foreign_ensemble_id(server: &ServerPod) -> Option<&str> {
     let (_, rest) = server
-        .trouble
+        .problem
         .as_ref()?
         .split_once("belongs to ensemble ")?;
     let id = rest.split([',', ' ']).next()?;
@@ -56,10 +56,10 @@ fn volume_of(server: &ServerPod) -> Option<&str> {
     (is_plain && !id.is_empty()).then_some(id)
 }
 
-impl Facts<'_> {
+impl ConditionInputs<'_> {
     /// Describes every unhealthy voter (including joining and removed ones) and observer, followed by the remedy for
     /// the first fault.
-    pub(super) fn missing_text(&self) -> String {
+    pub(super) fn unhealthy_message(&self) -> String {
         let mut ids = self.quorum.members.voters.clone();
         ids.extend(self.observed.voters.keys());
         let voters = ids
@@ -69,18 +69,18 @@ impl Facts<'_> {
             let found = self.observed.observers.get(&group.zone);
             let pod_of = |id| self.ensemble.observer_pod(group, id);
             group
-                .wanted()
+                .desired_ids()
                 .map(move |id| (pod_of(id), found.and_then(|found| found.pods.get(&id))))
         });
         let missing: Vec<String> = voters
             .chain(observers)
-            .filter_map(|(pod, server)| about(&pod, server, self.now))
+            .filter_map(|(pod, server)| describe_unhealthy(&pod, server, self.now))
             .collect();
         if missing.is_empty() {
             return "the other servers answer, and their readiness probes are pending".to_owned();
         }
-        let missing = shorten(missing);
-        match self.faulty() {
+        let missing = join_truncated(missing);
+        match self.first_fault() {
             Some((server, fault)) => format!("{missing}; {}", self.remedy(server, fault)),
             None => missing,
         }
@@ -88,33 +88,33 @@ impl Facts<'_> {
 
     /// Returns `text`, followed by a description of the unhealthy pods if any pod has a fault.
     pub(super) fn with_faults(&self, text: &str) -> String {
-        match self.faulty() {
-            Some(_) => format!("{text}; {}", self.missing_text()),
+        match self.first_fault() {
+            Some(_) => format!("{text}; {}", self.unhealthy_message()),
             None => text.to_owned(),
         }
     }
 
     /// Finds the first server with a fault that needs user action.
-    fn faulty(&self) -> Option<(&ServerPod, Fault)> {
+    fn first_fault(&self) -> Option<(&ServerPod, Fault)> {
         let servers = self.observed.servers();
         let mut faulty = servers.filter_map(|(_, server)| Some((server, server.fault?)));
         faulty.find(|(server, fault)| {
             let since = server.unready_since.or(server.created);
-            *fault != Fault::Place || self.is_older(since, PLACE_GRACE_S)
+            *fault != Fault::Unschedulable || self.is_older(since, SCHEDULING_GRACE_S)
         })
     }
 
     /// Returns the `Degraded` condition for the first server that has a fault, if any.
     pub(super) fn fault(&self) -> Option<Condition> {
-        let (_, fault) = self.faulty()?;
+        let (_, fault) = self.first_fault()?;
         let reason = match fault {
-            Fault::Image => "ImageNotPulled",
-            Fault::Container => "ContainerNotCreated",
-            Fault::End | Fault::Memory | Fault::Killed => "ContainerCrashing",
+            Fault::ImagePull => "ImageNotPulled",
+            Fault::ContainerCreation => "ContainerNotCreated",
+            Fault::Exited | Fault::OutOfMemory | Fault::Killed => "ContainerCrashing",
             Fault::Restore => "RestoreFailed",
-            Fault::Place => "NoNodeFits",
+            Fault::Unschedulable => "NoNodeFits",
         };
-        let message = self.missing_text();
+        let message = self.unhealthy_message();
         Some(Condition::new(
             condition_type::DEGRADED,
             ConditionStatus::True,
@@ -128,7 +128,7 @@ impl Facts<'_> {
         let (pod, namespace) = (&server.pod, &self.ensemble.namespace);
         let votes = self.observed.voters.values().any(|voter| voter.pod == *pod);
         let group = if votes { "voters" } else { "observers" };
-        if let Some(id) = volume_of(server) {
+        if let Some(id) = foreign_ensemble_id(server) {
             let name = &self.ensemble.name;
             return format!(
                 "the volumes are from an earlier ensemble; to continue with their data, run kubectl patch zke {name} \
@@ -137,26 +137,28 @@ impl Facts<'_> {
             );
         }
         match fault {
-            Fault::Image => format!(
+            Fault::ImagePull => format!(
                 "correct the image, or set {group}.template.imagePullSecrets to the Secret for its registry"
             ),
-            Fault::Container => "create the missing object, or revert the spec".to_owned(),
-            Fault::End if server.crashing => format!(
+            Fault::ContainerCreation => "create the missing object, or revert the spec".to_owned(),
+            Fault::Exited if server.crashing => format!(
                 "correct the setting in this message, or revert the spec; for the log: kubectl logs {pod} -n \
                  {namespace} -c {SERVER_CONTAINER} --previous"
             ),
-            Fault::End => "see the log of that container, or revert the spec".to_owned(),
+            Fault::Exited => "see the log of that container, or revert the spec".to_owned(),
             Fault::Restore => format!(
                 "correct the Secret or the backup that spec.bootstrap names, or delete the ensemble and create it with \
                  another one; for the log: kubectl logs {pod} -n {namespace} -c {RESTORE_CONTAINER}"
             ),
-            Fault::Memory if server.crashing => format!("raise {group}.resources.limits.memory"),
-            Fault::Memory => "raise the memory limit of that container".to_owned(),
+            Fault::OutOfMemory if server.crashing => {
+                format!("raise {group}.resources.limits.memory")
+            }
+            Fault::OutOfMemory => "raise the memory limit of that container".to_owned(),
             Fault::Killed => format!(
                 "it is started again; if it is killed again, see its events: kubectl describe pod {pod} -n \
                  {namespace}"
             ),
-            Fault::Place => {
+            Fault::Unschedulable => {
                 let spread = if votes { ", voters.spread" } else { "" };
                 format!(
                     "free resources on the nodes, or change {group}.resources, {group}.template{spread}"

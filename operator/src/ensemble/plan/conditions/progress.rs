@@ -2,13 +2,13 @@
 
 use quorate_crd::{Operation, condition_type, operation_type};
 
-use super::{DATA_LOST, Facts, counted};
+use super::{ConditionInputs, DATA_LOST, counted};
 use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::plan::{
-    Forming, Growth, PROGRESS_DEADLINE_S, Rollout, Scaling, Settings, Step,
+    BootstrapState, PROGRESS_DEADLINE_S, Rollout, Scaling, SettingsState, Step, VolumeExpansion,
 };
 
-impl Facts<'_> {
+impl ConditionInputs<'_> {
     pub(super) fn progressing(&self, step: Option<&Step>) -> Condition {
         let condition = |status, reason, message: String| {
             Condition::new(condition_type::PROGRESSING, status, reason, message)
@@ -29,7 +29,7 @@ impl Facts<'_> {
                  correct or revert the spec",
                 pod.pod,
                 PROGRESS_DEADLINE_S / 60,
-                self.missing_text()
+                self.unhealthy_message()
             );
             return condition(ConditionStatus::False, "DeadlineExceeded", message);
         }
@@ -37,14 +37,14 @@ impl Facts<'_> {
         if let Some(progressing) = moves.or_else(|| self.members_progressing(&condition)) {
             return progressing;
         }
-        if let Forming::Waits(why) = self.forming {
+        if let BootstrapState::Waiting(why) = self.forming {
             return condition(ConditionStatus::True, "Forming", self.with_faults(why));
         }
-        if self.serving() < self.voters() {
+        if self.serving_count() < self.voter_count() {
             return condition(
                 ConditionStatus::True,
                 "WaitingForVoters",
-                self.missing_text(),
+                self.unhealthy_message(),
             );
         }
         if self.quorum.leader.is_none() {
@@ -82,8 +82,11 @@ impl Facts<'_> {
                     "writing the new spec to the StatefulSet and other objects".to_owned();
                 Some(condition(ConditionStatus::True, "UpdatingObjects", message))
             }
-            Rollout::Outdated { ids, hold } => {
-                let (reason, hold) = self.held_by(hold.as_deref());
+            Rollout::Outdated {
+                ids,
+                wait_reason: hold,
+            } => {
+                let (reason, hold) = self.rollout_wait_reason(hold.as_deref());
                 let message = format!("{} to restart; {hold}", counted(ids.len(), "voter"));
                 Some(condition(ConditionStatus::True, reason, message))
             }
@@ -93,8 +96,8 @@ impl Facts<'_> {
 
     /// Returns the reason and the message of a waiting rollout. A hold on all restarts takes precedence over the
     /// rollout's own `hold`.
-    fn held_by<'a>(&'a self, hold: Option<&'a str>) -> (&'static str, &'a str) {
-        match self.hold {
+    fn rollout_wait_reason<'a>(&'a self, hold: Option<&'a str>) -> (&'static str, &'a str) {
+        match self.restart_hold {
             Some((reason, why)) => (*reason, why.as_str()),
             None => ("RollingOut", hold.unwrap_or("in progress")),
         }
@@ -106,17 +109,26 @@ impl Facts<'_> {
         condition: &impl Fn(ConditionStatus, &'static str, String) -> Condition,
     ) -> Option<Condition> {
         match self.scaling {
-            Scaling::Up { missing, hold } => {
+            Scaling::Up {
+                missing,
+                wait_reason: hold,
+            } => {
                 let hold = hold.as_deref().unwrap_or("in progress");
                 let message = format!("{} to add; {hold}", counted(*missing, "voter"));
                 Some(condition(ConditionStatus::True, "ScalingUp", message))
             }
-            Scaling::Replacing { number, hold } => {
+            Scaling::Replacing {
+                number,
+                wait_reason: hold,
+            } => {
                 let hold = hold.as_deref().unwrap_or("in progress");
                 let message = format!("{} to be replaced; {hold}", counted(*number, "voter"));
                 Some(condition(ConditionStatus::True, "ReplacingVoter", message))
             }
-            Scaling::Down { to_prune, hold } => {
+            Scaling::Down {
+                to_prune,
+                wait_reason: hold,
+            } => {
                 let hold = hold.as_deref().unwrap_or("in progress");
                 let message = format!("{} to remove; {hold}", counted(*to_prune, "voter"));
                 Some(condition(ConditionStatus::True, "ScalingDown", message))
@@ -136,7 +148,7 @@ impl Facts<'_> {
             return Some(condition(ConditionStatus::True, "UpdatingObjects", message));
         }
         if observers.outdated > 0 {
-            let (reason, hold) = self.held_by(observers.hold.as_deref());
+            let (reason, hold) = self.rollout_wait_reason(observers.wait_reason.as_deref());
             let message = format!(
                 "{} to restart; {hold}",
                 counted(observers.outdated, "observer")
@@ -144,7 +156,7 @@ impl Facts<'_> {
             return Some(condition(ConditionStatus::True, reason, message));
         }
         if observers.serving < observers.wanted {
-            let message = self.missing_text();
+            let message = self.unhealthy_message();
             return Some(condition(
                 ConditionStatus::True,
                 "WaitingForObservers",
@@ -160,7 +172,7 @@ impl Facts<'_> {
     /// Whether servers have yet to apply changed runtime settings, and no update of the observers' StatefulSets is
     /// pending.
     fn changes_settings(&self) -> bool {
-        let waits = matches!(self.settings, Settings::Waits { .. });
+        let waits = matches!(self.settings, SettingsState::Pending { .. });
         waits && !self.observers.objects_pending
     }
 
@@ -168,14 +180,18 @@ impl Facts<'_> {
     pub(in crate::ensemble::plan) fn operation(&self, step: Option<&Step>) -> Option<Operation> {
         let condition = self.progressing(step);
         let kind = match (self.forming, self.rollout, self.scaling) {
-            (Forming::Waits(_) | Forming::Goes, _, _) => operation_type::FORMING,
+            (BootstrapState::Waiting(_) | BootstrapState::InProgress, _, _) => {
+                operation_type::FORMING
+            }
             (_, Rollout::Outdated { .. }, _) => operation_type::ROLLING_UPDATE,
             _ if self.observers.outdated > 0 => operation_type::ROLLING_UPDATE,
             (_, _, Scaling::Up { .. }) => operation_type::SCALING_UP,
             (_, _, Scaling::Replacing { .. }) => operation_type::REPLACING,
             (_, _, Scaling::Down { .. }) => operation_type::SCALING_DOWN,
             (_, Rollout::Done, _) if self.changes_settings() => operation_type::CHANGING_SETTINGS,
-            _ if matches!(self.growth, Growth::Going { .. }) => operation_type::GROWING_VOLUMES,
+            _ if matches!(self.growth, VolumeExpansion::InProgress { .. }) => {
+                operation_type::GROWING_VOLUMES
+            }
             (_, Rollout::ObjectsPending | Rollout::Done, Scaling::Done) => return None,
         };
         Some(Operation {

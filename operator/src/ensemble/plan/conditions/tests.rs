@@ -61,7 +61,7 @@ fn the_remedy_is_for_the_servers_and_the_container_that_fail() {
     let mut observed = healthy(&ensemble, 2);
     let fails = |pod: &mut ServerPod| {
         (pod.report, pod.ready_since, pod.ip) = (None, None, None);
-        pod.fault = Some(Fault::Image);
+        pod.fault = Some(Fault::ImagePull);
     };
     let group = observed.observers.get_mut("a").unwrap();
     group.pods.values_mut().for_each(fails);
@@ -75,12 +75,12 @@ fn a_volume_of_an_earlier_ensemble_is_named_with_the_way_to_use_it() {
     let mut observed = healthy(&three, 2).crashing(3);
     let words = "ended with code 2: /data/quorate.identity says that this directory belongs to ensemble \
                  0f-1e, but the configuration says uid-of-demo";
-    observed.voter_mut(3).trouble = Some(words.to_owned());
+    observed.voter_mut(3).problem = Some(words.to_owned());
     let patch = "kubectl patch zke demo -n default --subresource=status --type merge -p \
                  '{\"status\":{\"ensembleId\":\"0f-1e\"}}'";
     says(&three, &observed, DEGRADED, patch);
     let odd = words.replace("0f-1e", "$(reboot)");
-    observed.voter_mut(3).trouble = Some(odd);
+    observed.voter_mut(3).problem = Some(odd);
     says(&three, &observed, DEGRADED, "kubectl logs demo-voter-2");
 }
 
@@ -94,7 +94,7 @@ fn an_ensemble_rests_only_with_all_of_its_voters() {
     let whole = planned(|observed| observed);
     let message = &condition(&whole, READY).message;
     assert_eq!(message, "all 3 voters serve clients and match the spec");
-    assert!(whole.rests && !planned(|observed| observed.missing(3)).rests);
+    assert!(whole.is_converged && !planned(|observed| observed.missing(3)).is_converged);
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn the_memory_limit_of_the_server_is_not_blamed_for_another_container() {
     let plan = planned(|observed| {
         let mut observed = observed.crashing(3);
         let voter = observed.voter_mut(3);
-        (voter.crashing, voter.fault) = (false, Some(Fault::Memory));
+        (voter.crashing, voter.fault) = (false, Some(Fault::OutOfMemory));
         observed
     });
     let message = &condition(&plan, DEGRADED).message;

@@ -5,8 +5,8 @@ use quorate_crd::{
     MigrationStage, MigrationState, MigrationStatus, Operation, condition_type, operation_type,
 };
 
-use super::Next;
-use super::voters::Voters;
+use super::NextStep;
+use super::voters::MigrationVoters;
 use crate::ensemble::certificates;
 use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::Observed;
@@ -14,10 +14,10 @@ use crate::ensemble::plan::{START_GRACE_S, conditions, seconds_since, serves};
 use crate::ensemble::validate::migration::MigrationSpec;
 
 /// Returns the status conditions and the current operation of a migrating ensemble.
-pub(super) fn of(
-    voters: &Voters<'_>,
+pub(super) fn compute(
+    voters: &MigrationVoters<'_>,
     record: &MigrationStatus,
-    next: &Next,
+    next: &NextStep,
     now: Timestamp,
 ) -> (Vec<Condition>, Option<Operation>) {
     let progressing = progressing(voters, record, next);
@@ -96,13 +96,14 @@ pub(super) fn report_old_servers(
 }
 
 /// Lists the problems of the new servers.
-fn troubles(voters: &Voters<'_>) -> Vec<String> {
+fn new_server_problems(voters: &MigrationVoters<'_>) -> Vec<String> {
     let ids = voters.ids.iter();
-    ids.filter_map(|id| voters.trouble_of_new(*id)).collect()
+    ids.filter_map(|id| voters.new_server_problem(*id))
+        .collect()
 }
 
 fn ready(
-    voters: &Voters<'_>,
+    voters: &MigrationVoters<'_>,
     record: &MigrationStatus,
     progressing: &Condition,
     quorum: &Condition,
@@ -110,7 +111,7 @@ fn ready(
     let condition = |status, reason, message: String| {
         Condition::new(condition_type::READY, status, reason, message)
     };
-    let troubles = troubles(voters);
+    let troubles = new_server_problems(voters);
     let mut pods = voters.observed.voters.values();
     if progressing.status == ConditionStatus::True {
         condition(
@@ -142,10 +143,10 @@ fn ready(
     }
 }
 
-fn quorum_available(voters: &Voters<'_>) -> Condition {
+fn quorum_available(voters: &MigrationVoters<'_>) -> Condition {
     let kind = condition_type::QUORUM_AVAILABLE;
     let Some(id) = voters.leader() else {
-        let absent = voters.absent().join("; ");
+        let absent = voters.voter_problems().join("; ");
         let old = || voters.observed.old.pods.values();
         let silent = old().filter(|pod| pod.ready_since.is_some() && pod.report.is_none());
         if silent.count() * 2 > voters.ids.len() {
@@ -162,7 +163,11 @@ fn quorum_available(voters: &Voters<'_>) -> Condition {
     Condition::new(kind, ConditionStatus::True, "QuorumHealthy", message)
 }
 
-fn progressing(voters: &Voters<'_>, record: &MigrationStatus, next: &Next) -> Condition {
+fn progressing(
+    voters: &MigrationVoters<'_>,
+    record: &MigrationStatus,
+    next: &NextStep,
+) -> Condition {
     let condition = |status, reason, message: String| {
         Condition::new(condition_type::PROGRESSING, status, reason, message)
     };
@@ -190,11 +195,15 @@ fn progressing(voters: &Voters<'_>, record: &MigrationStatus, next: &Next) -> Co
             );
             condition(ConditionStatus::False, reason, message)
         }
-        (Ok(None), _) => condition(ConditionStatus::True, reason, voters.absent().join("; ")),
+        (Ok(None), _) => condition(
+            ConditionStatus::True,
+            reason,
+            voters.voter_problems().join("; "),
+        ),
     }
 }
 
-fn degraded(voters: &Voters<'_>, quorum: &Condition, now: Timestamp) -> Condition {
+fn degraded(voters: &MigrationVoters<'_>, quorum: &Condition, now: Timestamp) -> Condition {
     let condition = |status, reason, message: String| {
         Condition::new(condition_type::DEGRADED, status, reason, message)
     };
@@ -241,7 +250,7 @@ fn degraded(voters: &Voters<'_>, quorum: &Condition, now: Timestamp) -> Conditio
         return condition(
             ConditionStatus::True,
             "VoterCrashing",
-            troubles(voters).join("; "),
+            new_server_problems(voters).join("; "),
         );
     }
     let is_late = |since: Timestamp| seconds_since(since, now) > START_GRACE_S;
@@ -249,7 +258,7 @@ fn degraded(voters: &Voters<'_>, quorum: &Condition, now: Timestamp) -> Conditio
         return condition(
             ConditionStatus::True,
             "VotersUnavailable",
-            troubles(voters).join("; "),
+            new_server_problems(voters).join("; "),
         );
     }
     condition(
@@ -259,9 +268,9 @@ fn degraded(voters: &Voters<'_>, quorum: &Condition, now: Timestamp) -> Conditio
     )
 }
 
-fn disruption_safe(voters: &Voters<'_>) -> Condition {
+fn disruption_safe(voters: &MigrationVoters<'_>) -> Condition {
     let kind = condition_type::DISRUPTION_SAFE;
-    let absent = voters.absent();
+    let absent = voters.voter_problems();
     if !voters.moved.is_empty() && voters.moved != voters.ids {
         let message = "votes are moving, and the disruption budgets of the old and the new pods each count only some";
         Condition::new(kind, ConditionStatus::False, "Migrating", message)

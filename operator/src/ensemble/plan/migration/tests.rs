@@ -11,7 +11,7 @@ use quorate_crd::condition_type;
 
 use super::*;
 use crate::ensemble::observe::{OldPod, OldSet};
-use crate::ensemble::plan::random_tests::dice::Dice;
+use crate::ensemble::plan::random_tests::rng::SeededRng;
 use crate::ensemble::plan::tests::condition;
 use crate::fixtures::{healthy, now, seconds_ago, valid_from_ensemble};
 use crate::members::{ConfigVersion, OldReport, ReportedMigration};
@@ -22,7 +22,7 @@ const STAGES: [MigrationStage; 2] = [MigrationStage::Follow, MigrationStage::Swi
 
 /// The in-memory and on-disk state of a simulated Quorate server.
 #[derive(Clone, Debug, Default)]
-struct New {
+struct NewServer {
     instance_id: u32,
     is_down: bool,
     votes: bool,
@@ -31,7 +31,7 @@ struct New {
     released: Option<i64>,
 }
 
-impl New {
+impl NewServer {
     fn restart(&mut self) {
         *self = Self {
             instance_id: self.instance_id + 1,
@@ -47,7 +47,7 @@ struct World {
     set: OldSet,
     /// The old pods by server id. The value is true while the pod is terminating.
     old: BTreeMap<u8, bool>,
-    new: BTreeMap<u8, New>,
+    new: BTreeMap<u8, NewServer>,
     /// Ids whose old server has stale data: a new server has voted under the id since the last barrier.
     outdated: BTreeSet<u8>,
     leader: u8,
@@ -62,11 +62,11 @@ impl World {
             set: OldSet {
                 service: "zookeeper-headless".to_owned(),
                 ids: ids.clone().collect(),
-                is_given: true,
+                is_authorized: true,
                 ..OldSet::default()
             },
             old: ids.clone().map(|id| (id, false)).collect(),
-            new: ids.map(|id| (id, New::default())).collect(),
+            new: ids.map(|id| (id, NewServer::default())).collect(),
             outdated: BTreeSet::new(),
             leader,
             is_finished: false,
@@ -177,7 +177,7 @@ impl World {
     }
 
     /// Kubernetes and the servers go on.
-    fn pass(&mut self, dice: &mut Dice) {
+    fn pass(&mut self, dice: &mut SeededRng) {
         for (id, new) in &mut self.new {
             match (self.old.get(id), self.set.ids.contains(id)) {
                 (Some(false), false) => drop(self.old.insert(*id, true)),
@@ -211,7 +211,7 @@ impl World {
     }
 
     /// Goes on without faults until the migration rests in this state; returns the steps.
-    fn run_to(&mut self, state: MigrationState, dice: &mut Dice) -> Vec<String> {
+    fn run_to(&mut self, state: MigrationState, dice: &mut SeededRng) -> Vec<String> {
         let mut steps = Vec::new();
         for _ in 0..500 {
             let plan = self.look();
@@ -228,7 +228,7 @@ impl World {
 
 #[test]
 fn votes_move_one_at_a_time_the_leader_last_and_back() {
-    let (mut world, dice) = (World::new(3, 2), &mut Dice::new(1));
+    let (mut world, dice) = (World::new(3, 2), &mut SeededRng::new(1));
     assert_eq!(world.run_to(MigrationState::Following, dice), [""; 0]);
     world.want(MigrationStage::Switch);
     let there = [
@@ -253,10 +253,10 @@ fn votes_move_one_at_a_time_the_leader_last_and_back() {
 #[test]
 fn an_id_never_has_two_voters_and_every_stage_is_reached() {
     for seed in 0..SEEDS {
-        let dice = &mut Dice::new(seed);
+        let dice = &mut SeededRng::new(seed);
         let voters = if dice.percent(70) { 3 } else { 5 };
-        let any_id = |dice: &mut Dice| u8::try_from(dice.below(voters.into())).unwrap() + 1;
-        let any_stage = |dice: &mut Dice| STAGES[usize::from(dice.percent(60))];
+        let any_id = |dice: &mut SeededRng| u8::try_from(dice.below(voters.into())).unwrap() + 1;
+        let any_stage = |dice: &mut SeededRng| STAGES[usize::from(dice.percent(60))];
         let has_faults = dice.percent(60);
         let mut world = World::new(voters, any_id(dice));
         let mut late: Vec<Step> = Vec::new();
@@ -303,7 +303,7 @@ fn an_id_never_has_two_voters_and_every_stage_is_reached() {
 
 #[test]
 fn old_servers_that_somebody_starts_are_stopped_again() {
-    let (mut world, dice) = (World::new(3, 1), &mut Dice::new(1));
+    let (mut world, dice) = (World::new(3, 1), &mut SeededRng::new(1));
     for (stage, state) in [
         (MigrationStage::Switch, MigrationState::Switched),
         (MigrationStage::Finish, MigrationState::Finished),
@@ -325,7 +325,7 @@ fn old_servers_that_somebody_starts_are_stopped_again() {
 
 #[test]
 fn an_ensemble_without_a_record_finds_its_votes_and_starts_no_old_server() {
-    let (mut world, dice) = (World::new(3, 1), &mut Dice::new(1));
+    let (mut world, dice) = (World::new(3, 1), &mut SeededRng::new(1));
     world.want(MigrationStage::Switch);
     world.run_to(MigrationState::Switched, dice);
     world.spec().record = None;
@@ -342,7 +342,7 @@ fn an_ensemble_without_a_record_finds_its_votes_and_starts_no_old_server() {
 
 #[test]
 fn there_is_no_way_back_once_the_last_reconfiguration_may_be_under_way() {
-    let (mut world, dice) = (World::new(3, 1), &mut Dice::new(1));
+    let (mut world, dice) = (World::new(3, 1), &mut SeededRng::new(1));
     world.want(MigrationStage::Switch);
     world.run_to(MigrationState::Switched, dice);
     for stage in [MigrationStage::Finish, MigrationStage::Follow] {
@@ -373,9 +373,15 @@ fn the_new_leader_keeps_its_vote_until_dns_caches_know_the_old_servers() {
 fn nothing_is_stopped_while_something_is_in_the_way() {
     type Change = fn(&mut World);
     let cases: [(Change, &str); 7] = [
-        (|w| w.set.is_given = false, "quorate.dev/migrate-to=demo"),
+        (
+            |w| w.set.is_authorized = false,
+            "quorate.dev/migrate-to=demo",
+        ),
         (|w| w.set.deletes_volumes = true, "whenScaled to Retain"),
-        (|w| w.set.is_of_operator = true, "belongs to a ZkEnsemble"),
+        (
+            |w| w.set.is_owned_by_ensemble = true,
+            "belongs to a ZkEnsemble",
+        ),
         (|w| w.set.ids.extend([4, 5]), "has 5 replicas"),
         (
             |w| w.old.retain(|id, _| *id != 2),

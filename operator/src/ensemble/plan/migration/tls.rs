@@ -2,7 +2,7 @@
 
 use quorate_crd::{ClientTlsMode, PeerTlsMode};
 
-use crate::ensemble::certificates::{Seen, covers};
+use crate::ensemble::certificates::{SecretState, covers};
 use crate::ensemble::observe::{Observed, OldService};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
@@ -20,7 +20,8 @@ pub(super) fn obstacles(
         )];
     }
     // A missing or unusable certificate is reported by the `CertificatesValid` condition instead.
-    let Some(Seen::Usable(leaf)) = observed.certificates.as_ref().map(|seen| &seen.leaf) else {
+    let Some(SecretState::Usable(leaf)) = observed.certificates.as_ref().map(|seen| &seen.leaf)
+    else {
         return Vec::new();
     };
     let lacks = |host: &str| !covers(&leaf.certificate.names, host);
@@ -33,14 +34,14 @@ pub(super) fn obstacles(
     let peer_service = observed.old.peer_service(spec).unwrap_or_default();
     let domain = ensemble.service_host(peer_service);
     let mut obstacles = Vec::new();
-    let mut ids = ensemble.founders().voters.into_iter();
+    let mut ids = ensemble.initial_membership().voters.into_iter();
     if ensemble.tls.peer == PeerTlsMode::Require
         && ids.any(|id| lacks(&format!("{}.{domain}", spec.pod_of(id))))
     {
         obstacles.push(lacking(format!("*.{domain}"), "the old servers"));
     }
     let services = observed.old.services.iter();
-    let services = services.filter(|s| s.name != peer_service && leads_to_tls(s, spec));
+    let services = services.filter(|s| s.name != peer_service && routes_to_tls_port(s, spec));
     let hosts = services.map(|service| ensemble.service_host(&service.name));
     let hosts = hosts.filter(|host| lacks(host));
     obstacles.extend(hosts.map(|host| lacking(host, "clients")));
@@ -48,7 +49,7 @@ pub(super) fn obstacles(
 }
 
 /// Whether the Service exposes a port that accepts TLS clients.
-fn leads_to_tls(service: &OldService, spec: &MigrationSpec) -> bool {
+fn routes_to_tls_port(service: &OldService, spec: &MigrationSpec) -> bool {
     let mut ports = service.ports.iter().filter_map(|port| port.port);
     ports.any(|port| port == 2281 || (port == 2181 && spec.has_unified_port()))
 }

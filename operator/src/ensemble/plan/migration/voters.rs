@@ -8,16 +8,16 @@ use quorate_crd::{
 };
 use quorate_preflight::Blocker;
 
-use super::{Next, tls};
+use super::{NextStep, tls};
 use crate::ensemble::observe::Observed;
-use crate::ensemble::plan::quorum::{followed, report_of};
-use crate::ensemble::plan::{Place, Step};
+use crate::ensemble::plan::quorum::{report_of, reported_leader};
+use crate::ensemble::plan::{Step, TargetServer};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
 use crate::members::{MemberReport, OldReport, ReportedMigration, VoteAction};
 
 /// The state of the old and the new servers of a migration, paired by server id.
-pub(super) struct Voters<'a> {
+pub(super) struct MigrationVoters<'a> {
     pub(super) ensemble: &'a ValidatedEnsemble,
     pub(super) spec: &'a MigrationSpec,
     pub(super) observed: &'a Observed,
@@ -32,7 +32,7 @@ pub(super) struct Voters<'a> {
     pub(super) is_finishing: bool,
 }
 
-impl<'a> Voters<'a> {
+impl<'a> MigrationVoters<'a> {
     pub(super) fn read(
         ensemble: &'a ValidatedEnsemble,
         spec: &'a MigrationSpec,
@@ -43,7 +43,7 @@ impl<'a> Voters<'a> {
             ensemble,
             spec,
             observed,
-            ids: ensemble.founders().voters,
+            ids: ensemble.initial_membership().voters,
             moved: BTreeSet::new(),
             returning: None,
             is_finishing: record.state == MigrationState::Finishing,
@@ -99,7 +99,12 @@ impl<'a> Voters<'a> {
     /// Whether the old StatefulSet can be extended to run server `id` without also starting the old server of another
     /// moved id. Its ordinals must stay contiguous.
     pub(super) fn may_return(&self, id: u8) -> bool {
-        let set = self.observed.old.set.as_ref().filter(|set| set.is_given);
+        let set = self
+            .observed
+            .old
+            .set
+            .as_ref()
+            .filter(|set| set.is_authorized);
         set.is_some_and(|set| {
             let fits = set.ids.is_empty() || set.ids.iter().any(|old| old.abs_diff(id) <= 1);
             fits && self.returning.is_none()
@@ -110,21 +115,21 @@ impl<'a> Voters<'a> {
     pub(super) fn leader(&self) -> Option<u8> {
         let mut ids = self.ids.iter().copied();
         let old = ids.find(|id| self.old_report(*id).is_some_and(OldReport::leads));
-        followed(self.observed).or(old)
+        reported_leader(self.observed).or(old)
     }
 
     /// Finds a moved id whose new server is reachable but does not vote.
-    pub(super) fn without_voter(&self) -> Option<u8> {
+    pub(super) fn id_without_voter(&self) -> Option<u8> {
         let mut moved = self.moved.iter().copied();
         moved.find(|id| self.new_report(*id).is_some_and(|new| !new.votes))
     }
 
     /// Returns why the new server `id` is not fit to vote; `None` if it is.
-    pub(super) fn trouble_of_new(&self, id: u8) -> Option<String> {
+    pub(super) fn new_server_problem(&self, id: u8) -> Option<String> {
         let pod = self.ensemble.pod_of(id);
         let Some(report) = self.new_report(id) else {
             let found = self.observed.voters.get(&id);
-            return Some(match found.and_then(|pod| pod.trouble.as_ref()) {
+            return Some(match found.and_then(|pod| pod.problem.as_ref()) {
                 Some(trouble) => format!("{pod}: {trouble}"),
                 None => format!("{pod} does not answer"),
             });
@@ -142,11 +147,11 @@ impl<'a> Voters<'a> {
     }
 
     /// Returns why `id` has no in-sync voter, old or new; `None` if it has one.
-    fn trouble_of_voter(&self, id: u8) -> Option<String> {
+    fn voter_problem(&self, id: u8) -> Option<String> {
         if self.moved.contains(&id) {
             let waits = || format!("{} does not vote yet", self.ensemble.pod_of(id));
             let waits = (!self.new_votes(id)).then(waits);
-            return self.trouble_of_new(id).or(waits);
+            return self.new_server_problem(id).or(waits);
         }
         let (pod, port) = (self.spec.pod_of(id), self.spec.client_port);
         let found = self.observed.old.pods.get(&id);
@@ -162,9 +167,9 @@ impl<'a> Voters<'a> {
     }
 
     /// Describes each id that has no in-sync voter.
-    pub(super) fn absent(&self) -> Vec<String> {
+    pub(super) fn voter_problems(&self) -> Vec<String> {
         let ids = self.ids.iter();
-        ids.filter_map(|id| self.trouble_of_voter(*id)).collect()
+        ids.filter_map(|id| self.voter_problem(*id)).collect()
     }
 
     /// Lists the migration blockers that need user action.
@@ -191,7 +196,7 @@ impl<'a> Voters<'a> {
                 self.spec.pod_of(self.ensemble.formation.voters)
             ));
         }
-        if set.is_of_operator {
+        if set.is_owned_by_ensemble {
             obstacles.push(format!(
                 "StatefulSet {name} belongs to a ZkEnsemble; copy its data with a backup"
             ));
@@ -207,7 +212,7 @@ impl<'a> Voters<'a> {
         if self.moved.is_empty() {
             obstacles.extend(tls::obstacles(self.ensemble, self.spec, self.observed));
         }
-        if !set.is_given {
+        if !set.is_authorized {
             obstacles.push(format!(
                 "the operator may not stop the old pods; pause whatever manages them, then run kubectl annotate \
                  statefulset {name} -n {namespace} {MIGRATE_TO_ANNOTATION}={}",
@@ -251,26 +256,39 @@ impl<'a> Voters<'a> {
                     .new_report(**id)
                     .is_some_and(|new| new.problem.is_some() && !new.is_restarting())
         };
-        self.trouble_of_new(*self.ids.iter().find(is_unfit)?)
+        self.new_server_problem(*self.ids.iter().find(is_unfit)?)
     }
 
     /// Lists everything that prevents stopping the next old server.
     pub(super) fn blockers(&self) -> Vec<String> {
         let waiting = self.ids.difference(&self.moved);
-        let waiting = waiting.filter_map(|id| self.trouble_of_new(*id)).collect();
-        [self.obstacles(), self.risks(), self.absent(), waiting].concat()
+        let waiting = waiting
+            .filter_map(|id| self.new_server_problem(*id))
+            .collect();
+        [
+            self.obstacles(),
+            self.risks(),
+            self.voter_problems(),
+            waiting,
+        ]
+        .concat()
     }
 
     /// Returns the step that scales the old StatefulSet to the old servers that should run; `None` if it already
     /// matches or the operator may not scale it.
     pub(super) fn scale(&self) -> Option<Step> {
-        let set = self.observed.old.set.as_ref().filter(|set| set.is_given)?;
+        let set = self
+            .observed
+            .old
+            .set
+            .as_ref()
+            .filter(|set| set.is_authorized)?;
         // Stop the old server of a moved id at once if the new server votes. Otherwise stop it only if all other voters
         // are healthy, and not during a rollback in which the new server is known not to vote. An unreachable new
         // server may be voting.
         let must_stop = |id: &u8| {
             let mut others = self.ids.iter().filter(|other| *other != id);
-            let is_spare = others.all(|other| self.trouble_of_voter(*other).is_none());
+            let is_spare = others.all(|other| self.voter_problem(*other).is_none());
             let stays = self.stage() == MigrationStage::Follow && self.new_report(*id).is_some();
             self.moved.contains(id) && (self.new_votes(*id) || (is_spare && !stays))
         };
@@ -292,12 +310,12 @@ impl<'a> Voters<'a> {
     }
 
     /// Returns the address and the status report of the new server `id`. Fails if the server did not answer.
-    pub(super) fn place(&self, id: u8) -> Result<(Place, &'a MemberReport), String> {
+    pub(super) fn target(&self, id: u8) -> Result<(TargetServer, &'a MemberReport), String> {
         let pod = self.ensemble.pod_of(id);
         let found = self.observed.voters.get(&id);
         let found = found.and_then(|voter| Some((voter.ip?, voter.report.as_ref()?)));
         let (ip, report) = found.ok_or_else(|| format!("{pod} does not answer"))?;
-        let place = Place {
+        let place = TargetServer {
             server_id: id,
             pod,
             ip,
@@ -307,8 +325,8 @@ impl<'a> Voters<'a> {
     }
 
     /// Returns the step that sends `action` to the new server `id`, or waits until that server is in sync.
-    pub(super) fn ask(&self, id: u8, action: VoteAction) -> Next {
-        let (server, report) = self.place(id)?;
+    pub(super) fn move_vote(&self, id: u8, action: VoteAction) -> NextStep {
+        let (server, report) = self.target(id)?;
         if !report.serving {
             return Err(format!(
                 "waiting for {} to be in sync with a leader",
@@ -325,7 +343,7 @@ impl<'a> Voters<'a> {
 
     fn state(&self) -> MigrationState {
         let was = self.spec.record.as_ref().map(|record| record.state);
-        let is_complete = self.absent().is_empty();
+        let is_complete = self.voter_problems().is_empty();
         let was_back = was.is_none_or(|was| was == MigrationState::Following);
         match self.stage() {
             _ if self.is_finishing => MigrationState::Finishing,

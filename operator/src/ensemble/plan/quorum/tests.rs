@@ -59,7 +59,7 @@ fn without_a_leader_the_newest_config_names_the_members() {
         ..config(7, &[1, 2, 3])
     };
     let ensemble = ValidatedEnsemble {
-        recorded: Some(recorded.clone()),
+        recorded_membership: Some(recorded.clone()),
         ..valid(3)
     };
     for (name, said, expected) in [

@@ -5,9 +5,9 @@ use quorate_crd::recovery_request::Request;
 
 use super::world::World;
 use crate::ensemble::observe::Observed;
-use crate::ensemble::plan::{Place, Plan, RestartReason, Step, plan_towards};
+use crate::ensemble::plan::{Plan, RestartReason, Step, TargetServer, plan_towards};
 use crate::ensemble::validate::ValidatedEnsemble;
-use crate::members::History;
+use crate::members::ReportedHistory;
 
 /// A bug that is injected into the planner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,21 +15,21 @@ pub(super) enum Mutant {
     /// Scales the StatefulSet down immediately, even if the removed pods are still members.
     ShrinksFirst,
     /// Bootstraps any server that has an empty disk, which gives it a vote.
-    FormsWhoeverIsEmpty,
+    BootstrapsAnyEmptyServer,
     /// Always starts servers with the ensemble's initial membership.
     ForgetsMembers,
     /// Restarts outdated pods regardless of the health of the other voters.
     RestartsAtOnce,
     /// Forces a recovery although the other voters are only unreachable and may still have their data.
-    GivesUpTheSilent,
+    RecoversWhileUnreachable,
 }
 
 impl Mutant {
     /// The mutants that the random tests are expected to catch.
     pub(super) const OF_RANDOM_TESTS: [Self; 4] = [
-        Self::GivesUpTheSilent,
+        Self::RecoversWhileUnreachable,
         Self::ShrinksFirst,
-        Self::FormsWhoeverIsEmpty,
+        Self::BootstrapsAnyEmptyServer,
         Self::RestartsAtOnce,
     ];
 
@@ -38,12 +38,12 @@ impl Mutant {
         match self {
             Self::ShrinksFirst => plan.voter_replicas = world.wish.replicas,
             Self::ForgetsMembers => {}
-            Self::GivesUpTheSilent => give_up_the_silent(plan, world, observed),
-            Self::FormsWhoeverIsEmpty => {
+            Self::RecoversWhileUnreachable => give_up_the_silent(plan, world, observed),
+            Self::BootstrapsAnyEmptyServer => {
                 let empty = observed.voters.iter().find_map(|(id, voter)| {
                     let report = voter.report.as_ref()?;
-                    let lost = report.history == History::Lost && report.is_blank();
-                    lost.then_some(Place {
+                    let lost = report.history == ReportedHistory::Lost && report.is_blank();
+                    lost.then_some(TargetServer {
                         server_id: *id,
                         pod: voter.pod.clone(),
                         ip: voter.ip?,
@@ -53,7 +53,7 @@ impl Mutant {
                 if let Some(empty) = empty {
                     let servers = vec![empty];
                     let restored = false;
-                    plan.step = Some(Step::Form { servers, restored });
+                    plan.step = Some(Step::Bootstrap { servers, restored });
                 }
             }
             Self::RestartsAtOnce => {
@@ -68,7 +68,7 @@ impl Mutant {
                         server_id: *id,
                         pod: voter.pod.clone(),
                         uid: voter.uid.clone(),
-                        why: RestartReason::OutdatedFollower,
+                        reason: RestartReason::OutdatedFollower,
                         changes: Vec::new(),
                     });
                 }

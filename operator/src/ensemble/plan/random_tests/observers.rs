@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
-use super::dice::Dice;
 use super::pods::Pod;
+use super::rng::SeededRng;
 use super::world::{GRACE_S, at, name};
 use crate::ensemble::observe::{ObserverPods, ServerPod, ServerSet};
 use crate::ensemble::validate::observers::ObserverGroup;
-use crate::members::{History, MemberReport, ReportedConfig, ReportedRole};
+use crate::members::{MemberReport, ReportedConfig, ReportedHistory, ReportedRole};
 
 /// Zone names, each with the first server id of its observers.
 const ZONES: [(&str, u8); 3] = [("a", 32), ("b", 64), ("c", 96)];
@@ -60,7 +60,7 @@ impl Observers {
         total: u8,
         leads: bool,
         now: i64,
-        dice: &mut Dice,
+        dice: &mut SeededRng,
     ) {
         let serves = self.serves(id, leads);
         if let Some(pod) = self.pods.get_mut(&id)
@@ -82,7 +82,11 @@ impl Observers {
 
     /// Whether more are away by the operator's doing than may be.
     pub(super) fn too_many_away(&mut self, total: u8, leads: bool) -> bool {
-        let wanted = |id: &u8| groups(total).iter().any(|g| g.wanted().any(|w| w == *id));
+        let wanted = |id: &u8| {
+            groups(total)
+                .iter()
+                .any(|g| g.desired_ids().any(|w| w == *id))
+        };
         let back = |id: &u8| {
             self.pods
                 .get(id)
@@ -102,7 +106,7 @@ impl Observers {
         &mut self,
         (now, uids, leads): (i64, &mut u64, bool),
         broken: &[u32],
-        dice: &mut Dice,
+        dice: &mut SeededRng,
         promptly: bool,
     ) {
         self.pods
@@ -154,7 +158,7 @@ impl Observers {
                     settings_hash: None,
                     update_revision: Some(name(*template)),
                     created: Some(at(1_800_000_000)),
-                    voter_replicas: *voter_replicas,
+                    replicas: *voter_replicas,
                     ..ServerSet::default()
                 });
             let inside = self
@@ -199,7 +203,7 @@ fn server(id: u8, base: u8, pod: &Pod, leader: Option<u8>, broken: &[u32]) -> Se
             serving: true,
             leader: Some(leader),
             epoch: 1,
-            history: History::Whole,
+            history: ReportedHistory::Whole,
             zxid_logged: "0x1".to_owned(),
             restored: None,
             migration: None,

@@ -3,9 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::dice::Dice;
+use super::rng::SeededRng;
 use crate::ensemble::membership::Membership;
-use crate::members::{ConfigVersion, History, Learner, MemberReport, ReportedConfig, ReportedRole};
+use crate::members::{
+    ConfigVersion, Learner, MemberReport, ReportedConfig, ReportedHistory, ReportedRole,
+};
 
 /// A log entry: a write, or a reconfiguration if `voters` is set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +59,7 @@ impl Disk {
 
 /// The current leader and the servers that are in sync with it.
 #[derive(Clone, Debug)]
-pub(in crate::ensemble) struct Lead {
+pub(in crate::ensemble) struct CurrentLeader {
     pub(in crate::ensemble) id: u8,
     pub(in crate::ensemble) synced: BTreeSet<u8>,
 }
@@ -70,7 +72,7 @@ pub(in crate::ensemble) struct Servers {
     pub(in crate::ensemble) up: BTreeSet<u8>,
     /// Number of process starts, by server id.
     pub(in crate::ensemble) processes: BTreeMap<u8, u32>,
-    pub(in crate::ensemble) lead: Option<Lead>,
+    pub(in crate::ensemble) lead: Option<CurrentLeader>,
     pub(in crate::ensemble) acknowledged: Vec<Entry>,
     /// Describes the data loss if a server was elected that lacks an acknowledged transaction.
     pub(in crate::ensemble) lost: Option<String>,
@@ -194,9 +196,9 @@ impl Servers {
             leader: lead.map(|lead| lead.id),
             epoch: disk.epoch,
             history: if disk.whole {
-                History::Whole
+                ReportedHistory::Whole
             } else {
-                History::Lost
+                ReportedHistory::Lost
             },
             zxid_logged: format!("{:#x}", disk.last()),
             restored: disk
@@ -234,7 +236,7 @@ impl Servers {
     }
 
     /// Holds an election among those that follow nobody.
-    pub(in crate::ensemble) fn elect(&mut self, dice: &mut Dice) {
+    pub(in crate::ensemble) fn elect(&mut self, dice: &mut SeededRng) {
         self.end_lost_lead();
         let led = self
             .lead
@@ -303,7 +305,7 @@ impl Servers {
             }
         }
         let leads_on = config.voters.contains(&chosen);
-        self.lead = leads_on.then_some(Lead {
+        self.lead = leads_on.then_some(CurrentLeader {
             id: chosen,
             synced: quorum,
         });
@@ -331,7 +333,7 @@ impl Servers {
     pub(in crate::ensemble) fn propose(
         &mut self,
         voters: Option<BTreeSet<u8>>,
-        dice: &mut Dice,
+        dice: &mut SeededRng,
     ) -> bool {
         let Some(lead) = self.lead.clone() else {
             return false;
@@ -383,7 +385,7 @@ impl Servers {
             }
         }
         let leads_on = self.members().voters.contains(&lead.id);
-        self.lead = leads_on.then_some(Lead {
+        self.lead = leads_on.then_some(CurrentLeader {
             id: lead.id,
             synced: reached,
         });
@@ -396,7 +398,7 @@ impl Servers {
         at: u8,
         from: ConfigVersion,
         change: impl FnOnce(&mut BTreeSet<u8>) -> bool,
-        dice: &mut Dice,
+        dice: &mut SeededRng,
     ) {
         let members = self.members();
         let Some(lead) = &self.lead else { return };
@@ -407,7 +409,7 @@ impl Servers {
         if !change(&mut voters) {
             return;
         }
-        let after = members.with(voters.clone());
+        let after = members.with_voters(voters.clone());
         if !after.voters.is_empty() && has_quorum(&after, &lead.synced) {
             self.propose(Some(voters), dice);
         }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
-use super::dice::Dice;
 use super::pods::Pod;
+use super::rng::SeededRng;
 use super::world::at;
 use crate::ensemble::observe::ServerVolume;
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -67,7 +67,7 @@ impl Volumes {
         &mut self,
         pods: &BTreeMap<u8, Pod>,
         now: i64,
-        dice: &mut Dice,
+        dice: &mut SeededRng,
         promptly: bool,
     ) {
         for (id, claim) in &mut self.0 {
@@ -94,7 +94,7 @@ impl Volumes {
                 version: claim.version.to_string(),
                 requested: gib(claim.requested),
                 capacity: Some(gib(claim.capacity)),
-                pending_since: claim.pending_since.map(at),
+                resize_pending_since: claim.pending_since.map(at),
                 ..fixtures::volume(ensemble, *id)
             };
             (*id, volume)

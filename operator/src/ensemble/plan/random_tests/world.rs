@@ -10,18 +10,18 @@ use k8s_openapi::jiff::Timestamp;
 use quorate_crd::recovery_request::Request;
 use quorate_crd::{Formation, Recovery};
 
-use super::dice::Dice;
 use super::observers::Observers;
 use super::pods::Pod;
+use super::rng::SeededRng;
 use super::servers::Disk;
 use super::volumes::{Volumes, gib};
 use super::{observers, servers};
-use crate::ensemble::build::Servers;
+use crate::ensemble::build::ServerGroup;
 use crate::ensemble::membership::{Membership, VOTER_ID_MAX};
 use crate::ensemble::observe::{BackupPod, Observed, ServerPod, ServerSet, SetIdentity};
 use crate::ensemble::plan::{Plan, Step};
 use crate::ensemble::validate::ValidatedEnsemble;
-use crate::ensemble::validate::backup::Origin;
+use crate::ensemble::validate::backup::RestoreSource;
 use crate::ensemble::validate::observers::ObserverSpec;
 use crate::ensemble::validate::volumes::VolumeSpec;
 use crate::fixtures::valid;
@@ -35,7 +35,7 @@ const RESTORES: u32 = 1_000_000;
 
 /// The parts of the `ZkEnsemble` spec that the simulated user changes.
 #[derive(Clone, Debug)]
-pub(super) struct Wish {
+pub(super) struct DesiredSpec {
     pub(super) replicas: u8,
     pub(super) observers: u8,
     pub(super) template: u32,
@@ -64,9 +64,9 @@ struct Set {
 #[derive(Clone, Debug)]
 pub(super) struct World {
     pub(super) now: i64,
-    pub(super) wish: Wish,
+    pub(super) wish: DesiredSpec,
     /// The backup from which the ensemble is bootstrapped, if any.
-    pub(super) origin: Option<Origin>,
+    pub(super) origin: Option<RestoreSource>,
     /// Templates whose servers exit immediately.
     pub(super) broken: Vec<u32>,
     /// Templates whose servers take part in the quorum, but never answer the operator or become ready.
@@ -110,7 +110,7 @@ impl World {
     pub(super) fn new(replicas: u8) -> Self {
         Self {
             now: 1_800_000_000,
-            wish: Wish {
+            wish: DesiredSpec {
                 replicas,
                 observers: 0,
                 template: 0,
@@ -174,10 +174,10 @@ impl World {
     }
 
     /// The name of the template of these servers.
-    pub(super) fn template_of(&self, servers: Servers<'_>, begun: bool) -> String {
+    pub(super) fn template_of(&self, servers: ServerGroup<'_>, begun: bool) -> String {
         match servers {
-            Servers::Voters => name(self.of_voters(begun)),
-            Servers::Observers(_) | Servers::Backup => self.template(),
+            ServerGroup::Voters => name(self.of_voters(begun)),
+            ServerGroup::Observers(_) | ServerGroup::Backup => self.template(),
         }
     }
 
@@ -195,10 +195,10 @@ impl World {
             replace_after_s: self.wish.replace_after_s,
             suspend: self.wish.suspend,
             formation,
-            recorded: self.recorded.clone(),
+            recorded_membership: self.recorded.clone(),
             recovery: self.recovery.clone(),
             recovery_request: self.request.clone(),
-            origin: self.origin.clone(),
+            restore_source: self.origin.clone(),
             storage: VolumeSpec {
                 size: gib(self.wish.size),
                 ..self.spare.storage.clone()
@@ -212,7 +212,7 @@ impl World {
     }
 
     /// What a look at the cluster shows; some servers may not answer.
-    pub(super) fn observe(&self, dice: &mut Dice, silent_percent: u64) -> Observed {
+    pub(super) fn observe(&self, dice: &mut SeededRng, silent_percent: u64) -> Observed {
         let voters = self.pods.iter().map(|(id, pod)| {
             let says = pod.ends_at.is_none() && !self.mute.contains(&pod.template);
             let answers = !dice.percent(silent_percent) && says;
@@ -241,7 +241,7 @@ impl World {
                 settings_hash: None,
                 update_revision: Some(name(set.template)),
                 created: Some(at(1_800_000_000)),
-                voter_replicas: set.voter_replicas,
+                replicas: set.voter_replicas,
                 identity: SetIdentity {
                     uid: set.uid.to_string(),
                     version: set.version.to_string(),
@@ -269,7 +269,7 @@ impl World {
             terminating: pod.ends_at.is_some(),
             ip: Some(IpAddr::V4(Ipv4Addr::new(10, 0, 0, id))),
             crashing: broken,
-            restores: pod.template >= RESTORES,
+            has_restore_container: pod.template >= RESTORES,
             report,
             ..ServerPod::default()
         }
@@ -343,7 +343,7 @@ impl World {
     }
 
     /// A person wants something else.
-    pub(super) fn wish(&mut self, change: impl FnOnce(&mut Wish)) {
+    pub(super) fn wish(&mut self, change: impl FnOnce(&mut DesiredSpec)) {
         change(&mut self.wish);
         self.object += 1;
     }
@@ -384,11 +384,11 @@ impl World {
 
     /// The list of members is that of the beginning again.
     pub(super) fn forget_members(&mut self) {
-        self.list = Some(self.ensemble().founders());
+        self.list = Some(self.ensemble().initial_membership());
     }
 
     /// A step is carried out as far as its preconditions hold.
-    pub(super) fn carry_out(&mut self, step: &Step, dice: &mut Dice) {
+    pub(super) fn carry_out(&mut self, step: &Step, dice: &mut SeededRng) {
         self.tell(&step.text());
         match step {
             Step::GrowVolume {
@@ -409,7 +409,7 @@ impl World {
             Step::ScaleOldSet { .. } | Step::MoveVote { .. } | Step::FinishMigration { .. } => {
                 panic!("nothing is migrated here: {step:?}")
             }
-            Step::Form { servers, restored } => {
+            Step::Bootstrap { servers, restored } => {
                 for place in servers {
                     self.servers
                         .form(place.server_id, &place.instance_id, *restored);
@@ -456,7 +456,7 @@ impl World {
         }
     }
 
-    fn restart_voter(&mut self, id: u8, uid: &str, dice: &mut Dice) {
+    fn restart_voter(&mut self, id: u8, uid: &str, dice: &mut SeededRng) {
         self.note_those_back();
         let (now, takes_part) = (self.now, self.takes_part(id));
         if let Some(pod) = self.pods.get_mut(&id)
@@ -477,7 +477,7 @@ impl World {
     }
 
     /// The controller of StatefulSets and the kubelets do what is due.
-    pub(super) fn kubernetes(&mut self, dice: &mut Dice, promptly: bool) {
+    pub(super) fn kubernetes(&mut self, dice: &mut SeededRng, promptly: bool) {
         let now = self.now;
         self.pods
             .retain(|_, pod| pod.ends_at.is_none_or(|at| at > now));
@@ -510,7 +510,7 @@ impl World {
     }
 
     /// Pods that are not wanted go, and those that are missing come.
-    fn run_set(&mut self, set: &Set, dice: &mut Dice, promptly: bool) {
+    fn run_set(&mut self, set: &Set, dice: &mut SeededRng, promptly: bool) {
         let now = self.now;
         for (id, pod) in &mut self.pods {
             if *id > set.voter_replicas && pod.ends_at.is_none() {

@@ -1,4 +1,5 @@
 //! Tests how the planner accepts, refuses and executes a request to recover from the loss of a quorum.
+
 use quorate_crd::condition_type::QUORUM_AVAILABLE;
 
 use super::*;
@@ -33,7 +34,7 @@ fn refused(request: &str, observed: &Observed) -> String {
 /// The ensemble after this plan was written down.
 fn latched(ensemble: &ValidatedEnsemble, plan: &Plan) -> ValidatedEnsemble {
     ValidatedEnsemble {
-        recorded: Some(plan.members.clone()),
+        recorded_membership: Some(plan.members.clone()),
         recovery: plan.recovery.clone(),
         ..ensemble.clone()
     }
@@ -78,7 +79,10 @@ fn the_survivor_gets_the_only_vote_and_is_restarted_once_that_is_on_record() {
     let ensemble = latched(&ensemble, &first);
     let second = planned(&ensemble, &lost());
     assert_eq!(second.members, first.members);
-    let Some(Step::Restart { pod, why, .. }) = &second.step else {
+    let Some(Step::Restart {
+        pod, reason: why, ..
+    }) = &second.step
+    else {
         panic!("{:?}", second.step);
     };
     assert_eq!(
@@ -106,7 +110,10 @@ fn a_server_that_was_cut_off_and_serves_by_the_old_members_is_restarted() {
     // Both others were only cut off, although a person had given them up.
     let plan = planned(&ensemble, &healthy(&ensemble, 1).silent(2));
     assert_eq!(plan.leader, None);
-    let Some(Step::Restart { pod, why, .. }) = &plan.step else {
+    let Some(Step::Restart {
+        pod, reason: why, ..
+    }) = &plan.step
+    else {
         panic!("{:?}", plan.step);
     };
     assert_eq!(
@@ -171,7 +178,7 @@ fn whoever_has_most_is_continued_from() {
     let mut five = healthy(&valid(5), 1).leaderless();
     for id in [1, 4, 5] {
         let report = five.voter_mut(id).report.as_mut().unwrap();
-        (report.history, report.epoch) = (History::Lost, 0);
+        (report.history, report.epoch) = (ReportedHistory::Lost, 0);
         report.zxid_logged = "0x0".to_owned();
     }
     let more = &mut five.voter_mut(3).report.as_mut().unwrap().zxid_logged;
@@ -215,7 +222,10 @@ fn who_asks_again_does_not_stop_the_recovery() {
     let plan = planned(&again, &lost());
     assert!(plan.recovery.unwrap().refused.is_some());
     assert_eq!(plan.members.voters, [2].into());
-    let Some(Step::Restart { pod, why, .. }) = &plan.step else {
+    let Some(Step::Restart {
+        pod, reason: why, ..
+    }) = &plan.step
+    else {
         panic!("{:?}", plan.step);
     };
     assert_eq!(
@@ -226,13 +236,13 @@ fn who_asks_again_does_not_stop_the_recovery() {
 
 #[test]
 fn the_leap_is_the_one_that_servers_know() {
-    assert_eq!(EPOCH_LEAP, u64::from(zk_wire::Epoch::LEAP));
+    assert_eq!(EPOCH_LEAP, u64::from(zk_wire::Epoch::RECOVERY_GAP));
 }
 
 #[test]
 fn a_silent_server_that_is_no_member_may_have_got_a_vote() {
     let mut observed = lost();
-    observed.voter_set.as_mut().unwrap().voter_replicas = 4;
+    observed.voter_set.as_mut().unwrap().replicas = 4;
     let said = refused(FROM_2, &observed);
     assert!(said.contains("--abandon demo-voter-3"), "{said}");
 }

@@ -77,20 +77,20 @@ const CHANGES: [fn(&mut ZkEnsembleSpec); 49] = [
         });
     },
     |spec| spec.backup = Some(backup()),
-    |spec| backed_up(spec).url = Some("s3://other".to_owned()),
+    |spec| backup_mut(spec).url = Some("s3://other".to_owned()),
     |spec| {
         let volume = volume("");
-        (backed_up(spec).url, backed_up(spec).volume) = (None, volume);
+        (backup_mut(spec).url, backup_mut(spec).volume) = (None, volume);
     },
     |spec| {
         let volume = volume("path");
-        (backed_up(spec).url, backed_up(spec).volume) = (None, volume);
+        (backup_mut(spec).url, backup_mut(spec).volume) = (None, volume);
     },
-    |spec| backed_up(spec).credentials_secret_name = None,
-    |spec| backed_up(spec).service_account_name = Some("a-quorate-backup".to_owned()),
-    |spec| backed_up(spec).encryption_key_secret_name = Some("a-quorate-backup".to_owned()),
-    |spec| backed_up(spec).keep_for = "1d".to_owned(),
-    |spec| backed_up(spec).snapshot_every = "1h".to_owned(),
+    |spec| backup_mut(spec).credentials_secret_name = None,
+    |spec| backup_mut(spec).service_account_name = Some("a-quorate-backup".to_owned()),
+    |spec| backup_mut(spec).encryption_key_secret_name = Some("a-quorate-backup".to_owned()),
+    |spec| backup_mut(spec).keep_for = "1d".to_owned(),
+    |spec| backup_mut(spec).snapshot_every = "1h".to_owned(),
     |spec| spec.tls = Some(tls(ClientTlsMode::Allow, PeerTlsMode::Disabled, None)),
     |spec| spec.tls = Some(tls(ClientTlsMode::Require, PeerTlsMode::Disabled, None)),
     |spec| spec.tls = Some(tls(ClientTlsMode::Disabled, PeerTlsMode::Require, None)),
@@ -109,30 +109,30 @@ const CHANGES: [fn(&mut ZkEnsembleSpec); 49] = [
         });
     },
     |spec| spec.listeners = vec![listener()],
-    |spec| listened(spec, |one| one.name = "other".to_owned()),
-    |spec| listened(spec, |one| one.kind = ListenerType::NodePort),
-    |spec| listened(spec, |one| one.servers = ListenerServers::All),
-    |spec| listened(spec, |one| one.source_ranges.push("10.0.0.0/8".to_owned())),
+    |spec| set_listener(spec, |one| one.name = "other".to_owned()),
+    |spec| set_listener(spec, |one| one.kind = ListenerType::NodePort),
+    |spec| set_listener(spec, |one| one.servers = ListenerServers::All),
+    |spec| set_listener(spec, |one| one.source_ranges.push("10.0.0.0/8".to_owned())),
     |spec| {
-        listened(spec, |one| {
+        set_listener(spec, |one| {
             drop(one.annotations.insert("a".to_owned(), String::new()))
         })
     },
     |spec| {
         spec.tls = Some(tls(ClientTlsMode::Allow, PeerTlsMode::Disabled, None));
-        listened(spec, |one| one.tls = ListenerTls::Require);
+        set_listener(spec, |one| one.tls = ListenerTls::Require);
     },
 ];
 
 /// Sets the spec's listeners to a single listener, modified by `change`.
-fn listened(spec: &mut ZkEnsembleSpec, change: impl FnOnce(&mut Listener)) {
+fn set_listener(spec: &mut ZkEnsembleSpec, change: impl FnOnce(&mut Listener)) {
     let mut one = listener();
     change(&mut one);
     spec.listeners = vec![one];
 }
 
 /// Returns the backup section of `spec`, inserting a default if it is missing.
-fn backed_up(spec: &mut ZkEnsembleSpec) -> &mut Backup {
+fn backup_mut(spec: &mut ZkEnsembleSpec) -> &mut Backup {
     spec.backup.get_or_insert_with(backup)
 }
 
@@ -278,7 +278,10 @@ fn every_field_of_the_spec_has_an_effect() {
         let mut changed = object.clone();
         changed.spec = spec.clone();
         let ensemble = validate(&changed, &defaults()).unwrap().unwrap();
-        let (founders, claims) = (ensemble.founders(), Claims::wanted(&ensemble));
+        let (founders, claims) = (
+            ensemble.initial_membership(),
+            ClaimSettings::from_spec(&ensemble),
+        );
         let built = build::build(
             &ensemble,
             &founders,

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::ensemble::plan::plan as whole;
-use crate::ensemble::plan::regressions::{formed, with_joiner};
+use crate::ensemble::plan::regressions::{bootstrapped, with_joiner};
 use crate::ensemble::plan::tests::said;
 use crate::fixtures::{healthy, now, valid};
 use crate::members::{ConfigVersion, MemberReport};
@@ -60,7 +60,7 @@ fn pods_of_former_voters_stay_until_nobody_needs_them() {
             "waiting for a reconfiguration in progress",
         ),
     ] {
-        let plan = whole(&formed(5, 3), &observed, now());
+        let plan = whole(&bootstrapped(5, 3), &observed, now());
         let expected = format!("2 voters to remove; {why}");
         assert_eq!(
             (plan.voter_replicas, said(&plan)),
@@ -73,7 +73,7 @@ fn pods_of_former_voters_stay_until_nobody_needs_them() {
 #[test]
 fn a_voter_goes_when_those_that_stay_are_a_quorum() {
     let rest = || healthy(&valid(3), 1);
-    let reported = |observed: Observed| said(&whole(&formed(3, 1), &observed, now()));
+    let reported = |observed: Observed| said(&whole(&bootstrapped(3, 1), &observed, now()));
     let goes = "removing demo-voter-2 from the voters";
     assert_eq!(reported(rest()), goes);
     assert_eq!(
@@ -90,7 +90,7 @@ fn a_voter_comes_when_the_others_are_there_and_run_with_the_new_spec() {
     let three = valid(3);
     let reported = |change: fn(Observed) -> Observed| {
         let observed = change(with_joiner(healthy(&three, 1), &three, 4, 1));
-        said(&whole(&formed(3, 5), &observed, now()))
+        said(&whole(&bootstrapped(3, 5), &observed, now()))
     };
     assert_eq!(reported(|o| o), "making demo-voter-3 a voter");
     assert_eq!(

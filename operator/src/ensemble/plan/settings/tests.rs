@@ -83,13 +83,13 @@ fn a_server_that_stops_is_not_waited_for() {
     for id in [1, 2] {
         settings_of(&mut observed, id).as_mut().unwrap().revision = settings_revision(&ensemble);
     }
-    let waits = Settings::Waits {
+    let waits = SettingsState::Pending {
         pods: vec!["demo-voter-2".to_owned()],
         late: false,
     };
     assert_eq!(plan(&ensemble, &observed, now()), waits);
     observed.voter_mut(3).terminating = true;
-    assert_eq!(plan(&ensemble, &observed, now()), Settings::Taken);
+    assert_eq!(plan(&ensemble, &observed, now()), SettingsState::Applied);
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn a_spec_that_is_taken_back_is_the_template_of_the_other_pods() {
         let config_hashes = config_hashes(ensemble, observed);
         Some(template_fingerprint(
             ensemble,
-            Servers::Voters,
+            ServerGroup::Voters,
             &config_hashes,
         ))
     };
@@ -233,9 +233,9 @@ fn servers_that_take_too_long_are_named() {
         let (status, reason, message) = said(&plan, condition_type::DEGRADED);
         (status == ConditionStatus::True).then(|| format!("{reason}: {message}"))
     };
-    assert_eq!(degraded_after("ChangingSettings", TAKEN_WITHIN_S), None);
-    assert_eq!(degraded_after("ScalingUp", TAKEN_WITHIN_S + 1), None);
-    let late = degraded_after("ChangingSettings", TAKEN_WITHIN_S + 1).unwrap();
+    assert_eq!(degraded_after("ChangingSettings", APPLY_DEADLINE_S), None);
+    assert_eq!(degraded_after("ScalingUp", APPLY_DEADLINE_S + 1), None);
+    let late = degraded_after("ChangingSettings", APPLY_DEADLINE_S + 1).unwrap();
     let named = "SettingsNotTaken: demo-voter-2 has not applied its settings within 5 min";
     assert!(late.starts_with(named), "{late}");
 }
@@ -278,8 +278,11 @@ fn a_newer_operator_restarts_nobody_and_the_next_digest_those_from_an_old_templa
     assert_eq!(kept(&rotated, &observed), 1);
     let earlier = "a8d8ac3cbdeafcf4".to_owned();
     let config_hash = BTreeMap::from([(ensemble.voter_set_name(), earlier.clone())]);
-    let template =
-        template_fingerprint(&ensemble, Servers::Voters, &ConfigHashes::from(config_hash));
+    let template = template_fingerprint(
+        &ensemble,
+        ServerGroup::Voters,
+        &ConfigHashes::from(config_hash),
+    );
     let set = observed.voter_set.as_mut().unwrap();
     set.template_fingerprint = Some(template);
     set.settings_hash = Some(earlier);
@@ -294,7 +297,7 @@ fn pods_with_tls_of_an_earlier_operator_stay_until_something_else_changes_them()
         tls: valid_with_tls(Some("given")).tls,
         ..valid_with_observers(3)
     };
-    let earlier = |servers: Servers<'_>, set: &mut ServerSet| {
+    let earlier = |servers: ServerGroup<'_>, set: &mut ServerSet| {
         let config_hash = "a8d8ac3cbdeafcf4".to_owned();
         let config_hashes = ConfigHashes::from(BTreeMap::from([(
             servers.set_name(&ensemble),
@@ -306,10 +309,10 @@ fn pods_with_tls_of_an_earlier_operator_stay_until_something_else_changes_them()
         set.settings_hash = Some(config_hash);
     };
     let mut observed = healthy(&ensemble, 2);
-    earlier(Servers::Voters, observed.voter_set.as_mut().unwrap());
+    earlier(ServerGroup::Voters, observed.voter_set.as_mut().unwrap());
     for group in &ensemble.observers.groups {
         let found = observed.observers.get_mut(&group.zone).unwrap();
-        earlier(Servers::Observers(group), found.set.as_mut().unwrap());
+        earlier(ServerGroup::Observers(group), found.set.as_mut().unwrap());
     }
     assert_eq!(config_hashes(&ensemble, &observed).config_hashes.len(), 4);
     let mut other = ensemble.clone();
@@ -325,8 +328,11 @@ fn voters_that_must_be_spread_are_not_restarted_by_a_newer_operator() {
     ensemble.spread = quorate_crd::Spread::Required;
     let earlier = settings_revision(&ensemble);
     let config_hash = BTreeMap::from([(ensemble.voter_set_name(), earlier.clone())]);
-    let template =
-        template_fingerprint(&ensemble, Servers::Voters, &ConfigHashes::from(config_hash));
+    let template = template_fingerprint(
+        &ensemble,
+        ServerGroup::Voters,
+        &ConfigHashes::from(config_hash),
+    );
     let mut observed = healthy(&ensemble, 2);
     let set = observed.voter_set.as_mut().unwrap();
     assert_ne!(set.template_fingerprint.as_ref(), Some(&template));

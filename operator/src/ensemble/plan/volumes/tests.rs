@@ -99,7 +99,7 @@ fn volumes_grow_one_at_a_time() {
     );
     let trouble = |o: &mut Observed| {
         asks(o, &[1]);
-        volume(o, 1).trouble = Some("no space in the pool".to_owned());
+        volume(o, 1).resize_error = Some("no space in the pool".to_owned());
     };
     check(
         "the driver complains",
@@ -179,8 +179,8 @@ fn volumes_that_are_not_used_stay() {
     // One that is used again, or was made in between, follows.
     let again = |o: &mut Observed| {
         former(o);
-        set(o).voter_replicas = 4;
-        let members = larger().founders().voters;
+        set(o).replicas = 4;
+        let members = larger().initial_membership().voters;
         let pod = voter(&larger(), 4, &members, 2);
         o.voters.insert(4, pod);
     };
@@ -245,7 +245,7 @@ fn a_pod_is_restarted_once_where_its_file_system_does_not_grow_in_use() {
         move |o: &mut Observed| {
             has(o, &[2, 3]);
             asks(o, &[1]);
-            volume(o, 1).pending_since = Some(seconds_ago(seconds));
+            volume(o, 1).resize_pending_since = Some(seconds_ago(seconds));
         }
     };
     let waits =
@@ -276,7 +276,7 @@ fn a_pod_is_restarted_once_where_its_file_system_does_not_grow_in_use() {
         plan.step,
         Some(Step::Restart {
             server_id: 1,
-            why: RestartReason::VolumePending,
+            reason: RestartReason::VolumePending,
             ..
         })
     ));
@@ -370,7 +370,7 @@ fn no_pod_is_restarted_while_the_set_is_away_or_new() {
     // Five were wanted at first, and three are left: the others do not come back for it.
     let mut shrunk = larger();
     shrunk.formation.voters = 5;
-    shrunk.recorded = Some(valid(3).founders());
+    shrunk.recorded_membership = Some(valid(3).initial_membership());
     let mut observed = before();
     away(&mut observed);
     assert_eq!(whole(&shrunk, &observed, now()).voter_replicas, 3);

@@ -26,9 +26,9 @@ fn apply(db: &mut Database, counter: u32, body: TxnBody) -> (TxnOutcome, Vec<Cha
     );
     let mut sum = 0_u64;
     for (path, node) in db.tree.subtree("") {
-        let digest = node_digest(&path, node.data(), &node.head.stat);
+        let digest = node_digest(&path, node.data(), &node.header.stat);
         sum = sum.wrapping_add(u64::from(digest));
-        assert_eq!(node.head.children as usize, db.children(&path).count());
+        assert_eq!(node.header.children as usize, db.children(&path).count());
     }
     assert_eq!(db.digest(), sum);
     (outcome, changes)

@@ -1,29 +1,33 @@
 //! In-order iteration over a `PagedMap`.
 
-use super::{Entry, Inner, Page, Tree};
+use super::{Entry, InnerPage, Page, Subtree};
 
 /// Iterates over the entries of a `PagedMap` in key order, from a start key.
 #[derive(Clone)]
 pub(crate) struct Iter<'a> {
     /// The inner pages from the root to the current leaf, each with the index of its next child to visit.
-    above: Vec<(&'a Inner, usize)>,
+    stack: Vec<(&'a InnerPage, usize)>,
     page: &'a Page,
     at: usize,
 }
 
 impl<'a> Iter<'a> {
-    pub(super) fn new(root: &'a Tree, key: &[u8]) -> Self {
+    pub(super) fn new(root: &'a Subtree, key: &[u8]) -> Self {
         let (mut above, mut tree) = (Vec::new(), root);
         loop {
             match tree {
-                Tree::Leaf(page) => {
+                Subtree::Leaf(page) => {
                     let (Ok(at) | Err(at)) = page.search(key);
-                    return Self { above, page, at };
+                    return Self {
+                        stack: above,
+                        page,
+                        at,
+                    };
                 }
-                Tree::Inner(inner) => {
-                    let at = inner.place(key);
+                Subtree::Inner(inner) => {
+                    let at = inner.child_index(key);
                     above.push((inner, at + 1));
-                    let part = inner.parts.get(at).expect("one part more than bounds");
+                    let part = inner.children.get(at).expect("one part more than bounds");
                     tree = &part.tree;
                 }
             }
@@ -40,18 +44,18 @@ impl<'a> Iterator for Iter<'a> {
                 self.at += 1;
                 return Some(entry);
             }
-            let (inner, next) = self.above.last_mut()?;
-            let Some(part) = inner.parts.get(*next) else {
-                self.above.pop();
+            let (inner, next) = self.stack.last_mut()?;
+            let Some(part) = inner.children.get(*next) else {
+                self.stack.pop();
                 continue;
             };
             *next += 1;
             let mut tree = &*part.tree;
-            while let Tree::Inner(inner) = tree {
-                self.above.push((inner, 1));
-                tree = &inner.parts.first().expect("a part at least").tree;
+            while let Subtree::Inner(inner) = tree {
+                self.stack.push((inner, 1));
+                tree = &inner.children.first().expect("a part at least").tree;
             }
-            if let Tree::Leaf(page) = tree {
+            if let Subtree::Leaf(page) = tree {
                 (self.page, self.at) = (page, 0);
             }
         }

@@ -8,6 +8,7 @@
 //! ```
 //!
 //! An attachment is a reference-counted buffer outside of the page, so copying the page does not copy its bytes.
+
 #![expect(
     clippy::indexing_slicing,
     reason = "places come from `slots`, which nothing outside of this file can change"
@@ -20,24 +21,24 @@ use bytes::Bytes;
 use super::super::varint;
 
 /// A page is split when an insertion takes its entries beyond this many bytes.
-const FULL: usize = 4096;
+const INSERT_SPLIT_BYTES: usize = 4096;
 
 /// A page is split when an update takes its entries beyond this many bytes. The slack keeps tightly packed pages from
 /// all splitting as soon as their values grow a little.
-const OVERFULL: usize = FULL + FULL / 4;
+const UPDATE_SPLIT_BYTES: usize = INSERT_SPLIT_BYTES + INSERT_SPLIT_BYTES / 4;
 
 /// After this many insertions at consecutive positions, a page assumes that sequential insertion will continue.
-const RUN: u32 = 8;
+const SEQUENTIAL_RUN_MIN: u32 = 8;
 
 /// Maximum length of a page's common prefix. Inserting a key that lacks the prefix copies the prefix into every entry,
 /// so this limits the work of one insertion.
-const SHARED_MAX: usize = 512;
+const PREFIX_LEN_MAX: usize = 512;
 
 /// A B+ tree page: entries in key order, with a common key prefix.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Page {
     /// A prefix common to all keys of the page, which the entries omit.
-    shared: Box<[u8]>,
+    prefix: Box<[u8]>,
     slots: Vec<Slot>,
     entries: Vec<u8>,
     /// The out-of-line buffers of those entries that have one, in entry order.
@@ -52,14 +53,14 @@ pub(super) struct Page {
 struct Slot {
     start: u32,
     /// The first four bytes of the key suffix, as a big-endian integer that sorts like them.
-    head: u32,
+    hint: u32,
 }
 
 /// A key-value entry, borrowed from its page.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Entry<'a> {
-    shared: &'a [u8],
-    rest: &'a [u8],
+    prefix: &'a [u8],
+    suffix: &'a [u8],
     pub(crate) value: &'a [u8],
     /// The entry's out-of-line buffer, if it has one.
     pub(crate) attached: Option<&'a Bytes>,
@@ -69,51 +70,51 @@ impl<'a> Entry<'a> {
     /// Creates an entry that belongs to no page, so its key has no separate prefix.
     pub(super) fn new(key: &'a [u8], value: &'a [u8], attached: Option<&'a Bytes>) -> Self {
         Self {
-            shared: &[],
-            rest: key,
+            prefix: &[],
+            suffix: key,
             value,
             attached,
         }
     }
 
     /// Returns the key of an entry made by `Entry::new`. For an entry in a page, this is only the key's suffix.
-    pub(super) fn loose_key(&self) -> &'a [u8] {
-        self.rest
+    pub(super) fn unprefixed_key(&self) -> &'a [u8] {
+        self.suffix
     }
 
     /// Returns a copy of the full key.
     pub(super) fn key(&self) -> Vec<u8> {
-        [self.shared, self.rest].concat()
+        [self.prefix, self.suffix].concat()
     }
 
     /// Length of the full key, including the page's prefix.
     pub(crate) fn key_len(&self) -> usize {
-        self.shared.len() + self.rest.len()
+        self.prefix.len() + self.suffix.len()
     }
 
     /// Replaces the contents of `to` with the full key.
     pub(crate) fn key_into(&self, to: &mut Vec<u8>) {
         to.clear();
-        to.extend_from_slice(self.shared);
-        to.extend_from_slice(self.rest);
+        to.extend_from_slice(self.prefix);
+        to.extend_from_slice(self.suffix);
     }
 
     /// Returns the key without its first `from` bytes, as a string.
     ///
     /// # Panics
     /// Panics if those bytes are not UTF-8.
-    pub(crate) fn text_from(&self, from: usize) -> String {
-        let mut text = Vec::with_capacity(self.shared.len() + self.rest.len() - from);
-        text.extend_from_slice(self.shared.get(from..).unwrap_or_default());
-        text.extend_from_slice(&self.rest[from.saturating_sub(self.shared.len())..]);
+    pub(crate) fn key_string_from(&self, from: usize) -> String {
+        let mut text = Vec::with_capacity(self.prefix.len() + self.suffix.len() - from);
+        text.extend_from_slice(self.prefix.get(from..).unwrap_or_default());
+        text.extend_from_slice(&self.suffix[from.saturating_sub(self.prefix.len())..]);
         String::from_utf8(text).expect("a key that was made of text")
     }
 
     /// Whether the key starts with `prefix`.
-    pub(crate) fn begins_with(&self, prefix: &[u8]) -> bool {
-        match prefix.strip_prefix(self.shared) {
-            Some(rest) => self.rest.starts_with(rest),
-            None => self.shared.starts_with(prefix),
+    pub(crate) fn starts_with(&self, prefix: &[u8]) -> bool {
+        match prefix.strip_prefix(self.prefix) {
+            Some(rest) => self.suffix.starts_with(rest),
+            None => self.prefix.starts_with(prefix),
         }
     }
 }
@@ -128,17 +129,17 @@ impl Page {
     }
 
     /// Builds a page from sorted entries that were made by `Entry::new`.
-    pub(super) fn of<'a>(
+    pub(super) fn from_sorted<'a>(
         entries: impl DoubleEndedIterator<Item = Entry<'a>> + ExactSizeIterator + Clone,
     ) -> Self {
         let mut ends = entries.clone();
-        let Some(first) = ends.next().map(|first| first.rest) else {
+        let Some(first) = ends.next().map(|first| first.suffix) else {
             return Self::default();
         };
-        let last = ends.next_back().map_or(first, |last| last.rest);
-        let shared = &first[..common(first, last).min(SHARED_MAX)];
+        let last = ends.next_back().map_or(first, |last| last.suffix);
+        let shared = &first[..common_prefix_len(first, last).min(PREFIX_LEN_MAX)];
         let mut page = Self {
-            shared: shared.into(),
+            prefix: shared.into(),
             ..Self::default()
         };
         page.slots.reserve_exact(entries.len());
@@ -155,36 +156,36 @@ impl Page {
     /// Allocated bytes, without attachments.
     #[cfg(test)]
     pub(super) fn memory(&self) -> usize {
-        self.shared.len() + self.entries.capacity() + self.slots.capacity() * size_of::<Slot>()
+        self.prefix.len() + self.entries.capacity() + self.slots.capacity() * size_of::<Slot>()
     }
 
     /// Whether the page is less than a quarter full, and so should be merged with a neighbor that has room.
     pub(super) fn is_sparse(&self) -> bool {
-        self.entries.len() < FULL / 4
+        self.entries.len() < INSERT_SPLIT_BYTES / 4
     }
 
     /// Whether both pages, merged, would fill less than three quarters of a page.
     pub(super) fn has_room_for(&self, other: &Self) -> bool {
-        let shared = common(&self.shared, &other.shared);
-        let joined = |page: &Self| page.entries.len() + page.len() * (page.shared.len() - shared);
-        joined(self) + joined(other) < FULL * 3 / 4
+        let shared = common_prefix_len(&self.prefix, &other.prefix);
+        let joined = |page: &Self| page.entries.len() + page.len() * (page.prefix.len() - shared);
+        joined(self) + joined(other) < INSERT_SPLIT_BYTES * 3 / 4
     }
 
     /// Binary search: returns `Ok` with the index of `key`, or `Err` with the index at which to insert it.
     pub(super) fn search(&self, key: &[u8]) -> Result<usize, usize> {
-        let Some(rest) = key.strip_prefix(&*self.shared) else {
-            return Err(if *key < *self.shared { 0 } else { self.len() });
+        let Some(rest) = key.strip_prefix(&*self.prefix) else {
+            return Err(if *key < *self.prefix { 0 } else { self.len() });
         };
-        let head = sorting(rest);
+        let head = key_hint(rest);
         self.slots.binary_search_by(|slot| {
-            let full = || self.parts(slot.start as usize).0.cmp(rest);
-            slot.head.cmp(&head).then_with(full)
+            let full = || self.parse_entry(slot.start as usize).0.cmp(rest);
+            slot.hint.cmp(&head).then_with(full)
         })
     }
 
     /// Parses the entry at byte offset `start`: its key suffix, whether it has an attachment, and the offset of its
     /// value.
-    fn parts(&self, start: usize) -> (&[u8], bool, usize) {
+    fn parse_entry(&self, start: usize) -> (&[u8], bool, usize) {
         let mut from = &self.entries[start..];
         let before = from.len();
         let head = varint::take(&mut from);
@@ -196,10 +197,10 @@ impl Page {
     /// Returns the entry with index `at`.
     pub(super) fn entry(&self, at: usize) -> Option<Entry<'_>> {
         let start = self.slots.get(at)?.start as usize;
-        let (rest, has_attached, value_at) = self.parts(start);
+        let (rest, has_attached, value_at) = self.parse_entry(start);
         Some(Entry {
-            shared: &self.shared,
-            rest,
+            prefix: &self.prefix,
+            suffix: rest,
             value: &self.entries[value_at..self.end(at)],
             attached: has_attached
                 .then(|| self.attached.get(self.attached_before(at)))
@@ -224,34 +225,34 @@ impl Page {
         if self.attached.is_empty() {
             return 0;
         }
-        let has_attached = |slot: &&Slot| self.parts(slot.start as usize).1;
+        let has_attached = |slot: &&Slot| self.parse_entry(slot.start as usize).1;
         self.slots[..at].iter().filter(has_attached).count()
     }
 
     /// Inserts an entry at the index that [`Page::search`] returned for its key.
     pub(super) fn insert(&mut self, at: usize, key: &[u8], value: &[u8], attached: Option<Bytes>) {
         if self.slots.is_empty() {
-            self.shared = key[..key.len().min(SHARED_MAX)].into();
-        } else if !key.starts_with(&self.shared) {
+            self.prefix = key[..key.len().min(PREFIX_LEN_MAX)].into();
+        } else if !key.starts_with(&self.prefix) {
             *self = Self {
                 added_at: self.added_at,
                 run: self.run,
-                ..self.with_shared(common(&self.shared, key), 0..self.len())
+                ..self.with_prefix_len(common_prefix_len(&self.prefix, key), 0..self.len())
             };
         }
-        let rest = &key[self.shared.len()..];
+        let rest = &key[self.prefix.len()..];
         let mut head = Vec::with_capacity(varint::MAX);
-        varint::put(&mut head, head_of(rest.len(), attached.is_some()));
+        varint::put(&mut head, entry_header(rest.len(), attached.is_some()));
         let start = self.start(at);
         let len = head.len() + rest.len() + value.len();
-        make_room(&mut self.entries, start, len);
+        open_gap(&mut self.entries, start, len);
         let mut to = start;
         for part in [&head, rest, value] {
             self.entries[to..to + part.len()].copy_from_slice(part);
             to += part.len();
         }
         for later in &mut self.slots[at..] {
-            later.start += narrow(len);
+            later.start += to_u32(len);
         }
         if let Some(attached) = attached {
             let before = self.attached_before(at);
@@ -261,11 +262,11 @@ impl Page {
             self.slots.reserve_exact(8);
         }
         let slot = Slot {
-            start: narrow(start),
-            head: sorting(rest),
+            start: to_u32(start),
+            hint: key_hint(rest),
         };
         self.slots.insert(at, slot);
-        let at = narrow(at);
+        let at = to_u32(at);
         self.run = if at == self.added_at + 1 {
             self.run + 1
         } else {
@@ -276,17 +277,17 @@ impl Page {
 
     /// Replaces the first `old_len` bytes of the value of entry `at` with `head`.
     pub(super) fn replace(&mut self, at: usize, old_len: usize, head: &[u8]) {
-        let value_at = self.parts(self.start(at)).2;
+        let value_at = self.parse_entry(self.start(at)).2;
         let (old_end, new_end) = (value_at + old_len, value_at + head.len());
         if head.len() > old_len {
-            make_room(&mut self.entries, old_end, new_end - old_end);
+            open_gap(&mut self.entries, old_end, new_end - old_end);
             for later in &mut self.slots[at + 1..] {
-                later.start += narrow(new_end - old_end);
+                later.start += to_u32(new_end - old_end);
             }
         } else if head.len() < old_len {
             self.entries.drain(new_end..old_end);
             for later in &mut self.slots[at + 1..] {
-                later.start -= narrow(old_end - new_end);
+                later.start -= to_u32(old_end - new_end);
             }
         }
         self.entries[value_at..new_end].copy_from_slice(head);
@@ -294,14 +295,14 @@ impl Page {
 
     pub(super) fn remove(&mut self, at: usize) {
         let (start, end) = (self.start(at), self.end(at));
-        if self.parts(start).1 {
+        if self.parse_entry(start).1 {
             let before = self.attached_before(at);
             self.attached.remove(before);
         }
         self.entries.drain(start..end);
         self.slots.remove(at);
         for later in &mut self.slots[at..] {
-            later.start -= narrow(end - start);
+            later.start -= to_u32(end - start);
         }
         if self.entries.capacity() > 2 * self.entries.len() + 64 {
             self.entries.shrink_to(self.entries.len() + 64);
@@ -311,12 +312,18 @@ impl Page {
 
     /// Whether the page must be split. The size limit is lower after an insertion (`added`) than after an update.
     pub(super) fn is_overfull(&self, added: bool) -> bool {
-        self.len() > 1 && self.entries.len() > if added { FULL } else { OVERFULL }
+        self.len() > 1
+            && self.entries.len()
+                > if added {
+                    INSERT_SPLIT_BYTES
+                } else {
+                    UPDATE_SPLIT_BYTES
+                }
     }
 
     /// Returns the index at which to split: the middle by size or, during sequential insertion, the insertion point,
     /// which leaves the left page full.
-    pub(super) fn middle(&self) -> usize {
+    pub(super) fn split_index(&self) -> usize {
         let at = self.run_end().unwrap_or_else(|| {
             let half = self.entries.len() / 2;
             self.slots
@@ -327,37 +334,37 @@ impl Page {
 
     /// The position of the last insertion, if it continued a run of ascending keys.
     pub(super) fn run_end(&self) -> Option<usize> {
-        (self.run >= RUN).then_some(self.added_at as usize)
+        (self.run >= SEQUENTIAL_RUN_MIN).then_some(self.added_at as usize)
     }
 
     /// Copies the entries in `range` into a new page, with a recomputed prefix.
-    pub(super) fn part(&self, range: Range<usize>) -> Self {
+    pub(super) fn copy_range(&self, range: Range<usize>) -> Self {
         let ends = [range.start, range.end.saturating_sub(1)];
         let [Some(first), Some(last)] = ends.map(|at| self.entry(at)) else {
             return Self::default();
         };
-        let len = self.shared.len() + common(first.rest, last.rest);
-        self.with_shared(len, range)
+        let len = self.prefix.len() + common_prefix_len(first.suffix, last.suffix);
+        self.with_prefix_len(len, range)
     }
 
     /// Merges two pages into a new one. All keys of `later` must be greater than those of `self`.
     pub(super) fn join(&self, later: &Self) -> Self {
-        let len = common(&self.shared, &later.shared);
-        let mut both = self.with_shared(len, 0..self.len());
+        let len = common_prefix_len(&self.prefix, &later.prefix);
+        let mut both = self.with_prefix_len(len, 0..self.len());
         both.append(later, 0..later.len());
         both
     }
 
     /// Copies the entries in `range` into a new page whose prefix is the first `len` bytes of their keys.
-    fn with_shared(&self, len: usize, range: Range<usize>) -> Self {
+    fn with_prefix_len(&self, len: usize, range: Range<usize>) -> Self {
         let Some(first) = self.entry(range.start) else {
             return Self::default();
         };
         let mut shared = Vec::new();
         first.key_into(&mut shared);
-        shared.truncate(len.min(SHARED_MAX));
+        shared.truncate(len.min(PREFIX_LEN_MAX));
         let mut page = Self {
-            shared: shared.into(),
+            prefix: shared.into(),
             ..Self::default()
         };
         page.append(self, range);
@@ -372,22 +379,22 @@ impl Page {
 
     /// Appends sorted entries, whose keys must start with this page's prefix.
     fn extend<'a>(&mut self, entries: impl Iterator<Item = Entry<'a>> + Clone) {
-        let skip = self.shared.len();
-        let len = |e: Entry<'_>| e.shared.len() + e.rest.len() - skip + e.value.len() + 2;
+        let skip = self.prefix.len();
+        let len = |e: Entry<'_>| e.prefix.len() + e.suffix.len() - skip + e.value.len() + 2;
         reserve(&mut self.entries, entries.clone().map(len).sum());
         for entry in entries {
             // The new suffix is the key without this page's prefix. It may include the end of the entry's old prefix.
-            let begin = entry.shared.get(skip..).unwrap_or_default();
-            let rest = &entry.rest[skip.saturating_sub(entry.shared.len())..];
+            let begin = entry.prefix.get(skip..).unwrap_or_default();
+            let rest = &entry.suffix[skip.saturating_sub(entry.prefix.len())..];
             let start = self.entries.len();
-            let head = head_of(begin.len() + rest.len(), entry.attached.is_some());
+            let head = entry_header(begin.len() + rest.len(), entry.attached.is_some());
             varint::put(&mut self.entries, head);
             let key_at = self.entries.len();
             self.entries.extend_from_slice(begin);
             self.entries.extend_from_slice(rest);
             self.slots.push(Slot {
-                start: narrow(start),
-                head: sorting(&self.entries[key_at..]),
+                start: to_u32(start),
+                hint: key_hint(&self.entries[key_at..]),
             });
             self.entries.extend_from_slice(entry.value);
             self.attached.extend(entry.attached.cloned());
@@ -397,20 +404,20 @@ impl Page {
 
 /// Returns how many of the leading entries fit into one page; at least one. They must be sorted and made by
 /// `Entry::new`.
-pub(super) fn fitting<'a>(entries: impl Iterator<Item = Entry<'a>>) -> usize {
+pub(super) fn count_fitting<'a>(entries: impl Iterator<Item = Entry<'a>>) -> usize {
     let (mut shared, mut bytes, mut count) = (None::<&[u8]>, 0, 0);
     for entry in entries {
-        let key = entry.rest;
-        let begin = shared.unwrap_or(&key[..key.len().min(SHARED_MAX)]);
+        let key = entry.suffix;
+        let begin = shared.unwrap_or(&key[..key.len().min(PREFIX_LEN_MAX)]);
         let begin = if key.starts_with(begin) {
             begin
         } else {
-            &begin[..common(begin, key)]
+            &begin[..common_prefix_len(begin, key)]
         };
         shared = Some(begin);
         // Allow two bytes for the varint of the key length, which usually takes one.
         bytes += key.len() + entry.value.len() + 2;
-        if count > 0 && bytes - (count + 1) * begin.len() > FULL {
+        if count > 0 && bytes - (count + 1) * begin.len() > INSERT_SPLIT_BYTES {
             break;
         }
         count += 1;
@@ -419,16 +426,16 @@ pub(super) fn fitting<'a>(entries: impl Iterator<Item = Entry<'a>>) -> usize {
 }
 
 /// Returns the shortest separator key that is greater than the key of `before` and at most the key of `after`.
-pub(super) fn bound(before: Entry<'_>, after: Entry<'_>) -> Vec<u8> {
+pub(super) fn shortest_separator(before: Entry<'_>, after: Entry<'_>) -> Vec<u8> {
     let (mut low, mut high) = (Vec::new(), Vec::new());
     before.key_into(&mut low);
     after.key_into(&mut high);
-    high.truncate(common(&low, &high) + 1);
+    high.truncate(common_prefix_len(&low, &high) + 1);
     high
 }
 
 /// Returns the first four bytes of a key suffix, zero-padded, as a big-endian integer that sorts like them.
-fn sorting(rest: &[u8]) -> u32 {
+fn key_hint(rest: &[u8]) -> u32 {
     match rest.first_chunk() {
         Some(first) => u32::from_be_bytes(*first),
         None => rest
@@ -439,17 +446,17 @@ fn sorting(rest: &[u8]) -> u32 {
     }
 }
 
-fn head_of(len: usize, has_attached: bool) -> u64 {
+fn entry_header(len: usize, has_attached: bool) -> u64 {
     (len as u64) << 1 | u64::from(has_attached)
 }
 
-fn common(a: &[u8], b: &[u8]) -> usize {
+fn common_prefix_len(a: &[u8], b: &[u8]) -> usize {
     a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }
 
 /// Converts an offset or index to `u32`. It always fits: a page holds a few kilobytes, or just a few large entries.
-pub(super) fn narrow(place: usize) -> u32 {
-    u32::try_from(place).expect("a page is smaller than 4 GiB")
+pub(super) fn to_u32(offset: usize) -> u32 {
+    u32::try_from(offset).expect("a page is smaller than 4 GiB")
 }
 
 /// Reserves room for `more` bytes. Pages are numerous and grow slowly, so capacity is not doubled. It is rounded up to
@@ -463,7 +470,7 @@ fn reserve(bytes: &mut Vec<u8>, more: usize) {
 }
 
 /// Opens a gap of `len` bytes at offset `at` by shifting the following bytes to the right.
-fn make_room(bytes: &mut Vec<u8>, at: usize, len: usize) {
+fn open_gap(bytes: &mut Vec<u8>, at: usize, len: usize) {
     let before = bytes.len();
     reserve(bytes, len);
     bytes.resize(before + len, 0);
@@ -477,11 +484,14 @@ mod tests {
     #[test]
     fn a_page_takes_the_smallest_block_and_grows_inside_it() {
         let keys: Vec<[u8; 1]> = (0..20).map(|key| [key]).collect();
-        let mut page = Page::of(keys.iter().map(|key| Entry::new(key, &[0; 197], None)));
+        let mut page = Page::from_sorted(keys.iter().map(|key| Entry::new(key, &[0; 197], None)));
         for at in 0..page.len() {
             page.replace(at, 0, &[1; 5]);
         }
-        assert_eq!(page.entries.capacity(), FULL);
-        assert_eq!(page.part(0..9).entries.capacity(), FULL / 2);
+        assert_eq!(page.entries.capacity(), INSERT_SPLIT_BYTES);
+        assert_eq!(
+            page.copy_range(0..9).entries.capacity(),
+            INSERT_SPLIT_BYTES / 2
+        );
     }
 }

@@ -7,9 +7,9 @@ use super::*;
 type Model = BTreeMap<Vec<u8>, (Vec<u8>, Option<Bytes>)>;
 
 /// A SplitMix64 pseudo-random number generator.
-struct Dice(u64);
+struct SeededRng(u64);
 
-impl Dice {
+impl SeededRng {
     fn below(&mut self, end: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -54,7 +54,7 @@ fn assert_same(map: &PagedMap, model: &Model) {
     assert!(entries.next().is_none());
 }
 
-fn change(map: &mut PagedMap, model: &mut Model, dice: &mut Dice, next: &mut u64) {
+fn change(map: &mut PagedMap, model: &mut Model, dice: &mut SeededRng, next: &mut u64) {
     let key = dice.key(next);
     match dice.below(10) {
         0..=5 => {
@@ -71,7 +71,7 @@ fn change(map: &mut PagedMap, model: &mut Model, dice: &mut Dice, next: &mut u64
                 let old_len = usize::try_from(dice.below(value.len() as u64 + 1)).unwrap();
                 let head = dice.bytes(60);
                 let new = head.clone();
-                map.update(&key, |_| Some(Begin { old_len, new }));
+                map.update(&key, |_| Some(ValuePatch { old_len, new }));
                 value.splice(..old_len, head);
             }
         }
@@ -82,7 +82,7 @@ fn change(map: &mut PagedMap, model: &mut Model, dice: &mut Dice, next: &mut u64
 #[test]
 fn it_holds_what_a_plain_map_does_and_copies_stay_as_they_are() {
     for seed in 0..20 {
-        let mut dice = Dice(seed);
+        let mut dice = SeededRng(seed);
         let (mut map, mut model, mut next) = (PagedMap::default(), Model::new(), 0);
         let mut copies = Vec::new();
         for n in 0..3_000 {
@@ -111,7 +111,7 @@ fn it_holds_what_a_plain_map_does_and_copies_stay_as_they_are() {
 
 #[test]
 fn nothing_is_left_of_what_was_removed() {
-    let (mut map, mut dice) = (PagedMap::default(), Dice(1));
+    let (mut map, mut dice) = (PagedMap::default(), SeededRng(1));
     let key = |n: u64| format!("/{:08}", n.wrapping_mul(7_919) % 100_000).into_bytes();
     for n in 0..50_000 {
         assert!(map.insert(&key(n), &dice.bytes(50), None));
@@ -124,15 +124,15 @@ fn nothing_is_left_of_what_was_removed() {
 
 fn replace(map: &mut PagedMap, key: &[u8], old_len: usize, new: impl Into<Vec<u8>>) {
     let new = new.into();
-    map.update(key, |_| Some(Begin { old_len, new }));
+    map.update(key, |_| Some(ValuePatch { old_len, new }));
 }
 
-fn pages(tree: &Tree) -> usize {
+fn pages(tree: &Subtree) -> usize {
     match tree {
-        Tree::Leaf(_) => 1,
-        Tree::Inner(inner) => {
+        Subtree::Leaf(_) => 1,
+        Subtree::Inner(inner) => {
             1 + inner
-                .parts
+                .children
                 .iter()
                 .map(|part| pages(&part.tree))
                 .sum::<usize>()
@@ -142,11 +142,11 @@ fn pages(tree: &Tree) -> usize {
 
 /// How much of its memory a map of so many entries uses, percent.
 fn filled(map: &PagedMap) -> usize {
-    fn traverse(tree: &Tree, sizes: &mut Vec<usize>) {
+    fn traverse(tree: &Subtree, sizes: &mut Vec<usize>) {
         match tree {
-            Tree::Leaf(page) => sizes.push(page.size()),
-            Tree::Inner(inner) => inner
-                .parts
+            Subtree::Leaf(page) => sizes.push(page.size()),
+            Subtree::Inner(inner) => inner
+                .children
                 .iter()
                 .for_each(|part| traverse(&part.tree, sizes)),
         }
@@ -191,14 +191,14 @@ fn a_change_after_a_copy_copies_one_page_of_each_kind() {
     );
 }
 
-fn count_shared(a: &Arc<Tree>, b: &Arc<Tree>, shared: &mut (usize, usize)) {
+fn count_shared(a: &Arc<Subtree>, b: &Arc<Subtree>, shared: &mut (usize, usize)) {
     if Arc::ptr_eq(a, b) {
         shared.0 += 1;
         return;
     }
     shared.1 += 1;
-    if let (Tree::Inner(a), Tree::Inner(b)) = (&**a, &**b) {
-        for (a, b) in a.parts.iter().zip(&b.parts) {
+    if let (Subtree::Inner(a), Subtree::Inner(b)) = (&**a, &**b) {
+        for (a, b) in a.children.iter().zip(&b.children) {
             count_shared(&a.tree, &b.tree, shared);
         }
     }
@@ -207,7 +207,7 @@ fn count_shared(a: &Arc<Tree>, b: &Arc<Tree>, shared: &mut (usize, usize)) {
 #[test]
 fn a_copy_releases_what_is_before_a_key_and_keeps_the_rest() {
     let (mut map, mut model) = (PagedMap::default(), Model::new());
-    let (mut dice, mut next) = (Dice(5), 0);
+    let (mut dice, mut next) = (SeededRng(5), 0);
     for _ in 0..20_000 {
         change(&mut map, &mut model, &mut dice, &mut next);
     }
@@ -223,20 +223,20 @@ fn a_copy_releases_what_is_before_a_key_and_keeps_the_rest() {
 }
 
 /// The height and the allocated bytes of a subtree.
-fn measure(tree: &Tree) -> (u32, usize) {
+fn measure(tree: &Subtree) -> (u32, usize) {
     let (height, bytes) = match tree {
-        Tree::Leaf(page) => (0, page.memory()),
-        Tree::Inner(inner) => {
-            let own = inner.bounds.memory() + inner.parts.capacity() * size_of::<Part>();
-            let below = inner.parts.iter().map(|part| measure(&part.tree));
+        Subtree::Leaf(page) => (0, page.memory()),
+        Subtree::Inner(inner) => {
+            let own = inner.separators.memory() + inner.children.capacity() * size_of::<Child>();
+            let below = inner.children.iter().map(|part| measure(&part.tree));
             below.fold((0, own), |a, b| (a.0.max(b.0), a.1 + b.1))
         }
     };
-    (height + 1, bytes + size_of::<Tree>())
+    (height + 1, bytes + size_of::<Subtree>())
 }
 
 /// The number of the key that is inserted at `step` of `count`, in several hostile orders.
-fn position(order: u64, step: u64, count: u64, dice: &mut Dice) -> u64 {
+fn position(order: u64, step: u64, count: u64, dice: &mut SeededRng) -> u64 {
     let alternate = |even, odd| if step.is_multiple_of(2) { even } else { odd };
     match order {
         0 => step,
@@ -252,7 +252,7 @@ fn position(order: u64, step: u64, count: u64, dice: &mut Dice) -> u64 {
 #[test]
 fn height_and_memory_stay_bounded_for_any_key_order_and_size() {
     for seed in 0..72 {
-        let mut dice = Dice(seed);
+        let mut dice = SeededRng(seed);
         let len_max = [40, 700, 2_500, 20_000][usize::try_from(seed / 6 % 4).unwrap()];
         let (count, group) = (600, 1 + dice.below(12));
         let (mut map, mut model) = (PagedMap::default(), Model::new());

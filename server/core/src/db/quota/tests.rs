@@ -10,7 +10,7 @@ use crate::db::RecoveryBuilder;
 
 #[track_caller]
 fn parsed(text: &str, expected: Option<&str>) {
-    let found = Figures::parse(Some(text.as_bytes())).map(|f| f.to_text());
+    let found = QuotaValues::parse(Some(text.as_bytes())).map(|f| f.to_text());
     assert_eq!(found.as_deref(), expected, "{text:?}");
 }
 
@@ -29,17 +29,17 @@ fn figures_as_apache_reads_and_writes_them() {
     parsed("count=x", None);
     parsed("count=1 ", None);
     parsed(",", Some("count=-1,bytes=-1"));
-    assert_eq!(Figures::parse(None), None);
-    let figures = Figures::parse(Some(long.as_bytes())).unwrap();
+    assert_eq!(QuotaValues::parse(None), None);
+    let figures = QuotaValues::parse(Some(long.as_bytes())).unwrap();
     assert_eq!((figures.count_hard(), figures.bytes_hard()), (4, 20));
 }
 
-struct Bench {
+struct Fixture {
     db: Database,
     zxid: u64,
 }
 
-impl Bench {
+impl Fixture {
     fn new() -> Self {
         let db = Database::new();
         Self { db, zxid: 0 }
@@ -96,7 +96,7 @@ impl Bench {
 
 #[test]
 fn usage_follows_the_tree_in_place() {
-    let mut b = Bench::new();
+    let mut b = Fixture::new();
     b.create("/a", "12345");
     b.create("/ab", "12345");
     b.create("/zookeeper/quota/a", "");
@@ -128,7 +128,7 @@ fn usage_follows_the_tree_in_place() {
         builder.item(item).unwrap();
     }
     builder.end_snapshot(None).unwrap();
-    let mut loaded = Bench {
+    let mut loaded = Fixture {
         db: *builder.into_database().unwrap(),
         zxid: b.zxid,
     };
@@ -149,7 +149,7 @@ fn usage_follows_the_tree_in_place() {
 
 #[test]
 fn the_deepest_quota_counts_and_the_root_has_none() {
-    let mut b = Bench::new();
+    let mut b = Fixture::new();
     for path in ["/a", "/a/b", "/zookeeper/quota/a", "/zookeeper/quota/a/b"] {
         b.create(path, "");
     }
@@ -178,7 +178,7 @@ fn the_deepest_quota_counts_and_the_root_has_none() {
 
 #[test]
 fn a_node_whose_name_only_begins_with_quota_holds_no_quotas() {
-    let mut b = Bench::new();
+    let mut b = Fixture::new();
     for path in ["/a", "/zookeeper/quotas", "/zookeeper/quotas/a"] {
         b.create(path, "");
     }

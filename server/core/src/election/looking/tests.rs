@@ -24,13 +24,13 @@ fn vote(sid: i64, zxid: u64, epoch: u32) -> Vote {
     }
 }
 
-struct Bench {
+struct Fixture {
     ensemble: Ensemble,
     looking: Looking,
     out: Outputs,
 }
 
-impl Bench {
+impl Fixture {
     fn new(voters: i64, own: Vote) -> Self {
         let ensemble = ensemble(voters);
         let mut out = Outputs::new();
@@ -52,7 +52,7 @@ impl Bench {
     }
 
     fn hear(&mut self, from: i64, state: ServerState, vote: Vote, round: i64) -> Option<Outcome> {
-        let n = vote.notify(state, Round(round), "");
+        let n = vote.to_notification(state, Round(round), "");
         let now = Mono::from_ms(10);
         self.looking
             .notification(Sid(from), &n, &self.ensemble, now, &mut self.out)
@@ -65,7 +65,7 @@ impl Bench {
 
 #[test]
 fn a_quorum_waits_for_a_better_vote_and_all_voters_do_not() {
-    let mut b = Bench::new(3, vote(1, 5, 1));
+    let mut b = Fixture::new(3, vote(1, 5, 1));
     assert_eq!(b.hear(2, ServerState::Looking, vote(1, 5, 1), 1), None);
     let at = b.looking.deadline();
     assert_eq!(
@@ -77,17 +77,17 @@ fn a_quorum_waits_for_a_better_vote_and_all_voters_do_not() {
     assert_eq!(b.looking.tick(&b.ensemble, early, &mut b.out), None);
     let now = Mono::from_ms(210);
     let elected = b.looking.tick(&b.ensemble, now, &mut b.out);
-    assert_eq!(Bench::leader(elected), Some(1));
+    assert_eq!(Fixture::leader(elected), Some(1));
 
-    let mut b = Bench::new(3, vote(1, 5, 1));
+    let mut b = Fixture::new(3, vote(1, 5, 1));
     b.hear(2, ServerState::Looking, vote(1, 5, 1), 1);
     let elected = b.hear(3, ServerState::Looking, vote(1, 5, 1), 1);
-    assert_eq!(Bench::leader(elected), Some(1));
+    assert_eq!(Fixture::leader(elected), Some(1));
 }
 
 #[test]
 fn a_longer_history_wins_over_a_larger_id() {
-    let mut b = Bench::new(3, vote(1, 5, 1));
+    let mut b = Fixture::new(3, vote(1, 5, 1));
     b.hear(3, ServerState::Looking, vote(3, 4, 1), 1);
     assert_eq!(b.looking.proposal(), vote(1, 5, 1));
     b.hear(2, ServerState::Looking, vote(2, 6, 1), 1);
@@ -98,7 +98,7 @@ fn a_longer_history_wins_over_a_larger_id() {
 
 #[test]
 fn a_newer_round_forgets_the_votes_of_the_old_one() {
-    let mut b = Bench::new(3, vote(1, 5, 1));
+    let mut b = Fixture::new(3, vote(1, 5, 1));
     b.hear(2, ServerState::Looking, vote(2, 6, 1), 1);
     b.hear(3, ServerState::Looking, vote(3, 1, 1), 4);
     assert_eq!(
@@ -111,18 +111,18 @@ fn a_newer_round_forgets_the_votes_of_the_old_one() {
 
 #[test]
 fn a_joiner_follows_only_a_leader_that_says_so_itself() {
-    let mut b = Bench::new(5, vote(1, 0, 0));
+    let mut b = Fixture::new(5, vote(1, 0, 0));
     let settled = vote(5, 9, 3);
     assert_eq!(b.hear(2, ServerState::Following, settled, 7), None);
     assert_eq!(b.hear(3, ServerState::Following, settled, 7), None);
     assert_eq!(b.hear(4, ServerState::Following, settled, 8), None);
     let outcome = b.hear(5, ServerState::Leading, settled, 7);
-    assert_eq!(Bench::leader(outcome), Some(5));
+    assert_eq!(Fixture::leader(outcome), Some(5));
 }
 
 #[test]
 fn votes_for_strangers_and_unknown_histories_do_not_count() {
-    let mut b = Bench::new(3, vote(1, 5, 1));
+    let mut b = Fixture::new(3, vote(1, 5, 1));
     b.hear(2, ServerState::Looking, vote(9, 50, 9), 1);
     let unknown = Vote {
         leader: Some(Sid(2)),
@@ -136,14 +136,14 @@ fn votes_for_strangers_and_unknown_histories_do_not_count() {
 
 #[test]
 fn one_voter_needs_nobody() {
-    let mut b = Bench::new(1, vote(1, 0, 0));
+    let mut b = Fixture::new(1, vote(1, 0, 0));
     let outcome = b.looking.start(&b.ensemble, Mono::from_ms(0));
-    assert_eq!(Bench::leader(outcome), Some(1));
+    assert_eq!(Fixture::leader(outcome), Some(1));
 }
 
 #[test]
 fn a_vote_that_nobody_answers_is_sent_again_after_3200_ms_at_most() {
-    let mut b = Bench::new(3, vote(1, 5, 1));
+    let mut b = Fixture::new(3, vote(1, 5, 1));
     let (mut pauses, mut last) = (Vec::new(), 0);
     while pauses.len() < 7 {
         let now = b.looking.deadline();
@@ -159,15 +159,15 @@ fn a_vote_that_nobody_answers_is_sent_again_after_3200_ms_at_most() {
 
 #[test]
 fn the_vote_of_a_leader_whose_connection_broke_is_not_waited_for() {
-    let mut b = Bench::new(3, vote(1, 5, 1));
-    b.looking.has_lost(Some(Sid(3)));
+    let mut b = Fixture::new(3, vote(1, 5, 1));
+    b.looking.set_lost_leader(Some(Sid(3)));
     let elected = b.hear(2, ServerState::Looking, vote(1, 5, 1), 1);
-    assert_eq!(Bench::leader(elected), Some(1));
+    assert_eq!(Fixture::leader(elected), Some(1));
 }
 
 #[test]
 fn votes_for_others_are_no_support() {
-    let mut b = Bench::new(3, vote(1, 5, 1));
+    let mut b = Fixture::new(3, vote(1, 5, 1));
     b.hear(2, ServerState::Looking, vote(2, 4, 1), 1);
     let elected = b.hear(3, ServerState::Looking, vote(3, 4, 1), 1);
     assert_eq!((elected, b.looking.finalize_at), (None, None));
@@ -175,17 +175,20 @@ fn votes_for_others_are_no_support() {
 
 #[test]
 fn a_worse_vote_is_answered_once() {
-    let mut b = Bench::new(3, vote(1, 5, 1));
-    let worse = vote(2, 4, 1).notify(ServerState::Looking, Round(1), "");
-    assert!(b.looking.knows_better(Sid(2), &worse));
+    let mut b = Fixture::new(3, vote(1, 5, 1));
+    let worse = vote(2, 4, 1).to_notification(ServerState::Looking, Round(1), "");
+    assert!(b.looking.should_send_better_vote(Sid(2), &worse));
     b.hear(2, ServerState::Looking, vote(2, 4, 1), 1);
-    assert!(!b.looking.knows_better(Sid(2), &worse), "it was reported");
-    assert!(b.looking.knows_better(Sid(3), &worse));
+    assert!(
+        !b.looking.should_send_better_vote(Sid(2), &worse),
+        "it was reported"
+    );
+    assert!(b.looking.should_send_better_vote(Sid(3), &worse));
 }
 
 #[test]
 fn who_has_a_leader_supports_it_in_its_epoch_only() {
-    let mut b = Bench::new(5, vote(1, 0, 0));
+    let mut b = Fixture::new(5, vote(1, 0, 0));
     let leads = vote(5, 9, 3);
     b.hear(2, ServerState::Following, leads, 7);
     b.hear(3, ServerState::Following, vote(5, 9, 2), 7);
@@ -193,24 +196,24 @@ fn who_has_a_leader_supports_it_in_its_epoch_only() {
     assert_eq!(b.hear(5, ServerState::Leading, leads, 7), None);
     // Who came later was in another round, and knows another end of the history.
     let joined = b.hear(3, ServerState::Following, vote(5, 12, 3), 8);
-    assert_eq!(Bench::leader(joined), Some(5));
+    assert_eq!(Fixture::leader(joined), Some(5));
 }
 
 #[test]
 fn who_follows_this_server_elected_it_only_if_that_was_in_this_round() {
-    let mut b = Bench::new(3, vote(1, 5, 1));
+    let mut b = Fixture::new(3, vote(1, 5, 1));
     for from in [2, 3] {
         let before = b.hear(from, ServerState::Following, vote(1, 5, 1), 7);
         assert_eq!(before, None, "it was another leader before it restarted");
     }
-    let mut b = Bench::new(3, vote(1, 5, 1));
+    let mut b = Fixture::new(3, vote(1, 5, 1));
     let elected = b.hear(2, ServerState::Following, vote(1, 5, 1), 1);
-    assert_eq!(Bench::leader(elected), Some(1));
+    assert_eq!(Fixture::leader(elected), Some(1));
 }
 
 #[test]
 fn only_who_looks_calls_others_into_its_round() {
-    let mut b = Bench::new(3, vote(1, 5, 1));
+    let mut b = Fixture::new(3, vote(1, 5, 1));
     b.hear(2, ServerState::Following, vote(9, 5, 1), 7);
     assert_eq!(b.looking.round(), Round(1));
     b.hear(2, ServerState::Looking, Vote::NOBODY, 7);
@@ -220,8 +223,8 @@ fn only_who_looks_calls_others_into_its_round() {
 }
 
 /// Three voters, of whom the first looks, and a config is proposed by which the fourth gets a vote.
-fn with_joining_voter() -> Bench {
-    let mut b = Bench::new(3, vote(1, 5, 1));
+fn with_joining_voter() -> Fixture {
+    let mut b = Fixture::new(3, vote(1, 5, 1));
     let next = crate::ensemble::tests::members(&[1, 2, 3, 4], 7);
     assert!(b.ensemble.propose(next));
     b
@@ -250,7 +253,7 @@ fn a_joining_voter_that_leads_is_followed_whatever_the_round() {
             b.hear(from, ServerState::Following, vote(4, 9, 2), round);
         }
         let leads = b.hear(4, ServerState::Leading, vote(4, 9, 2), round);
-        assert_eq!(Bench::leader(leads), Some(4));
+        assert_eq!(Fixture::leader(leads), Some(4));
     }
 }
 
@@ -278,30 +281,30 @@ fn an_uncommitted_config_of_an_earlier_epoch_keeps_no_voter_from_following() {
         (vote(1, 5, 1), vote(2, 6, 1), None),
         (vote(1, 5, 2), vote(1, 5, 2), None),
     ] {
-        let mut b = Bench::new(3, own);
+        let mut b = Fixture::new(3, own);
         b.ensemble
             .propose(crate::ensemble::tests::members(&[2, 3], version));
         b.hear(2, ServerState::Looking, other, 1);
         let outcome = b.looking.tick(&b.ensemble, Mono::from_ms(210), &mut b.out);
-        assert_eq!(Bench::leader(outcome), elected, "{own:?} and {other:?}");
+        assert_eq!(Fixture::leader(outcome), elected, "{own:?} and {other:?}");
     }
 }
 
 #[test]
 fn a_follower_that_looks_again_does_not_count_for_its_old_leader() {
-    let mut b = Bench::new(5, vote(1, 5, 1));
+    let mut b = Fixture::new(5, vote(1, 5, 1));
     let old = vote(5, 0, 1);
     assert_eq!(b.hear(2, ServerState::Following, old, 7), None);
     assert_eq!(b.hear(3, ServerState::Following, old, 7), None);
     assert_eq!(b.hear(3, ServerState::Looking, vote(3, 5, 1), 8), None);
     assert_eq!(b.hear(5, ServerState::Leading, old, 7), None);
     let outcome = b.hear(4, ServerState::Following, old, 7);
-    assert_eq!(Bench::leader(outcome), Some(5));
+    assert_eq!(Fixture::leader(outcome), Some(5));
 }
 
 #[test]
 fn a_candidate_that_follows_a_leader_is_not_elected() {
-    let mut b = Bench::new(5, vote(1, 5, 1));
+    let mut b = Fixture::new(5, vote(1, 5, 1));
     let (candidate, old) = (vote(4, 5, 1), vote(5, 0, 1));
     for from in [2, 3, 4] {
         assert_eq!(b.hear(from, ServerState::Looking, candidate, 1), None);

@@ -28,9 +28,9 @@ fn settings() -> AuthSettings {
     }
 }
 
-fn packet(scheme: &str, data: &str) -> Result<Vec<Id>, Refused> {
+fn packet(scheme: &str, data: &str) -> Result<Vec<Id>, AuthRejection> {
     let me = [Id::new("ip", "10.0.0.1")];
-    add(&settings(), Some(scheme), Some(data.as_bytes()), &me)
+    authenticate(&settings(), Some(scheme), Some(data.as_bytes()), &me)
 }
 
 #[test]
@@ -41,37 +41,40 @@ fn digests_are_never_wrong() {
     assert_eq!(ids.len(), 2);
     assert_eq!(ids[0], Id::new("super", ""));
     assert!(packet("digest", "").is_ok() && packet("digest", "nocolon").is_ok());
-    let null = add(&settings(), Some("digest"), None, &[]);
-    assert_eq!(null, Err(Refused::Notification));
+    let null = authenticate(&settings(), Some("digest"), None, &[]);
+    assert_eq!(null, Err(AuthRejection::Failed));
 }
 
 #[test]
 fn schemes_that_take_no_packet_end_the_connection() {
     for scheme in ["world", "auth", "super", "sasl", "x509", "", "nonsense"] {
-        assert_eq!(packet(scheme, "x"), Err(Refused::Notification), "{scheme}");
+        assert_eq!(packet(scheme, "x"), Err(AuthRejection::Failed), "{scheme}");
     }
     assert_eq!(
-        add(&settings(), None, Some(b"x"), &[]),
-        Err(Refused::Notification)
+        authenticate(&settings(), None, Some(b"x"), &[]),
+        Err(AuthRejection::Failed)
     );
     let without = AuthSettings {
         schemes: Default::default(),
         ..AuthSettings::default()
     };
-    let digest = add(&without, Some("digest"), Some(b"u:p"), &[]);
-    assert_eq!(digest, Err(Refused::Notification));
+    let digest = authenticate(&without, Some("digest"), Some(b"u:p"), &[]);
+    assert_eq!(digest, Err(AuthRejection::Failed));
 }
 
 #[test]
 fn what_the_transport_proved_can_be_asked_for_again() {
     assert_eq!(packet("ip", "ignored"), Ok(vec![]));
-    let ids = at_connect(&settings(), "10.0.0.1", vec![Id::new("x509", "CN=root")]);
+    let ids = initial_identities(&settings(), "10.0.0.1", vec![Id::new("x509", "CN=root")]);
     let schemes: Vec<_> = ids.iter().filter_map(|id| id.scheme.as_deref()).collect();
     assert_eq!(schemes, ["ip", "super", "x509"]);
-    assert_eq!(add(&settings(), Some("x509"), None, &ids), Ok(vec![]));
-    let other = at_connect(&settings(), "10.0.0.1", vec![Id::new("x509", "CN=bob")]);
+    assert_eq!(
+        authenticate(&settings(), Some("x509"), None, &ids),
+        Ok(vec![])
+    );
+    let other = initial_identities(&settings(), "10.0.0.1", vec![Id::new("x509", "CN=bob")]);
     assert_eq!(other.len(), 2);
-    let namesake = at_connect(&settings(), "10.0.0.1", vec![Id::new("sasl", "CN=root")]);
+    let namesake = initial_identities(&settings(), "10.0.0.1", vec![Id::new("sasl", "CN=root")]);
     assert_eq!(
         namesake.len(),
         2,
@@ -83,14 +86,20 @@ fn what_the_transport_proved_can_be_asked_for_again() {
 fn another_ensembles_clients_are_sent_away() {
     assert_eq!(packet("ensemble", "two"), Ok(vec![]));
     assert_eq!(packet("ensemble", ""), Ok(vec![]));
-    assert_eq!(packet("ensemble", "three"), Err(Refused::Untold));
+    assert_eq!(
+        packet("ensemble", "three"),
+        Err(AuthRejection::WrongEnsemble)
+    );
 }
 
 #[test]
 fn sasl_users_may_be_super() {
-    assert_eq!(of_sasl_user(&settings(), "bob"), [Id::new("sasl", "bob")]);
     assert_eq!(
-        of_sasl_user(&settings(), "admin"),
+        sasl_identities(&settings(), "bob"),
+        [Id::new("sasl", "bob")]
+    );
+    assert_eq!(
+        sasl_identities(&settings(), "admin"),
         [Id::new("sasl", "admin"), Id::new("super", "")]
     );
 }
@@ -99,10 +108,13 @@ fn sasl_users_may_be_super() {
 fn one_required_scheme_is_enough() {
     let mut settings = settings();
     let me = [Id::new("ip", "10.0.0.1")];
-    assert!(is_enough(&settings, &me));
+    assert!(satisfies_enforced_schemes(&settings, &me));
     settings.enforced_schemes = ["sasl".to_owned(), "digest".to_owned()].into();
-    assert!(!is_enough(&settings, &me));
-    assert!(is_enough(&settings, &[Id::new("digest", "u:h")]));
+    assert!(!satisfies_enforced_schemes(&settings, &me));
+    assert!(satisfies_enforced_schemes(
+        &settings,
+        &[Id::new("digest", "u:h")]
+    ));
 }
 
 #[test]
@@ -112,7 +124,7 @@ fn who_am_i() {
         Id::new("digest", "u:h"),
         Id::new("super", "x"),
     ];
-    let shown = shown(&settings(), &ids);
+    let shown = client_info(&settings(), &ids);
     let users: Vec<_> = shown.iter().map(|info| info.user.as_str()).collect();
     assert_eq!(users, ["10.0.0.1", "u", ""]);
 }
@@ -127,14 +139,14 @@ fn who_is_super_by_an_old_digest_alone_is_so_no_more() {
     let by_digest = packet("digest", "super:pw").unwrap();
     let ends = |more: Id| {
         let ids = [by_digest.clone(), vec![more]].concat();
-        is_super_no_more(&before, &now, &ids)
+        loses_super(&before, &now, &ids)
     };
     assert!(ends(Id::new("sasl", "bob")));
     assert!(!ends(Id::new("sasl", "admin")), "it is by its name");
     assert!(!ends(Id::new("digest", U_P)), "by another digest");
-    assert!(!is_super_no_more(&before, &before, &by_digest));
+    assert!(!loses_super(&before, &before, &by_digest));
     let from_within = [Id::new("super", ""), Id::new("digest", "admin")];
-    assert!(!is_super_no_more(&before, &now, &from_within));
+    assert!(!loses_super(&before, &now, &from_within));
     let by_certificate = Id::new("super", "CN=root");
     let ids = [by_digest, vec![by_certificate.clone()]].concat();
     let kept = [Id::new("digest", SUPER_PW), by_certificate];

@@ -8,34 +8,34 @@ use zk_wire::data::perms;
 use zk_wire::txn::TxnHeader;
 use zk_wire::{Id, SessionId, Xid};
 
-use super::conn::Waiting;
+use super::conn::PendingRequest;
 use super::intake::PING_XID;
-use super::reply::{encode_outcome, says_moved};
+use super::reply::{encode_outcome, is_session_moved};
 use super::traffic::for_each_read;
-use super::{Clients, FrameKind, Released};
+use super::{Clients, FrameKind, ReleasedRequests};
 use crate::db::{Change, Database, TxnOutcome};
 use crate::io::{ConnId, Output, Outputs, SESSION_ENDED};
-use crate::request::read::{Asker, read};
+use crate::request::read::{ReadContext, read};
 use crate::request::{acl, cost};
 use crate::status::PeerEvent;
 use crate::watch::{self, Mode, WatcherType};
 
 /// Returns the kind of reply for the request at the head of a queue, or `None` if that request still waits for the
 /// leader.
-fn ready_frame(head: &Waiting) -> Option<FrameKind> {
+fn ready_frame(head: &PendingRequest) -> Option<FrameKind> {
     match head {
-        Waiting::Read { xid: PING_XID, .. } => Some(FrameKind::PingReply),
-        Waiting::Read { .. }
-        | Waiting::Error { .. }
-        | Waiting::MultiReadError { .. }
-        | Waiting::CloseLocal { .. }
-        | Waiting::Known(_)
-        | Waiting::Last { .. }
-        | Waiting::Sync { done: true, .. } => Some(FrameKind::Reply),
-        Waiting::Connect
-        | Waiting::Write { .. }
-        | Waiting::Close { .. }
-        | Waiting::Sync { done: false, .. } => None,
+        PendingRequest::Read { xid: PING_XID, .. } => Some(FrameKind::PingReply),
+        PendingRequest::Read { .. }
+        | PendingRequest::Error { .. }
+        | PendingRequest::MultiReadError { .. }
+        | PendingRequest::CloseLocal { .. }
+        | PendingRequest::Encoded(_)
+        | PendingRequest::Disconnect { .. }
+        | PendingRequest::Sync { done: true, .. } => Some(FrameKind::Reply),
+        PendingRequest::Connect
+        | PendingRequest::Write { .. }
+        | PendingRequest::Close { .. }
+        | PendingRequest::Sync { done: false, .. } => None,
     }
 }
 
@@ -55,7 +55,7 @@ impl Clients {
             // Send a connection's final reply only under a valid lease: if it were withheld, the close would drop it.
             let is_last = matches!(
                 conn.queue.front(),
-                Some(Waiting::Last { frame: Some(_), .. })
+                Some(PendingRequest::Disconnect { frame: Some(_), .. })
             );
             if is_last && !self.may_send(db, id, kind) {
                 return;
@@ -64,9 +64,9 @@ impl Clients {
                 return;
             };
             let session = conn.session;
-            self.waiting -= 1;
+            self.pending_requests -= 1;
             let frame = match conn.queue.pop_front() {
-                Some(Waiting::Read {
+                Some(PendingRequest::Read {
                     xid,
                     request,
                     identities,
@@ -77,31 +77,40 @@ impl Clients {
                         return;
                     }
                 },
-                Some(Waiting::Sync { xid, path, .. }) => Response::Sync(path).encode(xid, zxid),
-                Some(Waiting::CloseLocal { xid }) => {
+                Some(PendingRequest::Sync { xid, path, .. }) => {
+                    Response::Sync(path).encode(xid, zxid)
+                }
+                Some(PendingRequest::CloseLocal { xid }) => {
                     let frame = Response::Empty.encode(xid, zxid);
                     out.push(Output::ToClient { conn: id, frame });
                     self.close(id, SESSION_ENDED, out);
                     return;
                 }
-                Some(Waiting::Error {
+                Some(PendingRequest::Error {
                     code: ErrorCode::SessionMoved,
                     ..
                 }) => {
                     self.close(id, "the session continued on another server", out);
                     return;
                 }
-                Some(Waiting::Error { xid, code }) => encode_error(xid, zxid, code.to_wire()),
-                Some(Waiting::MultiReadError { xid, code }) => {
+                Some(PendingRequest::Error { xid, code }) => {
+                    encode_error(xid, zxid, code.to_wire())
+                }
+                Some(PendingRequest::MultiReadError { xid, code }) => {
                     encode_multi_read_refusal(xid, zxid, code.to_wire())
                 }
-                Some(Waiting::Known(frame)) => frame,
-                Some(Waiting::Last { frame, why }) => {
+                Some(PendingRequest::Encoded(frame)) => frame,
+                Some(PendingRequest::Disconnect { frame, reason: why }) => {
                     out.extend(frame.map(|frame| Output::ToClient { conn: id, frame }));
                     self.close(id, why, out);
                     return;
                 }
-                Some(Waiting::Connect | Waiting::Write { .. } | Waiting::Close { .. }) | None => {
+                Some(
+                    PendingRequest::Connect
+                    | PendingRequest::Write { .. }
+                    | PendingRequest::Close { .. },
+                )
+                | None => {
                     return;
                 }
             };
@@ -110,12 +119,12 @@ impl Clients {
     }
 
     /// Marks the oldest pending sync of a connection as complete, and sends the replies that are now ready.
-    pub(crate) fn synced(&mut self, db: &Database, id: ConnId, out: &mut Outputs) {
+    pub(crate) fn complete_sync(&mut self, db: &Database, id: ConnId, out: &mut Outputs) {
         let Some(conn) = self.conns.get_mut(&id) else {
             return;
         };
         let waiting = conn.queue.iter_mut().find_map(|w| {
-            if let Waiting::Sync { done, .. } = w {
+            if let PendingRequest::Sync { done, .. } = w {
                 Some(done).filter(|done| !**done)
             } else {
                 None
@@ -142,7 +151,7 @@ impl Clients {
         outcome: TxnOutcome,
         changes: &[Change],
         out: &mut Outputs,
-    ) -> Option<Released> {
+    ) -> Option<ReleasedRequests> {
         self.leave_window(header);
         self.notify(db, header, changes, out);
         self.notified_cost = 0;
@@ -164,12 +173,18 @@ impl Clients {
         out: &mut Outputs,
     ) {
         for change in changes {
-            self.tell(db, header, change, out);
+            self.notify_change(db, header, change, out);
         }
     }
 
     /// Fires the watches for one change, and notifies the watchers that have READ permission.
-    fn tell(&mut self, db: &Database, header: &TxnHeader, change: &Change, out: &mut Outputs) {
+    fn notify_change(
+        &mut self,
+        db: &Database,
+        header: &TxnHeader,
+        change: &Change,
+        out: &mut Outputs,
+    ) {
         for reported in watch::fire(&mut self.watches, change) {
             out.push(Output::Event(PeerEvent::WatchesFired {
                 kind: reported.event.kind,
@@ -199,47 +214,47 @@ impl Clients {
         header: &TxnHeader,
         outcome: TxnOutcome,
         out: &mut Outputs,
-    ) -> Option<Released> {
+    ) -> Option<ReleasedRequests> {
         let conn = self.conns.get_mut(&id)?;
         let session_txn = matches!(
             outcome,
             TxnOutcome::SessionCreated | TxnOutcome::SessionClosed
         );
-        let mine = match conn.queue.front() {
-            Some(Waiting::Connect) => outcome == TxnOutcome::SessionCreated,
-            Some(Waiting::Write { xid, .. }) => *xid == header.xid && !session_txn,
-            Some(Waiting::Close { xid }) => {
+        let is_awaited = match conn.queue.front() {
+            Some(PendingRequest::Connect) => outcome == TxnOutcome::SessionCreated,
+            Some(PendingRequest::Write { xid, .. }) => *xid == header.xid && !session_txn,
+            Some(PendingRequest::Close { xid }) => {
                 *xid == header.xid && outcome == TxnOutcome::SessionClosed
             }
             Some(
-                Waiting::Sync { .. }
-                | Waiting::Read { .. }
-                | Waiting::Error { .. }
-                | Waiting::MultiReadError { .. }
-                | Waiting::CloseLocal { .. }
-                | Waiting::Known(_)
-                | Waiting::Last { .. },
+                PendingRequest::Sync { .. }
+                | PendingRequest::Read { .. }
+                | PendingRequest::Error { .. }
+                | PendingRequest::MultiReadError { .. }
+                | PendingRequest::CloseLocal { .. }
+                | PendingRequest::Encoded(_)
+                | PendingRequest::Disconnect { .. },
             )
             | None => false,
         };
-        let unseen = self.bugs.resubmit_without_looking() && conn.suspended.is_some();
-        if !mine || unseen {
+        let unseen = self.bugs.resubmit_without_looking() && conn.suspended_until.is_some();
+        if !is_awaited || unseen {
             if !session_txn && !unseen {
                 self.close_if_suspended(id, out);
             }
             return None;
         }
         let waited = conn.queue.pop_front();
-        self.waiting -= 1;
-        if let Some(Waiting::Write { kept, .. }) = &waited
-            && self.auditor.on
+        self.pending_requests -= 1;
+        if let Some(PendingRequest::Write { write: kept, .. }) = &waited
+            && self.auditor.enabled
         {
             self.auditor.write(conn, kept, Some(outcome.clone()), out);
         }
-        if matches!(waited, Some(Waiting::Connect)) {
+        if matches!(waited, Some(PendingRequest::Connect)) {
             return self.accept(db, id, out);
         }
-        if says_moved(&outcome) {
+        if is_session_moved(&outcome) {
             self.close(id, "the session continued on another server", out);
             return None;
         }
@@ -269,21 +284,21 @@ impl Clients {
         out: &mut Outputs,
     ) -> Result<Bytes, &'static str> {
         let zxid = db.last_applied().to_wire();
-        if !self.takes_along(db, id, request, out) {
+        if !self.restore_watches(db, id, request, out) {
             return Err("the limit of watches is reached (quorate.watches.bytesMax)");
         }
         let reply = if !self.has_room_to_watch(id, request, out) {
             Err(ErrorCode::OperationTimeout)
-        } else if let Some(reply) = self.answer_about_watches(id, request) {
+        } else if let Some(reply) = self.answer_watch_request(id, request) {
             reply
         } else {
-            let asker = Asker {
+            let context = ReadContext {
                 session,
                 identities,
                 settings: &self.settings,
                 multi_read: self.limits.multi_read,
             };
-            let outcome = read(db, asker, request);
+            let outcome = read(db, context, request);
             if let Some(wanted) = outcome.watch {
                 self.watches
                     .add(id, wanted.registry, Mode::Standard, wanted.path);
@@ -293,7 +308,7 @@ impl Clients {
         let frame = match reply {
             Ok(response) => {
                 for_each_read(request, &response, |path, bytes| {
-                    self.has_read(path, bytes, out)
+                    self.report_read(path, bytes, out)
                 });
                 response.encode(xid, zxid)
             }
@@ -307,7 +322,7 @@ impl Clients {
     }
 
     /// Answers setWatches, addWatch, checkWatches and removeWatches. Returns `None` for any other request.
-    fn answer_about_watches(
+    fn answer_watch_request(
         &mut self,
         id: ConnId,
         request: &Request,
@@ -315,14 +330,14 @@ impl Clients {
         let of_type = |kind: &i32| WatcherType::from_wire(*kind).ok_or(ErrorCode::MarshallingError);
         let found = |found: bool| found.then_some(Response::Empty).ok_or(ErrorCode::NoWatcher);
         Some(if let Request::SetWatches(carried) = request {
-            match carried.cut_short {
+            match carried.truncated_at_null {
                 true => Err(ErrorCode::MarshallingError),
                 false => Ok(Response::Empty),
             }
         } else if let Request::AddWatch { path, mode } = request {
             let mode = Mode::from_wire(*mode).ok_or(ErrorCode::MarshallingError);
             mode.map(|mode| {
-                self.watches.add_lasting(id, mode, path);
+                self.watches.add_persistent(id, mode, path);
                 Response::WatchAdded
             })
         } else if let Request::CheckWatches { path, kind } = request {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use zk_wire::{Id, SessionId};
 
-use super::conn::{Conn, Kept, Waiting};
-use crate::audit::{Asker, Audited};
+use super::conn::{Conn, InFlightWrite, PendingRequest};
+use crate::audit::{AuditEntry, AuditedClient};
 use crate::config::AuthSettings;
 use crate::db::TxnOutcome;
 use crate::io::{Output, Outputs};
@@ -15,7 +15,7 @@ use crate::status::PeerEvent;
 /// Emits the audit events of client connections. Callers of `write` and `login` must check `enabled` first.
 #[derive(Debug)]
 pub(super) struct Auditor {
-    pub(super) on: bool,
+    pub(super) enabled: bool,
     pub(super) settings: Arc<AuthSettings>,
 }
 
@@ -24,15 +24,15 @@ pub(super) struct Auditor {
 pub(super) struct Login {
     pub(super) scheme: Option<String>,
     /// The identities that the client gained; `None` if authentication failed.
-    pub(super) proven: Option<Vec<Id>>,
+    pub(super) identities: Option<Vec<Id>>,
 }
 
-impl Asker {
+impl AuditedClient {
     /// Describes a client for the audit log, with the IP address from `identities` and the user names from `named`.
     fn new(settings: &AuthSettings, session: SessionId, identities: &[Id], named: &[Id]) -> Self {
         let is_address = |id: &&Id| id.scheme.as_deref() == Some("ip");
         let address = identities.iter().find(is_address);
-        let names = auth::shown(settings, named).into_iter();
+        let names = auth::client_info(settings, named).into_iter();
         let names: Vec<String> = names
             .map(|info| info.user)
             .filter(|name| !name.trim().is_empty())
@@ -50,27 +50,27 @@ impl Auditor {
     pub(super) fn write(
         &self,
         conn: &Conn,
-        kept: &Kept,
+        write: &InFlightWrite,
         outcome: Option<TxnOutcome>,
         out: &mut Outputs,
     ) {
-        let identities = &kept.identities;
-        let audited = Audited::Write {
-            who: Asker::new(&self.settings, conn.session, identities, identities),
-            op: kept.op,
-            body: kept.body.clone(),
+        let identities = &write.identities;
+        let audited = AuditEntry::Write {
+            client: AuditedClient::new(&self.settings, conn.session, identities, identities),
+            op: write.op,
+            body: write.body.clone(),
             outcome,
         };
         out.push(Output::Event(PeerEvent::Audited(Box::new(audited))));
     }
 
     /// Audits the in-flight writes of a closing connection, with an unknown outcome.
-    pub(super) fn left(&self, conn: &Conn, out: &mut Outputs) {
-        if !self.on {
+    pub(super) fn connection_closed(&self, conn: &Conn, out: &mut Outputs) {
+        if !self.enabled {
             return;
         }
         for waiting in &conn.queue {
-            if let Waiting::Write { kept, .. } = waiting {
+            if let PendingRequest::Write { write: kept, .. } = waiting {
                 self.write(conn, kept, None, out);
             }
         }
@@ -78,12 +78,12 @@ impl Auditor {
 
     /// Audits an authentication attempt.
     pub(super) fn login(&self, conn: &Conn, login: Login, out: &mut Outputs) {
-        let proven = login.proven.is_some();
-        let named = login.proven.unwrap_or_default();
-        let audited = Audited::Login {
-            who: Asker::new(&self.settings, conn.session, &conn.identities, &named),
+        let proven = login.identities.is_some();
+        let named = login.identities.unwrap_or_default();
+        let audited = AuditEntry::Login {
+            client: AuditedClient::new(&self.settings, conn.session, &conn.identities, &named),
             scheme: login.scheme,
-            proven,
+            succeeded: proven,
         };
         out.push(Output::Event(PeerEvent::Audited(Box::new(audited))));
     }
@@ -103,7 +103,7 @@ mod tests {
     fn conn() -> Conn {
         let identities = [("ip", "10.0.0.1"), ("digest", "alice:hash"), ("super", "")];
         let identities: Arc<[Id]> = identities.map(|(scheme, id)| Id::new(scheme, id)).into();
-        let kept = Kept {
+        let kept = InFlightWrite {
             op: OpCode::Delete,
             body: Bytes::from_static(b"body"),
             identities: Arc::clone(&identities),
@@ -114,52 +114,56 @@ mod tests {
             identities,
             sasl: None,
             read_only: None,
-            open: true,
+            established: true,
             lease: None,
             move_id: None,
-            suspended: None,
+            suspended_until: None,
             moved: false,
             closing: false,
-            held: Backlog::default(),
+            backlog: Backlog::default(),
             deferred: Deferred::default(),
             behind_read: None,
-            queue: [Waiting::Write { xid: Xid(1), kept }].into(),
+            queue: [PendingRequest::Write {
+                xid: Xid(1),
+                write: kept,
+            }]
+            .into(),
         }
     }
 
     #[test]
     fn a_client_that_does_not_wait_is_notified_all_the_same() {
         let mut auditor = Auditor {
-            on: true,
+            enabled: true,
             settings: Arc::default(),
         };
         let mut out = Outputs::new();
-        auditor.left(&conn(), &mut out);
+        auditor.connection_closed(&conn(), &mut out);
         let [Output::Event(PeerEvent::Audited(audited))] = out.as_slice() else {
             panic!("{out:?}");
         };
-        let who = Asker {
+        let who = AuditedClient {
             session: SessionId(7),
             users: "10.0.0.1,alice".to_owned(),
             ip: "10.0.0.1".to_owned(),
         };
-        let expected = Audited::Write {
-            who,
+        let expected = AuditEntry::Write {
+            client: who,
             op: OpCode::Delete,
             body: Bytes::from_static(b"body"),
             outcome: None,
         };
         assert_eq!(**audited, expected);
-        auditor.on = false;
+        auditor.enabled = false;
         out.clear();
-        auditor.left(&conn(), &mut out);
+        auditor.connection_closed(&conn(), &mut out);
         assert!(out.is_empty());
     }
 
     #[test]
     fn a_login_names_who_was_proven_and_not_who_asked() {
         let auditor = Auditor {
-            on: true,
+            enabled: true,
             settings: Arc::default(),
         };
         for (proven, users) in [
@@ -168,19 +172,19 @@ mod tests {
         ] {
             let login = Login {
                 scheme: Some("digest".to_owned()),
-                proven: proven.clone(),
+                identities: proven.clone(),
             };
             let mut out = Outputs::new();
             auditor.login(&conn(), login, &mut out);
-            let who = Asker {
+            let who = AuditedClient {
                 session: SessionId(7),
                 users: users.to_owned(),
                 ip: "10.0.0.1".to_owned(),
             };
-            let expected = Audited::Login {
-                who,
+            let expected = AuditEntry::Login {
+                client: who,
                 scheme: Some("digest".to_owned()),
-                proven: proven.is_some(),
+                succeeded: proven.is_some(),
             };
             let [Output::Event(PeerEvent::Audited(audited))] = out.as_slice() else {
                 panic!("{out:?}");

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use crate::config::HoldSettings;
 use crate::io::ClientFrame;
-use crate::status::HoldEnd;
+use crate::status::HoldEndReason;
 
 /// The request frames that one connection cannot handle yet, oldest first.
 #[derive(Debug, Default)]
@@ -21,12 +21,12 @@ impl Backlog {
 
 /// Number and size of the frames in the backlogs of all connections.
 #[derive(Debug, Default)]
-pub(super) struct Totals {
+pub(super) struct BacklogTotals {
     frames: u64,
     bytes: u64,
 }
 
-impl Totals {
+impl BacklogTotals {
     fn count(&mut self, frame: &ClientFrame) {
         self.frames += 1;
         self.bytes += weight(frame);
@@ -56,11 +56,11 @@ impl Totals {
     }
 
     /// Returns the limit that the totals exceed, if any.
-    pub(super) fn excess(&self, bounds: &HoldSettings) -> Option<HoldEnd> {
-        if self.frames > bounds.requests_max {
-            Some(HoldEnd::Requests)
-        } else if self.bytes > bounds.bytes_max {
-            Some(HoldEnd::Bytes)
+    pub(super) fn exceeded_limit(&self, limits: &HoldSettings) -> Option<HoldEndReason> {
+        if self.frames > limits.requests_max {
+            Some(HoldEndReason::Requests)
+        } else if self.bytes > limits.bytes_max {
+            Some(HoldEndReason::Bytes)
         } else {
             None
         }
@@ -95,7 +95,7 @@ mod tests {
         }
     }
 
-    fn bounds(requests_max: u64, bytes_max: u64) -> HoldSettings {
+    fn limits(requests_max: u64, bytes_max: u64) -> HoldSettings {
         HoldSettings {
             requests_max,
             bytes_max,
@@ -105,21 +105,33 @@ mod tests {
 
     #[test]
     fn what_is_taken_counts_no_more_and_what_is_put_back_counts_again() {
-        let (mut totals, mut backlog) = (Totals::default(), Backlog::default());
+        let (mut totals, mut backlog) = (BacklogTotals::default(), Backlog::default());
         for xid in 1..=3 {
             totals.push(&mut backlog, frame(xid));
         }
-        assert_eq!(totals.excess(&bounds(3, 30)), None);
-        assert_eq!(totals.excess(&bounds(2, 30)), Some(HoldEnd::Requests));
-        assert_eq!(totals.excess(&bounds(3, 29)), Some(HoldEnd::Bytes));
+        assert_eq!(totals.exceeded_limit(&limits(3, 30)), None);
+        assert_eq!(
+            totals.exceeded_limit(&limits(2, 30)),
+            Some(HoldEndReason::Requests)
+        );
+        assert_eq!(
+            totals.exceeded_limit(&limits(3, 29)),
+            Some(HoldEndReason::Bytes)
+        );
         let mut taken = totals.take(&mut backlog);
-        assert_eq!((taken.len(), totals.excess(&bounds(0, 0))), (3, None));
+        assert_eq!(
+            (taken.len(), totals.exceeded_limit(&limits(0, 0))),
+            (3, None)
+        );
         totals.push(&mut backlog, frame(4));
         taken.pop_front();
         totals.put_back(&mut backlog, taken);
         let order: Vec<i32> = backlog.iter().map(|frame| frame.xid().0).collect();
         assert_eq!(order, [2, 3, 4]);
-        assert_eq!(totals.excess(&bounds(3, 30)), None);
-        assert_eq!(totals.excess(&bounds(2, 30)), Some(HoldEnd::Requests));
+        assert_eq!(totals.exceeded_limit(&limits(3, 30)), None);
+        assert_eq!(
+            totals.exceeded_limit(&limits(2, 30)),
+            Some(HoldEndReason::Requests)
+        );
     }
 }

@@ -21,7 +21,7 @@ const IDENTITIES_MAX: usize = 256;
 
 /// A write as the client sent it, retained for the audit log and for resubmission after a leader change.
 #[derive(Debug)]
-pub(super) struct Kept {
+pub(super) struct InFlightWrite {
     pub(super) op: OpCode,
     pub(super) body: Bytes,
     pub(super) identities: Arc<[Id]>,
@@ -29,11 +29,11 @@ pub(super) struct Kept {
 
 /// An unanswered request in a connection's FIFO queue. Only the head of the queue may be answered.
 #[derive(Debug)]
-pub(super) enum Waiting {
+pub(super) enum PendingRequest {
     /// A connect request that waits for its createSession transaction.
     Connect,
     /// A write that waits for its transaction to be applied.
-    Write { xid: Xid, kept: Kept },
+    Write { xid: Xid, write: InFlightWrite },
     /// A closeSession that waits for its transaction to be applied.
     Close { xid: Xid },
     /// A closeSession of a local session, which needs no transaction.
@@ -56,11 +56,11 @@ pub(super) enum Waiting {
     /// An error reply to a multiRead, whose body is the terminator of an empty result list.
     MultiReadError { xid: Xid, code: ErrorCode },
     /// A reply that is already encoded, and waits only for the earlier replies.
-    Known(Bytes),
+    Encoded(Bytes),
     /// Closes the connection after all earlier replies, first sending `frame` if there is one.
-    Last {
+    Disconnect {
         frame: Option<Bytes>,
-        why: &'static str,
+        reason: &'static str,
     },
 }
 
@@ -75,11 +75,11 @@ pub(super) struct Conn {
     /// The optional `readOnly` flag of the connect request. The response has the flag only if the request did.
     pub(super) read_only: Option<bool>,
     /// Whether the session handshake is complete. Until then, request frames wait in the backlog.
-    pub(super) open: bool,
+    pub(super) established: bool,
     /// The session lease that permits sending to the client; `None` for a local session.
     pub(super) lease: Option<Lease>,
     /// The deadline at which this connection closes, if it is suspended (waiting for a leader).
-    pub(super) suspended: Option<Mono>,
+    pub(super) suspended_until: Option<Mono>,
     /// The id of the reconnect that opened this connection; `None` if the connection created its session, or the leader
     /// assigns no move ids.
     pub(super) move_id: Option<MoveId>,
@@ -88,9 +88,9 @@ pub(super) struct Conn {
     pub(super) moved: bool,
     /// Whether a request that ends the connection is queued. Later frames are discarded.
     pub(super) closing: bool,
-    pub(super) held: Backlog,
+    pub(super) backlog: Backlog,
     pub(super) deferred: Deferred,
-    pub(super) queue: VecDeque<Waiting>,
+    pub(super) queue: VecDeque<PendingRequest>,
     /// Outgoing frames that must follow the reply to the large read in progress; `None` if there is no such read.
     /// Invariant: `queue` is empty while this is `Some`.
     pub(super) behind_read: Option<Vec<(FrameKind, Bytes)>>,
@@ -121,12 +121,12 @@ pub(crate) struct Submission {
     pub(crate) session: SessionId,
     pub(crate) xid: Xid,
     pub(crate) auth: Arc<[Id]>,
-    pub(crate) what: Submitted,
+    pub(crate) kind: SubmissionKind,
 }
 
 /// The operation of a request that is submitted to the leader.
 #[derive(Debug)]
-pub(crate) enum Submitted {
+pub(crate) enum SubmissionKind {
     /// A decoded write, and its raw body for forwarding.
     Write(Request, Bytes),
     /// The opcode and raw body of a malformed write, which is still ordered with the other writes and fails as a

@@ -9,9 +9,9 @@ use crate::request::auth;
 impl Clients {
     /// Replaces the authentication settings, and revokes the superuser rights of connections whose digest no longer
     /// grants them. Requests that are already queued keep their identities.
-    pub(crate) fn judge_by(&mut self, settings: &AuthSettings) {
+    pub(crate) fn set_auth_settings(&mut self, settings: &AuthSettings) {
         for conn in self.conns.values_mut() {
-            if auth::is_super_no_more(&self.settings, settings, &conn.identities) {
+            if auth::loses_super(&self.settings, settings, &conn.identities) {
                 conn.identities = auth::without_super(&conn.identities);
             }
         }

@@ -16,7 +16,7 @@ use zk_wire::txn::TxnHeader;
 use zk_wire::{SessionId, Xid};
 
 use super::Clients;
-use super::conn::{Conn, Submission, Submitted};
+use super::conn::{Conn, Submission, SubmissionKind};
 use super::large_read::IN_PROGRESS_MAX;
 use super::lease::Lease;
 use crate::config::AuthSettings;
@@ -155,7 +155,7 @@ impl Conn {
     /// Whether the connection may execute a deferred request of this lane. An expensive read must wait for an empty
     /// queue: behind a write, it would run unscheduled as soon as that write is applied.
     fn is_ready_for(&self, lane: Lane) -> bool {
-        self.suspended.is_none()
+        self.suspended_until.is_none()
             && self.behind_read.is_none()
             && !self.lease.as_ref().is_some_and(Lease::is_withholding)
             && (lane != Lane::ExpensiveRead || self.queue.is_empty())
@@ -181,7 +181,7 @@ impl Clients {
             }
         }
         conn.deferred.frames.push_back(frame);
-        self.waiting += 1;
+        self.pending_requests += 1;
         if conn.deferred.frames.len() == 1 {
             self.schedule(db, id);
         }
@@ -243,7 +243,7 @@ impl Clients {
             self.scheduler.unschedule(id, &mut conn.deferred);
             self.scheduler.virtual_time = self.scheduler.virtual_time.max(finish);
             if conn.closing {
-                self.waiting -= std::mem::take(&mut conn.deferred.frames).len() as u64;
+                self.pending_requests -= std::mem::take(&mut conn.deferred.frames).len() as u64;
             }
             let Some(frame) = conn.deferred.frames.front() else {
                 continue;
@@ -254,7 +254,7 @@ impl Clients {
                 self.schedule(db, id);
                 continue;
             }
-            self.waiting -= 1;
+            self.pending_requests -= 1;
             return conn
                 .deferred
                 .frames
@@ -272,7 +272,8 @@ impl Clients {
         cost: u64,
         out: &mut Outputs,
     ) -> Option<ClientFrame> {
-        let is_allowed = |conn: &Conn| auth::is_enough(&self.settings, &conn.identities);
+        let is_allowed =
+            |conn: &Conn| auth::satisfies_enforced_schemes(&self.settings, &conn.identities);
         if cost > LOCKED_READ_MAX
             && self.conns.get(&id).is_some_and(is_allowed)
             && let ClientFrame::Request { xid, request, body } = frame
@@ -289,20 +290,20 @@ impl Clients {
     }
 
     /// Adds a submitted write to the write window. A sync does not count.
-    pub(crate) fn submitted(&mut self, db: &Database, submission: &Submission) {
+    pub(crate) fn enter_window(&mut self, db: &Database, submission: &Submission) {
         let estimator = Estimator {
             db,
             session: submission.session,
             identities: &submission.auth,
             settings: &self.settings,
         };
-        let cost = match &submission.what {
-            Submitted::Write(request, _) => estimator.cost(request),
-            Submitted::Undecodable(_, body) => {
+        let cost = match &submission.kind {
+            SubmissionKind::Write(request, _) => estimator.cost(request),
+            SubmissionKind::Undecodable(_, body) => {
                 body.len() as u64 + identities_bytes(&*submission.auth)
             }
-            Submitted::Close => estimator.cost(&Request::CloseSession),
-            Submitted::Sync(_) => return,
+            SubmissionKind::Close => estimator.cost(&Request::CloseSession),
+            SubmissionKind::Sync(_) => return,
         };
         let (window, cost) = (&mut self.scheduler.window, cost.min(WINDOW_EXPENSIVE));
         window
@@ -315,11 +316,13 @@ impl Clients {
     pub(super) fn leave_window(&mut self, header: &TxnHeader) {
         let window = &mut self.scheduler.window;
         // Xid 0 marks a transaction that no client request caused, such as a session expiry.
-        let is_asked_here = header.xid != Xid(0) && self.by_session.contains_key(&header.session);
-        let mut candidates = window
-            .writes
-            .iter()
-            .take(if is_asked_here { usize::MAX } else { 1 });
+        let is_from_local_client =
+            header.xid != Xid(0) && self.by_session.contains_key(&header.session);
+        let mut candidates =
+            window
+                .writes
+                .iter()
+                .take(if is_from_local_client { usize::MAX } else { 1 });
         let at = candidates
             .position(|(session, xid, _)| (*session, *xid) == (header.session, header.xid));
         if let Some(at) = at {

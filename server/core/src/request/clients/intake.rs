@@ -11,14 +11,14 @@ use zk_wire::{Id, Xid};
 
 use super::Clients;
 use super::audit::Login;
-use super::conn::{Conn, Kept, Submission, Submitted, Waiting};
+use super::conn::{Conn, InFlightWrite, PendingRequest, Submission, SubmissionKind};
 use super::lease::Lease;
 use crate::config::{AuthSettings, ClientLimits};
 use crate::db::{Database, TxnOutcome};
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
 use crate::request::acl;
 use crate::request::auth::{self, eager};
-use crate::sasl::{Judged, Step};
+use crate::sasl::{SaslOutcome, Step};
 use crate::status::{Oversized, PeerEvent};
 
 /// The reserved xid of all ping replies.
@@ -35,17 +35,17 @@ const TOO_MANY_IDENTITIES: &str = "it has too many identities, or too long ones"
 impl Clients {
     /// Returns the frame if it may be handled now. Adds it to the backlog during the session handshake or while replies
     /// wait for a lease renewal, and discards it if the connection is closing.
-    pub(crate) fn hold(
+    pub(crate) fn queue_if_blocked(
         &mut self,
         id: ConnId,
         frame: ClientFrame,
         out: &mut Outputs,
     ) -> Option<ClientFrame> {
         let conn = self.conns.get_mut(&id)?;
-        if !conn.open || conn.lease.as_ref().is_some_and(Lease::is_withholding) {
-            self.held.push(&mut conn.held, frame);
-            if let Some(why) = self.held.excess(&self.hold) {
-                self.end_hold(id, why, out);
+        if !conn.established || conn.lease.as_ref().is_some_and(Lease::is_withholding) {
+            self.backlog_totals.push(&mut conn.backlog, frame);
+            if let Some(why) = self.backlog_totals.exceeded_limit(&self.suspension_limits) {
+                self.end_suspension(id, why, out);
             }
             return None;
         }
@@ -63,14 +63,14 @@ impl Clients {
     ) {
         if let Some(conn) = self.conns.get_mut(&id) {
             conn.closing = code == ErrorCode::SessionMoved;
-            self.waiting += 1;
-            conn.queue.push_back(Waiting::Error { xid, code });
+            self.pending_requests += 1;
+            conn.queue.push_back(PendingRequest::Error { xid, code });
         }
         self.drain(db, id, out);
     }
 
     /// Emits an event if the frame is an auth packet of the `ensemble` scheme, with the result of the name check.
-    fn note_ensemble_name(&self, frame: &ClientFrame, out: &mut Outputs) {
+    fn report_ensemble_name(&self, frame: &ClientFrame, out: &mut Outputs) {
         if let ClientFrame::Request {
             request: Request::Auth { scheme, auth },
             ..
@@ -78,8 +78,10 @@ impl Clients {
             && scheme.as_deref() == Some("ensemble")
             && self.settings.schemes.contains("ensemble")
         {
-            let name = auth::ensemble_named(&self.settings, auth.as_deref());
-            out.push(Output::Event(PeerEvent::EnsembleNamed { name }));
+            let name = auth::check_ensemble_name(&self.settings, auth.as_deref());
+            out.push(Output::Event(PeerEvent::EnsembleNameChecked {
+                result: name,
+            }));
         }
     }
 
@@ -87,22 +89,22 @@ impl Clients {
     pub(crate) fn close_local(&mut self, db: &Database, id: ConnId, xid: Xid, out: &mut Outputs) {
         if let Some(conn) = self.conns.get_mut(&id) {
             conn.closing = true;
-            self.waiting += 1;
-            conn.queue.push_back(Waiting::CloseLocal { xid });
+            self.pending_requests += 1;
+            conn.queue.push_back(PendingRequest::CloseLocal { xid });
         }
         self.drain(db, id, out);
     }
 
     /// Queues a request that is ready to execute, and answers it at once if possible. Returns a submission if the
     /// request needs the leader.
-    pub(crate) fn frame(
+    pub(crate) fn handle_frame(
         &mut self,
         db: &Database,
         id: ConnId,
         frame: ClientFrame,
         out: &mut Outputs,
     ) -> Option<Submission> {
-        self.note_ensemble_name(&frame, out);
+        self.report_ensemble_name(&frame, out);
         let conn = self.conns.get_mut(&id)?;
         let xid = frame.xid();
         let refused = if let ClientFrame::Request { request, .. } = &frame
@@ -118,14 +120,14 @@ impl Clients {
         let mut admitted = admit(&self.settings, self.limits, conn, frame, &mut login);
         let mut oversized = None;
         // Reject an oversized write before forwarding it, because an Apache leader would propose it.
-        if is_oversized && matches!(admitted.0, Waiting::Write { .. }) {
+        if is_oversized && matches!(admitted.0, PendingRequest::Write { .. }) {
             let code = ErrorCode::BadArguments;
-            admitted = (Waiting::Error { xid, code }, None);
+            admitted = (PendingRequest::Error { xid, code }, None);
             oversized = Some(Oversized::Transaction);
         } else if matches!(
             admitted.0,
-            Waiting::Last {
-                why: TOO_MANY_IDENTITIES,
+            PendingRequest::Disconnect {
+                reason: TOO_MANY_IDENTITIES,
                 ..
             }
         ) {
@@ -136,28 +138,31 @@ impl Clients {
             oversized.map(|limit| Output::Event(PeerEvent::RequestRefused { session, limit })),
         );
         if let Some(login) = login
-            && self.auditor.on
+            && self.auditor.enabled
         {
             self.auditor.login(conn, login, out);
         }
-        if let (Some(code), Waiting::Write { kept, .. }) = (refused, &admitted.0) {
-            if self.auditor.on {
+        if let (Some(code), PendingRequest::Write { write: kept, .. }) = (refused, &admitted.0) {
+            if self.auditor.enabled {
                 let outcome = TxnOutcome::Failed(code.to_wire());
                 self.auditor.write(conn, kept, Some(outcome), out);
             }
             let frame = encode_error(xid, NO_ZXID, code.to_wire());
-            admitted = (Waiting::Known(frame), None);
+            admitted = (PendingRequest::Encoded(frame), None);
         }
         let (waiting, what) = admitted;
-        conn.closing = matches!(waiting, Waiting::Last { .. } | Waiting::Close { .. });
-        self.waiting += 1;
+        conn.closing = matches!(
+            waiting,
+            PendingRequest::Disconnect { .. } | PendingRequest::Close { .. }
+        );
+        self.pending_requests += 1;
         conn.queue.push_back(waiting);
         let submission = what.map(|what| Submission {
             conn: id,
             session: conn.session,
             xid,
             auth: Arc::clone(&conn.identities),
-            what,
+            kind: what,
         });
         self.drain(db, id, out);
         submission
@@ -172,14 +177,14 @@ fn admit(
     conn: &mut Conn,
     frame: ClientFrame,
     login: &mut Option<Login>,
-) -> (Waiting, Option<Submitted>) {
+) -> (PendingRequest, Option<SubmissionKind>) {
     let xid = frame.xid();
     match frame {
         ClientFrame::Request {
             request: Request::Auth { scheme, auth },
             ..
         } => {
-            let proven = auth::add(
+            let proven = auth::authenticate(
                 settings,
                 scheme.as_deref(),
                 auth.as_deref(),
@@ -190,11 +195,14 @@ fn admit(
             let accepted = proven.clone().ok().filter(|_| !is_oversized);
             *login = Some(Login {
                 scheme,
-                proven: accepted,
+                identities: accepted,
             });
             if is_oversized {
                 let code = ErrorCode::AuthFailed;
-                return (last(xid, NO_ZXID, code, TOO_MANY_IDENTITIES), None);
+                return (
+                    error_then_disconnect(xid, NO_ZXID, code, TOO_MANY_IDENTITIES),
+                    None,
+                );
             }
             (auth_packet(conn, xid, proven), None)
         }
@@ -213,14 +221,23 @@ fn admit(
             ..
         } => {
             let (scheme, proven) = (None, None);
-            *login = Some(Login { scheme, proven });
+            *login = Some(Login {
+                scheme,
+                identities: proven,
+            });
             let why = "cannot read its credentials";
-            (Waiting::Last { frame: None, why }, None)
+            (
+                PendingRequest::Disconnect {
+                    frame: None,
+                    reason: why,
+                },
+                None,
+            )
         }
-        _ if !auth::is_enough(settings, &conn.identities) => {
+        _ if !auth::satisfies_enforced_schemes(settings, &conn.identities) => {
             let code = ErrorCode::SessionClosedRequireSaslAuth;
             let why = "it did not log in with a required scheme (enforce.auth.schemes)";
-            (last(xid, NO_ZXID, code, why), None)
+            (error_then_disconnect(xid, NO_ZXID, code, why), None)
         }
         // Only the superuser may restore. Other clients get the unknown-opcode error, as they would from Apache.
         ClientFrame::Request {
@@ -233,20 +250,20 @@ fn admit(
         } if !acl::is_super(&conn.identities) => (unknown_operation(xid), None),
         ClientFrame::Throttled { .. } => {
             let code = ErrorCode::ThrottledOp;
-            (Waiting::Error { xid, code }, None)
+            (PendingRequest::Error { xid, code }, None)
         }
         ClientFrame::Undecodable { op, body, .. } => undecodable(conn, xid, op, body),
         ClientFrame::WritesInMultiRead { .. } => {
             let code = ErrorCode::MarshallingError;
-            (Waiting::MultiReadError { xid, code }, None)
+            (PendingRequest::MultiReadError { xid, code }, None)
         }
         ClientFrame::Unimplemented { .. } => (unknown_operation(xid), None),
         ClientFrame::Request { request, body, .. } => admit_request(conn, xid, request, body),
     }
 }
 
-fn unknown_operation(xid: Xid) -> Waiting {
-    last(
+fn unknown_operation(xid: Xid) -> PendingRequest {
+    error_then_disconnect(
         xid,
         UNKNOWN_ZXID,
         ErrorCode::Unimplemented,
@@ -254,34 +271,44 @@ fn unknown_operation(xid: Xid) -> Waiting {
     )
 }
 
-fn kept(conn: &Conn, op: OpCode, body: Bytes) -> Kept {
+fn in_flight_write(conn: &Conn, op: OpCode, body: Bytes) -> InFlightWrite {
     let identities = Arc::clone(&conn.identities);
-    Kept {
+    InFlightWrite {
         op,
         body,
         identities,
     }
 }
 
-fn last(xid: Xid, zxid: i64, code: ErrorCode, why: &'static str) -> Waiting {
+fn error_then_disconnect(
+    xid: Xid,
+    zxid: i64,
+    code: ErrorCode,
+    reason: &'static str,
+) -> PendingRequest {
     let frame = Some(encode_error(xid, zxid, code.to_wire()));
-    Waiting::Last { frame, why }
+    PendingRequest::Disconnect { frame, reason }
 }
 
 /// Admits a request that failed to decode. As in Apache, most malformed multis and writes with a null path fail as
 /// transactions; the others get an error reply without a transaction.
-fn undecodable(conn: &Conn, xid: Xid, op: OpCode, body: Bytes) -> (Waiting, Option<Submitted>) {
+fn undecodable(
+    conn: &Conn,
+    xid: Xid,
+    op: OpCode,
+    body: Bytes,
+) -> (PendingRequest, Option<SubmissionKind>) {
     if op == OpCode::Multi && has_null_acl(&body) {
         let code = ErrorCode::MarshallingError;
-        return (Waiting::Error { xid, code }, None);
+        return (PendingRequest::Error { xid, code }, None);
     }
     if op == OpCode::Multi || has_null_path(op, &body) {
-        let kept = kept(conn, op, body.clone());
-        let what = Submitted::Undecodable(op, body);
-        return (Waiting::Write { xid, kept }, Some(what));
+        let kept = in_flight_write(conn, op, body.clone());
+        let what = SubmissionKind::Undecodable(op, body);
+        return (PendingRequest::Write { xid, write: kept }, Some(what));
     }
     let code = ErrorCode::MarshallingError;
-    (Waiting::Error { xid, code }, None)
+    (PendingRequest::Error { xid, code }, None)
 }
 
 /// Whether the first decoding error in a multi is a null ACL. Such a multi fails without consuming a zxid.
@@ -292,7 +319,7 @@ fn has_null_acl(body: &Bytes) -> bool {
 /// Whether the request is a create or delete whose only defect is a null path. Apache detects that only after assigning
 /// a zxid.
 fn has_null_path(op: OpCode, body: &[u8]) -> bool {
-    let is_of_a_child = matches!(
+    let is_create_or_delete = matches!(
         op,
         OpCode::Create
             | OpCode::Create2
@@ -300,7 +327,10 @@ fn has_null_path(op: OpCode, body: &[u8]) -> bool {
             | OpCode::CreateTtl
             | OpCode::Delete
     );
-    let Some(rest) = body.strip_prefix(&[0xff; 4]).filter(|_| is_of_a_child) else {
+    let Some(rest) = body
+        .strip_prefix(&[0xff; 4])
+        .filter(|_| is_create_or_delete)
+    else {
         return false;
     };
     let with_a_path = Bytes::from([&[0; 4], rest].concat());
@@ -312,28 +342,28 @@ fn admit_request(
     xid: Xid,
     request: Request,
     body: Bytes,
-) -> (Waiting, Option<Submitted>) {
+) -> (PendingRequest, Option<SubmissionKind>) {
     let op = request.op();
     if op.is_write() {
-        let kept = kept(conn, op, body.clone());
-        let what = Submitted::Write(request, body);
-        return (Waiting::Write { xid, kept }, Some(what));
+        let kept = in_flight_write(conn, op, body.clone());
+        let what = SubmissionKind::Write(request, body);
+        return (PendingRequest::Write { xid, write: kept }, Some(what));
     }
     if op == OpCode::CloseSession {
-        return (Waiting::Close { xid }, Some(Submitted::Close));
+        return (PendingRequest::Close { xid }, Some(SubmissionKind::Close));
     }
     if let Request::Sync { path } = request {
-        let waiting = Waiting::Sync {
+        let waiting = PendingRequest::Sync {
             xid,
             path,
             body: body.clone(),
             done: false,
         };
-        return (waiting, Some(Submitted::Sync(body)));
+        return (waiting, Some(SubmissionKind::Sync(body)));
     }
     let xid = if op == OpCode::Ping { PING_XID } else { xid };
     let identities = Arc::clone(&conn.identities);
-    let read = Waiting::Read {
+    let read = PendingRequest::Read {
         xid,
         request,
         identities,
@@ -341,35 +371,45 @@ fn admit_request(
     (read, None)
 }
 
-fn auth_packet(conn: &mut Conn, xid: Xid, proven: Result<Vec<Id>, auth::Refused>) -> Waiting {
+fn auth_packet(
+    conn: &mut Conn,
+    xid: Xid,
+    proven: Result<Vec<Id>, auth::AuthRejection>,
+) -> PendingRequest {
     match proven {
         Ok(ids) => {
             conn.add_identities(ids);
-            Waiting::Known(Response::Empty.encode(xid, NO_ZXID))
+            PendingRequest::Encoded(Response::Empty.encode(xid, NO_ZXID))
         }
-        Err(auth::Refused::Notification) => {
-            last(xid, NO_ZXID, ErrorCode::AuthFailed, "authentication failed")
+        Err(auth::AuthRejection::Failed) => {
+            error_then_disconnect(xid, NO_ZXID, ErrorCode::AuthFailed, "authentication failed")
         }
-        Err(auth::Refused::Untold) => {
+        Err(auth::AuthRejection::WrongEnsemble) => {
             let why = "it expects another ensemble (ensembleAuthName)";
-            Waiting::Last { frame: None, why }
+            PendingRequest::Disconnect {
+                frame: None,
+                reason: why,
+            }
         }
     }
 }
 
 /// Passes a SASL token to the connection's DIGEST-MD5 exchange. Returns `None` if SASL is not configured.
-fn sasl_token(settings: &AuthSettings, conn: &mut Conn, token: &[u8]) -> Option<Judged> {
+fn sasl_token(settings: &AuthSettings, conn: &mut Conn, token: &[u8]) -> Option<SaslOutcome> {
     let exchange = conn.sasl.as_mut()?;
     let users = settings.credentials.sasl_users.as_ref()?;
     Some(match exchange.step(token, users) {
-        Ok(Step::Challenge(challenge)) => Judged::Challenge(challenge),
-        Ok(Step::Proven { user, answer }) => Judged::Proven {
+        Ok(Step::Challenge(challenge)) => SaslOutcome::Challenge(challenge),
+        Ok(Step::Authenticated {
             user,
-            answer: Some(answer),
+            final_token: answer,
+        }) => SaslOutcome::Authenticated {
+            user,
+            final_token: Some(answer),
         },
         Err(why) => {
             tracing::debug!("session {}: {why}", conn.session);
-            Judged::Refused
+            SaslOutcome::Refused
         }
     })
 }
@@ -378,29 +418,29 @@ fn sasl_answer(
     settings: &AuthSettings,
     conn: &mut Conn,
     xid: Xid,
-    judged: Option<Judged>,
+    outcome: Option<SaslOutcome>,
     login: &mut Option<Login>,
-) -> Waiting {
+) -> PendingRequest {
     let ended = |proven| {
         Some(Login {
             scheme: Some("sasl".to_owned()),
-            proven,
+            identities: proven,
         })
     };
-    let answer = |token| Waiting::Known(Response::Token(token).encode(xid, NO_ZXID));
-    match judged {
+    let answer = |token| PendingRequest::Encoded(Response::Token(token).encode(xid, NO_ZXID));
+    match outcome {
         None => answer(None),
-        Some(Judged::Challenge(challenge)) => answer(Some(challenge)),
-        Some(Judged::Proven {
+        Some(SaslOutcome::Challenge(challenge)) => answer(Some(challenge)),
+        Some(SaslOutcome::Authenticated {
             user,
-            answer: token,
+            final_token: token,
         }) => {
-            let ids = auth::of_sasl_user(settings, &user);
+            let ids = auth::sasl_identities(settings, &user);
             *login = ended(Some(ids.clone()));
             conn.add_identities(ids);
             answer(token)
         }
-        Some(Judged::Refused) => {
+        Some(SaslOutcome::Refused) => {
             *login = ended(None);
             let required = settings.enforced_schemes.contains("sasl");
             if settings.allow_sasl_failed && !required {
@@ -413,7 +453,7 @@ fn sasl_answer(
             };
             let frame = Some(encode_sasl_refusal(xid, code.to_wire()));
             let why = "SASL authentication failed";
-            Waiting::Last { frame, why }
+            PendingRequest::Disconnect { frame, reason: why }
         }
     }
 }

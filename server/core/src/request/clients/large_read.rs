@@ -15,7 +15,7 @@ use super::traffic::{for_each_read, with_path_and_stat};
 use super::{Clients, FrameKind};
 use crate::db::Database;
 use crate::io::{ConnId, LargeRead, LargeReply, Output, Outputs};
-use crate::request::read::{Asker, ephemerals, read, readable};
+use crate::request::read::{ReadContext, ephemerals, read, readable};
 use crate::status::{Oversized, PeerEvent};
 use crate::watch::{Mode, Registry};
 
@@ -51,8 +51,8 @@ impl LargeRead {
         })
     }
 
-    fn asker(&self) -> Asker<'_> {
-        Asker {
+    fn read_context(&self) -> ReadContext<'_> {
+        ReadContext {
             session: self.session,
             identities: &self.identities,
             settings: &self.settings,
@@ -68,7 +68,7 @@ impl LargeRead {
         let db = &self.db;
         match &self.request {
             Request::GetChildren { path, .. } | Request::GetChildren2 { path, .. } => {
-                let stat = readable(db, self.asker(), path, perms::READ)?.stat();
+                let stat = readable(db, self.read_context(), path, perms::READ)?.stat();
                 let stat = matches!(self.request, Request::GetChildren2 { .. }).then_some(stat);
                 let (frame, bytes) =
                     self.list(db.child_name_lens(path), db.children(path), stat)?;
@@ -80,7 +80,7 @@ impl LargeRead {
                 Ok(self.list(paths().map(|path| path.len()), paths(), None)?.0)
             }
             request => {
-                let response = read(db, self.asker(), request).reply?;
+                let response = read(db, self.read_context(), request).reply?;
                 for_each_read(request, &response, |path, bytes| {
                     traffic.push((path.to_owned(), bytes))
                 });
@@ -139,7 +139,7 @@ impl Clients {
         };
         if let Request::GetChildren { path, watch: true }
         | Request::GetChildren2 { path, watch: true } = &job.request
-            && readable(db, job.asker(), path, perms::READ).is_ok()
+            && readable(db, job.read_context(), path, perms::READ).is_ok()
         {
             self.watches.add(id, Registry::Child, Mode::Standard, path);
         }
@@ -157,7 +157,7 @@ impl Clients {
     ) {
         self.large_reads -= 1;
         for (path, bytes) in &reply.traffic {
-            self.has_read(path, *bytes, out);
+            self.report_read(path, *bytes, out);
         }
         let id = reply.conn;
         let Some(conn) = self.conns.get_mut(&id) else {

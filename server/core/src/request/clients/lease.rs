@@ -22,12 +22,11 @@ use bytes::Bytes;
 use zk_wire::SessionId;
 use zk_wire::quorum::SESSIONS_PER_PACKET;
 
-use super::{Clients, Released};
+use super::{Clients, ReleasedRequests};
 use crate::db::Database;
 use crate::io::{ConnId, Output, Outputs};
-use crate::status::HoldEnd;
+use crate::status::HoldEndReason;
 use crate::time::Mono;
-
 
 /// The remaining lease required to send a frame, in twentieths of the session timeout. Covers the client's read timeout
 /// and a margin.
@@ -60,12 +59,12 @@ const BATCH_FULL: usize = 64;
 /// Memory overhead of a withheld frame, in bytes.
 const FRAME_OVERHEAD: u64 = 64;
 
-fn whole(timeout_ms: i32) -> u64 {
+fn full_timeout_ms(timeout_ms: i32) -> u64 {
     u64::try_from(timeout_ms).unwrap_or(0)
 }
 
 fn twentieths(n: u64, timeout_ms: i32) -> u64 {
-    whole(timeout_ms) * n / 20
+    full_timeout_ms(timeout_ms) * n / 20
 }
 
 fn weight(frame: &Bytes) -> u64 {
@@ -87,7 +86,7 @@ pub(super) struct Lease {
     /// extends it.
     valid_until: Mono,
     /// The last time at which the client sent a frame, or was waiting for a reply from this server.
-    heard_at: Mono,
+    last_active_at: Mono,
     /// Outgoing frames that wait for a lease renewal, oldest first. Later frames queue behind them.
     withheld: VecDeque<Bytes>,
 }
@@ -97,8 +96,8 @@ impl Lease {
     /// touches the session after `now`, and confirms its leadership before the handshake completes.
     pub(super) fn new(now: Mono, timeout_ms: i32) -> Self {
         Self {
-            valid_until: now.plus(whole(timeout_ms)),
-            heard_at: now,
+            valid_until: now.plus(full_timeout_ms(timeout_ms)),
+            last_active_at: now,
             withheld: VecDeque::new(),
         }
     }
@@ -121,24 +120,24 @@ impl Lease {
     pub(super) fn is_fresh(&self, timeout_ms: i32, now: Mono) -> bool {
         !self.is_withholding()
             && self.has_left(RENEW_BELOW, timeout_ms, now)
-            && now <= self.heard_at.plus(twentieths(1, timeout_ms))
+            && now <= self.last_active_at.plus(twentieths(1, timeout_ms))
     }
 
     /// Returns the timeout to send in a touch at `now`, so that the session expires one session timeout after the
     /// client's last activity (but not sooner than `RENEWAL_MIN` allows). `None` if the client has been silent for too
     /// long.
     fn renewal_ms(&self, timeout_ms: i32, now: Mono) -> Option<u64> {
-        let silent_ms = now.as_ms().saturating_sub(self.heard_at.as_ms());
+        let silent_ms = now.as_ms().saturating_sub(self.last_active_at.as_ms());
         let min_ms = twentieths(RENEWAL_MIN, timeout_ms);
         (silent_ms <= twentieths(SILENCE_MAX, timeout_ms))
-            .then(|| (whole(timeout_ms) - silent_ms).max(min_ms))
+            .then(|| (full_timeout_ms(timeout_ms) - silent_ms).max(min_ms))
     }
 }
 
 /// Batches the lease renewals of all connections. At most one batch is in flight.
 #[derive(Debug, Default)]
 pub(super) struct Renewals {
-    wanted: BTreeSet<ConnId>,
+    requested: BTreeSet<ConnId>,
     /// The time at which the next batch is due; `None` if no renewal is requested.
     due: Option<Mono>,
     /// The time at which the last renewal batch was sent.
@@ -152,9 +151,9 @@ pub(super) struct Renewals {
 impl Renewals {
     /// Adds a connection to the next renewal batch, which becomes due at most `delay_ms` after the previous batch was
     /// sent.
-    fn want(&mut self, id: ConnId, delay_ms: u64, now: Mono) {
-        self.wanted.insert(id);
-        let delay_ms = if self.wanted.len() < BATCH_FULL {
+    fn request(&mut self, id: ConnId, delay_ms: u64, now: Mono) {
+        self.requested.insert(id);
+        let delay_ms = if self.requested.len() < BATCH_FULL {
             delay_ms
         } else {
             0
@@ -171,7 +170,7 @@ impl Renewals {
 
     /// Cancels the renewal request of a closed connection, and drops its withheld frames.
     pub(super) fn forget(&mut self, id: ConnId, lease: &mut Lease) {
-        self.wanted.remove(&id);
+        self.requested.remove(&id);
         self.take_withheld(lease);
     }
 
@@ -182,7 +181,7 @@ impl Renewals {
 }
 
 fn batch_ms(timeout_ms: i32) -> u64 {
-    BATCH_MAX_MS.min(whole(timeout_ms) / 40)
+    BATCH_MAX_MS.min(full_timeout_ms(timeout_ms) / 40)
 }
 
 impl Clients {
@@ -194,16 +193,17 @@ impl Clients {
     }
 
     /// Records client activity on a connection, and requests a lease renewal if one is due.
-    pub(crate) fn hears(&mut self, id: ConnId) {
+    pub(crate) fn record_activity(&mut self, id: ConnId) {
         let Some(conn) = self.conns.get_mut(&id) else {
             return;
         };
         let Some(lease) = &mut conn.lease else { return };
-        lease.heard_at = self.now;
+        lease.last_active_at = self.now;
         if lease.is_withholding() {
-            self.renewals.want(id, 0, self.now);
-        } else if conn.open && !lease.has_left(RENEW_BELOW, conn.timeout_ms, self.now) {
-            self.renewals.want(id, batch_ms(conn.timeout_ms), self.now);
+            self.renewals.request(id, 0, self.now);
+        } else if conn.established && !lease.has_left(RENEW_BELOW, conn.timeout_ms, self.now) {
+            self.renewals
+                .request(id, batch_ms(conn.timeout_ms), self.now);
         }
     }
 
@@ -223,13 +223,13 @@ impl Clients {
             return true;
         }
         if kind != FrameKind::Notification {
-            lease.heard_at = self.now;
+            lease.last_active_at = self.now;
         }
         let delay_ms = match is_ping && conn.queue.is_empty() {
             true => batch_ms(conn.timeout_ms),
             false => 0,
         };
-        self.renewals.want(id, delay_ms, self.now);
+        self.renewals.request(id, delay_ms, self.now);
         false
     }
 
@@ -255,8 +255,8 @@ impl Clients {
             self.renewals.withheld_bytes += weight(&frame);
             lease.withheld.push_back(frame);
         }
-        if self.renewals.withheld_bytes > self.hold.bytes_max {
-            self.end_hold(id, HoldEnd::Bytes, out);
+        if self.renewals.withheld_bytes > self.suspension_limits.bytes_max {
+            self.end_suspension(id, HoldEndReason::Bytes, out);
         }
     }
 
@@ -281,7 +281,7 @@ impl Clients {
         self.renewal_deadline().filter(|due| *due <= now)?;
         let (mut touches, mut batch) = (Vec::new(), Vec::new());
         while touches.len() < SESSIONS_PER_PACKET
-            && let Some(id) = self.renewals.wanted.pop_first()
+            && let Some(id) = self.renewals.requested.pop_first()
         {
             let Some(conn) = self.conns.get(&id) else {
                 continue;
@@ -293,7 +293,7 @@ impl Clients {
                 batch.push((id, now.plus(ms)));
             }
         }
-        self.renewals.due = (!self.renewals.wanted.is_empty()).then_some(now);
+        self.renewals.due = (!self.renewals.requested.is_empty()).then_some(now);
         if batch.is_empty() {
             return None;
         }
@@ -313,7 +313,7 @@ impl Clients {
         db: &Database,
         all_alive: bool,
         out: &mut Outputs,
-    ) -> Vec<Released> {
+    ) -> Vec<ReleasedRequests> {
         let (now, mut released) = (self.now, Vec::new());
         for (id, valid_until) in self.renewals.in_flight.take().unwrap_or_default() {
             let Some(conn) = self.conns.get_mut(&id) else {
@@ -328,11 +328,14 @@ impl Clients {
             }
             lease.valid_until = lease.valid_until.max(valid_until);
             if !lease.has_left(RESERVE, conn.timeout_ms, now) {
-                self.renewals.want(id, 0, now);
+                self.renewals.request(id, 0, now);
                 continue;
             }
-            if conn.suspended.is_none() && lease.is_withholding() {
-                released.push(Released::frames(id, self.held.take(&mut conn.held)));
+            if conn.suspended_until.is_none() && lease.is_withholding() {
+                released.push(ReleasedRequests::frames(
+                    id,
+                    self.backlog_totals.take(&mut conn.backlog),
+                ));
             }
             self.flush(id, out);
             self.drain(db, id, out);

@@ -45,7 +45,7 @@ impl Clients {
         };
         let has_room = self.watches.has_room(id, path, self.limits.watches_bytes);
         if !has_room {
-            reached(ClientLimit::Watches, out);
+            report_limit(ClientLimit::Watches, out);
         }
         has_room
     }
@@ -55,7 +55,7 @@ impl Clients {
     ///
     /// Returns false if the watches exceed the memory limit. The caller must then close the connection, so that the
     /// client tries another server.
-    pub(super) fn takes_along(
+    pub(super) fn restore_watches(
         &mut self,
         db: &Database,
         id: ConnId,
@@ -69,20 +69,22 @@ impl Clients {
             return true;
         };
         // Cache the READ check per ACL: one request may name a node with a long ACL thousands of times.
-        let mut verdicts = BTreeMap::new();
+        let mut readable_by_acl = BTreeMap::new();
         let missed = watch::catch_up(&mut self.watches, db, id, carried, |node| {
             let permits = || {
                 acl::permits(
-                    db.acl_in_place(node),
+                    db.acl_ref(node),
                     perms::READ,
                     &conn.identities,
                     &self.settings,
                 )
             };
-            *verdicts.entry(node.head.acl_id).or_insert_with(permits)
+            *readable_by_acl
+                .entry(node.header.acl_id)
+                .or_insert_with(permits)
         });
         if self.watches.bytes() > self.limits.watches_bytes {
-            reached(ClientLimit::Watches, out);
+            report_limit(ClientLimit::Watches, out);
             return false;
         }
         for event in missed {
@@ -97,7 +99,7 @@ impl Clients {
         let fits = self.notified_cost <= self.limits.replies_bytes.min(NOTIFIED_COST_MAX);
         self.notified_cost += cost + NOTIFICATION_BYTES;
         if !fits {
-            reached(ClientLimit::Replies, out);
+            report_limit(ClientLimit::Replies, out);
         }
         fits
     }
@@ -109,7 +111,7 @@ impl Clients {
 
     /// Whether closed connections have left watches that are not removed yet.
     pub(crate) fn has_watches_to_purge(&self) -> bool {
-        self.watches.has_to_purge()
+        self.watches.needs_purge()
     }
 
     /// Sets the current time and resets the reply budget before the core handles an input.
@@ -128,12 +130,12 @@ impl Clients {
         let fits = before == 0 || self.turn_bytes <= self.limits.replies_bytes;
         if !fits {
             self.turn_bytes = before;
-            reached(ClientLimit::Replies, out);
+            report_limit(ClientLimit::Replies, out);
         }
         fits
     }
 }
 
-fn reached(limit: ClientLimit, out: &mut Outputs) {
+fn report_limit(limit: ClientLimit, out: &mut Outputs) {
     out.push(Output::Event(PeerEvent::LimitReached { limit }));
 }

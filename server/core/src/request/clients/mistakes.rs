@@ -3,7 +3,7 @@
 use zk_wire::client::Response;
 
 use super::Clients;
-use super::conn::Waiting;
+use super::conn::PendingRequest;
 use crate::db::Database;
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
 
@@ -20,11 +20,11 @@ impl Clients {
             return;
         };
         let queue = std::mem::take(&mut conn.queue);
-        self.waiting -= queue.len() as u64;
-        self.frame(db, id, frame, out);
+        self.pending_requests -= queue.len() as u64;
+        self.handle_frame(db, id, frame, out);
         if let Some(conn) = self.conns.get_mut(&id) {
-            self.waiting += queue.len() as u64;
-            self.waiting -= conn.queue.len() as u64;
+            self.pending_requests += queue.len() as u64;
+            self.pending_requests -= conn.queue.len() as u64;
             conn.queue = queue;
         }
     }
@@ -41,7 +41,7 @@ impl Clients {
         let zxid = db.last_applied().to_wire();
         let before = conn.queue.len();
         conn.queue.retain(|waiting| {
-            let Waiting::Write { xid, .. } = waiting else {
+            let PendingRequest::Write { xid, .. } = waiting else {
                 return true;
             };
             if answers {
@@ -50,7 +50,7 @@ impl Clients {
             }
             false
         });
-        self.waiting -= (before - conn.queue.len()) as u64;
+        self.pending_requests -= (before - conn.queue.len()) as u64;
         self.drain(db, id, out);
     }
 }

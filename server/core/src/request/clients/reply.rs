@@ -10,7 +10,7 @@ use super::conn::Conn;
 use crate::db::TxnOutcome;
 
 /// Encodes the response to a successful connect request.
-pub(super) fn accepted(conn: &Conn, read_only: bool) -> Bytes {
+pub(super) fn connect_response(conn: &Conn, read_only: bool) -> Bytes {
     ConnectResponse {
         timeout_ms: conn.timeout_ms,
         session: conn.session,
@@ -21,7 +21,7 @@ pub(super) fn accepted(conn: &Conn, read_only: bool) -> Bytes {
 }
 
 /// Whether a write, or an operation of a multi, failed because another server owns the session.
-pub(super) fn says_moved(outcome: &TxnOutcome) -> bool {
+pub(super) fn is_session_moved(outcome: &TxnOutcome) -> bool {
     let moved = TxnOutcome::Failed(ErrorCode::SessionMoved.to_wire());
     *outcome == moved || matches!(outcome, TxnOutcome::Multi(all) if all.contains(&moved))
 }

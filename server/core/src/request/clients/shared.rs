@@ -9,10 +9,10 @@ use super::traffic::read_bytes;
 use crate::SharedRead;
 use crate::db::Database;
 use crate::io::ConnId;
-use crate::namespaces::first_part;
+use crate::namespaces::namespace_of;
 use crate::request::auth;
 use crate::request::cost::CHEAP_MAX;
-use crate::request::read::{Asker, read};
+use crate::request::read::{ReadContext, read};
 use crate::time::Mono;
 
 impl Clients {
@@ -34,9 +34,9 @@ impl Clients {
             return None;
         };
         let conn = self.conns.get(&id)?;
-        let is_ready = conn.open
+        let is_ready = conn.established
             && !conn.closing
-            && conn.suspended.is_none()
+            && conn.suspended_until.is_none()
             && conn.deferred.frames.is_empty()
             && conn.behind_read.is_none()
             && (conn.queue.is_empty() || self.bugs.shared_read_skips_the_queue())
@@ -44,28 +44,29 @@ impl Clients {
                 .lease
                 .as_ref()
                 .is_none_or(|lease| lease.is_fresh(conn.timeout_ms, now))
-            && auth::is_enough(&self.settings, &conn.identities);
+            && auth::satisfies_enforced_schemes(&self.settings, &conn.identities);
         let estimator = conn.estimator(db, &self.settings);
         // For getData, estimate only the ACL check. The data size is checked on the result, which saves a lookup.
         let cost = match matches!(request, Request::GetData { .. }) {
-            true => estimator.check(path),
+            true => estimator.acl_cost(path),
             false => estimator.cost(request),
         };
         if !is_ready || cost > CHEAP_MAX {
             return None;
         }
-        let asker = Asker {
+        let context = ReadContext {
             session: conn.session,
             identities: &conn.identities,
             settings: &self.settings,
             multi_read: self.limits.multi_read,
         };
         let zxid = db.last_applied().to_wire();
-        Some(match read(db, asker, request).reply {
+        Some(match read(db, context, request).reply {
             Ok(Response::Data(Some(data), _)) if data.len() as u64 > CHEAP_MAX => return None,
             Ok(response) => SharedRead {
                 reply: response.encode(xid, zxid),
-                traffic: first_part(path).map(|namespace| (namespace, read_bytes(path, &response))),
+                traffic: namespace_of(path)
+                    .map(|namespace| (namespace, read_bytes(path, &response))),
             },
             Err(code) => SharedRead {
                 reply: encode_error(xid, zxid, code.to_wire()),

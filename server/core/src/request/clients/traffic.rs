@@ -74,7 +74,7 @@ pub(super) fn for_each_read(
 
 impl Clients {
     /// Reports the bytes that a transaction wrote, per namespace. Each change counts the lengths of its path and data.
-    pub(crate) fn wrote(&mut self, changes: &[Change], out: &mut Outputs) {
+    pub(crate) fn report_writes(&mut self, changes: &[Change], out: &mut Outputs) {
         let is_bulk = changes.len() >= BULK_MIN;
         for change in changes {
             let (path, data) = match change {
@@ -83,7 +83,7 @@ impl Clients {
                 }
                 Change::Deleted { path, .. } => (path, 0),
             };
-            let Some(namespace) = self.namespaces.of(path) else {
+            let Some(namespace) = self.namespaces.for_path(path) else {
                 continue;
             };
             let is_top = path.rfind('/') == Some(0);
@@ -108,14 +108,14 @@ impl Clients {
                 })),
             }
             if gone {
-                out.push(Output::Event(PeerEvent::NamespaceGone { namespace }));
+                out.push(Output::Event(PeerEvent::NamespaceDeleted { namespace }));
             }
         }
     }
 
     /// Reports the bytes read from one node to the metrics of its namespace.
-    pub(super) fn has_read(&mut self, path: &str, bytes: u64, out: &mut Outputs) {
-        if let Some(namespace) = self.namespaces.of(path) {
+    pub(super) fn report_read(&mut self, path: &str, bytes: u64, out: &mut Outputs) {
+        if let Some(namespace) = self.namespaces.for_path(path) {
             out.push(Output::Event(PeerEvent::Read { namespace, bytes }));
         }
     }

@@ -58,9 +58,9 @@ impl Prep<'_> {
         op: CreateOp,
     ) -> Result<TxnBody, ErrorCode> {
         let mode = Mode::from_flags(request.flags)?;
-        let kinds = self.asker.cfg.kinds;
+        let kinds = self.context.cfg.node_settings;
         mode.check_ttl(op, request.ttl_ms, kinds.extended_types)?;
-        self.asker.session_check.create(op, mode.ephemeral)?;
+        self.context.session_check.create(op, mode.ephemeral)?;
         let kind = match op {
             CreateOp::Container => CreateKind::Container,
             CreateOp::Ttl => CreateKind::Ttl(request.ttl_ms),
@@ -70,19 +70,19 @@ impl Prep<'_> {
         let (parent_path, _) = split(&request.path)?;
         let list = acl::fix_up(
             request.acl.as_deref(),
-            self.asker.auth,
-            &self.asker.cfg.auth,
+            self.context.auth,
+            &self.context.cfg.auth,
         )?;
         let parent = self.node(parent_path)?;
         self.require(&parent, perms::CREATE)?;
         let mut path = request.path.clone();
         if mode.sequential {
-            path.push_str(&sequence_suffix(parent.counter));
+            path.push_str(&sequence_suffix(parent.next_sequence));
         }
         if !is_valid(&path) {
             return Err(ErrorCode::BadArguments);
         }
-        if self.out.node(self.db, &path).is_some() {
+        if self.outstanding.node(self.db, &path).is_some() {
             return Err(ErrorCode::NodeExists);
         }
         if parent.is_ephemeral {
@@ -97,7 +97,7 @@ impl Prep<'_> {
             data: request.data.clone(),
             acl: Some(list),
             kind,
-            parent_cversion: parent.counter.wrapping_add(1),
+            parent_cversion: parent.next_sequence.wrapping_add(1),
             create2: op.replies_with_stat(),
         };
         Ok(self.add(parent_path, parent, create))
@@ -110,38 +110,39 @@ impl Prep<'_> {
         mut parent: FutureNode,
         create: CreateTxn,
     ) -> TxnBody {
-        let (zxid, parent_cversion) = (self.asker.zxid, create.parent_cversion);
+        let (zxid, parent_cversion) = (self.context.zxid, create.parent_cversion);
         if let Some(subtree) = recounted_by(&create.path) {
-            self.work += (self.db.descendants(subtree) + self.out.len()) * cost::ENTRY;
+            self.work += (self.db.descendant_count(subtree) + self.outstanding.len()) * cost::ENTRY;
         }
         let before = parent.stat;
         parent.children += 1;
-        parent.counter = parent_cversion;
+        parent.next_sequence = parent_cversion;
         // Once the parent's cversion reaches `i32::MAX`, creations no longer update it or the pzxid. Sequence numbers
         // wrap to negative values until the outstanding changes are applied.
         if parent.stat.cversion != i32::MAX {
             parent.stat.cversion = parent_cversion;
             parent.stat.pzxid = zxid.to_wire();
         }
-        self.out.set_stat(parent_path, zxid, parent, &before);
+        self.outstanding
+            .set_stat(parent_path, zxid, parent, &before);
         let acl = create.acl.as_deref().map(Arc::from);
         let mut node = FutureNode::new(create.data.clone(), acl, self.new_stat(create.kind));
         node.is_ephemeral = create.kind == CreateKind::Ephemeral;
-        self.out.set(&create.path, zxid, node);
+        self.outstanding.set(&create.path, zxid, node);
         TxnBody::Create(create)
     }
 
     fn new_stat(&self, kind: CreateKind) -> StatPersisted {
-        let zxid = self.asker.zxid.to_wire();
+        let zxid = self.context.zxid.to_wire();
         StatPersisted {
             czxid: zxid,
             mzxid: zxid,
             pzxid: zxid,
-            ctime: self.asker.time_ms,
-            mtime: self.asker.time_ms,
+            ctime: self.context.time_ms,
+            mtime: self.context.time_ms,
             ephemeral_owner: match kind {
                 CreateKind::Persistent => 0,
-                CreateKind::Ephemeral => self.asker.session.0,
+                CreateKind::Ephemeral => self.context.session.0,
                 CreateKind::Container => container_owner(),
                 CreateKind::Ttl(ms) => ttl_owner(ms),
             },

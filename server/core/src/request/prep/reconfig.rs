@@ -17,7 +17,7 @@ use crate::db::CONFIG_PATH;
 use crate::status::PeerEvent;
 
 /// Maximum number of characters logged for a refusal. The reason quotes client input, which can be a megabyte long.
-const WHY_MAX: usize = 300;
+const REASON_CHARS_MAX: usize = 300;
 
 /// Maximum size of the membership config in bytes. It must fit into an election vote, which carries it.
 const CONFIG_LEN_MAX: u64 = MESSAGE_LEN_MAX as u64 / 2;
@@ -30,52 +30,56 @@ const JOINING: &str =
 #[derive(Debug)]
 struct Refusal {
     code: ErrorCode,
-    why: String,
+    reason: String,
 }
 
-fn bad(why: impl Into<String>) -> Refusal {
+fn bad_arguments(why: impl Into<String>) -> Refusal {
     let (code, why) = (ErrorCode::BadArguments, why.into());
-    Refusal { code, why }
+    Refusal { code, reason: why }
 }
 
 /// Builds a `MarshallingError` refusal, for input on which Apache's parser throws an uncaught exception.
-fn unreadable(why: impl Into<String>) -> Refusal {
+fn marshalling_error(why: impl Into<String>) -> Refusal {
     let (code, why) = (ErrorCode::MarshallingError, why.into());
-    Refusal { code, why }
+    Refusal { code, reason: why }
 }
 
 impl Prep<'_> {
     /// Prepares the transaction for a reconfig. If the request is refused, records the reason for the log.
     pub(super) fn reconfig(&mut self, request: &ReconfigRequest) -> Result<TxnBody, ErrorCode> {
-        self.next_config(request).map_err(|Refusal { code, why }| {
-            let mut ids = self.asker.auth.iter();
-            let address = ids.find(|id| id.scheme.as_deref() == Some("ip"));
-            let client = address.and_then(|id| id.id.clone()).unwrap_or_default();
-            let why = why.chars().take(WHY_MAX).collect();
-            let refused = PeerEvent::ReconfigRefused { client, why };
-            self.out.note_refused(refused);
-            code
-        })
+        self.next_config(request)
+            .map_err(|Refusal { code, reason: why }| {
+                let mut ids = self.context.auth.iter();
+                let address = ids.find(|id| id.scheme.as_deref() == Some("ip"));
+                let client = address.and_then(|id| id.id.clone()).unwrap_or_default();
+                let why = why.chars().take(REASON_CHARS_MAX).collect();
+                let refused = PeerEvent::ReconfigRefused {
+                    client,
+                    reason: why,
+                };
+                self.outstanding.note_refused(refused);
+                code
+            })
     }
 
     fn next_config(&mut self, request: &ReconfigRequest) -> Result<TxnBody, Refusal> {
         let refused = |code, why: &str| Refusal {
             code,
-            why: why.to_owned(),
+            reason: why.to_owned(),
         };
-        let settings = self.asker.cfg.reconfig;
+        let settings = self.context.cfg.reconfig;
         if !settings.enabled {
             let why = "reconfiguration is off; set reconfigEnabled=true on all servers to allow it";
             return Err(refused(ErrorCode::ReconfigDisabled, why));
         }
-        let writes = self.asker.session_check.write;
+        let writes = self.context.session_check.write;
         writes.map_err(|code| refused(code, "the client's session may not write"))?;
-        if self.asker.cfg.membership.is_none() {
+        if self.context.cfg.membership.is_none() {
             let why =
                 "this server is standalone; set standaloneEnabled=false to make it an ensemble";
             return Err(refused(ErrorCode::Unimplemented, why));
         }
-        let ensemble = self.asker.ensemble;
+        let ensemble = self.context.ensemble;
         if ensemble.proposed().is_some() {
             let why = "another reconfiguration is in progress";
             return Err(refused(ErrorCode::ReconfigInProgress, why));
@@ -87,12 +91,12 @@ impl Prep<'_> {
             return Err(refused(ErrorCode::BadVersion, &why));
         }
         let mut next = match &request.new_members {
-            Some(text) => replacement(text, settings.standalone_enabled)?,
-            None => changed(current, request)?,
+            Some(text) => parse_full_membership(text, settings.standalone_enabled)?,
+            None => apply_incremental(current, request)?,
         };
-        if next.with_several_addresses().is_some() && !settings.several_addresses {
+        if next.first_multi_address_server().is_some() && !settings.multi_address {
             let why = "a server has several addresses; set multiAddress.enabled=true on all servers first";
-            return Err(bad(why));
+            return Err(bad_arguments(why));
         }
         let fewest = if settings.standalone_enabled { 2 } else { 1 };
         let voters = next.voters().count();
@@ -100,9 +104,9 @@ impl Prep<'_> {
             let why =
                 format!("the number of voters would be {voters}, and at least {fewest} are needed");
             let hint = "; standaloneEnabled=false allows a single voter";
-            return Err(bad(why + if fewest == 2 { hint } else { "" }));
+            return Err(bad_arguments(why + if fewest == 2 { hint } else { "" }));
         }
-        if !next.is_quorum(self.asker.synced.iter().copied()) {
+        if !next.is_quorum(self.context.synced.iter().copied()) {
             let why = "too few of the new voters are in sync with the leader; start them first, as observers";
             return Err(refused(ErrorCode::NewConfigNoQuorum, why));
         }
@@ -114,14 +118,14 @@ impl Prep<'_> {
         };
         let mut node = self.node(CONFIG_PATH).map_err(fails)?;
         self.require(&node, perms::WRITE).map_err(fails)?;
-        let zxid = self.asker.zxid;
+        let zxid = self.context.zxid;
         next.version = zxid.to_wire();
-        let data = Some(bounded_text(&next, self.asker.cfg.limits.txn_bytes)?);
+        let data = Some(bounded_text(&next, self.context.cfg.limits.txn_bytes)?);
         node.data.clone_from(&data);
         node.stat.version = -1;
         node.stat.mzxid = zxid.to_wire();
-        node.stat.mtime = self.asker.time_ms;
-        self.out.set(CONFIG_PATH, zxid, node);
+        node.stat.mtime = self.context.time_ms;
+        self.outstanding.set(CONFIG_PATH, zxid, node);
         Ok(TxnBody::SetData {
             path: CONFIG_PATH.to_owned(),
             data,
@@ -135,21 +139,21 @@ impl Prep<'_> {
 fn bounded_text(config: &Membership, txn_bytes: u64) -> Result<Bytes, Refusal> {
     let (text, len_max) = (config.to_text(), CONFIG_LEN_MAX.min(txn_bytes / 2));
     if text.len() as u64 > len_max {
-        return Err(bad(format!(
+        return Err(bad_arguments(format!(
             "the list of members would exceed {len_max} bytes"
         )));
     }
     Ok(text.into())
 }
 
-fn number(text: &str) -> Result<Sid, Refusal> {
+fn parse_sid(text: &str) -> Result<Sid, Refusal> {
     let number = text.parse::<i64>();
-    let refusal = |_| unreadable(format!("{text:?} is not a server id"));
+    let refusal = |_| marshalling_error(format!("{text:?} is not a server id"));
     number.map(Sid).map_err(refusal)
 }
 
-fn spec(text: &str) -> Result<ServerSpec, Refusal> {
-    ServerSpec::parse(text.trim()).map_err(|e| bad(e.to_string()))
+fn parse_spec(text: &str) -> Result<ServerSpec, Refusal> {
+    ServerSpec::parse(text.trim()).map_err(|e| bad_arguments(e.to_string()))
 }
 
 /// Splits a list at `separator`, trims the parts, and drops the empty ones.
@@ -159,41 +163,46 @@ fn split(text: Option<&str>, separator: char) -> impl Iterator<Item = &str> {
 }
 
 /// Applies an incremental reconfig to `current`: removes the leaving servers and adds the joining ones.
-fn changed(current: &Membership, request: &ReconfigRequest) -> Result<Membership, Refusal> {
+fn apply_incremental(
+    current: &Membership,
+    request: &ReconfigRequest,
+) -> Result<Membership, Refusal> {
     if !current.groups.is_empty() {
         let why =
             "with groups, the members can only be replaced as a whole (reconfig -members, -file)";
-        return Err(bad(why));
+        return Err(bad_arguments(why));
     }
     let mut next = current.clone();
     for leaving in split(request.leaving.as_deref(), ',') {
-        next.servers.remove(&number(leaving)?);
+        next.servers.remove(&parse_sid(leaving)?);
     }
     for joining in split(request.joining.as_deref(), ',') {
         let mut parts = split(Some(joining), '=');
         let (Some(key), Some(value), None) = (parts.next(), parts.next(), parts.next()) else {
-            return Err(bad(format!("{joining:?}: {JOINING}")));
+            return Err(bad_arguments(format!("{joining:?}: {JOINING}")));
         };
-        let sid = number(key.rsplit('.').next().unwrap_or_default())?;
-        let server = spec(value)?;
+        let sid = parse_sid(key.rsplit('.').next().unwrap_or_default())?;
+        let server = parse_spec(value)?;
         if server.client.is_none() {
-            return Err(bad(format!("{joining:?} has no client port: {JOINING}")));
+            return Err(bad_arguments(format!(
+                "{joining:?} has no client port: {JOINING}"
+            )));
         }
         let mut others = next.servers.iter().filter(|(other, _)| **other != sid);
         if let Some((other, _)) = others.find(|(_, other)| share_an_address(&server, other)) {
             let why = format!("{joining:?} has the same address and port as server {other}");
-            return Err(bad(why));
+            return Err(bad_arguments(why));
         }
         next.servers.insert(sid, server);
     }
-    next.check_ids().map_err(|e| bad(e.to_string()))?;
+    next.check_ids().map_err(|e| bad_arguments(e.to_string()))?;
     Ok(next)
 }
 
 /// Whether two servers have a host and port in common. Wildcard addresses are ignored.
 fn share_an_address(a: &ServerSpec, b: &ServerSpec) -> bool {
     let addresses = |spec: &ServerSpec| -> Vec<HostPort> {
-        let of_peers = [spec.quorum_places(), spec.election_places()].concat();
+        let of_peers = [spec.quorum_addresses(), spec.election_addresses()].concat();
         let all = of_peers.into_iter().chain(spec.client.clone());
         all.filter(|place| place.host != "0.0.0.0" && place.host != "::")
             .collect()
@@ -203,7 +212,7 @@ fn share_an_address(a: &ServerSpec, b: &ServerSpec) -> bool {
 }
 
 /// Parses the complete member list of a non-incremental reconfig: Java properties syntax, with commas as line breaks.
-fn replacement(text: &str, standalone_enabled: bool) -> Result<Membership, Refusal> {
+fn parse_full_membership(text: &str, standalone_enabled: bool) -> Result<Membership, Refusal> {
     let mut next = Membership::default();
     for line in split(Some(&text.replace(',', "\n")), '\n') {
         if line.starts_with(['#', '!']) {
@@ -215,24 +224,26 @@ fn replacement(text: &str, standalone_enabled: bool) -> Result<Membership, Refus
         let value = value.strip_prefix(['=', ':']).unwrap_or(value).trim_start();
         if key == "version" {
             let version = i64::from_str_radix(value, 16);
-            let refusal = |_| unreadable(format!("the version {value:?} is not hexadecimal"));
+            let refusal =
+                |_| marshalling_error(format!("the version {value:?} is not hexadecimal"));
             next.version = version.map_err(refusal)?;
             continue;
         }
-        let in_line = |e: DecodeError| unreadable(format!("{line:?}: {e}"));
-        if next.hierarchy_line(key, value).map_err(in_line)? {
+        let in_line = |e: DecodeError| marshalling_error(format!("{line:?}: {e}"));
+        if next.parse_hierarchy_line(key, value).map_err(in_line)? {
             continue;
         }
         let sid = key.strip_prefix("server.");
         let sid = sid.ok_or_else(|| {
-            bad(format!(
+            bad_arguments(format!(
                 "{line:?} is neither server.N, group.N nor weight.N"
             ))
         })?;
-        next.servers.insert(number(sid)?, spec(value)?);
+        next.servers.insert(parse_sid(sid)?, parse_spec(value)?);
     }
-    next.check_groups().map_err(|e| bad(e.to_string()))?;
-    next.check_ids().map_err(|e| bad(e.to_string()))?;
+    next.check_groups()
+        .map_err(|e| bad_arguments(e.to_string()))?;
+    next.check_ids().map_err(|e| bad_arguments(e.to_string()))?;
     let voters = next.voters().count();
     let observers = next.servers.values().any(|s| s.role == Role::Observer);
     // Apache rejects these voter counts with an uncaught exception, so the client gets `MarshallingError`.
@@ -243,7 +254,7 @@ fn replacement(text: &str, standalone_enabled: bool) -> Result<Membership, Refus
     };
     if untranslated {
         let why = format!("{voters} voters are too few");
-        return Err(unreadable(why));
+        return Err(marshalling_error(why));
     }
     Ok(next)
 }

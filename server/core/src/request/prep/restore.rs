@@ -16,11 +16,11 @@ use crate::status::Oversized;
 
 impl Prep<'_> {
     pub(super) fn restore(&mut self, body: &TxnBody) -> Result<TxnBody, ErrorCode> {
-        self.asker.session_check.write?;
-        if !acl::is_super(self.asker.auth) {
+        self.context.session_check.write?;
+        if !acl::is_super(self.context.auth) {
             return Err(ErrorCode::NoAuth);
         }
-        if TXN_FRAME_BYTES + body.encoded_len() as u64 > self.asker.cfg.limits.txn_bytes {
+        if TXN_FRAME_BYTES + body.encoded_len() as u64 > self.context.cfg.limits.txn_bytes {
             return Err(self.refuse(Oversized::Transaction));
         }
         // A setACL is accepted only on its own, because Apache servers cannot apply it inside a multi.
@@ -31,11 +31,11 @@ impl Prep<'_> {
         let TxnBody::Multi(ops) = body else {
             return self.restore_one(body);
         };
-        self.out.begin();
+        self.outstanding.set_savepoint();
         let bodies: Result<Vec<_>, _> = ops.iter().map(|op| self.restore_one(op)).collect();
         match bodies {
-            Ok(_) => self.out.keep(),
-            Err(_) => self.out.roll_back(),
+            Ok(_) => self.outstanding.release_savepoint(),
+            Err(_) => self.outstanding.roll_back(),
         }
         bodies.map(TxnBody::Multi)
     }
@@ -67,7 +67,7 @@ impl Prep<'_> {
 
     fn restore_node(&mut self, create: &CreateTxn) -> Result<TxnBody, ErrorCode> {
         match create.kind {
-            CreateKind::Ttl(_) if !self.asker.cfg.kinds.extended_types => {
+            CreateKind::Ttl(_) if !self.context.cfg.node_settings.extended_types => {
                 return Err(ErrorCode::Unimplemented);
             }
             CreateKind::Persistent | CreateKind::Container | CreateKind::Ttl(1..=TTL_MAX_MS) => {}

@@ -8,16 +8,16 @@ use zk_wire::txn::{Txn, TxnHeader};
 use zk_wire::{Epoch, Sid, Xid};
 
 mod acls;
-mod kinds;
+mod create_modes;
 mod members;
 mod quotas;
 mod restores;
 
 use super::*;
 use crate::bugs::Bugs;
-use crate::config::{AuthSettings, HistoryLimits, NodeKinds, ReconfigSettings, SessionKinds};
+use crate::config::{AuthSettings, HistoryLimits, NodeSettings, ReconfigSettings, SessionModes};
 
-struct Bench {
+struct Fixture {
     db: Database,
     out: Outstanding,
     counter: u32,
@@ -43,8 +43,8 @@ fn settings() -> PeerConfig {
         history: HistoryLimits::default(),
         seed: 1,
         auth: AuthSettings::default(),
-        sessions: SessionKinds::default(),
-        kinds: NodeKinds::default(),
+        session_modes: SessionModes::default(),
+        node_settings: NodeSettings::default(),
         audit: false,
         roll_over_at: crate::config::ROLL_OVER_AT,
         observer_masters: false,
@@ -57,7 +57,7 @@ fn settings() -> PeerConfig {
     }
 }
 
-impl Bench {
+impl Fixture {
     fn new() -> Self {
         let db = Database::new();
         let out = Outstanding::new(db.digest());
@@ -79,8 +79,8 @@ impl Bench {
             Some(membership) => Ensemble::new(membership.clone(), Sid(1), Bugs::default()),
             None => Ensemble::standalone(Sid(1)),
         };
-        let asker = Asker {
-            session_check: crate::session::SessionCheck::GOOD,
+        let asker = WriteContext {
+            session_check: crate::session::SessionCheck::ALLOWED,
             session: SessionId(session),
             auth: &self.auth,
             zxid,
@@ -89,7 +89,7 @@ impl Bench {
             ensemble: &ensemble,
             synced: &[Sid(1), Sid(2)],
         };
-        let Prepared::Noted(body) = prepare(&self.db, &mut self.out, asker, &write) else {
+        let Prepared::Recorded(body) = prepare(&self.db, &mut self.out, asker, &write) else {
             panic!("too many ephemerals to list");
         };
         let header = TxnHeader {
@@ -157,7 +157,7 @@ fn set(path: &str, version: i32) -> Write {
 }
 
 #[track_caller]
-fn check(bench: &mut Bench, write: Write, code: i32) {
+fn check(bench: &mut Fixture, write: Write, code: i32) {
     let body = bench.prep(1, write.clone());
     let found = if let TxnBody::Error { code } = &body {
         *code
@@ -169,7 +169,7 @@ fn check(bench: &mut Bench, write: Write, code: i32) {
 
 #[test]
 fn the_first_failing_check_wins() {
-    let mut b = Bench::new();
+    let mut b = Fixture::new();
     check(&mut b, create("/p", 0), 0);
     check(&mut b, create("/e", 1), 0);
     for (path, flags, code) in [
@@ -228,7 +228,7 @@ fn the_first_failing_check_wins() {
 
 #[test]
 fn what_is_applied_does_not_hide_what_is_still_on_its_way() {
-    let mut b = Bench::new();
+    let mut b = Fixture::new();
     check(&mut b, create("/p", 0), 0);
     b.apply();
     assert_eq!(b.out.len(), 0);
@@ -245,7 +245,7 @@ fn what_is_applied_does_not_hide_what_is_still_on_its_way() {
 
 #[test]
 fn sequence_numbers_count_creations_and_survive_deletions() {
-    let mut b = Bench::new();
+    let mut b = Fixture::new();
     check(&mut b, create("/s", 0), 0);
     let name = |body: TxnBody| {
         let TxnBody::Create(c) = body else {
@@ -264,7 +264,7 @@ fn sequence_numbers_count_creations_and_survive_deletions() {
 
 #[test]
 fn a_failing_multi_leaves_no_trace_in_what_follows() {
-    let mut b = Bench::new();
+    let mut b = Fixture::new();
     let seq = || MultiOp::Create {
         create: create_request("/q", 2),
         op: CreateOp::Create2,
@@ -339,7 +339,7 @@ fn a_failing_multi_leaves_no_trace_in_what_follows() {
 
 #[test]
 fn the_end_of_a_session_lists_committed_and_queued_ephemerals() {
-    let mut b = Bench::new();
+    let mut b = Fixture::new();
     let ephemeral = |path: &str| create(path, 1);
     b.prep(7, ephemeral("/a"));
     b.prep(7, ephemeral("/b"));

@@ -36,8 +36,8 @@ fn bytes_are_those_of_the_entries_and_room_is_reported_before() {
         match one_of(8) {
             0 | 1 => table.add(conn, Registry::Data, Mode::Standard, path),
             2 => table.add(conn, Registry::Child, Mode::Standard, path),
-            3 => table.add_lasting(conn, Mode::Persistent, path),
-            4 => table.add_lasting(conn, Mode::Recursive, path),
+            3 => table.add_persistent(conn, Mode::Persistent, path),
+            4 => table.add_persistent(conn, Mode::Recursive, path),
             5 => {
                 table.trigger(Registry::Data, path);
             }
@@ -95,7 +95,7 @@ fn a_standard_watch_is_used_up_once_and_goes_with_its_connection() {
 fn modes_on_one_path_do_not_touch_each_other() {
     let mut table = WatchTable::default();
     table.add(A, Registry::Data, Mode::Standard, "/x");
-    table.add_lasting(A, Mode::Persistent, "/x");
+    table.add_persistent(A, Mode::Persistent, "/x");
     assert_eq!(table.len(), 2);
     assert_eq!(table.trigger(Registry::Data, "/x"), [A]);
     assert!(!table.has(A, WatcherType::Data, "/x"));
@@ -109,9 +109,9 @@ fn modes_on_one_path_do_not_touch_each_other() {
 #[test]
 fn a_recursive_watch_sees_what_is_below_and_nothing_beside() {
     let mut table = WatchTable::default();
-    table.add_lasting(A, Mode::Recursive, "/w/a");
-    table.add_lasting(A, Mode::Recursive, "/");
-    table.add_lasting(B, Mode::Recursive, "/w/a");
+    table.add_persistent(A, Mode::Recursive, "/w/a");
+    table.add_persistent(A, Mode::Recursive, "/");
+    table.add_persistent(B, Mode::Recursive, "/w/a");
     assert_eq!(table.trigger(Registry::Data, "/w/a"), [A, B]);
     assert_eq!(table.trigger(Registry::Data, "/w/a/b/c"), [A, B]);
     assert_eq!(table.trigger(Registry::Data, "/w/ab"), [A]);
@@ -139,9 +139,9 @@ fn checks_and_removals_by_type() {
     table.add(A, Registry::Child, Mode::Standard, "/x");
     assert_eq!(has(&table), [true, false, true, false, false]);
     table.add(A, Registry::Data, Mode::Standard, "/x");
-    table.add_lasting(A, Mode::Recursive, "/x");
+    table.add_persistent(A, Mode::Recursive, "/x");
     assert_eq!(has(&table), [true, true, true, false, true]);
-    table.add_lasting(A, Mode::Persistent, "/x");
+    table.add_persistent(A, Mode::Persistent, "/x");
     assert_eq!(has(&table), [true; 5]);
     assert!(table.remove(A, WatcherType::Data, "/x"));
     assert!(!table.remove(A, WatcherType::Data, "/x"));

@@ -10,7 +10,7 @@
 use zk_wire::quorum::{LearnerInfo, Packet};
 use zk_wire::{Epoch, Sid, Zxid};
 
-use super::confirmation::Confirmed;
+use super::confirmation::ConfirmedAction;
 use super::link::{Link, LinkState};
 use super::{Leading, Stage};
 use crate::io::{LinkId, Output, Outputs};
@@ -112,7 +112,7 @@ impl Leading {
             return Err("its data is from a later epoch than this server's".to_owned());
         };
         link.state = LinkState::Rejected;
-        self.confirm(Confirmed::ForeignHistory(id), None, local, now, out);
+        self.confirm(ConfirmedAction::ForeignHistory(id), None, local, now, out);
         Ok(())
     }
 }

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use zk_wire::client::Request;
 
-use super::broadcast::Syncing;
-use super::requests::Ask;
+use super::broadcast::SyncWaiter;
+use super::requests::WriteRequest;
 use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Outputs};
 use crate::local::Local;
@@ -26,16 +26,16 @@ const LEARNER_SHARE_MAX: u64 = 16 * WINDOW_EXPENSIVE;
 
 #[derive(Debug)]
 enum Queued {
-    Ask(Box<Ask>),
-    Sync(Syncing),
+    Write(Box<WriteRequest>),
+    Sync(SyncWaiter),
 }
 
 impl Queued {
     fn link(&self) -> Option<LinkId> {
         match self {
-            Self::Ask(ask) => match ask.owner {
+            Self::Write(ask) => match ask.owner {
                 Owner::Learner(link) => Some(link),
-                Owner::Here => None,
+                Owner::Leader => None,
             },
             Self::Sync(who) => who.link(),
         }
@@ -67,7 +67,7 @@ impl Backlog {
     }
 }
 
-fn cost_of(ask: &Ask, local: &Local) -> u64 {
+fn cost_of(ask: &WriteRequest, local: &Local) -> u64 {
     let estimator = Estimator {
         db: &local.db,
         session: ask.session,
@@ -86,30 +86,36 @@ impl Leading {
     /// Proposes a write immediately if possible, and otherwise appends it to the backlog.
     pub(super) fn propose(
         &mut self,
-        ask: Ask,
+        request: WriteRequest,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         if self.backlog.queue.is_empty() && self.may_propose(local) {
-            return self.propose_now(ask, local, now, out);
+            return self.propose_now(request, local, now, out);
         }
         // Register a new session while its createSession is still queued, so that its next request finds it.
         if let Stage::Broadcast(b) = &mut self.stage {
-            b.begin_session(&ask, now);
-            let cost = cost_of(&ask, local);
-            self.enqueue(Queued::Ask(Box::new(ask)), cost, out);
+            b.begin_session(&request, now);
+            let cost = cost_of(&request, local);
+            self.enqueue(Queued::Write(Box::new(request)), cost, out);
         }
         Ok(())
     }
 
     /// Answers a sync once the leadership is confirmed and all earlier requests, including backlogged ones, are
     /// committed.
-    pub(super) fn sync(&mut self, who: Syncing, local: &mut Local, now: Now, out: &mut Outputs) {
+    pub(super) fn sync(
+        &mut self,
+        waiter: SyncWaiter,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) {
         if self.backlog.queue.is_empty() {
-            self.sync_now(who, local, now, out);
+            self.sync_now(waiter, local, now, out);
         } else {
-            self.enqueue(Queued::Sync(who), CHANGE, out);
+            self.enqueue(Queued::Sync(waiter), CHANGE, out);
         }
     }
 
@@ -138,16 +144,16 @@ impl Leading {
     }
 
     /// Whether the oldest request in the backlog can be processed now.
-    pub(super) fn can_work_off(&self, local: &Local) -> bool {
+    pub(super) fn can_drain_backlog(&self, local: &Local) -> bool {
         match self.backlog.queue.front() {
-            Some((Queued::Ask(_), _)) => self.may_propose(local),
+            Some((Queued::Write(_), _)) => self.may_propose(local),
             Some((Queued::Sync(_), _)) => true,
             None => false,
         }
     }
 
     /// Processes backlogged requests in order, until one must wait or the work budget of this input is spent.
-    pub(super) fn work_off(
+    pub(super) fn drain_backlog(
         &mut self,
         local: &mut Local,
         now: Now,
@@ -155,12 +161,12 @@ impl Leading {
     ) -> Result<(), RoleOver> {
         let mut spent = 0;
         while spent < INPUT_BUDGET
-            && self.can_work_off(local)
+            && self.can_drain_backlog(local)
             && let Some((queued, cost)) = self.backlog.pop()
         {
             spent += cost;
             match queued {
-                Queued::Ask(ask) => self.propose_now(*ask, local, now, out)?,
+                Queued::Write(ask) => self.propose_now(*ask, local, now, out)?,
                 Queued::Sync(who) => self.sync_now(who, local, now, out),
             }
         }

@@ -8,26 +8,26 @@ use zk_wire::quorum::Packet;
 use zk_wire::txn::{Txn, TxnBody, TxnHeader};
 use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
-use super::confirmation::Confirmed;
+use super::confirmation::ConfirmedAction;
 use super::container_manager::ContainerManager;
 use super::link::LinkState;
-use super::requests::Ask;
+use super::requests::WriteRequest;
 use super::{Leading, RoleOver, Stage};
-use crate::db::Entry;
-use crate::db::config_of;
+use crate::db::LogEntry;
+use crate::db::config_from_txn;
 use crate::io::{ConnId, LinkId, Output, Outputs};
-use crate::local::disk::After;
+use crate::local::disk::OnDurable;
 use crate::local::{Local, ends_session};
-use crate::request::clients::Returning;
+use crate::request::clients::ReconnectingClient;
 use crate::request::outstanding::Outstanding;
-use crate::request::prep::{Asker, Prepared, Write, prepare};
-use crate::session::{LocalView, SessionCheck, SessionTracker};
+use crate::request::prep::{Prepared, Write, WriteContext, prepare};
+use crate::session::{LocalSessionInfo, SessionCheck, SessionTracker};
 use crate::status::PeerEvent;
 use crate::time::{Mono, Now};
 use crate::zab::serve_learners::commit_packet;
 
 /// The number of proposal send times sampled per follower in each `syncLimit` period, to measure its lag.
-const NOTES_PER_SYNC_LIMIT: u64 = 32;
+const LAG_SAMPLES_PER_SYNC_LIMIT: u64 = 32;
 
 /// Once an input has produced this many outputs, further commits are deferred to the next input. A single commit can
 /// notify every connection.
@@ -35,15 +35,15 @@ const OUTPUTS_MAX: usize = 16_384;
 
 /// The requester of a sync, to be answered when the sync completes.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Syncing {
+pub(super) enum SyncWaiter {
     Client(ConnId),
     Learner(LinkId),
     /// A session that reconnected to this server. It resumes once the requests of its earlier connections are applied
     /// or rejected.
-    Session(Returning),
+    Session(ReconnectingClient),
 }
 
-impl Syncing {
+impl SyncWaiter {
     /// Returns the learner link on which the sync arrived; `None` for a client of this server.
     pub(super) fn link(self) -> Option<LinkId> {
         match self {
@@ -63,7 +63,7 @@ pub(crate) struct Broadcast {
     committed: Zxid,
     pub(super) outstanding: Outstanding,
     /// The uncommitted proposals. Invariant: exactly the transactions after `committed` up to `last`, in order.
-    proposals: VecDeque<Entry>,
+    proposals: VecDeque<LogEntry>,
     /// The total encoded size of `proposals`, in bytes.
     proposed_bytes: u64,
     /// Whether the last proposal is a closeSession that does not list its ephemerals. No other write can be prepared
@@ -79,7 +79,7 @@ pub(crate) struct Broadcast {
     pub(super) sessions: SessionTracker,
     /// Pending syncs, each with the zxid whose commit it waits for. Invariant: sorted by that zxid, so that a sync is
     /// answered before a later write of its connection is applied.
-    syncs: VecDeque<(Zxid, Syncing)>,
+    syncs: VecDeque<(Zxid, SyncWaiter)>,
     pub(super) cleanup: ContainerManager,
     /// Set once a reconfiguration has made another server the leader. This server then commits nothing more, and waits
     /// until this deadline for its followers to leave.
@@ -108,17 +108,17 @@ impl Broadcast {
             acked: BTreeMap::new(),
             sessions,
             syncs: VecDeque::new(),
-            cleanup: ContainerManager::new(&local.cfg.kinds, now.mono),
+            cleanup: ContainerManager::new(&local.cfg.node_settings, now.mono),
             deposed_until: None,
         }
     }
 
     /// Starts tracking the session of a createSession before it commits, because its next request may follow
     /// immediately. Ignores other writes.
-    pub(super) fn begin_session(&mut self, ask: &Ask, now: Now) {
-        if let Write::CreateSession { timeout_ms } = ask.write {
+    pub(super) fn begin_session(&mut self, request: &WriteRequest, now: Now) {
+        if let Write::CreateSession { timeout_ms } = request.write {
             self.sessions
-                .add(ask.session, timeout_ms, Some(ask.owner), now.mono);
+                .add(request.session, timeout_ms, Some(request.owner), now.mono);
         }
     }
 
@@ -146,7 +146,7 @@ impl Broadcast {
     }
 
     /// Records that the voter `sid` has all transactions up to `zxid` on disk.
-    pub(super) fn has_through(&mut self, sid: Sid, zxid: Zxid) {
+    pub(super) fn record_ack(&mut self, sid: Sid, zxid: Zxid) {
         let acked = self.acked.entry(sid).or_default();
         *acked = (*acked).max(zxid);
     }
@@ -191,16 +191,16 @@ impl Broadcast {
     }
 
     /// Answers the sync of `waiter` as soon as the proposal `after` is committed, which may be immediately.
-    pub(super) fn sync_behind(
+    pub(super) fn sync_after(
         &mut self,
         after: Zxid,
-        who: Syncing,
+        waiter: SyncWaiter,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
     ) {
         if after <= self.committed {
-            answer_sync(who, self, local, now, out);
+            answer_sync(waiter, self, local, now, out);
         } else {
             assert!(
                 after <= self.last,
@@ -208,7 +208,7 @@ impl Broadcast {
                 self.last
             );
             let at = self.syncs.partition_point(|(other, _)| *other <= after);
-            self.syncs.insert(at, (after, who));
+            self.syncs.insert(at, (after, waiter));
         }
     }
 
@@ -218,7 +218,7 @@ impl Broadcast {
         (self.proposals.len() - known) as u64
     }
 
-    pub(super) fn into_tail(self) -> Vec<Entry> {
+    pub(super) fn into_tail(self) -> Vec<LogEntry> {
         self.proposals.into()
     }
 
@@ -233,11 +233,11 @@ impl Broadcast {
     }
 
     /// Whether the oldest proposal can be committed because a quorum has it on disk.
-    fn head_is_committed(&self, local: &Local, me: Sid) -> bool {
+    fn head_has_quorum(&self, local: &Local, me: Sid) -> bool {
         if self.deposed_until.is_some() {
             return false;
         }
-        let Some(head) = self.proposals.front().map(Entry::zxid) else {
+        let Some(head) = self.proposals.front().map(LogEntry::zxid) else {
             return false;
         };
         if local.cfg.bugs.commit_without_quorum() {
@@ -258,13 +258,13 @@ impl Leading {
     #[expect(clippy::too_many_lines, reason = "one step after the other")]
     pub(super) fn propose_now(
         &mut self,
-        ask: Ask,
+        request: WriteRequest,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         let standalone = self.standalone;
-        let synced: Vec<Sid> = if let Write::Client(Request::Reconfig(_)) = &ask.write {
+        let synced: Vec<Sid> = if let Write::Client(Request::Reconfig(_)) = &request.write {
             self.synced().collect()
         } else {
             Vec::new()
@@ -279,24 +279,25 @@ impl Leading {
         let zxid = next_zxid(b.last, standalone).ok_or_else(|| {
             RoleOver("no zxid is left in this epoch, so a new one must begin".into())
         })?;
-        b.begin_session(&ask, now);
-        let write = ask.write;
-        let view = LocalView {
+        b.begin_session(&request, now);
+        let write = request.write;
+        let view = LocalSessionInfo {
             me: local.cfg.sid,
-            enabled: local.cfg.sessions.local,
-            here: ask.was_local,
+            enabled: local.cfg.session_modes.local,
+            here: request.was_local,
         };
-        let mut session_check = SessionCheck::GOOD;
+        let mut session_check = SessionCheck::ALLOWED;
         match &write {
-            Write::CloseSession => b.sessions.set_closing(ask.session),
+            Write::CloseSession => b.sessions.set_closing(request.session),
             Write::Client(_) => {
-                session_check = SessionCheck::of(ask.session, ask.owner, &mut b.sessions, view);
+                session_check =
+                    SessionCheck::evaluate(request.session, request.owner, &mut b.sessions, view);
             }
             Write::CreateSession { .. } | Write::DeleteContainer { .. } | Write::Refused(_) => {}
         }
-        let asker = Asker {
-            session: ask.session,
-            auth: &ask.auth,
+        let asker = WriteContext {
+            session: request.session,
+            auth: &request.auth,
             session_check,
             zxid,
             time_ms: now.wall_ms,
@@ -306,7 +307,7 @@ impl Leading {
         };
         let before = b.outstanding.len();
         let body = match prepare(&local.db, &mut b.outstanding, asker, &write) {
-            Prepared::Noted(body) => body,
+            Prepared::Recorded(body) => body,
             Prepared::UnlistedClose => {
                 b.awaits_close = true;
                 // Write an empty list rather than none: Apache expects a list length here unless its own configuration
@@ -326,8 +327,8 @@ impl Leading {
         let has_digest = !matches!(body, TxnBody::Error { .. }) && !b.awaits_close;
         let digest = has_digest.then(|| b.outstanding.digest());
         let header = TxnHeader {
-            session: ask.session,
-            xid: ask.xid,
+            session: request.session,
+            xid: request.xid,
             zxid,
             time_ms: now.wall_ms,
         };
@@ -338,8 +339,8 @@ impl Leading {
         };
         let raw = txn.encode();
         b.last = zxid;
-        let entry = Entry { txn, raw };
-        let spacing_ms = local.ticks(local.cfg.sync_limit) / NOTES_PER_SYNC_LIMIT;
+        let entry = LogEntry { txn, raw };
+        let spacing_ms = local.ticks(local.cfg.sync_limit) / LAG_SAMPLES_PER_SYNC_LIMIT;
         for (id, link) in &mut self.links {
             if link.stream_open() && !link.observer {
                 let packet = Packet::Proposal {
@@ -355,9 +356,9 @@ impl Leading {
                 }
             }
         }
-        local.append(&entry, Some(After::SelfAck(zxid)), out);
-        if let Some(next) = config_of(&entry) {
-            local.see_config(next, out);
+        local.append(&entry, Some(OnDurable::SelfAck(zxid)), out);
+        if let Some(next) = config_from_txn(&entry) {
+            local.set_proposed_config(next, out);
         }
         b.proposed_bytes += entry.raw.len() as u64;
         b.proposals.push_back(entry);
@@ -385,11 +386,11 @@ impl Leading {
             "server {sid} acknowledges {zxid}, behind {}",
             b.last
         );
-        b.has_through(sid, zxid);
-        self.commit_what_can_be(local, now, out)
+        b.record_ack(sid, zxid);
+        self.commit_acked(local, now, out)
     }
 
-    pub(super) fn commit_what_can_be(
+    pub(super) fn commit_acked(
         &mut self,
         local: &mut Local,
         now: Now,
@@ -401,7 +402,7 @@ impl Leading {
         };
         let outputs_max = out.len() + OUTPUTS_MAX;
         while out.len() < outputs_max
-            && b.head_is_committed(local, me)
+            && b.head_has_quorum(local, me)
             && let Some(entry) = b.proposals.pop_front()
         {
             b.proposed_bytes -= entry.raw.len() as u64;
@@ -417,9 +418,10 @@ impl Leading {
                 waiter.run(b, local, now, out);
             }
             b.committed = zxid;
-            let next = config_of(&entry).map(|next| {
+            let next = config_from_txn(&entry).map(|next| {
                 let acked = b.acked.iter().filter(|(_, acked)| **acked >= zxid);
-                let leader = local.designate(&next, acked.map(|(sid, acked)| (*sid, *acked)));
+                let leader =
+                    local.choose_next_leader(&next, acked.map(|(sid, acked)| (*sid, *acked)));
                 (next, leader)
             });
             let leader = next.as_ref().map(|(_, leader)| *leader);
@@ -463,7 +465,7 @@ impl Leading {
 
     /// Whether this leader must not answer requests, because it is not established yet or a reconfiguration has deposed
     /// it. The next leader might not know what a deposed leader answered, so requesters must retry there.
-    pub(super) fn serves_nobody(&self) -> bool {
+    pub(super) fn is_inactive(&self) -> bool {
         let Stage::Broadcast(b) = &self.stage else {
             return true;
         };
@@ -474,13 +476,19 @@ impl Leading {
     /// proposals are committed.
     pub(super) fn sync_now(
         &mut self,
-        who: Syncing,
+        waiter: SyncWaiter,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
     ) {
-        if !self.serves_nobody() {
-            self.confirm(Confirmed::Sync(who), who.link(), local, now, out);
+        if !self.is_inactive() {
+            self.confirm(
+                ConfirmedAction::Sync(waiter),
+                waiter.link(),
+                local,
+                now,
+                out,
+            );
         }
     }
 }
@@ -494,10 +502,16 @@ fn next_zxid(last: Zxid, standalone: bool) -> Option<Zxid> {
     }
 }
 
-fn answer_sync(who: Syncing, b: &mut Broadcast, local: &mut Local, now: Now, out: &mut Outputs) {
-    match who {
-        Syncing::Client(conn) => local.clients.synced(&local.db, conn, out),
-        Syncing::Session(who) => {
+fn answer_sync(
+    waiter: SyncWaiter,
+    b: &mut Broadcast,
+    local: &mut Local,
+    now: Now,
+    out: &mut Outputs,
+) {
+    match waiter {
+        SyncWaiter::Client(conn) => local.clients.complete_sync(&local.db, conn, out),
+        SyncWaiter::Session(who) => {
             // Restart the session timeout, because the client receives its connect response only now.
             let is_alive = b.sessions.touch(who.session, who.timeout_ms, now.mono)
                 || local
@@ -505,7 +519,7 @@ fn answer_sync(who: Syncing, b: &mut Broadcast, local: &mut Local, now: Now, out
                     .touch(who.session, who.timeout_ms, now.mono);
             local.settle_session(who.conn, is_alive, out);
         }
-        Syncing::Learner(link) => out.push(Output::ToLink {
+        SyncWaiter::Learner(link) => out.push(Output::ToLink {
             link,
             packet: Packet::Sync,
         }),

@@ -12,7 +12,7 @@
 
 use std::collections::BTreeMap;
 
-use zk_wire::quorum::{Comparison as Step, Packet};
+use zk_wire::quorum::{ComparisonPacket as Step, Packet};
 use zk_wire::{Sid, Zxid};
 
 use super::link::LinkState;
@@ -24,7 +24,7 @@ use crate::time::{Mono, Now};
 
 /// One round of collecting and comparing the servers' tree digests.
 #[derive(Debug)]
-pub(super) struct Comparison {
+pub(super) struct DigestComparison {
     /// The last applied zxid when the digests were requested. Digests for any other zxid are ignored.
     zxid: Zxid,
     /// The deadline of this comparison. No new comparison starts before it.
@@ -35,9 +35,9 @@ pub(super) struct Comparison {
     is_over: bool,
 }
 
-impl Comparison {
+impl DigestComparison {
     /// Returns the digest that a quorum of voters has reported, if any.
-    fn right(&self, local: &Local) -> Option<u64> {
+    fn quorum_digest(&self, local: &Local) -> Option<u64> {
         let with = |digest: u64| {
             let same = self.digests.iter().filter(move |(_, d)| **d == digest);
             same.map(|(sid, _)| *sid)
@@ -50,9 +50,9 @@ impl Comparison {
 impl Leading {
     /// Requests the tree digest of every learner that supports comparison, unless a comparison started within the last
     /// `syncLimit` ticks.
-    pub(super) fn compare(&mut self, local: &Local, now: Now, out: &mut Outputs) {
-        let under_way = self.comparison.as_ref().is_some_and(|c| now.mono < c.until);
-        if under_way || self.standalone || self.stage.broadcast().is_none() {
+    pub(super) fn start_comparison(&mut self, local: &Local, now: Now, out: &mut Outputs) {
+        let in_progress = self.comparison.as_ref().is_some_and(|c| now.mono < c.until);
+        if in_progress || self.standalone || self.stage.broadcast().is_none() {
             return;
         }
         for (id, link) in &self.links {
@@ -61,7 +61,7 @@ impl Leading {
                 out.push(Output::ToLink { link: *id, packet });
             }
         }
-        self.comparison = Some(Comparison {
+        self.comparison = Some(DigestComparison {
             zxid: local.db.last_applied(),
             until: now.mono.plus(local.ticks(local.cfg.sync_limit)),
             digests: [(self.me, local.db.digest())].into(),
@@ -79,13 +79,13 @@ impl Leading {
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         match step {
-            Step::Differs => self.compare(local, now, out),
+            Step::Differs => self.start_comparison(local, now, out),
             Step::Digest { zxid, digest } => {
                 let sid = self.links.get(&id).and_then(|link| link.sid);
                 let asked = self.comparison.as_mut().filter(|c| c.zxid == zxid);
                 if let (Some(sid), Some(comparison)) = (sid, asked) {
                     comparison.digests.insert(sid, digest);
-                    return self.judge(local, now, out);
+                    return self.resolve_comparison(local, now, out);
                 }
             }
             Step::Ask | Step::Outvoted => {}
@@ -94,18 +94,23 @@ impl Leading {
     }
 
     /// Once a quorum agrees on a digest, notifies every server that reported a different one.
-    fn judge(&mut self, local: &mut Local, now: Now, out: &mut Outputs) -> Result<(), RoleOver> {
+    fn resolve_comparison(
+        &mut self,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) -> Result<(), RoleOver> {
         let Some(comparison) = &mut self.comparison else {
             return Ok(());
         };
-        let Some(right) = comparison.right(local) else {
+        let Some(right) = comparison.quorum_digest(local) else {
             return Ok(());
         };
         comparison.is_over = true;
         let outvoted = comparison.digests.extract_if(.., |_, d| *d != right);
         let outvoted: Vec<Sid> = outvoted.map(|(sid, _)| sid).collect();
         if outvoted.contains(&self.me) {
-            return self.outvoted(local, now, out);
+            return self.step_down_outvoted(local, now, out);
         }
         for (id, link) in &self.links {
             if let Some(sid) = link.sid.filter(|sid| outvoted.contains(sid)) {
@@ -118,17 +123,22 @@ impl Leading {
     }
 
     /// Handles a quorum disagreeing with this leader's own digest: transfers the leadership to a voter of that quorum.
-    fn outvoted(&mut self, local: &mut Local, now: Now, out: &mut Outputs) -> Result<(), RoleOver> {
-        local.is_outvoted(out);
-        let agree = |c: &Comparison| c.digests.keys().copied().collect::<Vec<_>>();
+    fn step_down_outvoted(
+        &mut self,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) -> Result<(), RoleOver> {
+        local.mark_outvoted(out);
+        let agree = |c: &DigestComparison| c.digests.keys().copied().collect::<Vec<_>>();
         let agree = self.comparison.as_ref().map(agree).unwrap_or_default();
         let voters = agree
             .into_iter()
             .filter(|sid| local.ensemble.is_voter(*sid));
         let b = self.stage.broadcast();
         let to = voters.max_by_key(|sid| b.map(|b| b.acked_by(*sid)));
-        let patience_ms = local.ticks(local.cfg.sync_limit);
-        self.transfer(to, ElectionCause::Transfer, patience_ms, local, now, out)
+        let timeout_ms = local.ticks(local.cfg.sync_limit);
+        self.transfer(to, ElectionCause::Transfer, timeout_ms, local, now, out)
             .unwrap_or_else(|why| {
                 Err(RoleOver(format!(
                     "its data differs from that of a quorum, and {why}"
@@ -137,13 +147,13 @@ impl Leading {
     }
 
     /// Reports a digest comparison that has reached its deadline without a quorum agreeing.
-    pub(super) fn end_comparison(&mut self, now: Now, out: &mut Outputs) {
+    pub(super) fn check_comparison_timeout(&mut self, now: Now, out: &mut Outputs) {
         if let Some(comparison) = &mut self.comparison
             && comparison.until <= now.mono
             && !std::mem::replace(&mut comparison.is_over, true)
         {
             let digests = comparison.digests.clone().into_iter().collect();
-            out.push(Output::Event(PeerEvent::NobodyIsRight { digests }));
+            out.push(Output::Event(PeerEvent::NoDigestQuorum { digests }));
         }
     }
 }

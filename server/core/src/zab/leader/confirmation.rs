@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use zk_wire::quorum::{Packet, probe_zxid};
 use zk_wire::{Sid, Zxid};
 
-use super::broadcast::{Broadcast, Syncing};
+use super::broadcast::{Broadcast, SyncWaiter};
 use super::link::Link;
 use super::{Leading, Stage};
 use crate::io::{LinkId, Output, Outputs};
@@ -20,9 +20,9 @@ use crate::zab::Renewer;
 
 /// An action that may run only after a quorum has confirmed the leadership.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Confirmed {
+pub(super) enum ConfirmedAction {
     /// A sync. After the confirmation, it also waits for all earlier proposals to commit.
-    Sync(Syncing),
+    Sync(SyncWaiter),
     /// A renewal of session leases. `all_alive` is true if every touched session still exists.
     Renewal { renewer: Renewer, all_alive: bool },
     /// The rejection of a learner whose data is from a later epoch than the leader's.
@@ -35,15 +35,17 @@ pub(super) struct Waiter {
     round: u64,
     /// The zxid of the last proposal when this waiter was queued.
     after: Zxid,
-    action: Confirmed,
+    action: ConfirmedAction,
 }
 
 impl Waiter {
     pub(super) fn run(self, b: &mut Broadcast, local: &mut Local, now: Now, out: &mut Outputs) {
         match self.action {
-            Confirmed::Sync(who) => b.sync_behind(self.after, who, local, now, out),
-            Confirmed::Renewal { renewer, all_alive } => renewer.complete(all_alive, local, out),
-            Confirmed::ForeignHistory(link) => {
+            ConfirmedAction::Sync(who) => b.sync_after(self.after, who, local, now, out),
+            ConfirmedAction::Renewal { renewer, all_alive } => {
+                renewer.complete(all_alive, local, out)
+            }
+            ConfirmedAction::ForeignHistory(link) => {
                 let packet = Packet::ForeignHistory;
                 out.push(Output::ToLink { link, packet });
             }
@@ -66,7 +68,7 @@ pub(super) struct Confirmations {
 impl Confirmations {
     /// Returns the number of syncs that wait for a leadership confirmation.
     pub(super) fn syncs_len(&self) -> u64 {
-        let is_sync = |waiter: &&Waiter| matches!(waiter.action, Confirmed::Sync(_));
+        let is_sync = |waiter: &&Waiter| matches!(waiter.action, ConfirmedAction::Sync(_));
         self.waiters.iter().filter(is_sync).count() as u64
     }
 
@@ -92,7 +94,7 @@ impl Leading {
     /// without a probe, because it still followed this leader after the request was made.
     pub(super) fn confirm(
         &mut self,
-        action: Confirmed,
+        action: ConfirmedAction,
         from: Option<LinkId>,
         local: &mut Local,
         now: Now,
@@ -102,10 +104,10 @@ impl Leading {
             && self.has_quorum(local, |id, _| Some(id) == from);
         let is_skipped = local.cfg.like_apache && from.is_some()
             || local.cfg.bugs.sync_without_round_trip()
-                && matches!(action, Confirmed::Sync(_))
+                && matches!(action, ConfirmedAction::Sync(_))
                 && self.confirmations.syncs_len() == 0
                 && self.has_quorum(local, |_, link| {
-                    now.mono < link.heard_at.plus(local.ticks(3))
+                    now.mono < link.last_contact_at.plus(local.ticks(3))
                 });
         let Stage::Broadcast(b) = &mut self.stage else {
             return;
@@ -142,7 +144,7 @@ impl Leading {
     /// Completes the probe round in flight if a quorum has answered it, and starts the next round if any action is
     /// waiting.
     pub(super) fn advance_confirmations(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
-        while !self.serves_nobody() {
+        while !self.is_inactive() {
             let Confirmations {
                 started, confirmed, ..
             } = self.confirmations;

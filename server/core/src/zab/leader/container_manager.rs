@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use zk_wire::StatPersisted;
 
 use super::{Leading, RoleOver, Stage};
-use crate::config::NodeKinds;
+use crate::config::NodeSettings;
 use crate::db::{Database, container_owner, ttl_of};
 use crate::io::Outputs;
 use crate::local::Local;
@@ -25,24 +25,24 @@ pub(super) struct ContainerManager {
     search_at: Mono,
     /// The path at which the scan resumes; `None` if no scan is in progress.
     cursor: Option<String>,
-    found: VecDeque<String>,
+    candidates: VecDeque<String>,
     delete_at: Mono,
 }
 
 impl ContainerManager {
     /// Creates a manager whose first scan starts one check interval after `now`.
-    pub(super) fn new(kinds: &NodeKinds, now: Mono) -> Self {
+    pub(super) fn new(kinds: &NodeSettings, now: Mono) -> Self {
         Self {
             search_at: now.plus(interval_ms(kinds)),
             cursor: None,
-            found: VecDeque::new(),
+            candidates: VecDeque::new(),
             delete_at: now,
         }
     }
 
     /// Returns the time of the next scan step or deletion.
     pub(super) fn deadline(&self) -> Mono {
-        if self.found.is_empty() && self.cursor.is_none() {
+        if self.candidates.is_empty() && self.cursor.is_none() {
             self.search_at
         } else {
             self.delete_at
@@ -51,8 +51,8 @@ impl ContainerManager {
 
     /// Scans the next batch of nodes, starting a new scan if one is due. Does nothing while earlier candidates await
     /// deletion.
-    fn search(&mut self, db: &Database, kinds: &NodeKinds, now: Now) {
-        if !self.found.is_empty() {
+    fn search(&mut self, db: &Database, kinds: &NodeSettings, now: Now) {
+        if !self.candidates.is_empty() {
             return;
         }
         if self.cursor.is_none() && self.search_at <= now.mono {
@@ -64,34 +64,34 @@ impl ContainerManager {
             return;
         };
         let mut paths = db.containers_and_ttls(&first);
-        self.found
+        self.candidates
             .extend(paths.by_ref().take(SEARCHED_AT_ONCE).filter(|path| {
                 db.node(path).is_some_and(|node| {
-                    let (stat, children) = (&node.head.stat, node.head.child_count());
-                    has_served(stat, children, kinds, now.wall_ms)
+                    let (stat, children) = (&node.header.stat, node.header.child_count());
+                    is_deletable(stat, children, kinds, now.wall_ms)
                 })
             }));
         self.cursor = paths.next();
     }
 
     /// Returns the next candidate for deletion, if the rate limit allows one now.
-    fn next(&mut self, kinds: &NodeKinds, now: Now) -> Option<String> {
+    fn next(&mut self, kinds: &NodeSettings, now: Now) -> Option<String> {
         if self.delete_at > now.mono {
             return None;
         }
-        let path = self.found.pop_front()?;
+        let path = self.candidates.pop_front()?;
         let pace_ms = MINUTE_MS / kinds.containers_per_minute_max.max(1);
         self.delete_at = now.mono.plus(pace_ms);
         Some(path)
     }
 }
 
-fn interval_ms(kinds: &NodeKinds) -> u64 {
+fn interval_ms(kinds: &NodeSettings) -> u64 {
     kinds.container_check_interval_ms.max(1)
 }
 
 /// Whether a node may be deleted: it has no children, and is a used (or long unused) container or an expired TTL node.
-fn has_served(stat: &StatPersisted, children: i32, kinds: &NodeKinds, wall_ms: i64) -> bool {
+fn is_deletable(stat: &StatPersisted, children: i32, kinds: &NodeSettings, wall_ms: i64) -> bool {
     if children > 0 {
         return false;
     }
@@ -116,20 +116,20 @@ impl Leading {
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         if let Stage::Broadcast(b) = &mut self.stage {
-            b.cleanup.search(&local.db, &local.cfg.kinds, now);
+            b.cleanup.search(&local.db, &local.cfg.node_settings, now);
         }
         loop {
             let Stage::Broadcast(b) = &mut self.stage else {
                 return Ok(());
             };
-            let kinds = local.cfg.kinds;
+            let kinds = local.cfg.node_settings;
             let Some(path) = b.cleanup.next(&kinds, now) else {
                 return Ok(());
             };
             let due = b
                 .outstanding
                 .node(&local.db, &path)
-                .is_some_and(|node| has_served(&node.stat, node.children, &kinds, now.wall_ms));
+                .is_some_and(|node| is_deletable(&node.stat, node.children, &kinds, now.wall_ms));
             if due {
                 self.propose_cleanup(path, local, now, out)?;
             }
@@ -144,10 +144,10 @@ mod tests {
 
     #[test]
     fn what_has_served() {
-        let kinds = NodeKinds {
+        let kinds = NodeSettings {
             extended_types: true,
             container_never_used_max_ms: Some(100),
-            ..NodeKinds::default()
+            ..NodeSettings::default()
         };
         let node = |ephemeral_owner, cversion| StatPersisted {
             ephemeral_owner,
@@ -156,15 +156,20 @@ mod tests {
             ..StatPersisted::default()
         };
         let served =
-            |stat: StatPersisted, children, wall_ms| has_served(&stat, children, &kinds, wall_ms);
+            |stat: StatPersisted, children, wall_ms| is_deletable(&stat, children, &kinds, wall_ms);
         let used = node(container_owner(), 1);
         assert!(served(used, 0, 1000) && !served(used, 1, 1_000_000));
         let unused = node(container_owner(), 0);
         assert!(!served(unused, 0, 1100) && served(unused, 0, 1101));
-        assert!(!has_served(&unused, 0, &NodeKinds::default(), i64::MAX));
+        assert!(!is_deletable(
+            &unused,
+            0,
+            &NodeSettings::default(),
+            i64::MAX
+        ));
         let ttl = node(ttl_owner(50), 0);
         assert!(!served(ttl, 0, 1050) && served(ttl, 0, 1051) && !served(ttl, 2, 1051));
-        assert!(!has_served(&ttl, 0, &NodeKinds::default(), i64::MAX));
+        assert!(!is_deletable(&ttl, 0, &NodeSettings::default(), i64::MAX));
         assert!(!served(node(0, 5), 0, i64::MAX) && !served(node(77, 5), 0, i64::MAX));
     }
 }

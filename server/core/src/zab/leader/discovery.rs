@@ -12,7 +12,7 @@ use super::link::LinkState;
 use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
-use crate::local::disk::After;
+use crate::local::disk::OnDurable;
 use crate::time::Now;
 use crate::zab::serve_learners::check_info;
 use crate::zab::sessions::send_sessions;
@@ -41,7 +41,7 @@ impl Leading {
             let instance = info.instance.filter(|_| !local.cfg.like_apache);
             link.instance = instance.map(|instance| instance.id);
             link.supports_transfer = info.supports_transfer;
-            link.heartbeats = info.heartbeats;
+            link.heartbeats = info.supports_heartbeats;
             link.state = LinkState::AwaitEpoch;
         }
         if self.park_duplicate(id, local, out) {
@@ -49,7 +49,7 @@ impl Leading {
         }
         match self.epoch() {
             Some(epoch) => self.send_leader_info(id, epoch, out),
-            None => self.promise(local, Some(info), out),
+            None => self.count_for_epoch(local, Some(info), out),
         }
         Ok(())
     }
@@ -58,7 +58,7 @@ impl Leading {
     /// finds the newest history.
     pub(super) fn check_history(&self, local: &Local) -> Result<(), RoleOver> {
         if let Stage::EpochAcks(acks) = &self.stage
-            && acks.are_impossible(&local.ensemble)
+            && acks.is_quorum_impossible(&local.ensemble)
         {
             return Err(RoleOver("too many voters have newer transactions".into()));
         }
@@ -80,14 +80,14 @@ impl Leading {
         // A server without an instance id does not report its current epoch, so a large epoch jump may mean that it
         // runs on a restored backup. Do not step down for it: its vote would win the next election.
         let may_be_restored = info.instance.is_none()
-            && promised.leaps_from(epoch)
+            && promised.has_recovery_gap_since(epoch)
             && !local.cfg.bugs.restored_overrides_quorum();
         let insists = local.ensemble.is_voter(sid)
             && !may_be_restored
             && is_plausible(promised, epoch)
             && self
                 .late_promises
-                .insists(sid, promised, now.mono, local.cfg.tick_ms);
+                .record_report(sid, promised, now.mono, local.cfg.tick_ms);
         if !insists {
             return Ok(());
         }
@@ -98,7 +98,7 @@ impl Leading {
 
     /// Counts a learner, or this server if `learner` is `None`, towards the quorum that chooses the new epoch. With a
     /// quorum, writes that epoch to `acceptedEpoch`.
-    pub(super) fn promise(
+    pub(super) fn count_for_epoch(
         &mut self,
         local: &mut Local,
         learner: Option<&LearnerInfo>,
@@ -122,7 +122,7 @@ impl Leading {
         }
         let epoch = *epoch;
         self.stage = Stage::Promising;
-        local.accept_epoch(epoch, Some(After::EpochPromised(epoch)), out);
+        local.accept_epoch(epoch, Some(OnDurable::EpochPromised(epoch)), out);
     }
 
     /// Sends LEADERINFO to the waiting learners, now that the new epoch is durable in this server's `acceptedEpoch`.
@@ -181,7 +181,7 @@ impl Leading {
         };
         if let Some(theirs) = current_epoch {
             let is_ahead = (theirs, last_zxid) > self.history_at_start;
-            if is_ahead && !acks.ahead(sid, &local.ensemble) {
+            if is_ahead && !acks.record_newer(sid, &local.ensemble) {
                 return Err(format!(
                     "its transactions (epoch {theirs}, {last_zxid}) are newer than this server's {:?}",
                     self.history_at_start
@@ -193,7 +193,7 @@ impl Leading {
                 last_zxid != Zxid::ZERO && last_zxid.epoch() != restored.epoch
             });
             if !is_ahead && !keeps_old_history && local.ensemble.is_voter(sid) {
-                acks.in_sync(sid, last_zxid);
+                acks.record_in_sync(sid, last_zxid);
             }
         }
         if let Some(link) = self.links.get_mut(&id) {
@@ -205,13 +205,13 @@ impl Leading {
 
     /// Gives the initial config, which has version 0, a version from `epoch` if `first_version` is set. That config
     /// then takes precedence over the config file of any joining server (ZOOKEEPER-1783).
-    fn first_config(&self, epoch: Epoch, local: &mut Local, out: &mut Outputs) {
+    fn version_initial_config(&self, epoch: Epoch, local: &mut Local, out: &mut Outputs) {
         let known = local.ensemble.committed();
         let established = known.version != 0 || local.ensemble.proposed().is_some();
-        if local.cfg.reconfig.first_version && !established {
+        if local.cfg.reconfig.versions_initial_config && !established {
             let mut first = known.clone();
             first.version = Zxid::new(epoch, 0).to_wire();
-            local.see_config(first, out);
+            local.set_proposed_config(first, out);
         }
     }
 
@@ -221,18 +221,18 @@ impl Leading {
         let Stage::EpochAcks(acks) = &self.stage else {
             return;
         };
-        if !acks.are_enough(&local.ensemble) {
+        if !acks.has_quorum(&local.ensemble) {
             return;
         }
         let epoch = acks.epoch;
-        self.first_config(epoch, local, out);
-        self.conclude_moves(epoch, local);
+        self.version_initial_config(epoch, local, out);
+        self.finish_moves_merge(epoch, local);
         self.stage = Stage::Synchronization {
             epoch,
             acked: BTreeSet::new(),
         };
         self.stage_deadline = now.mono.plus(local.ticks(local.cfg.init_limit));
-        local.begin_epoch(epoch, Some(After::EpochBegun), out);
+        local.begin_epoch(epoch, Some(OnDurable::EpochBegun), out);
         let waiting: Vec<(LinkId, Zxid)> = self
             .links
             .iter()

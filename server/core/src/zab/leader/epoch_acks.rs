@@ -24,7 +24,7 @@ pub(super) struct EpochAcks {
     /// The last zxid of each voter whose history is not newer than the leader's.
     in_sync: BTreeMap<Sid, Zxid>,
     /// Joining members (voters only in the proposed config) whose history is newer than the leader's.
-    ahead: BTreeSet<Sid>,
+    newer_joining: BTreeSet<Sid>,
     /// Servers other than joining members whose history is newer than the leader's.
     newer: BTreeSet<Sid>,
 }
@@ -35,22 +35,22 @@ impl EpochAcks {
         Self {
             epoch,
             in_sync: [(me, last_logged)].into(),
-            ahead: BTreeSet::new(),
+            newer_joining: BTreeSet::new(),
             newer: BTreeSet::new(),
         }
     }
 
     /// Records a voter whose history ends at `last` and is not newer than the leader's.
-    pub(super) fn in_sync(&mut self, sid: Sid, last: Zxid) {
+    pub(super) fn record_in_sync(&mut self, sid: Sid, last: Zxid) {
         self.in_sync.insert(sid, last);
     }
 
     /// Records a server whose history is newer than the leader's. Returns false if the leader must reject it, that is,
     /// unless it is a joining member.
-    pub(super) fn ahead(&mut self, sid: Sid, ensemble: &Ensemble) -> bool {
-        let joining = ensemble.is_voter(sid) && !ensemble.votes_now(sid);
+    pub(super) fn record_newer(&mut self, sid: Sid, ensemble: &Ensemble) -> bool {
+        let joining = ensemble.is_voter(sid) && !ensemble.is_committed_voter(sid);
         if joining {
-            self.ahead.insert(sid);
+            self.newer_joining.insert(sid);
         } else {
             self.newer.insert(sid);
         }
@@ -59,18 +59,18 @@ impl EpochAcks {
 
     /// Whether so many voters have a newer history that the rest cannot form a quorum. This can happen when a leader
     /// restarts with an older disk before its followers notice, so that their votes still name it.
-    pub(super) fn are_impossible(&self, ensemble: &Ensemble) -> bool {
+    pub(super) fn is_quorum_impossible(&self, ensemble: &Ensemble) -> bool {
         let others = ensemble.voters().filter(|sid| !self.newer.contains(sid));
         !self.newer.is_empty() && !ensemble.is_quorum(others)
     }
 
     /// Whether a quorum of the committed config, and of the proposed config if any, has acknowledged the epoch.
-    pub(super) fn are_enough(&self, ensemble: &Ensemble) -> bool {
+    pub(super) fn has_quorum(&self, ensemble: &Ensemble) -> bool {
         let in_sync = self.in_sync.keys().copied();
         if self.may_have_committed_more(ensemble) {
             return ensemble.is_quorum(in_sync);
         }
-        ensemble.is_quorum(in_sync.chain(self.ahead.iter().copied()))
+        ensemble.is_quorum(in_sync.chain(self.newer_joining.iter().copied()))
     }
 
     /// Whether a quorum of the proposed config may have committed transactions that this leader lacks.
@@ -101,24 +101,24 @@ mod tests {
         let mut ensemble = Ensemble::new(members(now, 1), Sid(3), Bugs::default());
         assert!(ensemble.propose(members(next, 7)));
         let mut acks = EpochAcks::new(Epoch(2), Sid(3), Zxid::from_wire(9));
-        assert!(acks.ahead(Sid(2), &ensemble));
-        assert!(!acks.ahead(Sid(1), &ensemble), "it votes now");
-        assert!(!acks.ahead(Sid(8), &ensemble), "it never votes");
+        assert!(acks.record_newer(Sid(2), &ensemble));
+        assert!(!acks.record_newer(Sid(1), &ensemble), "it votes now");
+        assert!(!acks.record_newer(Sid(8), &ensemble), "it never votes");
         for (sid, last) in in_sync {
-            acks.in_sync(Sid(*sid), Zxid::from_wire(*last));
+            acks.record_in_sync(Sid(*sid), Zxid::from_wire(*last));
         }
-        assert_eq!(acks.are_enough(&ensemble), expected);
+        assert_eq!(acks.has_quorum(&ensemble), expected);
     }
 
     #[test]
     fn a_leader_whose_followers_have_more_has_no_chance() {
         let ensemble = Ensemble::new(members(&[1, 2, 3], 1), Sid(3), Bugs::default());
         let mut acks = EpochAcks::new(Epoch(2), Sid(3), Zxid::from_wire(9));
-        assert!(!acks.are_impossible(&ensemble));
-        assert!(!acks.ahead(Sid(1), &ensemble));
-        assert!(!acks.are_impossible(&ensemble), "2 may be level");
-        assert!(!acks.ahead(Sid(2), &ensemble));
-        assert!(acks.are_impossible(&ensemble));
+        assert!(!acks.is_quorum_impossible(&ensemble));
+        assert!(!acks.record_newer(Sid(1), &ensemble));
+        assert!(!acks.is_quorum_impossible(&ensemble), "2 may be level");
+        assert!(!acks.record_newer(Sid(2), &ensemble));
+        assert!(acks.is_quorum_impossible(&ensemble));
     }
 
     #[test]

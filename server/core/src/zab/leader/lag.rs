@@ -12,15 +12,15 @@ use crate::time::Mono;
 
 /// Maximum number of proposal send times, and of unanswered PINGs, kept per learner. Fewer accumulate within
 /// `syncLimit`, after which a silent learner is disconnected.
-const NOTES_MAX: usize = 64;
+const SAMPLES_MAX: usize = 64;
 
 /// A PING that the learner has not answered yet.
 #[derive(Debug, Clone, Copy)]
-struct Asked {
+struct PendingPing {
     /// The zxid in the PING, which the reply echoes.
-    carries: Zxid,
+    zxid: Zxid,
     /// The last transaction sent to the learner before this PING.
-    behind: Zxid,
+    last_sent: Zxid,
     at: Mono,
 }
 
@@ -31,19 +31,19 @@ pub(crate) struct Lag {
     /// The learner is known to have all transactions up to this zxid.
     confirmed: Zxid,
     /// The last zxid that the learner will have once it acknowledges NEWLEADER.
-    in_sync: Zxid,
+    sync_target: Zxid,
     /// The send times of a sample of the unacknowledged proposals, oldest first.
-    notes: VecDeque<(Zxid, Mono)>,
+    samples: VecDeque<(Zxid, Mono)>,
     /// The zxid and send time of the last proposal sent to the learner.
     newest: Option<(Zxid, Mono)>,
-    pings: VecDeque<Asked>,
+    pings: VecDeque<PendingPing>,
     /// The round-trip time of an observer's last answered PING in ms, and the number of transactions sent in that time.
     late: (u64, u64),
 }
 
 /// A learner's replication lag at one point in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Behind {
+pub(crate) struct LagReport {
     /// The number of transactions that the learner is missing.
     pub(crate) txns: u64,
     /// The delay of an observer's last PING reply, in ms; 0 for followers and for observers that have every
@@ -59,8 +59,8 @@ impl Lag {
         Self {
             connected_at: now,
             confirmed: Zxid::ZERO,
-            in_sync: Zxid::ZERO,
-            notes: VecDeque::new(),
+            sync_target: Zxid::ZERO,
+            samples: VecDeque::new(),
             newest: None,
             pings: VecDeque::new(),
             late: (0, 0),
@@ -71,84 +71,84 @@ impl Lag {
     /// `through`.
     pub(crate) fn sync_sent(&mut self, has: Zxid, through: Zxid) {
         self.confirmed = has;
-        self.in_sync = through;
+        self.sync_target = through;
     }
 
     /// Records that the learner has acknowledged NEWLEADER, and so has everything sent during synchronization.
     pub(crate) fn sync_done(&mut self) {
-        self.confirmed = self.in_sync;
-        self.forget_notes();
+        self.confirmed = self.sync_target;
+        self.prune_samples();
     }
 
     /// Records that the proposal `zxid` was sent. At most one send time per `spacing_ms` is sampled.
     pub(crate) fn sent(&mut self, zxid: Zxid, now: Mono, spacing_ms: u64) {
         self.newest = Some((zxid, now));
         let due = self
-            .notes
+            .samples
             .back()
             .is_none_or(|(_, at)| at.plus(spacing_ms) <= now);
-        if due && self.notes.len() < NOTES_MAX {
-            self.notes.push_back((zxid, now));
+        if due && self.samples.len() < SAMPLES_MAX {
+            self.samples.push_back((zxid, now));
         }
     }
 
     /// Records that the follower has all transactions up to `zxid` on disk.
     pub(crate) fn acked(&mut self, zxid: Zxid) {
         self.confirmed = self.confirmed.max(zxid);
-        self.forget_notes();
+        self.prune_samples();
     }
 
-    fn forget_notes(&mut self) {
+    fn prune_samples(&mut self) {
         while self
-            .notes
+            .samples
             .front()
             .is_some_and(|(zxid, _)| *zxid <= self.confirmed)
         {
-            self.notes.pop_front();
+            self.samples.pop_front();
         }
-        if self.notes.is_empty() {
+        if self.samples.is_empty() {
             let rest = self.newest.filter(|(zxid, _)| *zxid > self.confirmed);
-            self.notes.extend(rest);
+            self.samples.extend(rest);
         }
     }
 
     /// Records that a PING with `zxid` was sent after all transactions up to `last_sent`.
-    pub(crate) fn pinged(&mut self, carries: Zxid, behind: Zxid, now: Mono) {
-        if self.pings.len() < NOTES_MAX {
-            self.pings.push_back(Asked {
-                carries,
-                behind,
+    pub(crate) fn pinged(&mut self, zxid: Zxid, last_sent: Zxid, now: Mono) {
+        if self.pings.len() < SAMPLES_MAX {
+            self.pings.push_back(PendingPing {
+                zxid,
+                last_sent,
                 at: now,
             });
         }
     }
 
     /// Records an observer's reply to the PING with `zxid`. `last` is the last transaction sent to the observer so far.
-    pub(crate) fn answered(&mut self, carries: Zxid, last: Zxid, now: Mono) {
-        let Some(ping) = self.take_ping(carries) else {
+    pub(crate) fn observer_replied(&mut self, zxid: Zxid, last: Zxid, now: Mono) {
+        let Some(ping) = self.take_ping(zxid) else {
             return;
         };
-        self.confirmed = self.confirmed.max(ping.behind);
+        self.confirmed = self.confirmed.max(ping.last_sent);
         let late_ms = u64::try_from(now.since(ping.at).as_millis()).unwrap_or(u64::MAX);
         let txns = distance(self.confirmed, last);
         self.late = if txns == 0 { (0, 0) } else { (late_ms, txns) };
     }
 
     /// Records a follower's reply to the PING with `zxid`.
-    pub(crate) fn heard(&mut self, carries: Zxid) {
-        self.take_ping(carries);
+    pub(crate) fn follower_replied(&mut self, zxid: Zxid) {
+        self.take_ping(zxid);
     }
 
     /// Removes and returns the pending PING with `zxid`, and drops all older ones because replies arrive in order.
     /// Returns `None` if no PING matches.
-    fn take_ping(&mut self, carries: Zxid) -> Option<Asked> {
-        let at = self.pings.iter().position(|p| p.carries == carries)?;
+    fn take_ping(&mut self, zxid: Zxid) -> Option<PendingPing> {
+        let at = self.pings.iter().position(|p| p.zxid == zxid)?;
         self.pings.drain(..=at).next_back()
     }
 
     /// Returns the lag behind the leader's zxid `last` for a learner that is still synchronizing.
-    pub(crate) fn in_sync(&self, last: Zxid) -> Behind {
-        Behind {
+    pub(crate) fn during_sync(&self, last: Zxid) -> LagReport {
+        LagReport {
             txns: distance(self.confirmed, last),
             late_ms: 0,
             since: Some(self.connected_at),
@@ -156,10 +156,10 @@ impl Lag {
     }
 
     /// Returns a follower's lag behind `last`, the zxid of the last proposal.
-    pub(crate) fn of_follower(&self, last: Zxid) -> Behind {
-        let oldest = self.notes.front().map(|(_, at)| *at);
+    pub(crate) fn of_follower(&self, last: Zxid) -> LagReport {
+        let oldest = self.samples.front().map(|(_, at)| *at);
         let since = [oldest, self.overdue()].into_iter().flatten().min();
-        Behind {
+        LagReport {
             txns: distance(self.confirmed, last),
             late_ms: 0,
             since,
@@ -167,11 +167,11 @@ impl Lag {
     }
 
     /// Returns an observer's lag behind `last`, the last committed zxid.
-    pub(crate) fn of_observer(&self, last: Zxid) -> Behind {
+    pub(crate) fn of_observer(&self, last: Zxid) -> LagReport {
         let since = self.overdue();
         let txns = distance(self.confirmed, last);
         let (late_ms, late_txns) = if txns == 0 { (0, 0) } else { self.late };
-        Behind {
+        LagReport {
             // Unless a reply is overdue, report the lag at the last PING reply: the observer may already have the later
             // transactions.
             txns: if since.is_some() { txns } else { late_txns },
@@ -221,13 +221,13 @@ mod tests {
     fn in_sync() -> Lag {
         let mut lag = Lag::new(ms(0));
         lag.sync_sent(z(4), z(10));
-        assert_eq!(lag.in_sync(z(10)).txns, 6);
-        assert_eq!(lag.in_sync(z(10)).since, Some(ms(0)));
+        assert_eq!(lag.during_sync(z(10)).txns, 6);
+        assert_eq!(lag.during_sync(z(10)).since, Some(ms(0)));
         lag.sync_done();
         lag
     }
 
-    const NONE: Behind = Behind {
+    const NONE: LagReport = LagReport {
         txns: 0,
         late_ms: 0,
         since: None,
@@ -261,7 +261,7 @@ mod tests {
         lag.pinged(z(10), z(10), ms(2000));
         assert_eq!(lag.of_follower(z(10)).since, Some(ms(1000)));
         assert_eq!(lag.of_observer(z(10)).since, Some(ms(1000)));
-        lag.heard(z(10));
+        lag.follower_replied(z(10));
         assert_eq!(lag.of_follower(z(10)), NONE);
     }
 
@@ -270,11 +270,11 @@ mod tests {
         let mut lag = in_sync();
         lag.pinged(z(21), z(20), ms(1000));
         assert_eq!(lag.of_observer(z(20)), NONE, "nothing is known yet");
-        lag.answered(z(21), z(25), ms(1040));
+        lag.observer_replied(z(21), z(25), ms(1040));
         let behind = lag.of_observer(z(26));
         assert_eq!((behind.txns, behind.late_ms, behind.since), (5, 40, None));
         lag.pinged(z(30), z(30), ms(2000));
-        lag.answered(z(30), z(30), ms(2040));
+        lag.observer_replied(z(30), z(30), ms(2040));
         assert_eq!(lag.of_observer(z(30)), NONE, "it has everything");
     }
 
@@ -285,7 +285,7 @@ mod tests {
         lag.pinged(z(50), z(50), ms(2000));
         let behind = lag.of_observer(z(60));
         assert_eq!((behind.txns, behind.since), (50, Some(ms(1000))));
-        lag.answered(z(10), z(60), ms(2500));
+        lag.observer_replied(z(10), z(60), ms(2500));
         let behind = lag.of_observer(z(60));
         assert_eq!(
             (behind.txns, behind.late_ms, behind.since),
@@ -297,7 +297,7 @@ mod tests {
     fn an_answer_that_fits_no_ping_says_nothing() {
         let mut lag = in_sync();
         lag.pinged(z(12), z(12), ms(1000));
-        lag.answered(z(99), z(99), ms(1001));
+        lag.observer_replied(z(99), z(99), ms(1001));
         lag.pinged(z(13), z(13), ms(2000));
         assert_eq!(lag.of_observer(z(13)).since, Some(ms(1000)));
         assert_eq!(lag.of_observer(z(13)).txns, 3);
@@ -310,10 +310,13 @@ mod tests {
             lag.sent(z(11 + n), ms(u64::from(n)), 1);
             lag.pinged(z(11 + n), z(11 + n), ms(u64::from(n)));
         }
-        assert_eq!((lag.notes.len(), lag.pings.len()), (NOTES_MAX, NOTES_MAX));
+        assert_eq!(
+            (lag.samples.len(), lag.pings.len()),
+            (SAMPLES_MAX, SAMPLES_MAX)
+        );
         assert_eq!(lag.of_follower(z(10_010)).since, Some(ms(0)));
         lag.acked(z(10_010));
-        lag.heard(z(74));
+        lag.follower_replied(z(74));
         assert_eq!(lag.of_follower(z(10_010)), NONE);
     }
 

@@ -22,14 +22,20 @@ pub(super) const EPOCH_LEAP_MAX: u32 = 1 << 20;
 /// Tracks, per voter, the later epoch that it reported, the number of reports and the time of the first.
 #[derive(Debug, Default)]
 pub(super) struct LatePromises {
-    heard: BTreeMap<Sid, (Epoch, u32, Mono)>,
+    reports: BTreeMap<Sid, (Epoch, u32, Mono)>,
 }
 
 impl LatePromises {
     /// Records that `voter` reports the accepted epoch `epoch`. Returns true once it has done so often and long enough
     /// for the leader to step down.
-    pub(super) fn insists(&mut self, voter: Sid, epoch: Epoch, now: Mono, tick_ms: u64) -> bool {
-        let entry = self.heard.entry(voter).or_insert((epoch, 0, now));
+    pub(super) fn record_report(
+        &mut self,
+        voter: Sid,
+        epoch: Epoch,
+        now: Mono,
+        tick_ms: u64,
+    ) -> bool {
+        let entry = self.reports.entry(voter).or_insert((epoch, 0, now));
         if entry.0 != epoch {
             *entry = (epoch, 0, now);
         }
@@ -45,7 +51,8 @@ mod tests {
     #[test]
     fn one_message_or_a_burst_of_them_is_not_enough() {
         let mut late = LatePromises::default();
-        let mut hear = |epoch, ms| late.insists(Sid(1), Epoch(epoch), Mono::from_ms(ms), 1000);
+        let mut hear =
+            |epoch, ms| late.record_report(Sid(1), Epoch(epoch), Mono::from_ms(ms), 1000);
         assert!(!hear(9, 0) && !hear(9, 1) && !hear(9, 2) && !hear(9, 1999));
         assert!(hear(9, 2000));
         assert!(!hear(10, 2001), "another promise begins anew");

@@ -4,7 +4,7 @@ use zk_wire::quorum::Packet;
 use zk_wire::{Epoch, Sid, Zxid};
 
 use super::lag::Lag;
-use crate::heartbeat::Pulse;
+use crate::heartbeat::FailureDetector;
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::status::{SyncKind, Synchronization};
@@ -54,16 +54,16 @@ pub(crate) struct Link {
     /// Whether the learner supports leadership transfer and digest comparison.
     pub(crate) supports_transfer: bool,
     /// Whether the learner has announced that it is about to shut down.
-    pub(crate) leaves: bool,
+    pub(crate) is_leaving: bool,
     /// Whether the leader has told the learner that it may shut down (`Transfer::MayLeave`).
-    pub(crate) let_go: bool,
+    pub(crate) may_leave_sent: bool,
     pub(crate) state: LinkState,
     /// Whether the learner supports heartbeats.
     pub(crate) heartbeats: bool,
     /// The time at which the link is dropped unless the learner sends something first.
-    pub(crate) silent_at: Mono,
+    pub(crate) timeout_at: Mono,
     /// Detects the learner's failure from missing heartbeats.
-    pub(crate) pulse: Pulse,
+    pub(crate) detector: FailureDetector,
     /// The last leadership confirmation round that the learner has answered.
     pub(crate) answered_round: u64,
     /// The zxid and send time of one unacknowledged proposal, used to enforce `syncLimit`.
@@ -73,38 +73,38 @@ pub(crate) struct Link {
     /// The kind of synchronization in progress; `None` once the learner has acknowledged NEWLEADER.
     pub(crate) sync: Option<SyncKind>,
     /// The method and size of the learner's synchronization, for status reports.
-    pub(crate) sent: Option<Synchronization>,
+    pub(crate) sync_stats: Option<Synchronization>,
     /// The time of the last data received from the learner.
-    pub(crate) heard_at: Mono,
+    pub(crate) last_contact_at: Mono,
     pub(crate) lag: Lag,
 }
 
 impl Link {
-    pub(crate) fn new(silent_at: Mono, pulse: Pulse, now: Mono) -> Self {
+    pub(crate) fn new(timeout_at: Mono, detector: FailureDetector, now: Mono) -> Self {
         Self {
             sid: None,
             observer: false,
             instance: None,
             moves_since: None,
             supports_transfer: false,
-            leaves: false,
-            let_go: false,
+            is_leaving: false,
+            may_leave_sent: false,
             state: LinkState::ExpectInfo,
             heartbeats: false,
-            silent_at,
-            pulse,
+            timeout_at,
+            detector,
             answered_round: 0,
             oldest_unacked: None,
             synced_to: Zxid::ZERO,
             sync: None,
-            sent: None,
-            heard_at: now,
+            sync_stats: None,
+            last_contact_at: now,
             lag: Lag::new(now),
         }
     }
 
     /// Sends a heartbeat to the learner, if both sides use heartbeats.
-    pub(crate) fn beat(&self, id: LinkId, local: &Local, out: &mut Outputs) {
+    pub(crate) fn send_heartbeat(&self, id: LinkId, local: &Local, out: &mut Outputs) {
         if self.heartbeats && local.awake.has_heartbeats() {
             let packet = Packet::Heartbeat(local.heartbeat(local.awake.now().as_ms()));
             out.push(Output::ToLink { link: id, packet });
@@ -112,13 +112,13 @@ impl Link {
     }
 
     /// Moves the link to the `Serving` state and starts expecting heartbeats from the learner.
-    pub(crate) fn serves(&mut self, local: &Local) {
+    pub(crate) fn start_serving(&mut self, local: &Local) {
         self.state = LinkState::Serving;
-        self.pulse.hears(&local.awake);
+        self.detector.record_activity(&local.awake);
         if self.heartbeats && local.awake.has_heartbeats() {
             // Arm the failure detector with the leader's own heartbeat interval until the learner's first heartbeat
             // arrives.
-            self.pulse.beats(local.heartbeat(0));
+            self.detector.record_heartbeat(local.heartbeat(0));
         }
     }
 
@@ -136,8 +136,8 @@ impl Link {
     }
 
     /// Returns the learner's id and the time of its last message; `None` until it has identified itself.
-    pub(crate) fn last_heard(&self) -> Option<(Sid, Mono)> {
-        Some((self.sid?, self.heard_at))
+    pub(crate) fn last_contact(&self) -> Option<(Sid, Mono)> {
+        Some((self.sid?, self.last_contact_at))
     }
 
     /// Whether the learner receives broadcast traffic, which starts as soon as its history is queued for sending.

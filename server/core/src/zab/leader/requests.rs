@@ -7,11 +7,11 @@ use zk_wire::client::{ErrorCode, OpCode, Request};
 use zk_wire::quorum::{ForwardedRequest, Packet, SessionPacket, probe_round};
 use zk_wire::{Id, SessionId, Xid, Zxid};
 
-use super::broadcast::Syncing;
+use super::broadcast::SyncWaiter;
 use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
-use crate::request::clients::{Returning, Submission, Submitted};
+use crate::request::clients::{ReconnectingClient, Submission, SubmissionKind};
 use crate::request::cost::{CHANGE, INPUT_BUDGET, capped_sum};
 use crate::request::prep::Write;
 use crate::session::Owner;
@@ -21,7 +21,7 @@ use crate::zab::Renewer;
 
 /// A write that the leader has yet to prepare as a transaction.
 #[derive(Debug)]
-pub(super) struct Ask {
+pub(super) struct WriteRequest {
     pub(super) owner: Owner,
     pub(super) session: SessionId,
     /// Whether the session was a local session of this server when the request arrived. Captured early because a later
@@ -32,11 +32,11 @@ pub(super) struct Ask {
     pub(super) write: Write,
 }
 
-impl Ask {
+impl WriteRequest {
     /// Creates a write that the leader itself originates for `session`, with xid 0 and no credentials.
-    fn own(session: SessionId, write: Write) -> Self {
+    fn internal(session: SessionId, write: Write) -> Self {
         Self {
-            owner: Owner::Here,
+            owner: Owner::Leader,
             session,
             was_local: false,
             xid: Xid(0),
@@ -60,19 +60,19 @@ impl Leading {
             session,
             xid,
             auth,
-            what,
+            kind: what,
         } = submission;
         let write = match what {
-            Submitted::Write(request, _) => Write::Client(request),
-            Submitted::Undecodable(..) => Write::Refused(ErrorCode::MarshallingError),
-            Submitted::Close => Write::CloseSession,
-            Submitted::Sync(_) => {
-                self.sync(Syncing::Client(conn), local, now, out);
+            SubmissionKind::Write(request, _) => Write::Client(request),
+            SubmissionKind::Undecodable(..) => Write::Refused(ErrorCode::MarshallingError),
+            SubmissionKind::Close => Write::CloseSession,
+            SubmissionKind::Sync(_) => {
+                self.sync(SyncWaiter::Client(conn), local, now, out);
                 return Ok(());
             }
         };
-        let ask = Ask {
-            owner: Owner::Here,
+        let ask = WriteRequest {
+            owner: Owner::Leader,
             session,
             was_local: local.local_sessions.contains(session),
             xid,
@@ -91,7 +91,7 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let ask = Ask::own(session, Write::CreateSession { timeout_ms });
+        let ask = WriteRequest::internal(session, Write::CreateSession { timeout_ms });
         self.propose(ask, local, now, out)
     }
 
@@ -99,35 +99,41 @@ impl Leading {
     /// the requests of its earlier connections are complete.
     pub(crate) fn reopen_session(
         &mut self,
-        who: Returning,
+        client: ReconnectingClient,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
     ) {
-        if self.serves_nobody() {
+        if self.is_inactive() {
             return;
         }
-        let valid = self.move_session((who.session, who.timeout_ms), Owner::Here, local, now, out);
-        let move_id = local.moves.latest(who.session);
-        local.clients.revalidated(who.conn, move_id);
+        let valid = self.move_session(
+            (client.session, client.timeout_ms),
+            Owner::Leader,
+            local,
+            now,
+            out,
+        );
+        let move_id = local.moves.latest(client.session);
+        local.clients.revalidated(client.conn, move_id);
         // Sync even before rejecting the session: a leader that was paused may not know the sessions that its successor
         // created.
         if !local.cfg.bugs.settles_before_sync() {
-            return self.sync(Syncing::Session(who), local, now, out);
+            return self.sync(SyncWaiter::Session(client), local, now, out);
         }
-        local.settle_session(who.conn, valid, out);
+        local.settle_session(client.conn, valid, out);
     }
 
     /// Resumes a local session, which only this server knows, once the requests of its earlier connections are
     /// complete.
-    pub(crate) fn return_local(
+    pub(crate) fn reopen_local_session(
         &mut self,
-        who: Returning,
+        client: ReconnectingClient,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
     ) {
-        self.sync(Syncing::Session(who), local, now, out);
+        self.sync(SyncWaiter::Session(client), local, now, out);
     }
 
     /// Extends a session's expiry time. Returns false if the session does not exist or is closing.
@@ -148,7 +154,7 @@ impl Leading {
     /// Whether the session of one of the leader's own clients has since reconnected to another server.
     pub(crate) fn has_moved(&self, session: SessionId) -> bool {
         let broadcast = self.stage.broadcast();
-        broadcast.is_some_and(|b| b.sessions.has_moved(session, Owner::Here))
+        broadcast.is_some_and(|b| b.sessions.has_moved(session, Owner::Leader))
     }
 
     /// Returns the next time at which sessions may expire. After a pause of this process, expiry is deferred until
@@ -160,7 +166,7 @@ impl Leading {
         let b = self.stage.broadcast()?;
         let may_expire = self.transfer.is_none() && b.expiring.is_empty();
         let at = b.sessions.next_deadline().filter(|_| may_expire)?;
-        Some(local.awake.judgement(at))
+        Some(local.awake.defer_timeout(at))
     }
 
     /// Proposes closeSession for one batch of expired sessions. The next batch waits until this one is committed.
@@ -185,7 +191,7 @@ impl Leading {
             spent += CHANGE + capped_sum(ephemerals, 2 * INPUT_BUDGET);
             b.expiring.insert(session);
             out.push(Output::Event(PeerEvent::SessionExpired { session }));
-            let ask = Ask::own(session, Write::CloseSession);
+            let ask = WriteRequest::internal(session, Write::CloseSession);
             self.propose(ask, local, now, out)?;
         }
         Ok(())
@@ -199,7 +205,7 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let ask = Ask::own(SessionId::NONE, Write::DeleteContainer { path });
+        let ask = WriteRequest::internal(SessionId::NONE, Write::DeleteContainer { path });
         self.propose(ask, local, now, out)
     }
 
@@ -216,7 +222,7 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let serves_nobody = self.serves_nobody();
+        let serves_nobody = self.is_inactive();
         let Stage::Broadcast(b) = &mut self.stage else {
             return Ok(());
         };
@@ -224,8 +230,10 @@ impl Leading {
             Packet::Ack(zxid) => self.learner_ack(id, zxid, local, now, out),
             Packet::PingReply { zxid, touched } => {
                 match self.links.get_mut(&id) {
-                    Some(link) if link.observer => link.lag.answered(zxid, b.committed(), now.mono),
-                    Some(link) => link.lag.heard(zxid),
+                    Some(link) if link.observer => {
+                        link.lag.observer_replied(zxid, b.committed(), now.mono)
+                    }
+                    Some(link) => link.lag.follower_replied(zxid),
                     None => {}
                 }
                 for (session, timeout_ms) in touched {
@@ -256,7 +264,7 @@ impl Leading {
             Packet::Transfer(step) => self.transfer_packet(id, step, local, now, out),
             Packet::Heartbeat(beat) => {
                 if let Some(link) = self.links.get_mut(&id) {
-                    link.pulse.beats(beat);
+                    link.detector.record_heartbeat(beat);
                 }
                 Ok(())
             }
@@ -318,7 +326,7 @@ impl Leading {
         } = request;
         let write = match OpCode::from_wire(op) {
             Some(OpCode::Sync) => {
-                self.sync(Syncing::Learner(id), local, now, out);
+                self.sync(SyncWaiter::Learner(id), local, now, out);
                 return Ok(());
             }
             Some(OpCode::CloseSession) => Write::CloseSession,
@@ -337,7 +345,7 @@ impl Leading {
         };
         let owner = Owner::Learner(id);
         self.propose(
-            Ask {
+            WriteRequest {
                 owner,
                 session,
                 was_local: false,

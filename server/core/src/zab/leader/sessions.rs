@@ -1,10 +1,10 @@
 //! The leader's side of session leases (`request/clients/lease.rs`) and of the table of session moves between servers
 //! (`session/moves.rs`).
 
-use zk_wire::quorum::{MoveId, Packet, SessionPacket, Transfer};
+use zk_wire::quorum::{MoveId, Packet, SessionPacket, TransferPacket};
 use zk_wire::{Epoch, SessionId};
 
-use super::confirmation::Confirmed;
+use super::confirmation::ConfirmedAction;
 use super::{Leading, Stage};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
@@ -24,7 +24,7 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) {
-        if self.serves_nobody() {
+        if self.is_inactive() {
             return;
         }
         let mut all_alive = true;
@@ -35,7 +35,7 @@ impl Leading {
             Renewer::Local => None,
             Renewer::Learner(link) => Some(link),
         };
-        let renewal = Confirmed::Renewal { renewer, all_alive };
+        let renewal = ConfirmedAction::Renewal { renewer, all_alive };
         self.confirm(renewal, from, local, now, out);
     }
 
@@ -55,17 +55,17 @@ impl Leading {
         if !b.sessions.reopen(session, timeout_ms, owner, now.mono) {
             return false;
         }
-        self.moves_counted += 1;
+        self.move_counter += 1;
         let id = MoveId {
             epoch: b.epoch(),
-            counter: self.moves_counted,
+            counter: self.move_counter,
         };
         local.record_move(session, id);
         for (to, link) in self.links.iter().filter(|(_, link)| link.stream_open()) {
             if link.has_extensions() {
                 send_sessions(*to, SessionPacket::Moves(vec![(session, id)]), out);
             } else if link.supports_transfer && owner != Owner::Learner(*to) {
-                let packet = Packet::Transfer(Transfer::Moved(session));
+                let packet = Packet::Transfer(TransferPacket::Moved(session));
                 out.push(Output::ToLink { link: *to, packet });
             }
         }
@@ -102,13 +102,13 @@ impl Leading {
 
     /// Finishes merging the tables of session moves from the learners that have acknowledged `epoch`. Those learners
     /// can no longer acknowledge a move from an earlier epoch.
-    pub(super) fn conclude_moves(&self, epoch: Epoch, local: &mut Local) {
+    pub(super) fn finish_moves_merge(&self, epoch: Epoch, local: &mut Local) {
         let acked = self.links.values().filter(|link| link.has_acked_epoch());
         let reports = acked
             .map(|link| (link.sid, link.moves_since))
             .chain([(Some(self.me), local.moves.complete_since)])
             .filter_map(|(sid, since)| sid.zip(since))
             .collect();
-        local.moves.merged(epoch, &reports, &local.ensemble);
+        local.moves.finish_merge(epoch, &reports, &local.ensemble);
     }
 }

@@ -5,7 +5,7 @@ use zk_wire::election::ServerState;
 use super::{Leading, RoleOver};
 use crate::io::{Output, Outputs};
 use crate::local::Local;
-use crate::local::ballot::StandingBack;
+use crate::local::ballot::Abstention;
 use crate::status::{ElectionCause, PeerEvent};
 use crate::time::Now;
 
@@ -18,8 +18,8 @@ pub(super) fn fail(why: String, local: &mut Local, out: &mut Outputs) -> RoleOve
     let me = local.cfg.sid;
     if local.ensemble.is_quorum_of(|sid| sid != me) && !local.cfg.bugs.failed_leader_stands_again()
     {
-        local.ballot.standing_back = Some(StandingBack::Waiting);
-        out.push(Output::Event(PeerEvent::StandsBack));
+        local.ballot.abstention = Some(Abstention::Waiting);
+        out.push(Output::Event(PeerEvent::Abstains));
     }
     RoleOver(why)
 }
@@ -43,9 +43,9 @@ impl Leading {
         if !std::mem::replace(&mut self.is_stepping_down, true) {
             let state = ServerState::Leading;
             out.push(Output::Event(PeerEvent::DiskTooSlow { state }));
-            let patience_ms = TRANSFER_MAX_MS.min(local.disk_stall_ms());
+            let timeout_ms = TRANSFER_MAX_MS.min(local.disk_stall_ms());
             let cause = ElectionCause::Transfer;
-            if let Ok(outcome) = self.transfer(None, cause, patience_ms, local, now, out) {
+            if let Ok(outcome) = self.transfer(None, cause, timeout_ms, local, now, out) {
                 return outcome;
             }
         }

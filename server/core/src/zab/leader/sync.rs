@@ -3,13 +3,13 @@
 
 use bytes::Bytes;
 use zk_wire::election::ServerState;
-use zk_wire::quorum::{Packet, Transfer};
+use zk_wire::quorum::{Packet, TransferPacket};
 use zk_wire::{Sid, Zxid};
 
 use super::broadcast::Broadcast;
 use super::link::LinkState;
 use super::{Leading, Stage};
-use crate::db::Entry;
+use crate::db::LogEntry;
 use crate::io::{DiskOp, LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::local::history::SyncPlan;
@@ -17,7 +17,7 @@ use crate::session::Owner;
 use crate::status::{PeerEvent, Phase, SyncKind};
 use crate::time::Now;
 use crate::zab::sessions::send_moves;
-use crate::zab::synchronize::{self, Committed};
+use crate::zab::synchronize::{self, HistorySync};
 
 /// Activates the config that was still proposed when this leadership began: NEWLEADER carried it, and a quorum of it
 /// has acknowledged. Returns true if this server cannot lead under that config, which the followers detect on their
@@ -54,19 +54,21 @@ impl Leading {
                 after: last_zxid,
                 link: id,
             };
-            local.disk(op, None, out);
+            local.submit_to_disk(op, None, out);
             return;
         }
-        self.sync_by(id, last_zxid, plan, &[], local, out);
+        self.send_sync(id, last_zxid, plan, &[], local, out);
     }
 
     fn plan(&self, id: LinkId, last_zxid: Zxid, local: &Local) -> SyncPlan {
-        let is_ours = self
+        let can_truncate_across_epochs = self
             .links
             .get(&id)
             .is_some_and(|link| link.supports_transfer);
         let end = local.history_last();
-        local.history.sync_plan(end, last_zxid, is_ours)
+        local
+            .history
+            .sync_plan(end, last_zxid, can_truncate_across_epochs)
     }
 
     /// Continues synchronizing a learner after the log on disk has been read. `found` holds the last zxid that both
@@ -74,7 +76,7 @@ impl Leading {
     pub(crate) fn log_read(
         &mut self,
         id: LinkId,
-        found: Option<(Zxid, Vec<Entry>)>,
+        found: Option<(Zxid, Vec<LogEntry>)>,
         local: &Local,
         out: &mut Outputs,
     ) {
@@ -89,7 +91,7 @@ impl Leading {
         // uncommitted.
         let first = local.history.first();
         from_disk.retain(|entry| Some(entry.zxid()) < first);
-        let last = from_disk.last().map_or(common, Entry::zxid);
+        let last = from_disk.last().map_or(common, LogEntry::zxid);
         let whole = first.is_some_and(|first| {
             // Check for a gap: entries evicted from memory since the log was read are in neither source.
             // #[gamma::skip(relational.gt_to_ge, reason = "nothing of an epoch comes before its counter 1")]
@@ -97,25 +99,25 @@ impl Leading {
             last != Zxid::ZERO && (begins || last.next() == Some(first))
         });
         if whole && common == last_zxid {
-            self.sync_by(id, last_zxid, SyncPlan::Diff, &from_disk, local, out);
+            self.send_sync(id, last_zxid, SyncPlan::Diff, &from_disk, local, out);
         } else if whole && link.supports_transfer {
             let plan = SyncPlan::Trunc { keep: common };
-            self.sync_by(id, last_zxid, plan, &from_disk, local, out);
+            self.send_sync(id, last_zxid, plan, &from_disk, local, out);
         } else {
             // The log cannot be used. Plan again, because the in-memory history may have changed during the read.
             let plan = self.plan(id, last_zxid, local);
-            self.sync_by(id, last_zxid, plan, &[], local, out);
+            self.send_sync(id, last_zxid, plan, &[], local, out);
         }
     }
 
     /// Queues all packets that synchronize a learner, through NEWLEADER, and starts sending it broadcast traffic. No
     /// proposal or commit can be missed in between, because inputs are handled one at a time.
-    fn sync_by(
+    fn send_sync(
         &mut self,
         id: LinkId,
         last_zxid: Zxid,
         plan: SyncPlan,
-        from_disk: &[Entry],
+        from_disk: &[LogEntry],
         local: &Local,
         out: &mut Outputs,
     ) {
@@ -131,8 +133,8 @@ impl Leading {
         link.synced_to = local.history_last();
         let kind = synchronize::kind(plan);
         link.sync = Some(kind);
-        self.tell_syncs(kind, out);
-        let committed = Committed {
+        self.report_syncs_in_progress(kind, out);
+        let committed = HistorySync {
             link: id,
             last_zxid,
             plan,
@@ -164,21 +166,21 @@ impl Leading {
         out.push(Output::ToLink { link: id, packet });
         if let Some(link) = self.links.get(&id) {
             // The first heartbeat arms the learner's failure detector.
-            link.beat(id, local, out);
+            link.send_heartbeat(id, local, out);
         }
         if let Some(sid) = sid {
-            synchronize::note(sid, sync, out);
+            synchronize::report(sid, sync, out);
         }
         if let Some(link) = self.links.get_mut(&id) {
-            link.sent = Some(sync);
+            link.sync_stats = Some(sync);
         }
     }
 
     /// Reports the number of synchronizations of this `kind` in progress, for the metrics.
-    fn tell_syncs(&self, kind: SyncKind, out: &mut Outputs) {
+    fn report_syncs_in_progress(&self, kind: SyncKind, out: &mut Outputs) {
         let links = self.links.values();
         let count = links.filter(|link| link.sync == Some(kind)).count() as u64;
-        out.push(Output::Event(PeerEvent::SyncsUnderWay { kind, count }));
+        out.push(Output::Event(PeerEvent::SyncsInProgress { kind, count }));
     }
 
     /// Handles a learner's ACK of NEWLEADER, which means that the history and the new epoch are on its disk.
@@ -200,25 +202,25 @@ impl Leading {
         let Some(link) = self.links.get_mut(&id) else {
             return Ok(());
         };
-        link.silent_at = silent_at;
+        link.timeout_at = silent_at;
         link.lag.sync_done();
         let sid = link.sid;
         if let Some(kind) = link.sync.take() {
-            self.tell_syncs(kind, out);
+            self.report_syncs_in_progress(kind, out);
         }
         let Some(link) = self.links.get_mut(&id) else {
             return Ok(());
         };
         if let Stage::Broadcast(b) = &mut self.stage {
-            link.serves(local);
+            link.start_serving(local);
             let counts = !local.cfg.bugs.synced_followers_not_counted();
             // #[gamma::skip(logical.and_to_or, reason = "what an observer has is committed")]
             if let Some(sid) = sid.filter(|_| !link.observer && counts) {
-                b.has_through(sid, link.synced_to);
+                b.record_ack(sid, link.synced_to);
             }
-            let before = sid.and_then(|sid| self.served.insert(sid, id));
+            let before = sid.and_then(|sid| self.last_serving_links.insert(sid, id));
             if let Some(before) = before {
-                b.sessions.pass_on(before, id);
+                b.sessions.reassign_link(before, id);
             }
             out.push(Output::ToLink {
                 link: id,
@@ -229,14 +231,14 @@ impl Leading {
                 // Send the session moves that this learner missed while disconnected, because it still has those
                 // sessions' old connections.
                 for session in b.sessions.reconnected_elsewhere(Owner::Learner(id)) {
-                    let packet = Packet::Transfer(Transfer::Moved(session));
+                    let packet = Packet::Transfer(TransferPacket::Moved(session));
                     out.push(Output::ToLink { link: id, packet });
                 }
             }
             if let Some(before) = before.filter(|_| local.cfg.bugs.superseded_link_counts()) {
                 self.drop_link(before, "it connected again".to_owned(), out);
             }
-            self.let_go(local, out);
+            self.permit_shutdowns(local, out);
             return Ok(());
         }
         link.state = LinkState::AwaitActivation;
@@ -272,7 +274,7 @@ impl Leading {
         // it.
         let mut of_config = Outputs::new();
         let deposed = complete_config(local, now, &mut of_config);
-        local.show_config(now);
+        local.update_config_node(now);
         local.ballot.vote.epoch = Some(epoch);
         let mut broadcast = Broadcast::new(local, epoch, now);
         if deposed {
@@ -283,16 +285,17 @@ impl Leading {
         let silent_at = now.mono.plus(local.ticks(local.cfg.sync_limit));
         for (id, link) in &mut self.links {
             if link.state == LinkState::AwaitActivation {
-                link.serves(local);
-                self.served.extend(link.sid.map(|sid| (sid, *id)));
-                link.silent_at = silent_at;
+                link.start_serving(local);
+                self.last_serving_links
+                    .extend(link.sid.map(|sid| (sid, *id)));
+                link.timeout_at = silent_at;
                 out.push(Output::ToLink {
                     link: *id,
                     packet: Packet::UpToDate,
                 });
             }
         }
-        Local::event_phase(ServerState::Leading, Phase::Broadcast, Some(me), out);
+        Local::report_phase(ServerState::Leading, Phase::Broadcast, Some(me), out);
         out.append(&mut of_config);
     }
 }

@@ -17,7 +17,7 @@
 //! If the successor does not support transfers, or the servers that do are not a quorum, the leader steps down and
 //! votes for its successor with a zxid above any real one.
 
-use zk_wire::quorum::{Packet, Transfer as Step};
+use zk_wire::quorum::{Packet, TransferPacket as Step};
 use zk_wire::{Sid, Zxid};
 
 use super::backlog::Backlog;
@@ -25,18 +25,18 @@ use super::link::LinkState;
 use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
-use crate::local::ballot::Next;
+use crate::local::ballot::Successor;
 use crate::status::{ElectionCause, PeerEvent};
 use crate::time::{Mono, Now};
 
 /// Maximum length of the backlog during a leadership transfer. The transfer is aborted if more requests queue up.
-const HELD_MAX: usize = 20_000;
+const TRANSFER_BACKLOG_MAX: usize = 20_000;
 
 /// The stage of a leadership transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Progress {
     /// Waiting for all proposals to commit and for the successor to acknowledge them.
-    Finishing,
+    Draining,
     /// The offer was sent to the successor on this link; waiting for its reply.
     Offered(LinkId),
 }
@@ -67,7 +67,7 @@ impl Leading {
         &mut self,
         to: Option<Sid>,
         cause: ElectionCause,
-        patience_ms: u64,
+        timeout_ms: u64,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
@@ -123,8 +123,8 @@ impl Leading {
         self.transfer = Some(Transfer {
             to,
             cause,
-            deadline: now.mono.plus(patience_ms),
-            progress: Progress::Finishing,
+            deadline: now.mono.plus(timeout_ms),
+            progress: Progress::Draining,
         });
         Ok(self.continue_transfer(local, out))
     }
@@ -141,7 +141,7 @@ impl Leading {
         };
         // Do nothing if the offer was already sent, or if a reconfiguration has deposed this leader and chosen a
         // successor.
-        if transfer.progress != Progress::Finishing || b.deposed_until().is_some() {
+        if transfer.progress != Progress::Draining || b.deposed_until().is_some() {
             return Ok(());
         }
         let (to, me) = (transfer.to, self.me);
@@ -150,7 +150,7 @@ impl Leading {
         if !ready && !local.cfg.bugs.transfers_too_early() {
             return Ok(());
         }
-        let knowing = self
+        let supporting = self
             .links
             .values()
             .filter(|link| {
@@ -158,9 +158,9 @@ impl Leading {
             })
             .filter_map(|link| link.sid)
             .chain([me]);
-        let directly = local.ensemble.is_quorum(knowing);
+        let directly = local.ensemble.is_quorum(supporting);
         if to == me && directly {
-            return self.transferred(local, out);
+            return self.complete_transfer(local, out);
         }
         let link = self
             .links
@@ -177,7 +177,7 @@ impl Leading {
             }
             None => {
                 let cause = transfer.cause;
-                local.ballot.next = Some(Next::VoteFor { to, cause });
+                local.ballot.successor = Some(Successor::VoteFor { to, cause });
                 out.push(Output::Event(PeerEvent::Transferred { to }));
                 Err(RoleOver(format!("server {to} is to win the next election")))
             }
@@ -193,20 +193,20 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let asked = self
+        let was_offered = self
             .transfer
             .as_ref()
             .is_some_and(|h| h.progress == Progress::Offered(id));
         match step {
-            Step::Accepted if asked => self.transferred(local, out),
-            Step::Refused if asked => {
-                self.keep_the_lead("the chosen server refused", local, now, out)
+            Step::Accepted if was_offered => self.complete_transfer(local, out),
+            Step::Refused if was_offered => {
+                self.abort_transfer("the chosen server refused", local, now, out)
             }
             Step::Leaves => {
                 if let Some(link) = self.links.get_mut(&id) {
-                    link.leaves = true;
+                    link.is_leaving = true;
                 }
-                self.let_go(local, out);
+                self.permit_shutdowns(local, out);
                 Ok(())
             }
             Step::Accepted
@@ -220,27 +220,27 @@ impl Leading {
 
     /// Permits the learners that are waiting to shut down to do so, once the remaining servers are a quorum. This keeps
     /// a former leader from breaking the quorum by stopping right after its transfer.
-    pub(super) fn let_go(&mut self, local: &Local, out: &mut Outputs) {
-        let waits = |link: &super::Link| link.leaves && !link.let_go;
+    pub(super) fn permit_shutdowns(&mut self, local: &Local, out: &mut Outputs) {
+        let waits = |link: &super::Link| link.is_leaving && !link.may_leave_sent;
         if !self.links.values().any(waits) {
             return;
         }
         let stays = |link: &&super::Link| {
-            link.state == LinkState::Serving && !link.observer && !link.leaves
+            link.state == LinkState::Serving && !link.observer && !link.is_leaving
         };
         let staying = self.links.values().filter(stays).filter_map(|l| l.sid);
         if !local.ensemble.is_quorum(staying.chain([self.me])) {
             return;
         }
         for (id, link) in self.links.iter_mut().filter(|(_, link)| waits(link)) {
-            link.let_go = true;
+            link.may_leave_sent = true;
             let packet = Packet::Transfer(Step::MayLeave);
             out.push(Output::ToLink { link: *id, packet });
         }
     }
 
     /// Completes a leadership transfer: tells the learners that support it to follow the successor, and ends this role.
-    fn transferred(&mut self, local: &mut Local, out: &mut Outputs) -> Result<(), RoleOver> {
+    fn complete_transfer(&mut self, local: &mut Local, out: &mut Outputs) -> Result<(), RoleOver> {
         let Some(transfer) = self.transfer.take() else {
             return Ok(());
         };
@@ -256,13 +256,13 @@ impl Leading {
         if to != self.me && local.cfg.bugs.leads_after_transfer() {
             return Ok(());
         }
-        local.ballot.next = Some(Next::Designated { leader: to, cause });
+        local.ballot.successor = Some(Successor::Direct { leader: to, cause });
         Err(RoleOver(format!("leadership transferred to server {to}")))
     }
 
     /// Aborts the leadership transfer and resumes proposing from the backlog. A leader outvoted in a digest comparison
     /// steps down instead.
-    pub(super) fn keep_the_lead(
+    pub(super) fn abort_transfer(
         &mut self,
         why: &'static str,
         local: &mut Local,
@@ -272,14 +272,14 @@ impl Leading {
         if self.transfer.take().is_none() {
             return Ok(());
         }
-        out.push(Output::Event(PeerEvent::TransferFailed { why }));
-        if local.worth.outvoted {
+        out.push(Output::Event(PeerEvent::TransferFailed { reason: why }));
+        if local.integrity.outvoted {
             return Err(RoleOver("its data differs from that of a quorum".into()));
         }
         if local.cfg.bugs.failed_transfer_drops_requests() {
             self.backlog = Backlog::default();
         }
-        self.work_off(local, now, out)
+        self.drain_backlog(local, now, out)
     }
 
     /// Aborts the leadership transfer if it has timed out, the successor has disconnected, or too many requests are
@@ -295,7 +295,7 @@ impl Leading {
         };
         let gone = match transfer.progress {
             Progress::Offered(link) => !self.links.contains_key(&link),
-            Progress::Finishing => {
+            Progress::Draining => {
                 let to = transfer.to;
                 to != self.me && !self.links.values().any(|link| link.sid == Some(to))
             }
@@ -304,12 +304,12 @@ impl Leading {
             "the chosen server disconnected"
         } else if transfer.deadline <= now.mono {
             "it takes too long"
-        } else if self.backlog.len() > HELD_MAX {
+        } else if self.backlog.len() > TRANSFER_BACKLOG_MAX {
             "too many requests are waiting for it"
         } else {
             return Ok(());
         };
-        self.keep_the_lead(why, local, now, out)
+        self.abort_transfer(why, local, now, out)
     }
 
     /// Starts a new epoch, by a leadership transfer to this same server, once the counter of `zxid` reaches
@@ -324,9 +324,9 @@ impl Leading {
         if zxid.counter() < local.cfg.roll_over_at || self.standalone || self.transfer.is_some() {
             return Ok(());
         }
-        let patience_ms = local.ticks(local.cfg.sync_limit);
+        let timeout_ms = local.ticks(local.cfg.sync_limit);
         let (to, cause) = (Some(self.me), ElectionCause::RollOver);
-        match self.transfer(to, cause, patience_ms, local, now, out) {
+        match self.transfer(to, cause, timeout_ms, local, now, out) {
             Ok(outcome) => outcome,
             Err(_) => Ok(()),
         }

@@ -9,7 +9,7 @@ use zk_wire::client::{OpCode, Request};
 use zk_wire::quorum::{ForwardedRequest, Packet, SessionPacket};
 use zk_wire::{SessionId, Xid, Zxid};
 
-use super::{Learner, Syncing};
+use super::{Learner, SyncWaiter};
 use crate::io::{Output, Outputs};
 use crate::local::Local;
 use crate::time::Now;
@@ -17,7 +17,7 @@ use crate::zab::Renewer;
 use crate::zab::sessions::{send_moves, send_sessions};
 
 /// Wraps a request that this server originates for forwarding to the leader, with xid 0 and no credentials.
-fn own_request(session: SessionId, request: &Request) -> ForwardedRequest {
+fn internal_request(session: SessionId, request: &Request) -> ForwardedRequest {
     const HEADER_LEN: usize = 8;
     let body: Bytes = request.encode_with_header(Xid(0)).slice(HEADER_LEN..);
     ForwardedRequest {
@@ -30,9 +30,9 @@ fn own_request(session: SessionId, request: &Request) -> ForwardedRequest {
 }
 
 /// Builds a sync of `/` that this server originates for `session`.
-pub(super) fn own_sync(session: SessionId) -> ForwardedRequest {
+pub(super) fn internal_sync(session: SessionId) -> ForwardedRequest {
     let path = Some("/".to_owned());
-    own_request(session, &Request::Sync { path })
+    internal_request(session, &Request::Sync { path })
 }
 
 impl Learner {
@@ -54,16 +54,16 @@ impl Learner {
     /// leadership.
     pub(super) fn sync(
         &mut self,
-        who: Syncing,
+        waiter: SyncWaiter,
         request: ForwardedRequest,
         local: &mut Local,
         out: &mut Outputs,
     ) {
         debug_assert_eq!(request.op, OpCode::Sync.to_wire());
-        self.syncs.push_back(who);
+        self.syncs.push_back(waiter);
         let request = match self.sync_is_proof(local) {
             true => request,
-            false => own_request(self.barrier_session(local), &Request::Multi(Vec::new())),
+            false => internal_request(self.barrier_session(local), &Request::Multi(Vec::new())),
         };
         self.forward(request, out);
     }
@@ -77,10 +77,10 @@ impl Learner {
         // a barrier, but disconnect clients and observers, whose later writes would overtake it.
         let why = "the members changed during a sync";
         match self.syncs.pop_front() {
-            Some(Syncing::Client(conn)) => local.clients.close(conn, why, out),
-            Some(Syncing::ObserverLink(link)) => self.close_observer(link, why, out),
-            Some(who @ (Syncing::Renewal(_) | Syncing::Return(_))) => {
-                let request = own_sync(self.barrier_session(local));
+            Some(SyncWaiter::Client(conn)) => local.clients.close(conn, why, out),
+            Some(SyncWaiter::ObserverLink(link)) => self.close_observer(link, why, out),
+            Some(who @ (SyncWaiter::Renewal(_) | SyncWaiter::Reconnect(_))) => {
+                let request = internal_sync(self.barrier_session(local));
                 self.sync(who, request, local, out);
             }
             None => {}
@@ -90,10 +90,10 @@ impl Learner {
     /// Completes the oldest pending sync, after its SYNC reply has arrived or its barrier has been applied.
     pub(super) fn complete_sync(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
         match self.syncs.pop_front() {
-            Some(Syncing::Client(conn)) => local.clients.synced(&local.db, conn, out),
-            Some(Syncing::ObserverLink(link)) => self.observer_synced(link, out),
-            Some(Syncing::Renewal(renewer)) => renewer.complete(false, local, out),
-            Some(Syncing::Return(conn)) => {
+            Some(SyncWaiter::Client(conn)) => local.clients.complete_sync(&local.db, conn, out),
+            Some(SyncWaiter::ObserverLink(link)) => self.observer_synced(link, out),
+            Some(SyncWaiter::Renewal(renewer)) => renewer.complete(false, local, out),
+            Some(SyncWaiter::Reconnect(conn)) => {
                 let Some((who, is_alive)) = self.revalidations.synced(conn) else {
                     return;
                 };
@@ -126,8 +126,8 @@ impl Learner {
         let (link, zxid) = (self.link, Zxid::ZERO);
         let packet = Packet::PingReply { zxid, touched };
         out.push(Output::ToLink { link, packet });
-        let request = own_sync(self.barrier_session(local));
-        self.sync(Syncing::Renewal(renewer), request, local, out);
+        let request = internal_sync(self.barrier_session(local));
+        self.sync(SyncWaiter::Renewal(renewer), request, local, out);
     }
 
     /// Handles a packet from the leader about session leases or moves, during the handshake or later.

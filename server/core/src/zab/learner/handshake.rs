@@ -6,12 +6,12 @@ use zk_wire::quorum::{Instance, LearnerInfo, Packet, SessionPacket};
 use zk_wire::txn::Txn;
 use zk_wire::{Sid, Zxid};
 
-use super::{Incoming, Learner, Stage};
-use crate::db::config_in;
-use crate::db::{Entry, HistoryState};
+use super::{IncomingHistory, Learner, Stage};
+use crate::db::config_from_tree;
+use crate::db::{HistoryState, LogEntry};
 use crate::io::{DiskOp, Output, Outputs};
 use crate::local::Local;
-use crate::local::disk::After;
+use crate::local::disk::OnDurable;
 use crate::session::MoveTable;
 use crate::status::{PeerEvent, Phase};
 use crate::time::Now;
@@ -32,7 +32,7 @@ impl Learner {
             sid: local.cfg.sid,
             config_version: local.ensemble.version(),
             supports_transfer: local.cfg.transfer,
-            heartbeats: local.awake.has_heartbeats(),
+            supports_heartbeats: local.awake.has_heartbeats(),
             instance: (!local.cfg.like_apache).then_some(instance),
         };
         let packet = if self.observer {
@@ -45,7 +45,7 @@ impl Learner {
             packet,
         });
         self.stage = Stage::LeaderInfo;
-        self.silent_at = now.mono.plus(local.ticks(local.cfg.init_limit));
+        self.timeout_at = now.mono.plus(local.ticks(local.cfg.init_limit));
     }
 
     /// Handles LEADERINFO. Persists a new epoch in `acceptedEpoch` before replying, and ends the role if the epoch is
@@ -76,14 +76,14 @@ impl Learner {
             }
             Packet::ForeignHistory => {
                 out.push(Output::Event(PeerEvent::ForeignHistory));
-                local.is_outvoted(out);
+                local.mark_outvoted(out);
                 return Err(RoleOver("its data is not that of the live quorum".into()));
             }
             other => return Err(RoleOver(format!("{other:?} instead of LEADERINFO"))),
         };
         let accepted = local.epochs.accepted;
         if epoch < accepted {
-            let remedy = match accepted.leaps_from(epoch) {
+            let remedy = match accepted.has_recovery_gap_since(epoch) {
                 true => {
                     "; if this data directory was restored or copied by mistake, stop this server and empty it"
                 }
@@ -93,15 +93,15 @@ impl Learner {
                 "the leader's epoch {epoch} is older than the accepted epoch {accepted}{remedy}"
             )));
         }
-        if epoch.leaps_from(local.epochs.current) {
-            local.was_left_behind(out);
+        if epoch.has_recovery_gap_since(local.epochs.current) {
+            local.resync_after_epoch_leap(out);
         }
         let bugs = local.cfg.bugs;
         if epoch == local.epochs.accepted && !bugs.successor_keeps_epoch() {
             // This epoch was already accepted. Reply without a current epoch, so that this server is not counted twice
             // for it.
             self.stage = Stage::Promising { epoch, reply: None };
-            self.send_ack_epoch(local.history_end(), out);
+            self.send_ack_epoch(local.reported_zxid(), out);
             return Ok(());
         }
         // A server that may have lost acknowledged transactions reports no current epoch, so the leader does not count
@@ -113,11 +113,11 @@ impl Learner {
         let supports = local.has_vote() && may_support || bugs.lost_history_supports();
         let reply = supports.then_some(local.epochs.current);
         if bugs.lost_history_trusted_too_early() {
-            local.worth.history_state = HistoryState::Whole;
+            local.integrity.history_state = HistoryState::Whole;
         }
         self.stage = Stage::Promising { epoch, reply };
-        self.last_zxid = local.history_end();
-        local.accept_epoch(epoch, Some(After::AckEpoch(self.link)), out);
+        self.last_zxid = local.reported_zxid();
+        local.accept_epoch(epoch, Some(OnDurable::AckEpoch(self.link)), out);
         Ok(())
     }
 
@@ -139,7 +139,7 @@ impl Learner {
             packet,
         });
         self.stage = Stage::FirstSync { epoch };
-        Local::event_phase(self.state(), Phase::Synchronization, Some(self.leader), out);
+        Local::report_phase(self.state(), Phase::Synchronization, Some(self.leader), out);
     }
 
     /// Handles DIFF or TRUNC, the first packet of synchronization. SNAP arrives through `snapshot` instead.
@@ -159,7 +159,7 @@ impl Learner {
         // Discard the table of session moves. The leader either sends its own table or does not replicate moves at all.
         local.moves = MoveTable::default();
         match packet {
-            Packet::Diff(_) if local.worth.wants_snapshot => {
+            Packet::Diff(_) if local.integrity.wants_snapshot => {
                 return Err(RoleOver(
                     "the leader sent DIFF, but this server needs a snapshot".into(),
                 ));
@@ -167,14 +167,14 @@ impl Learner {
             Packet::Diff(_) => {
                 self.stage = Stage::Syncing {
                     epoch,
-                    incoming: Incoming::default(),
+                    incoming: IncomingHistory::default(),
                 };
             }
             // #[gamma::skip(match_guard.always_false, reason = "the same unless the simulator turns this bug on")]
             Packet::Trunc(_) if local.cfg.bugs.skip_trunc() => {
                 self.stage = Stage::Syncing {
                     epoch,
-                    incoming: Incoming::default(),
+                    incoming: IncomingHistory::default(),
                 };
             }
             Packet::Trunc(to) => {
@@ -182,7 +182,7 @@ impl Learner {
                     epoch,
                     waiting: Default::default(),
                 };
-                local.disk(DiskOp::Truncate { to }, None, out);
+                local.submit_to_disk(DiskOp::Truncate { to }, None, out);
             }
             other => {
                 return Err(RoleOver(format!(
@@ -209,11 +209,13 @@ impl Learner {
             return Ok(());
         };
         match packet {
-            Packet::Proposal { txn, .. } => stage(incoming, decode(txn)?, local.last_logged),
+            Packet::Proposal { txn, .. } => {
+                stage_proposal(incoming, decode(txn)?, local.last_logged)
+            }
             Packet::Inform { txn, .. } => {
                 let entry = decode(txn)?;
                 incoming.committed.push_back(entry.zxid());
-                stage(incoming, entry, local.last_logged)
+                stage_proposal(incoming, entry, local.last_logged)
             }
             Packet::Commit(zxid) => {
                 incoming.committed.push_back(zxid);
@@ -221,13 +223,13 @@ impl Learner {
             }
             Packet::CommitAndActivate { zxid, leader } => {
                 incoming.committed.push_back(zxid);
-                incoming.designated = Some((leader, zxid));
+                incoming.next_leader = Some((leader, zxid));
                 Ok(())
             }
             Packet::InformAndActivate { leader, zxid, txn } => {
                 incoming.committed.push_back(zxid);
-                incoming.designated = Some((leader, zxid));
-                stage(incoming, decode(txn)?, local.last_logged)
+                incoming.next_leader = Some((leader, zxid));
+                stage_proposal(incoming, decode(txn)?, local.last_logged)
             }
             Packet::NewLeader { zxid, config } => {
                 if zxid != Zxid::new(*epoch, 0) {
@@ -237,7 +239,7 @@ impl Learner {
             }
             Packet::UpToDate => self.up_to_date(local, now, out),
             Packet::Heartbeat(beat) => {
-                self.pulse.beats(beat);
+                self.detector.record_heartbeat(beat);
                 Ok(())
             }
             Packet::Sessions(packet) => {
@@ -272,13 +274,13 @@ impl Learner {
             packet,
         });
         self.stage = Stage::Serving;
-        self.beat(local, out);
-        Local::event_phase(self.state(), Phase::Broadcast, Some(self.leader), out);
+        self.send_heartbeats(local, out);
+        Local::report_phase(self.state(), Phase::Broadcast, Some(self.leader), out);
         self.open_to_observers(local, out);
         local.begin_serving(epoch, out);
-        let designated = incoming.designated.take();
+        let designated = incoming.next_leader.take();
         if let Some((_, zxid)) = designated
-            && let Some(config) = config_in(&local.db)
+            && let Some(config) = config_from_tree(&local.db)
             && config.version == zxid.to_wire()
         {
             complete_config(config, designated, local, now, out)?;
@@ -302,16 +304,16 @@ impl Learner {
 /// reconfiguration, NEWLEADER carries the proposed config. Ends the role if the new config requires that.
 fn complete_config(
     config: Membership,
-    designated: Option<(Sid, Zxid)>,
+    next_leader: Option<(Sid, Zxid)>,
     local: &mut Local,
     now: Now,
     out: &mut Outputs,
 ) -> Result<(), RoleOver> {
-    let under_way = Zxid::from_wire(config.version) > local.db.last_applied();
-    if under_way {
+    let is_uncommitted = Zxid::from_wire(config.version) > local.db.last_applied();
+    if is_uncommitted {
         return Ok(());
     }
-    let designated = designated.filter(|(_, zxid)| zxid.to_wire() == config.version);
+    let designated = next_leader.filter(|(_, zxid)| zxid.to_wire() == config.version);
     if local.activate_config(config, designated, now, out) {
         return Err(RoleOver("the members changed".into()));
     }
@@ -320,13 +322,17 @@ fn complete_config(
 
 /// Buffers a proposal until it can be logged. Skips a transaction that this server already has, and ends the role on a
 /// gap within an epoch.
-fn stage(incoming: &mut Incoming, entry: Entry, last_logged: Zxid) -> Result<(), RoleOver> {
+fn stage_proposal(
+    incoming: &mut IncomingHistory,
+    entry: LogEntry,
+    last_logged: Zxid,
+) -> Result<(), RoleOver> {
     let zxid = entry.zxid();
     let state = incoming
         .snapshot
         .as_ref()
         .map_or(last_logged, |db| db.last_applied());
-    let last = incoming.staged.back().map_or(state, Entry::zxid);
+    let last = incoming.staged.back().map_or(state, LogEntry::zxid);
     if zxid <= last {
         return Ok(());
     }
@@ -348,8 +354,8 @@ pub(super) fn check_follows(last: Zxid, zxid: Zxid) -> Result<(), RoleOver> {
     }
 }
 
-pub(super) fn decode(raw: bytes::Bytes) -> Result<Entry, RoleOver> {
+pub(super) fn decode(raw: bytes::Bytes) -> Result<LogEntry, RoleOver> {
     let txn = Txn::decode(raw.clone())
         .map_err(|why| RoleOver(format!("cannot read a transaction from the leader: {why}")))?;
-    Ok(Entry { txn, raw })
+    Ok(LogEntry { txn, raw })
 }

@@ -2,10 +2,10 @@
 
 use super::new_leader::Step;
 use super::{Learner, Stage};
-use crate::db::{Entry, HistoryState};
+use crate::db::{HistoryState, LogEntry};
 use crate::io::{DiskOp, Outputs};
 use crate::local::Local;
-use crate::local::disk::After;
+use crate::local::disk::OnDurable;
 use crate::zab::leader::RoleOver;
 
 /// A step that a correct learner does not take.
@@ -28,7 +28,7 @@ pub(super) fn reorder(correct: &[Step], local: &Local) -> Vec<Step> {
     use Step::{BeginEpoch, LogHistory, Mistake as Wrong};
 
     let bugs = local.cfg.bugs;
-    let lost = local.worth.history_state != HistoryState::Whole;
+    let lost = local.integrity.history_state != HistoryState::Whole;
     let mut steps = correct.to_vec();
     let mut replace = |is_on: bool, step: Step, by: &[Step]| {
         if is_on && let Some(at) = steps.iter().position(|each| *each == step) {
@@ -62,7 +62,7 @@ impl Learner {
     pub(super) fn make(
         &mut self,
         mistake: Mistake,
-        ack: After,
+        ack: OnDurable,
         local: &mut Local,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
@@ -75,11 +75,11 @@ impl Learner {
             Mistake::LogLate => {
                 for late in std::mem::take(&mut local.late) {
                     let (zxid, raw) = (late.zxid(), late.raw);
-                    local.disk(DiskOp::Append { zxid, raw }, None, out);
+                    local.submit_to_disk(DiskOp::Append { zxid, raw }, None, out);
                 }
             }
             Mistake::CommitAll => {
-                incoming.committed = incoming.staged.iter().map(Entry::zxid).collect();
+                incoming.committed = incoming.staged.iter().map(LogEntry::zxid).collect();
             }
             Mistake::LogProposals => {
                 for entry in std::mem::take(&mut incoming.staged) {

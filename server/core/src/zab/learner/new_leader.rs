@@ -4,11 +4,11 @@ use bytes::Bytes;
 use zk_wire::Zxid;
 
 use super::mistakes::{self, Mistake};
-use super::{Incoming, Learner, Stage};
-use crate::db::{Entry, HistoryState, parse_config};
+use super::{IncomingHistory, Learner, Stage};
+use crate::db::{HistoryState, LogEntry, parse_config};
 use crate::io::Outputs;
 use crate::local::Local;
-use crate::local::disk::After;
+use crate::local::disk::OnDurable;
 use crate::time::Now;
 use crate::zab::leader::RoleOver;
 
@@ -16,7 +16,7 @@ use crate::zab::leader::RoleOver;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
     LogHistory,
-    SeeConfig,
+    RecordConfig,
     /// Writes `currentEpoch`, and acknowledges NEWLEADER once that write is durable.
     BeginEpoch,
     Mistake(Mistake),
@@ -24,7 +24,7 @@ pub(super) enum Step {
 
 /// The steps on NEWLEADER. The history must be written first: a server with the new epoch but not its history could win
 /// an election with too little data.
-const STEPS: [Step; 3] = [Step::LogHistory, Step::SeeConfig, Step::BeginEpoch];
+const STEPS: [Step; 3] = [Step::LogHistory, Step::RecordConfig, Step::BeginEpoch];
 
 impl Learner {
     /// Handles NEWLEADER, which marks the end of the leader's history: installs any snapshot, persists the history and
@@ -49,20 +49,20 @@ impl Learner {
         incoming.new_leader = true;
         let from_snapshot = incoming.snapshot.is_some();
         if let Some(database) = incoming.snapshot.take() {
-            local.install(*database, now, out);
-        } else if local.worth.history_state != HistoryState::Whole
+            local.install_snapshot(*database, now, out);
+        } else if local.integrity.history_state != HistoryState::Whole
             && local.history_last() == Zxid::ZERO
         {
             // Write a snapshot even though the leader's history is empty. Otherwise the next start would take the empty
             // directory for data loss again.
-            local.write_down(out);
+            local.persist_database(out);
         }
         for step in mistakes::reorder(&STEPS, local) {
             self.take_step(step, from_snapshot, config, local, out)?;
         }
         // The history can be marked complete before it is durable, because this server joins no election while disk
         // writes are pending.
-        local.worth.history_state = HistoryState::Whole;
+        local.integrity.history_state = HistoryState::Whole;
         Ok(())
     }
 
@@ -77,22 +77,22 @@ impl Learner {
         let Stage::Syncing { epoch, incoming } = &mut self.stage else {
             return Ok(());
         };
-        let ack = After::Ack(self.link, Zxid::new(*epoch, 0));
+        let ack = OnDurable::Ack(self.link, Zxid::new(*epoch, 0));
         match step {
             Step::LogHistory => log_committed(incoming, from_snapshot, local, out)?,
-            Step::SeeConfig => {
+            Step::RecordConfig => {
                 // Ignore a config that cannot be parsed, as Apache does.
                 incoming.config = config.and_then(|text| parse_config(text));
                 self.leader_config.clone_from(&incoming.config);
                 if let Some(next) = &incoming.config {
                     // Do not adopt a proposed config until its transaction is logged. Otherwise this server could
                     // become leader and activate the config without having that transaction.
-                    let is_open = |entry: &Entry| entry.zxid().to_wire() == next.version;
+                    let is_open = |entry: &LogEntry| entry.zxid().to_wire() == next.version;
                     let seen = match incoming.staged.iter().any(is_open) {
                         true => local.ensemble.committed(),
                         false => next,
                     };
-                    local.see_config(seen.clone(), out);
+                    local.set_proposed_config(seen.clone(), out);
                 }
             }
             Step::BeginEpoch => local.begin_epoch(*epoch, Some(ack), out),
@@ -107,13 +107,13 @@ impl Learner {
 ///
 /// After a snapshot, they cover everything that the leader may have applied while sending it (a fuzzy snapshot).
 fn log_committed(
-    incoming: &mut Incoming,
+    incoming: &mut IncomingHistory,
     from_snapshot: bool,
     local: &mut Local,
     out: &mut Outputs,
 ) -> Result<(), RoleOver> {
     if from_snapshot {
-        local.worth.fuzzy_until = incoming.committed.back().copied();
+        local.integrity.fuzzy_until = incoming.committed.back().copied();
     }
     while let Some(zxid) = incoming.committed.front().copied() {
         if zxid <= local.last_logged {
@@ -131,7 +131,7 @@ fn log_committed(
         }
         incoming.committed.pop_front();
         local.append(&entry, None, out);
-        local.take_ahead(entry, out);
+        local.push_uncommitted(entry, out);
     }
     Ok(())
 }

@@ -7,12 +7,12 @@
 use std::collections::BTreeMap;
 
 use zk_wire::client::OpCode;
-use zk_wire::quorum::{Comparison, ForwardedRequest, LearnerInfo, Packet, SessionPacket};
+use zk_wire::quorum::{ComparisonPacket, ForwardedRequest, LearnerInfo, Packet, SessionPacket};
 use zk_wire::{SessionId, Sid, Zxid};
 
-use super::revalidations::Asked;
-use super::{Learner, Syncing};
-use crate::db::Entry;
+use super::revalidations::RevalidationOrigin;
+use super::{Learner, SyncWaiter};
+use crate::db::LogEntry;
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::{Local, ends_session};
 use crate::status::{LearnerStatus, PeerEvent};
@@ -20,7 +20,7 @@ use crate::time::{Mono, Now};
 use crate::zab::Renewer;
 use crate::zab::serve_learners::{check_info, commit_packet};
 use crate::zab::sessions::{send_moves, send_sessions};
-use crate::zab::synchronize::{self, Committed};
+use crate::zab::synchronize::{self, HistorySync};
 
 /// The protocol state of an observer's link to this observer master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,12 +50,12 @@ struct ObserverLink {
     heartbeats: bool,
     state: ObserverLinkState,
     /// The time at which the link is dropped unless the observer sends something first.
-    silent_at: Mono,
+    timeout_at: Mono,
 }
 
 impl ObserverLink {
     /// Restarts the link's timeout because data has arrived from the observer.
-    fn hears(&mut self, local: &Local, now: Now) {
+    fn record_activity(&mut self, local: &Local, now: Now) {
         let limit = match self.state {
             ObserverLinkState::Serving => local.cfg.sync_limit,
             ObserverLinkState::ExpectInfo
@@ -63,7 +63,7 @@ impl ObserverLink {
             | ObserverLinkState::AwaitCommit { .. }
             | ObserverLinkState::ExpectNewLeaderAck => local.cfg.init_limit + local.cfg.sync_limit,
         };
-        self.silent_at = now.mono.plus(local.ticks(limit));
+        self.timeout_at = now.mono.plus(local.ticks(limit));
     }
 
     /// Whether the observer receives committed transactions, which starts as soon as its history is queued for sending.
@@ -80,18 +80,18 @@ impl ObserverLink {
 pub(super) struct ObserverMaster {
     observers: BTreeMap<LinkId, ObserverLink>,
     /// The server that each reconnected session is attached to: one of the observers, or this server.
-    through: BTreeMap<SessionId, Sid>,
+    session_owners: BTreeMap<SessionId, Sid>,
     /// The last applied zxid and this server's tree digest after it; `None` unless that digest matched the leader's.
-    agreed: Option<(Zxid, u64)>,
+    verified_digest: Option<(Zxid, u64)>,
     /// This server's leader-verified zxid and digest at the time when it requested the observers' digests.
-    asked: Option<(Zxid, u64)>,
+    reference_digest: Option<(Zxid, u64)>,
 }
 
 impl ObserverMaster {
     /// Records that `session` has reconnected to the server `sid`. Its writes through other observers are dropped from
     /// now on, without waiting for the leader's revalidation. The entry is removed if the revalidation fails.
-    pub(super) fn returns_to(&mut self, session: SessionId, sid: Sid) {
-        self.through.insert(session, sid);
+    pub(super) fn set_session_owner(&mut self, session: SessionId, sid: Sid) {
+        self.session_owners.insert(session, sid);
     }
 
     /// Closes all other links of the observer on `link`. Otherwise a delayed write on an old link could execute after
@@ -101,15 +101,15 @@ impl ObserverMaster {
         let is_older = |id: &LinkId, other: &mut ObserverLink| *id != link && other.sid == sid;
         for (link, _) in self.observers.extract_if(.., is_older) {
             let why = "it connected again".to_owned();
-            out.push(Output::CloseLink { link, why });
+            out.push(Output::CloseLink { link, reason: why });
         }
     }
 
     /// Whether the observer on `link` may forward requests for `session`, that is, the session has not reconnected
     /// elsewhere.
-    fn acts_through(&self, session: SessionId, link: LinkId) -> bool {
+    fn may_forward(&self, session: SessionId, link: LinkId) -> bool {
         let sid = self.observers.get(&link).and_then(|observer| observer.sid);
-        self.through
+        self.session_owners
             .get(&session)
             .is_none_or(|through| Some(*through) == sid)
     }
@@ -122,7 +122,7 @@ fn drop_observer(
     out: &mut Outputs,
 ) {
     if observer_master.observers.remove(&link).is_some() {
-        out.push(Output::CloseLink { link, why });
+        out.push(Output::CloseLink { link, reason: why });
     }
 }
 
@@ -143,7 +143,7 @@ impl Learner {
         out.push(Output::ObserverPort { open: false });
         for link in observer_master.observers.into_keys() {
             let why = "this server is no longer a follower".into();
-            out.push(Output::CloseLink { link, why });
+            out.push(Output::CloseLink { link, reason: why });
         }
     }
 
@@ -179,7 +179,7 @@ impl Learner {
     ) {
         let Some(observer_master) = &mut self.observer_master else {
             let why = "this server is not a follower".into();
-            out.push(Output::CloseLink { link, why });
+            out.push(Output::CloseLink { link, reason: why });
             return;
         };
         let limit = local.ticks(local.cfg.init_limit + local.cfg.sync_limit);
@@ -189,7 +189,7 @@ impl Learner {
             supports_transfer: false,
             heartbeats: false,
             state: ObserverLinkState::ExpectInfo,
-            silent_at: now.mono.plus(limit),
+            timeout_at: now.mono.plus(limit),
         };
         observer_master.observers.insert(link, observer);
     }
@@ -208,18 +208,18 @@ impl Learner {
     }
 
     /// Restarts the timeout of the observer on `link` because data of any kind has arrived on it.
-    pub(super) fn hears_observer(&mut self, link: LinkId, local: &Local, now: Now) {
+    pub(super) fn record_observer_activity(&mut self, link: LinkId, local: &Local, now: Now) {
         let observers = self
             .observer_master
             .as_mut()
             .map(|observer_master| &mut observer_master.observers);
         if let Some(observer) = observers.and_then(|observers| observers.get_mut(&link)) {
-            observer.hears(local, now);
+            observer.record_activity(local, now);
         }
     }
 
     /// Sends a heartbeat to each serving observer that supports heartbeats.
-    pub(super) fn beat_for_observers(&self, local: &Local, out: &mut Outputs) {
+    pub(super) fn send_observer_heartbeats(&self, local: &Local, out: &mut Outputs) {
         let observers = self
             .observer_master
             .iter()
@@ -249,7 +249,7 @@ impl Learner {
         let Some(observer) = observer_master.observers.get_mut(&link) else {
             return;
         };
-        observer.hears(local, now);
+        observer.record_activity(local, now);
         let outcome = match (observer.state, packet) {
             (ObserverLinkState::ExpectInfo, Packet::ObserverInfo(info)) => {
                 observer_info(observer, link, &info, local, out)
@@ -315,11 +315,12 @@ impl Learner {
                     .get(&link)
                     .and_then(|observer| observer.sid);
                 if let Some(sid) = sid {
-                    observer_master.returns_to(session, sid);
+                    observer_master.set_session_owner(session, sid);
                 }
-                local.clients.leave_to_another(session, out);
-                self.revalidations.asked(Asked::ObserverLink(session, link));
-                self.ask_about(session, timeout_ms, out);
+                local.clients.close_moved_session(session, out);
+                self.revalidations
+                    .push(RevalidationOrigin::ObserverLink(session, link));
+                self.send_revalidate(session, timeout_ms, out);
             }
             Packet::Request(request) => self.observer_request(link, request, local, out),
             Packet::Sessions(SessionPacket::Renew(touched)) => {
@@ -332,14 +333,14 @@ impl Learner {
 
     /// Passes the leader's digest request on to the observers, and saves this server's verified digest to compare with
     /// their replies.
-    pub(super) fn ask_observers(&mut self, out: &mut Outputs) {
+    pub(super) fn request_observer_digests(&mut self, out: &mut Outputs) {
         let Some(observer_master) = &mut self.observer_master else {
             return;
         };
-        observer_master.asked = observer_master.agreed;
+        observer_master.reference_digest = observer_master.verified_digest;
         for (link, observer) in &observer_master.observers {
             if observer.supports_transfer && observer.state == ObserverLinkState::Serving {
-                let (link, packet) = (*link, Packet::Comparison(Comparison::Ask));
+                let (link, packet) = (*link, Packet::Comparison(ComparisonPacket::Ask));
                 out.push(Output::ToLink { link, packet });
             }
         }
@@ -350,21 +351,23 @@ impl Learner {
     fn compare_observer(
         &mut self,
         link: LinkId,
-        step: Comparison,
+        step: ComparisonPacket,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
     ) {
         match step {
-            Comparison::Differs => {
-                local.worth.differs = true;
-                self.tell_if_it_differs(local, now, out);
+            ComparisonPacket::Differs => {
+                local.integrity.has_unreported_mismatch = true;
+                self.report_digest_mismatch(local, now, out);
             }
-            Comparison::Digest { zxid, digest } => {
+            ComparisonPacket::Digest { zxid, digest } => {
                 let Some(observer_master) = &self.observer_master else {
                     return;
                 };
-                let asked = observer_master.asked.filter(|(at, _)| *at == zxid);
+                let asked = observer_master
+                    .reference_digest
+                    .filter(|(at, _)| *at == zxid);
                 let sid = observer_master
                     .observers
                     .get(&link)
@@ -373,11 +376,11 @@ impl Learner {
                     && right != digest
                 {
                     out.push(Output::Event(PeerEvent::Outvoted { sid }));
-                    let packet = Packet::Comparison(Comparison::Outvoted);
+                    let packet = Packet::Comparison(ComparisonPacket::Outvoted);
                     out.push(Output::ToLink { link, packet });
                 }
             }
-            Comparison::Ask | Comparison::Outvoted => {}
+            ComparisonPacket::Ask | ComparisonPacket::Outvoted => {}
         }
     }
 
@@ -393,12 +396,12 @@ impl Learner {
         };
         match OpCode::from_wire(request.op) {
             Some(OpCode::Sync) => {
-                return self.sync(Syncing::ObserverLink(link), request, local, out);
+                return self.sync(SyncWaiter::ObserverLink(link), request, local, out);
             }
             // Forward createSession and closeSession without checking the session's owner.
             Some(OpCode::CloseSession | OpCode::CreateSession) => {}
             // Drop the request: the client has moved to another server and no longer expects a reply here.
-            _ if !observer_master.acts_through(request.session, link) => return,
+            _ if !observer_master.may_forward(request.session, link) => return,
             _ => {}
         }
         self.forward(request, out);
@@ -412,14 +415,14 @@ impl Learner {
         local: &mut Local,
         out: &mut Outputs,
     ) {
-        let Some(asked) = self.revalidations.answered(session, valid) else {
+        let Some(asked) = self.revalidations.resolve(session, valid) else {
             return;
         };
         if let Some(observer_master) = self.observer_master.as_mut().filter(|_| !valid) {
-            observer_master.through.remove(&session);
+            observer_master.session_owners.remove(&session);
         }
         let link = match asked {
-            Asked::Client(who) => {
+            RevalidationOrigin::Client(who) => {
                 let move_id = local.moves.latest(session);
                 local.clients.revalidated(who.conn, move_id);
                 // The client gets the result only when the sync sent after the REVALIDATE completes.
@@ -428,16 +431,16 @@ impl Learner {
                 }
                 return;
             }
-            Asked::ObserverLink(_, link) => link,
+            RevalidationOrigin::ObserverLink(_, link) => link,
         };
         let packet = Packet::Revalidated { session, valid };
         out.push(Output::ToLink { link, packet });
     }
 
     /// Sends a transaction that this server has just committed and applied to its observers.
-    pub(super) fn tell_observers(
+    pub(super) fn inform_observers(
         &mut self,
-        entry: &Entry,
+        entry: &LogEntry,
         leader: Option<Sid>,
         local: &Local,
         out: &mut Outputs,
@@ -447,9 +450,11 @@ impl Learner {
         };
         let (zxid, digest) = (entry.zxid(), local.db.digest());
         let is_right = entry.txn.digest == Some(digest);
-        observer_master.agreed = is_right.then_some((zxid, digest));
+        observer_master.verified_digest = is_right.then_some((zxid, digest));
         if ends_session(entry) {
-            observer_master.through.remove(&entry.txn.header.session);
+            observer_master
+                .session_owners
+                .remove(&entry.txn.header.session);
         }
         for (link, _) in observer_master
             .observers
@@ -474,7 +479,7 @@ impl Learner {
         let zxid = local.db.last_applied();
         let mut silent = Vec::new();
         for (link, observer) in &observer_master.observers {
-            if local.awake.judges() && observer.silent_at <= now.mono {
+            if local.awake.may_time_out() && observer.timeout_at <= now.mono {
                 silent.push(*link);
             } else if observer.stream_open() {
                 let packet = Packet::Ping { zxid };
@@ -536,7 +541,7 @@ fn observer_info(
     observer.sid = Some(info.sid);
     observer.has_extensions = info.instance.is_some() && !local.cfg.like_apache;
     observer.supports_transfer = info.supports_transfer;
-    observer.heartbeats = info.heartbeats;
+    observer.heartbeats = info.supports_heartbeats;
     observer.state = ObserverLinkState::ExpectAckEpoch;
     let packet = Packet::LeaderInfo(epoch);
     out.push(Output::ToLink { link, packet });
@@ -556,7 +561,7 @@ fn sync_observers(observer_master: &mut ObserverMaster, local: &Local, out: &mut
             continue;
         }
         let plan = local.history.sync_plan(applied, last_zxid, false);
-        let committed = Committed {
+        let committed = HistorySync {
             link: *link,
             last_zxid,
             plan,
@@ -576,7 +581,7 @@ fn sync_observers(observer_master: &mut ObserverMaster, local: &Local, out: &mut
             packet,
         });
         if let Some(sid) = observer.sid {
-            synchronize::note(sid, sync, out);
+            synchronize::report(sid, sync, out);
         }
         observer.state = ObserverLinkState::ExpectNewLeaderAck;
     }

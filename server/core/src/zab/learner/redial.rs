@@ -18,7 +18,7 @@ const TIMEOUT_MS: u64 = 200;
 impl Learner {
     /// Schedules a redial after the link closed. Returns false if the role must end instead.
     pub(crate) fn schedule_redial(&mut self, now: Now) -> bool {
-        let unanswered = matches!(self.stage, Stage::LeaderInfo) && self.heard_at.is_none();
+        let unanswered = matches!(self.stage, Stage::LeaderInfo) && self.last_contact_at.is_none();
         match PAUSES_MS.get(self.redials) {
             Some(&pause_ms) if unanswered && !self.via_master => {
                 self.redials += 1;
@@ -38,7 +38,7 @@ impl Learner {
                 link: self.link,
                 leader: self.leader,
                 via_master: false,
-                patience_ms: TIMEOUT_MS,
+                timeout_ms: TIMEOUT_MS,
             });
         }
     }

@@ -3,23 +3,23 @@
 use bytes::Bytes;
 use zk_wire::client::OpCode;
 use zk_wire::quorum::{
-    Comparison, ForwardedRequest, Packet, SESSIONS_PER_PACKET, Transfer, probe_round,
+    ComparisonPacket, ForwardedRequest, Packet, SESSIONS_PER_PACKET, TransferPacket, probe_round,
 };
 use zk_wire::txn::TxnBody;
 use zk_wire::{SessionId, Sid, Xid, Zxid};
 
-use super::barrier::own_sync;
+use super::barrier::internal_sync;
 use super::handshake::{check_follows, decode};
-use super::revalidations::Asked;
-use super::{Learner, Stage, Syncing};
-use crate::db::Entry;
-use crate::db::config_of;
+use super::revalidations::RevalidationOrigin;
+use super::{Learner, Stage, SyncWaiter};
+use crate::db::LogEntry;
+use crate::db::config_from_txn;
 use crate::io::{Output, Outputs};
 use crate::local::Local;
-use crate::local::ballot::Next;
-use crate::local::disk::After;
+use crate::local::ballot::Successor;
+use crate::local::disk::OnDurable;
 use crate::local::role_change::RoleChange;
-use crate::request::clients::{Returning, Submission, Submitted};
+use crate::request::clients::{ReconnectingClient, Submission, SubmissionKind};
 use crate::status::{ElectionCause, PeerEvent};
 use crate::time::Now;
 use crate::zab::leader::RoleOver;
@@ -77,8 +77,8 @@ impl Learner {
             Packet::Transfer(step) => self.transfer(step, local, out),
             Packet::Comparison(step) => self.compare(step, local, out),
             Packet::Heartbeat(beat) => {
-                self.pulse.beats(beat);
-                self.beat(local, out);
+                self.detector.record_heartbeat(beat);
+                self.send_heartbeats(local, out);
                 Ok(())
             }
             Packet::Sync => {
@@ -128,24 +128,24 @@ impl Learner {
     /// committed all of the leader's transactions.
     fn transfer(
         &mut self,
-        step: Transfer,
+        step: TransferPacket,
         local: &mut Local,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         let (leader, why) = match step {
-            Transfer::Offer(zxid) => {
+            TransferPacket::Offer(zxid) => {
                 let me = local.cfg.sid;
                 // Treat all zxids up to the start of this epoch as equal. Every serving learner has the earlier
                 // history, but one that received it as a snapshot has (epoch, 0) as its last zxid.
                 let begin = Zxid::new(local.epochs.current, 0);
-                let level =
+                let in_sync =
                     local.last_logged.max(begin) == zxid.max(begin) && self.pending.is_empty();
                 let fit = local.ensemble.is_voter(me) && !self.observer;
-                let takes = fit && (level || local.cfg.bugs.transfers_too_early());
+                let takes = fit && (in_sync || local.cfg.bugs.transfers_too_early());
                 let answer = if takes {
-                    Transfer::Accepted
+                    TransferPacket::Accepted
                 } else {
-                    Transfer::Refused
+                    TransferPacket::Refused
                 };
                 out.push(Output::ToLink {
                     link: self.link,
@@ -156,18 +156,18 @@ impl Learner {
                 }
                 (me, "leadership transferred to this server".to_owned())
             }
-            Transfer::Follow(leader) if local.ensemble.is_voter(leader) => {
+            TransferPacket::Follow(leader) if local.ensemble.is_voter(leader) => {
                 (leader, format!("leadership transferred to server {leader}"))
             }
-            Transfer::MayLeave => {
+            TransferPacket::MayLeave => {
                 out.push(Output::Event(PeerEvent::MayLeave));
                 return Ok(());
             }
-            Transfer::Follow(_)
-            | Transfer::Accepted
-            | Transfer::Refused
-            | Transfer::Leaves
-            | Transfer::Moved(_) => {
+            TransferPacket::Follow(_)
+            | TransferPacket::Accepted
+            | TransferPacket::Refused
+            | TransferPacket::Leaves
+            | TransferPacket::Moved(_) => {
                 return Ok(());
             }
         };
@@ -176,19 +176,26 @@ impl Learner {
         } else {
             ElectionCause::Transfer
         };
-        local.ballot.next = Some(Next::Designated { leader, cause });
+        local.ballot.successor = Some(Successor::Direct { leader, cause });
         Err(RoleOver(why))
     }
 
     /// Reports a pending digest mismatch to the leader, at most once per `syncLimit` ticks.
-    pub(super) fn tell_if_it_differs(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
-        if !std::mem::take(&mut local.worth.differs) || now.mono < self.differs_again_at {
+    pub(super) fn report_digest_mismatch(
+        &mut self,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) {
+        if !std::mem::take(&mut local.integrity.has_unreported_mismatch)
+            || now.mono < self.next_mismatch_report_at
+        {
             return;
         }
-        self.differs_again_at = now.mono.plus(local.ticks(local.cfg.sync_limit));
+        self.next_mismatch_report_at = now.mono.plus(local.ticks(local.cfg.sync_limit));
         out.push(Output::ToLink {
             link: self.link,
-            packet: Packet::Comparison(Comparison::Differs),
+            packet: Packet::Comparison(ComparisonPacket::Differs),
         });
     }
 
@@ -196,14 +203,14 @@ impl Learner {
     /// outvoted.
     fn compare(
         &mut self,
-        step: Comparison,
+        step: ComparisonPacket,
         local: &mut Local,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         match step {
             // #[gamma::skip(match_guard.always_true, reason = "what completes a snapshot is applied before UPTODATE is done")]
-            Comparison::Ask if local.worth.fuzzy_until.is_none() => {
-                let step = Comparison::Digest {
+            ComparisonPacket::Ask if local.integrity.fuzzy_until.is_none() => {
+                let step = ComparisonPacket::Digest {
                     zxid: local.db.last_applied(),
                     digest: local.db.digest(),
                 };
@@ -211,27 +218,29 @@ impl Learner {
                     link: self.link,
                     packet: Packet::Comparison(step),
                 });
-                self.ask_observers(out);
+                self.request_observer_digests(out);
                 Ok(())
             }
-            Comparison::Outvoted => {
-                local.is_outvoted(out);
+            ComparisonPacket::Outvoted => {
+                local.mark_outvoted(out);
                 Err(RoleOver("its data differs from that of a quorum".into()))
             }
-            Comparison::Ask | Comparison::Differs | Comparison::Digest { .. } => Ok(()),
+            ComparisonPacket::Ask | ComparisonPacket::Differs | ComparisonPacket::Digest { .. } => {
+                Ok(())
+            }
         }
     }
 
     /// Appends a proposal to the log. A follower acknowledges it once it is durable.
     pub(super) fn log_proposal(
         &mut self,
-        entry: Entry,
+        entry: LogEntry,
         local: &mut Local,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         let zxid = entry.zxid();
         check_follows(local.last_logged, zxid)?;
-        let after = (!self.observer).then_some(After::Ack(self.link, zxid));
+        let after = (!self.observer).then_some(OnDurable::Ack(self.link, zxid));
         if local.cfg.bugs.ack_before_durable() {
             local.append(&entry, None, out);
             if let Some(after) = after {
@@ -240,8 +249,8 @@ impl Learner {
         } else {
             local.append(&entry, after, out);
         }
-        if let Some(next) = config_of(&entry) {
-            local.see_config(next, out);
+        if let Some(next) = config_from_txn(&entry) {
+            local.set_proposed_config(next, out);
         }
         self.pending.push_back(entry);
         Ok(())
@@ -275,20 +284,20 @@ impl Learner {
     /// a newly created session, so that a slow connect response does not use up the session's timeout.
     fn apply(
         &mut self,
-        entry: &Entry,
+        entry: &LogEntry,
         leader: Option<Sid>,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         let zxid = entry.zxid();
-        let next = leader.and_then(|leader| Some((config_of(entry)?, leader)));
+        let next = leader.and_then(|leader| Some((config_from_txn(entry)?, leader)));
         if let TxnBody::CreateSession { timeout_ms } = entry.txn.body {
             self.touched.insert(entry.txn.header.session, timeout_ms);
         }
         local.apply_committed(entry, out);
-        self.tell_if_it_differs(local, now, out);
-        self.tell_observers(entry, leader, local, out);
+        self.report_digest_mismatch(local, now, out);
+        self.inform_observers(entry, leader, local, out);
         if self.barrier_session == Some(entry.txn.header.session) {
             self.complete_sync(local, now, out);
         }
@@ -296,8 +305,8 @@ impl Learner {
             && local.activate_config(next, Some((leader, zxid)), now, out)
         {
             // #[gamma::skip(logical.and_to_or, reason = "a leader is designated exactly when it is another one")]
-            let stays = leader == self.leader && local.ballot.designated.is_none();
-            if !stays || !local.clients.can_hold() || local.role_change.is_some() {
+            let stays = leader == self.leader && local.ballot.reconfig_leader.is_none();
+            if !stays || !local.clients.can_suspend() || local.role_change.is_some() {
                 return Err(RoleOver("the members changed".into()));
             }
             local.role_change = Some(RoleChange::begin(now, local.cfg.tick_ms));
@@ -319,13 +328,13 @@ impl Learner {
             session,
             xid,
             auth,
-            what,
+            kind: what,
         } = submission;
         let (op, body) = match what {
-            Submitted::Write(request, body) => (request.op(), body),
-            Submitted::Undecodable(op, body) => (op, body),
-            Submitted::Close => (OpCode::CloseSession, Bytes::new()),
-            Submitted::Sync(body) => (OpCode::Sync, body),
+            SubmissionKind::Write(request, body) => (request.op(), body),
+            SubmissionKind::Undecodable(op, body) => (op, body),
+            SubmissionKind::Close => (OpCode::CloseSession, Bytes::new()),
+            SubmissionKind::Sync(body) => (OpCode::Sync, body),
         };
         let request = ForwardedRequest {
             session,
@@ -335,7 +344,7 @@ impl Learner {
             auth: auth.to_vec(),
         };
         if op == OpCode::Sync {
-            self.sync(Syncing::Client(conn), request, local, out);
+            self.sync(SyncWaiter::Client(conn), request, local, out);
         } else {
             self.forward(request, out);
         }
@@ -366,23 +375,43 @@ impl Learner {
     /// Asks the leader to revalidate the session of a client that reconnected to this server, then syncs. The client
     /// resumes after that sync, when all requests of its earlier connections, on any server, are applied here or were
     /// rejected.
-    pub(crate) fn reopen_session(&mut self, who: Returning, local: &mut Local, out: &mut Outputs) {
+    pub(crate) fn reopen_session(
+        &mut self,
+        client: ReconnectingClient,
+        local: &mut Local,
+        out: &mut Outputs,
+    ) {
         if let Some(observer_master) = &mut self.observer_master {
-            observer_master.returns_to(who.session, local.cfg.sid);
+            observer_master.set_session_owner(client.session, local.cfg.sid);
         }
-        self.revalidations.asked(Asked::Client(who));
-        self.ask_about(who.session, who.timeout_ms, out);
-        self.sync(Syncing::Return(who.conn), own_sync(who.session), local, out);
+        self.revalidations.push(RevalidationOrigin::Client(client));
+        self.send_revalidate(client.session, client.timeout_ms, out);
+        self.sync(
+            SyncWaiter::Reconnect(client.conn),
+            internal_sync(client.session),
+            local,
+            out,
+        );
     }
 
     /// Resumes a local session, which only this server knows, after a sync but without revalidation by the leader.
-    pub(crate) fn return_local(&mut self, who: Returning, local: &mut Local, out: &mut Outputs) {
-        self.revalidations.is_alive(who);
-        self.sync(Syncing::Return(who.conn), own_sync(who.session), local, out);
+    pub(crate) fn reopen_local_session(
+        &mut self,
+        client: ReconnectingClient,
+        local: &mut Local,
+        out: &mut Outputs,
+    ) {
+        self.revalidations.push_local(client);
+        self.sync(
+            SyncWaiter::Reconnect(client.conn),
+            internal_sync(client.session),
+            local,
+            out,
+        );
     }
 
     /// Sends REVALIDATE, which asks the leader whether `session` is alive and makes this server its owner.
-    pub(super) fn ask_about(&self, session: SessionId, timeout_ms: i32, out: &mut Outputs) {
+    pub(super) fn send_revalidate(&self, session: SessionId, timeout_ms: i32, out: &mut Outputs) {
         let packet = Packet::Revalidate {
             session,
             timeout_ms,
@@ -395,11 +424,11 @@ impl Learner {
 
     /// Announces to the leader that this server is about to shut down. The leader replies once it has a quorum without
     /// this server.
-    pub(crate) fn leave(&self, out: &mut Outputs) {
+    pub(crate) fn announce_shutdown(&self, out: &mut Outputs) {
         if self.leader_supports_transfer && matches!(self.stage, Stage::Serving) {
             out.push(Output::ToLink {
                 link: self.link,
-                packet: Packet::Transfer(Transfer::Leaves),
+                packet: Packet::Transfer(TransferPacket::Leaves),
             });
         }
     }

@@ -1,6 +1,6 @@
 //! Client operations of the test cluster: connecting, sending requests and collecting replies.
 
-use super::{Cluster, Got};
+use super::{ClientEvent, Cluster};
 use bytes::Bytes;
 use zk_core::{ClientFrame, ConnId, Input, NONCE_LEN};
 use zk_wire::client::{ConnectRequest, ConnectResponse, ReplyHeader, Request};
@@ -17,7 +17,7 @@ impl Cluster {
         let conn = self.begin_to_connect(sid, old);
         self.settle();
         let got = self.take(conn);
-        let Some(Got::Frame(frame)) = got.first().cloned() else {
+        let Some(ClientEvent::Frame(frame)) = got.first().cloned() else {
             self.turned_away = got;
             return (conn, ConnectResponse::refusal(None));
         };
@@ -109,7 +109,7 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn take(&mut self, conn: ConnId) -> Vec<Got> {
+    pub(crate) fn take(&mut self, conn: ConnId) -> Vec<ClientEvent> {
         self.inbox.remove(&conn).unwrap_or_default()
     }
 
@@ -118,11 +118,11 @@ impl Cluster {
         self.take(conn)
             .into_iter()
             .map(|got| match got {
-                Got::Frame(frame) => {
+                ClientEvent::Frame(frame) => {
                     let header = ReplyHeader::decode(&mut Reader::unlimited(frame)).unwrap();
                     (header.xid.0, header.zxid as u64, header.err)
                 }
-                Got::Closed(_) => (i32::MIN, 0, 0),
+                ClientEvent::Closed(_) => (i32::MIN, 0, 0),
             })
             .collect()
     }
@@ -132,11 +132,11 @@ impl Cluster {
         self.take(conn)
             .into_iter()
             .map(|got| match got {
-                Got::Frame(frame) => {
+                ClientEvent::Frame(frame) => {
                     let header = ReplyHeader::decode(&mut Reader::unlimited(frame)).unwrap();
                     (header.xid.0, header.err)
                 }
-                Got::Closed(_) => (i32::MIN, 0),
+                ClientEvent::Closed(_) => (i32::MIN, 0),
             })
             .collect()
     }

@@ -1,7 +1,7 @@
 //! The in-memory disk of a test cluster member. Its operations never fail.
 
 use bytes::Bytes;
-use zk_core::db::{Entry, restored_epoch};
+use zk_core::db::{LogEntry, restored_epoch};
 use zk_core::{Configs, Database, DiskOp, DiskSeq, HistoryState, Input, RecoveryBuilder};
 use zk_wire::recovery::RecoverySink;
 use zk_wire::txn::Txn;
@@ -48,11 +48,11 @@ impl Disk {
                 };
             }
             DiskOp::ReadLog { after, link } => {
-                let entry = |raw: &Bytes| Entry {
+                let entry = |raw: &Bytes| LogEntry {
                     txn: Txn::decode(raw.clone()).unwrap(),
                     raw: raw.clone(),
                 };
-                let all: Vec<Entry> = self.log.iter().map(entry).collect();
+                let all: Vec<LogEntry> = self.log.iter().map(entry).collect();
                 let known = all.iter().any(|entry| entry.zxid() == after);
                 let rest = all.into_iter().filter(|entry| entry.zxid() > after);
                 return Input::LogRead {
@@ -68,7 +68,7 @@ impl Disk {
                 self.snapshot = Some((state.last_applied(), body_of(&state)));
             }
             DiskOp::SaveSnapshot(_) => {}
-            DiskOp::Distrust => self.distrusted = true,
+            DiskOp::MarkOutvoted => self.distrusted = true,
             DiskOp::Config(configs) => self.configs = Some(*configs),
             DiskOp::Initialize => self.initialize = true,
         }

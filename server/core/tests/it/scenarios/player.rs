@@ -6,8 +6,8 @@ use zk_core::ConnId;
 use zk_wire::client::{ConnectResponse, ErrorCode, ReplyHeader, Request, WatcherEvent, event};
 use zk_wire::jute::Reader;
 
-use crate::asks::{create, exists};
-use crate::cluster::{Cluster, Got, NO_SESSION};
+use crate::cluster::{ClientEvent, Cluster, NO_SESSION};
+use crate::helpers::{create, exists};
 
 struct Client {
     server: i64,
@@ -184,10 +184,10 @@ impl Player {
 }
 
 impl Client {
-    fn describe(&mut self, got: Got) -> String {
+    fn describe(&mut self, got: ClientEvent) -> String {
         let mut reader = match got {
-            Got::Frame(frame) => Reader::unlimited(frame),
-            Got::Closed(why) => return format!("closed: {why}"),
+            ClientEvent::Frame(frame) => Reader::unlimited(frame),
+            ClientEvent::Closed(why) => return format!("closed: {why}"),
         };
         let header = ReplyHeader::decode(&mut reader).unwrap();
         if header.xid == event::EVENT_XID {

@@ -2,16 +2,16 @@
 //!
 //! Mirrors `ServerCnxn.getConnectionInfo` of Apache ZooKeeper 3.9.
 
-use super::Members;
+use super::ResponseFields;
 use crate::admin::json::Json;
 use crate::context::ServerContext;
 use crate::net::client_port::Client;
 
 /// Lists every client connection with its counters, session and latencies (the `connections` command).
-pub(super) fn all(context: &ServerContext) -> Members {
+pub(super) fn all(context: &ServerContext) -> ResponseFields {
     by_port(context, |client| {
-        let mut members = brief_members(client);
-        let p = client.stats.picture();
+        let mut members = brief_fields(client);
+        let p = client.stats.snapshot();
         let (session, timeout_ms) = p.session.unwrap_or((0, 0));
         members.extend([
             ("session_id".into(), Json::Int(session)),
@@ -31,11 +31,11 @@ pub(super) fn all(context: &ServerContext) -> Members {
 }
 
 /// Lists every client connection with only its address and counters (for the `stats` command).
-pub(super) fn brief(context: &ServerContext) -> Members {
-    by_port(context, brief_members)
+pub(super) fn brief(context: &ServerContext) -> ResponseFields {
+    by_port(context, brief_fields)
 }
 
-fn by_port(context: &ServerContext, show: impl Fn(&Client) -> Members) -> Members {
+fn by_port(context: &ServerContext, show: impl Fn(&Client) -> ResponseFields) -> ResponseFields {
     let (mut plain, mut secure) = (Vec::new(), Vec::new());
     for client in context.clients() {
         let list = if client.secure {
@@ -51,7 +51,7 @@ fn by_port(context: &ServerContext, show: impl Fn(&Client) -> Members) -> Member
     ]
 }
 
-fn brief_members(client: &Client) -> Members {
+fn brief_fields(client: &Client) -> ResponseFields {
     let waiting = client.throttle.unanswered() as u64;
     vec![
         (

@@ -23,7 +23,7 @@ use zk_core::Database;
 use crate::context::ServerContext;
 
 /// Size of each chunk of the response body, in bytes.
-const PIECE_LEN: usize = 256 * 1024;
+const CHUNK_LEN: usize = 256 * 1024;
 
 /// Name of the temporary file between its creation and its unlinking. A file left behind by a crash is reused.
 const NAME: &str = "snapshot.download";
@@ -34,16 +34,16 @@ const SPARE_FACTOR: u64 = 2;
 
 /// A serialized snapshot, buffered until the HTTP client has downloaded it.
 #[derive(Debug)]
-pub(super) enum Parked {
+pub(super) enum SpooledSnapshot {
     /// Spooled to an unlinked temporary file.
     OnDisk(File),
     /// Fallback if the disk is short of space or the temporary file cannot be written.
     InMemory(Bytes),
 }
 
-impl Parked {
+impl SpooledSnapshot {
     /// Serializes `state` to a temporary file, or to memory as a fallback. Returns the length in bytes and the result.
-    pub(super) fn keep(state: &Database, context: &ServerContext) -> io::Result<(usize, Self)> {
+    pub(super) fn create(state: &Database, context: &ServerContext) -> io::Result<(usize, Self)> {
         let len = state.snapshot_len();
         let free = context.metrics.data_space.free.value();
         if free / (SPARE_FACTOR + 1) < len {
@@ -59,7 +59,7 @@ impl Parked {
         Ok((len, Self::InMemory(content.into())))
     }
 
-    fn piece(&self, at: usize, len: usize) -> io::Result<Bytes> {
+    fn read_chunk(&self, at: usize, len: usize) -> io::Result<Bytes> {
         match self {
             Self::OnDisk(file) => {
                 let mut piece = vec![0; len];
@@ -85,13 +85,13 @@ fn write(state: &Database, to: &mut impl Write) -> io::Result<usize> {
 
 /// Writes a snapshot of `state` to an unlinked file in `dir`. Returns the length in bytes and the file.
 fn on_disk(state: &Database, dir: &Path) -> io::Result<(usize, File)> {
-    let mut file = nameless(dir)?;
+    let mut file = unlinked_file(dir)?;
     let len = write(state, &mut file)?;
     Ok((len, file))
 }
 
 /// Creates an empty temporary file in `dir` and unlinks it, so that only the returned handle refers to it.
-fn nameless(dir: &Path) -> io::Result<File> {
+fn unlinked_file(dir: &Path) -> io::Result<File> {
     static NAMING: Mutex<()> = Mutex::new(());
     let path = dir.join(NAME);
     let _one_at_a_time = NAMING.lock().unwrap_or_else(PoisonError::into_inner);
@@ -104,7 +104,12 @@ fn nameless(dir: &Path) -> io::Result<File> {
 
 /// Returns a response body that streams the snapshot. The download permit is released when the transfer completes, the
 /// client disconnects, or the client reads nothing for the duration `stall`.
-pub(super) fn send(copy: Parked, len: usize, stall: Duration, place: OwnedSemaphorePermit) -> Body {
+pub(super) fn send(
+    copy: SpooledSnapshot,
+    len: usize,
+    stall: Duration,
+    permit: OwnedSemaphorePermit,
+) -> Body {
     let (sender, receiver) = mpsc::channel(1);
     // A separate task owns the snapshot and the permit. If the body owned them, a stalled client would hold both
     // forever.
@@ -112,7 +117,7 @@ pub(super) fn send(copy: Parked, len: usize, stall: Duration, place: OwnedSemaph
         if let Err(why) = feed(Arc::new(copy), len, stall, sender).await {
             info!("sending a snapshot to a client of the admin port failed: {why}");
         }
-        drop(place);
+        drop(permit);
     });
     let pieces = stream::unfold((receiver, len), async |(mut receiver, left)| {
         let piece: io::Result<Bytes> = match receiver.recv().await {
@@ -127,16 +132,16 @@ pub(super) fn send(copy: Parked, len: usize, stall: Duration, place: OwnedSemaph
 }
 
 async fn feed(
-    copy: Arc<Parked>,
+    copy: Arc<SpooledSnapshot>,
     len: usize,
     stall: Duration,
     sender: mpsc::Sender<Bytes>,
 ) -> Result<(), String> {
     let mut at = 0;
     while at < len {
-        let piece_len = PIECE_LEN.min(len - at);
+        let piece_len = CHUNK_LEN.min(len - at);
         let reading = copy.clone();
-        let piece = spawn_blocking(move || reading.piece(at, piece_len));
+        let piece = spawn_blocking(move || reading.read_chunk(at, piece_len));
         let piece = piece.await.map_err(|e| e.to_string())?;
         let piece = piece.map_err(|e| e.to_string())?;
         match timeout(stall, sender.send(piece)).await {
@@ -157,20 +162,20 @@ mod tests {
 
     use super::*;
 
-    fn on_disk(len: usize) -> (Vec<u8>, Parked) {
+    fn on_disk(len: usize) -> (Vec<u8>, SpooledSnapshot) {
         let dir = tempfile::tempdir().unwrap();
         let content: Vec<u8> = (0..len).map(|n| u8::try_from(n % 251).unwrap()).collect();
-        let mut file = nameless(dir.path()).unwrap();
+        let mut file = unlinked_file(dir.path()).unwrap();
         file.write_all(&content).unwrap();
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
-        (content, Parked::OnDisk(file))
+        (content, SpooledSnapshot::OnDisk(file))
     }
 
     #[tokio::test]
     async fn all_of_it_arrives_from_disk_and_from_memory() {
         let places = Arc::new(Semaphore::new(1));
-        let (content, file) = on_disk(PIECE_LEN * 2 + 7);
-        for copy in [file, Parked::InMemory(content.clone().into())] {
+        let (content, file) = on_disk(CHUNK_LEN * 2 + 7);
+        for copy in [file, SpooledSnapshot::InMemory(content.clone().into())] {
             let place = places.clone().acquire_owned().await.unwrap();
             let body = send(copy, content.len(), Duration::from_secs(60), place);
             let came = axum::body::to_bytes(body, usize::MAX).await.unwrap();
@@ -182,7 +187,7 @@ mod tests {
     async fn a_reader_who_does_not_read_loses_the_place_and_is_informed() {
         let places = Arc::new(Semaphore::new(1));
         let place = places.clone().acquire_owned().await.unwrap();
-        let (content, file) = on_disk(PIECE_LEN * 4);
+        let (content, file) = on_disk(CHUNK_LEN * 4);
         let body = send(file, content.len(), Duration::from_millis(20), place);
         let free = places.clone().acquire_owned();
         let free = timeout(Duration::from_secs(60), free).await;

@@ -8,16 +8,16 @@ use zk_core::report::SessionReport;
 use zk_wire::SessionId;
 use zk_wire::txn::DIGEST_VERSION;
 
-use super::Members;
+use super::ResponseFields;
 use crate::admin::json::Json;
 use crate::context::ServerContext;
 use crate::net::client_port::by_path;
 
 /// Lists the sessions by expiry time, and the ephemeral nodes by session.
-pub(super) async fn dump(context: &ServerContext) -> Option<Members> {
+pub(super) async fn dump(context: &ServerContext) -> Option<ResponseFields> {
     let (sessions, ephemerals) = context
         .queries
-        .ask(|peer| (peer.session_report(), peer.ephemeral_report()))
+        .inspect(|peer| (peer.session_report(), peer.ephemeral_report()))
         .await?;
     let expiry: Vec<(String, Json)> = match sessions {
         SessionReport::ByDeadline(buckets) => buckets
@@ -43,8 +43,11 @@ fn list(ids: &[SessionId]) -> Json {
 }
 
 /// Lists recent tree digests with their zxids (the `hash` command).
-pub(super) async fn digests(context: &ServerContext) -> Option<Members> {
-    let digests = context.queries.ask(zk_core::Peer::digest_report).await?;
+pub(super) async fn digests(context: &ServerContext) -> Option<ResponseFields> {
+    let digests = context
+        .queries
+        .inspect(zk_core::Peer::digest_report)
+        .await?;
     let rows = digests.into_iter().map(|(zxid, digest)| {
         Json::object([
             ("zxid", Json::Int(zxid.to_wire())),
@@ -55,13 +58,13 @@ pub(super) async fn digests(context: &ServerContext) -> Option<Members> {
     Some(vec![("digests".into(), Json::List(rows.collect()))])
 }
 
-async fn ask(context: &ServerContext) -> Option<BTreeMap<SessionId, Vec<String>>> {
-    context.queries.ask(zk_core::Peer::watch_report).await
+async fn watch_report(context: &ServerContext) -> Option<BTreeMap<SessionId, Vec<String>>> {
+    context.queries.inspect(zk_core::Peer::watch_report).await
 }
 
 /// Counts the data watches, the watched paths, and the connections that have such watches.
-pub(super) async fn watch_summary(context: &ServerContext) -> Option<Members> {
-    let counts = context.queries.ask(zk_core::Peer::watch_counts).await?;
+pub(super) async fn watch_summary(context: &ServerContext) -> Option<ResponseFields> {
+    let counts = context.queries.inspect(zk_core::Peer::watch_counts).await?;
     let [connections, paths, total] = counts.map(Json::count);
     Some(vec![
         ("num_connections".into(), connections),
@@ -71,8 +74,8 @@ pub(super) async fn watch_summary(context: &ServerContext) -> Option<Members> {
 }
 
 /// Lists the watched paths of each session.
-pub(super) async fn watches(context: &ServerContext) -> Option<Members> {
-    let watches = ask(context).await?;
+pub(super) async fn watches(context: &ServerContext) -> Option<ResponseFields> {
+    let watches = watch_report(context).await?;
     let rows = watches
         .into_iter()
         .map(|(id, paths)| (id.0.to_string(), Json::texts(paths)));
@@ -81,8 +84,8 @@ pub(super) async fn watches(context: &ServerContext) -> Option<Members> {
 }
 
 /// Lists the watching sessions of each watched path.
-pub(super) async fn watches_by_path(context: &ServerContext) -> Option<Members> {
-    let watches = ask(context).await?;
+pub(super) async fn watches_by_path(context: &ServerContext) -> Option<ResponseFields> {
+    let watches = watch_report(context).await?;
     let rows = by_path(&watches)
         .into_iter()
         .map(|(path, ids)| (path.to_owned(), list(&ids)));

@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use zk_wire::election::ServerState;
 use zk_wire::membership::{HostPort, Role, ServerSpec};
 
-use super::Members;
+use super::ResponseFields;
 use crate::admin::json::Json;
 use crate::context::ServerContext;
 
 /// Reports the id and host of the current leader, and whether this server is the leader.
-pub(super) fn leader(context: &ServerContext) -> Members {
+pub(super) fn leader(context: &ServerContext) -> ResponseFields {
     let Some((sid, membership)) = context.ensemble() else {
         let error = Json::text("server is not initialized");
         return vec![("error".into(), error)];
@@ -31,7 +31,7 @@ pub(super) fn leader(context: &ServerContext) -> Members {
 }
 
 /// Lists the observers that are connected to this server and in sync.
-pub(super) fn observers(context: &ServerContext) -> Members {
+pub(super) fn observers(context: &ServerContext) -> ResponseFields {
     let published = context.published();
     let membership = context.ensemble().map(|(_, membership)| membership);
     let observers: Vec<_> = published
@@ -64,7 +64,7 @@ pub(super) fn observers(context: &ServerContext) -> Members {
 }
 
 /// Lists the voters of the committed config with their addresses.
-pub(super) fn voting_view(context: &ServerContext) -> Members {
+pub(super) fn voting_view(context: &ServerContext) -> ResponseFields {
     let rows = context.ensemble().map(|(_, membership)| {
         let voters = membership
             .servers
@@ -76,8 +76,8 @@ pub(super) fn voting_view(context: &ServerContext) -> Members {
             };
             let client = spec.client.as_ref().map(ToString::to_string);
             Json::object([
-                ("server_addresses", at(spec.quorum_places())),
-                ("election_addresses", at(spec.election_places())),
+                ("server_addresses", at(spec.quorum_addresses())),
+                ("election_addresses", at(spec.election_addresses())),
                 ("client_address", Json::text(client.unwrap_or_default())),
                 ("learner_type", Json::text("participant")),
             ])
@@ -91,7 +91,7 @@ pub(super) fn voting_view(context: &ServerContext) -> Members {
 }
 
 /// Reports this server's Zab phase, addresses and last applied zxid.
-pub(super) fn zab_state(context: &ServerContext) -> Members {
+pub(super) fn zab_state(context: &ServerContext) -> ResponseFields {
     let published = context.published();
     let s = &published.status;
     let Some((sid, membership)) = context.ensemble().filter(|_| s.serving) else {
@@ -113,10 +113,13 @@ pub(super) fn zab_state(context: &ServerContext) -> Members {
             "is_leader".into(),
             Json::Bool(s.state == ServerState::Leading),
         ),
-        ("quorum_address".into(), address(ServerSpec::quorum_places)),
+        (
+            "quorum_address".into(),
+            address(ServerSpec::quorum_addresses),
+        ),
         (
             "election_address".into(),
-            address(ServerSpec::election_places),
+            address(ServerSpec::election_addresses),
         ),
         (
             "client_address".into(),
@@ -137,11 +140,15 @@ pub(super) fn zab_state(context: &ServerContext) -> Members {
 }
 
 /// Formats addresses like the JSON serialization of Apache's `MultipleAddresses`.
-fn addresses(places: &[HostPort]) -> Json {
+fn addresses(endpoints: &[HostPort]) -> Json {
     let text = |at: &HostPort| format!("{}:{}", at.host, at.port);
-    let all = || Json::texts(places.iter().map(text));
-    let one = || places.first().map_or(Json::Null, |at| Json::text(text(at)));
-    let ports: BTreeSet<u16> = places.iter().map(|at| at.port).collect();
+    let all = || Json::texts(endpoints.iter().map(text));
+    let one = || {
+        endpoints
+            .first()
+            .map_or(Json::Null, |at| Json::text(text(at)))
+    };
+    let ports: BTreeSet<u16> = endpoints.iter().map(|at| at.port).collect();
     Json::object([
         ("empty", Json::Bool(false)),
         ("all_addresses", all()),
@@ -155,7 +162,7 @@ fn addresses(places: &[HostPort]) -> Json {
         ),
         (
             "all_host_strings",
-            Json::texts(places.iter().map(|at| at.host.as_str())),
+            Json::texts(endpoints.iter().map(|at| at.host.as_str())),
         ),
         ("reachable_address", one()),
         ("all_reachable_addresses", all()),

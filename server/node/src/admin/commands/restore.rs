@@ -14,17 +14,17 @@ use tokio::io::AsyncWriteExt;
 use tokio::task::spawn_blocking;
 use zk_core::Database;
 
-use super::{Shared, answer, refused};
+use super::{CommandState, error_response, json_response};
 use crate::admin::json::Json;
 use crate::admin::restore::status_of;
 use crate::context::ServerContext;
-use crate::restore::staged::Staged;
+use crate::restore::staged::StagingDir;
 use crate::restore::{self, RestoreError};
 
 const NAME: &str = "restore";
 
 /// Handles `POST /commands/restore`, subject to the rate limit.
-pub(super) async fn post(State(shared): State<Shared>, body: Body) -> Response {
+pub(super) async fn post(State(shared): State<CommandState>, body: Body) -> Response {
     let context = &shared.context;
     let Some(admin) = context
         .settings
@@ -32,7 +32,7 @@ pub(super) async fn post(State(shared): State<Shared>, body: Body) -> Response {
         .as_ref()
         .filter(|admin| admin.restore_enabled)
     else {
-        return refused(
+        return error_response(
             StatusCode::SERVICE_UNAVAILABLE,
             NAME,
             "Restore command is disabled",
@@ -43,21 +43,21 @@ pub(super) async fn post(State(shared): State<Shared>, body: Body) -> Response {
         .admit(context.clock.elapsed(), admin.restore_interval)
     {
         context.metrics.restore_rate_limited.inc();
-        return refused(StatusCode::TOO_MANY_REQUESTS, NAME, "Rate limit exceeded");
+        return error_response(StatusCode::TOO_MANY_REQUESTS, NAME, "Rate limit exceeded");
     }
     match run(&shared, body).await {
-        Ok(zxid) => answer(
+        Ok(zxid) => json_response(
             StatusCode::OK,
             vec![("last_zxid".into(), Json::count(zxid))],
             NAME,
             None,
         ),
-        Err(error) => refused(status_of(&error), NAME, &error.to_string()),
+        Err(error) => error_response(status_of(&error), NAME, &error.to_string()),
     }
 }
 
 /// Receives and restores the uploaded snapshot, and returns the snapshot's last zxid.
-async fn run(shared: &Shared, body: Body) -> Result<u64, RestoreError> {
+async fn run(shared: &CommandState, body: Body) -> Result<u64, RestoreError> {
     let restore = shared.restorer.begin()?;
     let received = receive(&shared.context, body).await;
     let earlier = received.inspect_err(|_| shared.context.metrics.restore_errors.inc())?;
@@ -74,7 +74,7 @@ async fn receive(context: &ServerContext, body: Body) -> Result<Database, Restor
         ))
     };
     let data_dir = context.settings.data_dir.clone();
-    let staged = spawn_blocking(move || Staged::open(&data_dir))
+    let staged = spawn_blocking(move || StagingDir::open(&data_dir))
         .await?
         .map_err(failed)?;
     let mut file = tokio::fs::File::create(staged.snapshot())
@@ -89,7 +89,7 @@ async fn receive(context: &ServerContext, body: Body) -> Result<Database, Restor
         })?;
         len += piece.len() as u64;
         restore::check_memory(len)?;
-        staged.check_room(len).map_err(failed)?;
+        staged.check_free_space(len).map_err(failed)?;
         file.write_all(&piece).await.map_err(failed)?;
     }
     file.flush().await.map_err(failed)?;

@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, HashMap};
 
 use zk_wire::election::ServerState;
 
-use super::Members;
+use super::ResponseFields;
 use crate::admin::json::Json;
 use crate::config::{Mode, secrets};
 use crate::context::ServerContext;
 use crate::net::client_port::{self, directory_sizes};
-use crate::observability::metrics::{self, Sizes};
+use crate::observability::metrics::{self, SizeStats};
 
 /// Reports the client port, directories, timeouts and connection limit (the `configuration` command).
-pub(super) fn configuration(context: &ServerContext) -> Members {
+pub(super) fn configuration(context: &ServerContext) -> ResponseFields {
     let s = &context.settings;
     let port = i64::from(client_port::conf_port(s.client.as_ref()));
     let server_id = match &s.mode {
@@ -24,7 +24,7 @@ pub(super) fn configuration(context: &ServerContext) -> Members {
     let directory =
         |path: &std::path::Path| Json::text(path.join("version-2").display().to_string());
     let per_ip = context
-        .in_force()
+        .active_settings()
         .settings
         .connections_per_ip_max
         .unwrap_or(0) as u64;
@@ -51,7 +51,7 @@ pub(super) fn configuration(context: &ServerContext) -> Members {
 }
 
 /// Reports the sizes of the data directory and the log directory, in bytes.
-pub(super) async fn dirs(context: &ServerContext) -> Members {
+pub(super) async fn dirs(context: &ServerContext) -> ResponseFields {
     let [data, log] = directory_sizes(context).await;
     vec![
         ("datadir_size".into(), Json::count(data)),
@@ -60,7 +60,7 @@ pub(super) async fn dirs(context: &ServerContext) -> Members {
 }
 
 /// Reports the environment of the process, with the same keys as the `envi` four-letter word.
-pub(super) fn environment() -> Members {
+pub(super) fn environment() -> ResponseFields {
     let lines = client_port::environment().into_iter();
     lines
         .map(|(key, value)| (key.to_owned(), Json::Text(value)))
@@ -69,7 +69,7 @@ pub(super) fn environment() -> Members {
 
 /// Emulates the JVM system properties that Apache reports, from the process environment and the properties that this
 /// server was started with.
-pub(super) fn system_properties(context: &ServerContext) -> Members {
+pub(super) fn system_properties(context: &ServerContext) -> ResponseFields {
     let mut properties: BTreeMap<String, String> = client_port::environment()
         .into_iter()
         .filter(|(key, _)| !key.starts_with("zookeeper.") && !key.starts_with("os.memory"))
@@ -85,7 +85,7 @@ pub(super) fn system_properties(context: &ServerContext) -> Members {
 }
 
 /// Reports the trace mask, which exists only for compatibility with Apache and has no effect.
-pub(super) fn trace_mask(context: &ServerContext) -> Members {
+pub(super) fn trace_mask(context: &ServerContext) -> ResponseFields {
     vec![("tracemask".into(), Json::Int(context.trace_mask()))]
 }
 
@@ -93,7 +93,7 @@ pub(super) fn trace_mask(context: &ServerContext) -> Members {
 pub(super) fn set_trace_mask(
     context: &ServerContext,
     arguments: &HashMap<String, String>,
-) -> Members {
+) -> ResponseFields {
     match arguments.get("traceMask").map(|text| text.parse::<i64>()) {
         Some(Ok(mask)) => {
             context.set_trace_mask(mask);
@@ -107,7 +107,7 @@ pub(super) fn set_trace_mask(
 }
 
 /// Reports the text of `zoo.cfg` as read at startup, with secrets masked. The value is null for an ensemble member.
-pub(super) fn initial_configuration(context: &ServerContext) -> Members {
+pub(super) fn initial_configuration(context: &ServerContext) -> ResponseFields {
     let text = match &context.settings.mode {
         Mode::Standalone => Json::text(secrets::masked_file(&context.settings.text)),
         Mode::Ensemble { .. } => Json::Null,
@@ -116,7 +116,7 @@ pub(super) fn initial_configuration(context: &ServerContext) -> Members {
 }
 
 /// Reports the zxid of the last snapshot and its Unix time in seconds.
-pub(super) fn last_snapshot(context: &ServerContext) -> Members {
+pub(super) fn last_snapshot(context: &ServerContext) -> ResponseFields {
     let (zxid, wall_ms) = context.last_snapshot();
     vec![
         ("zxid".into(), Json::text(format!("{:x}", zxid.as_u64()))),
@@ -125,10 +125,10 @@ pub(super) fn last_snapshot(context: &ServerContext) -> Members {
 }
 
 /// Reports the version, the role and all metrics (the `monitor` command).
-pub(super) fn metrics(context: &ServerContext) -> Members {
+pub(super) fn metrics(context: &ServerContext) -> ResponseFields {
     let published = context.published();
     let mode = ServerContext::mode_name(&published.status).unwrap_or("looking");
-    let mut members: Members = vec![
+    let mut members: ResponseFields = vec![
         ("version".into(), Json::text(client_port::version())),
         ("server_state".into(), Json::text(mode)),
     ];
@@ -143,7 +143,7 @@ pub(super) fn metrics(context: &ServerContext) -> Members {
     members
 }
 
-fn sizes(sizes: &Sizes) -> Json {
+fn sizes(sizes: &SizeStats) -> Json {
     let [last, min, max] = sizes.values();
     Json::object([
         ("last_buffer_size", Json::Int(last)),
@@ -153,7 +153,7 @@ fn sizes(sizes: &Sizes) -> Json {
 }
 
 /// Reports packet counts, latencies and sizes (the `server_stats` command).
-pub(super) async fn stats(context: &ServerContext) -> Members {
+pub(super) async fn stats(context: &ServerContext) -> ResponseFields {
     let [data, log] = directory_sizes(context).await;
     let published = context.published();
     let (s, m) = (&published.status, &context.metrics);
@@ -184,7 +184,7 @@ pub(super) async fn stats(context: &ServerContext) -> Members {
         ("non_mtlsremote_conn_count", Json::Int(0)),
         ("non_mtlslocal_conn_count", Json::Int(0)),
     ]);
-    let mut members: Members = vec![
+    let mut members: ResponseFields = vec![
         ("version".into(), Json::text(client_port::version())),
         ("read_only".into(), Json::Bool(s.read_only)),
         ("server_stats".into(), inner),

@@ -11,10 +11,10 @@ use axum::response::{IntoResponse, Response};
 use tokio::sync::Semaphore;
 use zk_wire::Zxid;
 
-use super::download::{self, Parked};
-use super::{answer, refused};
+use super::download::{self, SpooledSnapshot};
+use super::{error_response, json_response};
 use crate::context::ServerContext;
-use crate::disk::Saved;
+use crate::disk::SaveOutcome;
 use crate::observability::metrics::Limit;
 
 /// Maximum number of `snapshot` commands in progress at once, including their downloads.
@@ -22,16 +22,16 @@ const DOWNLOADS_MAX: usize = 2;
 
 /// The rate limit and the concurrency limit of the `snapshot` command.
 #[derive(Debug)]
-pub(super) struct Snapshots {
-    limiter: Limiter,
-    places: Arc<Semaphore>,
+pub(super) struct SnapshotLimits {
+    limiter: IntervalLimiter,
+    permits: Arc<Semaphore>,
 }
 
-impl Default for Snapshots {
+impl Default for SnapshotLimits {
     fn default() -> Self {
         Self {
-            limiter: Limiter::default(),
-            places: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
+            limiter: IntervalLimiter::default(),
+            permits: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
         }
     }
 }
@@ -39,9 +39,9 @@ impl Default for Snapshots {
 /// Enforces a minimum interval between snapshot commands, or between restore commands. Holds the process uptime at the
 /// last admitted request.
 #[derive(Debug, Default)]
-pub(super) struct Limiter(Mutex<Option<Duration>>);
+pub(super) struct IntervalLimiter(Mutex<Option<Duration>>);
 
-impl Limiter {
+impl IntervalLimiter {
     /// Returns true and records `now` if at least `interval` has passed since the last admitted request.
     pub(super) fn admit(&self, now: Duration, interval: Duration) -> bool {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -57,16 +57,16 @@ impl Limiter {
 /// directory.
 pub(super) async fn take(
     context: &Arc<ServerContext>,
-    snapshots: &Snapshots,
+    snapshots: &SnapshotLimits,
     arguments: &HashMap<String, String>,
 ) -> Response {
-    let refuse = |status, why: &str| refused(status, "snapshot", why);
+    let refuse = |status, why: &str| error_response(status, "snapshot", why);
     let admin = context.settings.admin.as_ref();
     let Some(admin) = admin.filter(|admin| admin.snapshot_enabled) else {
         let why = "Snapshot command is disabled";
         return refuse(StatusCode::SERVICE_UNAVAILABLE, why);
     };
-    let Ok(place) = snapshots.places.clone().try_acquire_owned() else {
+    let Ok(place) = snapshots.permits.clone().try_acquire_owned() else {
         context.metrics.limits.count(Limit::SnapshotDownloads);
         let why = format!(
             "{DOWNLOADS_MAX} snapshots are being downloaded, which is the maximum; try again when one \
@@ -91,22 +91,26 @@ pub(super) async fn take(
         .is_some_and(|text| text == "false")
     {
         return match context.queries.save().await {
-            Some(Saved::Written { zxid, len }) => {
-                let body = answer(StatusCode::OK, Vec::new(), "snapshot", None);
+            Some(SaveOutcome::Written { zxid, len }) => {
+                let body = json_response(StatusCode::OK, Vec::new(), "snapshot", None);
                 (headers(zxid, len), body).into_response()
             }
-            Some(Saved::Skipped) => {
+            Some(SaveOutcome::Skipped) => {
                 let why = "the server is writing another snapshot; try again";
                 refuse(StatusCode::SERVICE_UNAVAILABLE, why)
             }
             None => failed(),
         };
     }
-    let Some(state) = context.queries.ask(|peer| peer.database().clone()).await else {
+    let Some(state) = context
+        .queries
+        .inspect(|peer| peer.database().clone())
+        .await
+    else {
         return failed();
     };
     let (zxid, making) = (state.last_applied(), context.clone());
-    let made = tokio::task::spawn_blocking(move || Parked::keep(&state, &making));
+    let made = tokio::task::spawn_blocking(move || SpooledSnapshot::create(&state, &making));
     let Ok(Ok((len, copy))) = made.await else {
         return failed();
     };
@@ -132,8 +136,8 @@ mod tests {
 
     use super::*;
     use crate::clock::Clock;
-    use crate::config::{Flags, Settings};
-    use crate::driver::query::Queries;
+    use crate::config::{JvmFlags, Settings};
+    use crate::driver::query::QuerySender;
     use crate::observability::telemetry::Telemetry;
 
     #[tokio::test]
@@ -142,15 +146,15 @@ mod tests {
         let file = dir.path().join("zoo.cfg");
         let text = format!("dataDir={}\nclientPort=1\n", dir.path().display());
         std::fs::write(&file, text).unwrap();
-        let settings = Settings::load(&file, None, &Flags::default()).unwrap();
+        let settings = Settings::load(&file, None, &JvmFlags::default()).unwrap();
         let clock = Clock::start();
         let telemetry =
-            Telemetry::start(&settings, None, Log::unread(), clock, &Handle::current()).unwrap();
-        let (queries, asked) = Queries::channel();
+            Telemetry::start(&settings, None, Log::detached(), clock, &Handle::current()).unwrap();
+        let (queries, asked) = QuerySender::channel();
         let context = Arc::new(ServerContext::new(clock, settings, queries, telemetry));
         // Simulate a stopped core by dropping the receiver of its query channel.
         drop(asked);
-        let answer = take(&context, &Snapshots::default(), &HashMap::new()).await;
+        let answer = take(&context, &SnapshotLimits::default(), &HashMap::new()).await;
         assert_eq!(answer.status(), StatusCode::INTERNAL_SERVER_ERROR);
         let count = context.metrics.snapshot_errors.value();
         assert_eq!(count, 1, "{}", "snapshot_error_count");
@@ -158,7 +162,7 @@ mod tests {
 
     #[test]
     fn snapshots_are_limited() {
-        let limiter = Limiter::default();
+        let limiter = IntervalLimiter::default();
         let ms = Duration::from_millis;
         assert!(limiter.admit(ms(0), ms(300)));
         assert!(!limiter.admit(ms(299), ms(300)));

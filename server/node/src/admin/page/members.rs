@@ -19,7 +19,7 @@ use crate::config::Zones;
 /// The state of an ensemble member, as seen by the server that serves the web UI.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum Condition {
+pub(super) enum MemberSyncState {
     /// The member is this server, and it serves clients.
     Serving,
     /// The member is this server, and it does not serve clients.
@@ -56,7 +56,7 @@ pub(super) struct Member {
     leads: bool,
     /// Whether the member is the server that produced this response.
     here: bool,
-    condition: Condition,
+    condition: MemberSyncState,
     /// Number of transactions that the member is not known to have; `None` unless it is a learner of this leader.
     lag: Option<u64>,
     /// Age of the oldest transaction that the member has not confirmed, in ms. It can be nonzero while `lag` is 0, if
@@ -70,7 +70,7 @@ pub(super) struct Member {
 
 /// This server's knowledge of the ensemble, from which the member table is built.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct View<'a> {
+pub(super) struct EnsembleView<'a> {
     /// The id of this server.
     pub(super) own: Sid,
     /// Whether this server serves clients.
@@ -91,7 +91,7 @@ pub(super) struct View<'a> {
     pub(super) secure_port: Option<u16>,
 }
 
-impl View<'_> {
+impl EnsembleView<'_> {
     /// Builds the member table, sorted by server id.
     pub(super) fn members(&self) -> Vec<Member> {
         let in_configs = [Some(self.committed), self.proposed].into_iter().flatten();
@@ -109,7 +109,7 @@ impl View<'_> {
         let here = sid == self.own;
         Member {
             id: sid.0,
-            zone: self.zones.of(sid, self.own).map(str::to_owned),
+            zone: self.zones.zone_of(sid, self.own).map(str::to_owned),
             host: spec.map(|spec| spec.host.clone()),
             pod: spec
                 .and_then(|spec| names::pod(&spec.host))
@@ -120,12 +120,12 @@ impl View<'_> {
             leads: self.leader == Some(sid),
             here,
             condition: match (here, self.learners, learner) {
-                (true, ..) if self.serving => Condition::Serving,
-                (true, ..) => Condition::NotServing,
-                (false, None, _) => Condition::Unknown,
-                (false, Some(_), None) => Condition::Away,
-                (false, Some(_), Some(learner)) if learner.synced => Condition::Synced,
-                (false, Some(_), Some(_)) => Condition::Syncing,
+                (true, ..) if self.serving => MemberSyncState::Serving,
+                (true, ..) => MemberSyncState::NotServing,
+                (false, None, _) => MemberSyncState::Unknown,
+                (false, Some(_), None) => MemberSyncState::Away,
+                (false, Some(_), Some(learner)) if learner.synced => MemberSyncState::Synced,
+                (false, Some(_), Some(_)) => MemberSyncState::Syncing,
             },
             lag: learner.map(|l| l.lag_txns),
             lag_ms: learner.map(|l| l.lag_ms(self.now)),
@@ -152,9 +152,14 @@ pub(super) struct Health {
 
 impl Health {
     /// Derives the ensemble's health from the member table.
-    pub(super) fn of(members: &[Member], leader: Option<Sid>) -> Self {
+    pub(super) fn from_members(members: &[Member], leader: Option<Sid>) -> Self {
         let voters = members.iter().filter(|m| m.voter);
-        let level = |m: &&Member| matches!(m.condition, Condition::Serving | Condition::Synced);
+        let level = |m: &&Member| {
+            matches!(
+                m.condition,
+                MemberSyncState::Serving | MemberSyncState::Synced
+            )
+        };
         let (count, synced) = (voters.clone().count(), voters.clone().filter(level).count());
         let knows = members.iter().any(|m| m.here && m.leads);
         let state = match leader {
@@ -230,8 +235,8 @@ mod tests {
         }
     }
 
-    fn view<'a>(committed: &'a Membership, zones: &'a Zones) -> View<'a> {
-        View {
+    fn view<'a>(committed: &'a Membership, zones: &'a Zones) -> EnsembleView<'a> {
+        EnsembleView {
             own: Sid(1),
             serving: true,
             leader: Some(Sid(1)),
@@ -244,7 +249,7 @@ mod tests {
         }
     }
 
-    fn conditions(view: View) -> Vec<(i64, Condition, Option<u64>)> {
+    fn conditions(view: EnsembleView) -> Vec<(i64, MemberSyncState, Option<u64>)> {
         let members = view.members();
         members.iter().map(|m| (m.id, m.condition, m.lag)).collect()
     }
@@ -253,17 +258,17 @@ mod tests {
     fn a_leader_knows_its_learners_and_who_is_away() {
         let (now, zones) = (membership(NOW), Zones::default());
         let learners = [learner(3, false, true, 0), learner(9, true, false, 7)];
-        let view = View {
+        let view = EnsembleView {
             learners: Some(&learners),
             ..view(&now, &zones)
         };
         assert_eq!(
             conditions(view),
             [
-                (1, Condition::Serving, None),
-                (2, Condition::Away, None),
-                (3, Condition::Synced, Some(0)),
-                (9, Condition::Syncing, Some(7)),
+                (1, MemberSyncState::Serving, None),
+                (2, MemberSyncState::Away, None),
+                (3, MemberSyncState::Synced, Some(0)),
+                (9, MemberSyncState::Syncing, Some(7)),
             ]
         );
         let members = view.members();
@@ -277,22 +282,22 @@ mod tests {
             synced: Some(synced),
             voters: 2,
         };
-        assert_eq!(Health::of(&members, Some(Sid(1))), health(1));
+        assert_eq!(Health::from_members(&members, Some(Sid(1))), health(1));
         let learners = [learner(2, true, true, 0)];
-        let view = View {
+        let view = EnsembleView {
             learners: Some(&learners),
             secure_port: Some(2281),
             ..view
         };
         let members = view.members();
-        assert_eq!(Health::of(&members, Some(Sid(1))), health(2));
+        assert_eq!(Health::from_members(&members, Some(Sid(1))), health(2));
         assert_eq!(members[1].client.as_deref(), Some("b:2281"));
     }
 
     #[test]
     fn a_follower_invents_nothing_about_others() {
         let (now, zones) = (membership(NOW), Zones::default());
-        let view = View {
+        let view = EnsembleView {
             serving: false,
             leader: Some(Sid(2)),
             ..view(&now, &zones)
@@ -300,14 +305,14 @@ mod tests {
         assert_eq!(
             conditions(view),
             [
-                (1, Condition::NotServing, None),
-                (2, Condition::Unknown, None),
-                (3, Condition::Unknown, None),
+                (1, MemberSyncState::NotServing, None),
+                (2, MemberSyncState::Unknown, None),
+                (3, MemberSyncState::Unknown, None),
             ]
         );
         let members = view.members();
         assert!(members[1].leads);
-        let health = |leader| Health::of(&members, leader).state;
+        let health = |leader| Health::from_members(&members, leader).state;
         assert_eq!(
             [Some(Sid(2)), None].map(health),
             ["available", "unavailable"]
@@ -317,7 +322,7 @@ mod tests {
     #[test]
     fn a_change_under_way_is_reported_each_member() {
         let (now, next, zones) = (membership(NOW), membership(NEXT), Zones::default());
-        let view = View {
+        let view = EnsembleView {
             proposed: Some(&next),
             ..view(&now, &zones)
         };

@@ -4,9 +4,9 @@ use zk_wire::membership::Membership;
 
 /// Returns the ensemble's display name: the `ZkEnsemble` name if all hosts follow the operator's naming scheme,
 /// otherwise `quorate.ensembleId`.
-pub(super) fn of_ensemble(config: Option<&Membership>, id: Option<&str>) -> Option<String> {
+pub(super) fn ensemble_name(config: Option<&Membership>, id: Option<&str>) -> Option<String> {
     let servers = config.iter().flat_map(|config| config.servers.values());
-    let mut objects = servers.map(|spec| object(&spec.host));
+    let mut objects = servers.map(|spec| resource_name(&spec.host));
     let first = objects.next().flatten();
     let object = first.filter(|name| objects.all(|other| other == Some(*name)));
     object.or(id).map(str::to_owned)
@@ -14,7 +14,7 @@ pub(super) fn of_ensemble(config: Option<&Membership>, id: Option<&str>) -> Opti
 
 /// Extracts the `ZkEnsemble` name from a pod's DNS name: `demo` from
 /// `demo-voter-0.demo-peers.default.svc.cluster.local`.
-fn object(host: &str) -> Option<&str> {
+fn resource_name(host: &str) -> Option<&str> {
     let (pod, service) = pod_and_service(host)?;
     let name = service.strip_suffix("-peers")?;
     pod.strip_prefix(name)?.starts_with('-').then_some(name)
@@ -38,7 +38,7 @@ mod tests {
     fn named(hosts: [&str; 2]) -> Option<String> {
         let [one, two] = hosts;
         let text = format!("server.1={one}:1:2\nserver.2={two}:1:2\nversion=1");
-        of_ensemble(Some(&Membership::parse(&text).unwrap()), Some("id"))
+        ensemble_name(Some(&Membership::parse(&text).unwrap()), Some("id"))
     }
 
     #[test]
@@ -48,7 +48,7 @@ mod tests {
         assert_eq!(named([voter, observer]).as_deref(), Some("my-zk"));
         assert_eq!(named([voter, "10.0.0.1"]).as_deref(), Some("id"));
         assert_eq!(named(["a.example.org", "b"]).as_deref(), Some("id"));
-        assert_eq!(of_ensemble(None, None), None);
+        assert_eq!(ensemble_name(None, None), None);
         assert_eq!(pod(observer), Some("my-zk-observer-0"));
         assert_eq!(pod("zk.example.org"), None);
     }

@@ -10,8 +10,8 @@ use quorate_admin::status::StatusPage;
 use serde::Serialize;
 use zk_wire::election::ServerState;
 
-use super::Shared;
-use super::members::{Health, Member, View};
+use super::UiState;
+use super::members::{EnsembleView, Health, Member};
 use super::names;
 use super::top_clients::{self, TopClients};
 use crate::admin::status::status_page;
@@ -21,7 +21,7 @@ use crate::net::client_port::Client;
 use crate::observability::history::{Election, FsyncMinute, SlowFsync};
 
 /// Lifetime of the cached overview. Caching keeps the cost independent of the number of viewers.
-const FRESH: Duration = Duration::from_millis(500);
+const CACHE_TTL: Duration = Duration::from_millis(500);
 
 /// The response body of `GET /v1/overview`.
 #[derive(Debug, Serialize)]
@@ -46,7 +46,7 @@ struct Overview {
     fsync: Fsync,
     #[serde(rename = "talkers")]
     top_clients: TopClients,
-    limits: Vec<Limit>,
+    limits: Vec<LimitUsage>,
 }
 
 /// Statistics on the fsync latency of the transaction log.
@@ -71,7 +71,7 @@ struct Fsync {
 /// A configured limit with its current usage and the number of times it was hit.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Limit {
+struct LimitUsage {
     /// The configuration key that sets the limit.
     key: &'static str,
     /// A human-readable description of the limited resource.
@@ -86,15 +86,15 @@ struct Limit {
 
 /// Caches the last serialized overview, with the process uptime at which it was built.
 #[derive(Debug, Default)]
-pub(super) struct Overviews(Mutex<Option<(Duration, Arc<str>)>>);
+pub(super) struct OverviewCache(Mutex<Option<(Duration, Arc<str>)>>);
 
-impl Overviews {
+impl OverviewCache {
     /// Returns the overview as JSON, rebuilding it if the cached copy has expired.
     pub(super) fn current(&self, context: &ServerContext) -> Arc<str> {
         let now = context.clock.elapsed();
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((at, text)) = &*last
-            && now.saturating_sub(*at) < FRESH
+            && now.saturating_sub(*at) < CACHE_TTL
         {
             return text.clone();
         }
@@ -107,7 +107,7 @@ impl Overviews {
 }
 
 /// Handles `GET /v1/overview` from the cache.
-pub(in crate::admin) async fn get(State(shared): State<Arc<Shared>>) -> Response {
+pub(in crate::admin) async fn get(State(shared): State<Arc<UiState>>) -> Response {
     let kind = [(header::CONTENT_TYPE, "application/json")];
     let text = shared.overviews.current(shared.context());
     (kind, text.to_string()).into_response()
@@ -122,20 +122,20 @@ fn overview(context: &ServerContext) -> Overview {
     let id = context.settings.ensemble_id.as_deref();
     Overview {
         at_ms: context.clock.wall_ms(),
-        name: names::of_ensemble(configs.map(|configs| &configs.committed), id),
-        health: configs.map(|_| Health::of(&members, published.status.leader)),
+        name: names::ensemble_name(configs.map(|configs| &configs.committed), id),
+        health: configs.map(|_| Health::from_members(&members, published.status.leader)),
         status: status_page(context),
         zone: context
-            .in_force()
+            .active_settings()
             .settings
             .zones
-            .of(own, own)
+            .zone_of(own, own)
             .map(str::to_owned),
         role_ms: published.role_ms,
         members,
         elections: context.history.elections(),
         fsync: fsync(context),
-        top_clients: TopClients::of(&clients),
+        top_clients: TopClients::rank(&clients),
         limits: limits(context, &clients),
     }
 }
@@ -145,9 +145,9 @@ fn members(context: &ServerContext) -> Vec<Member> {
     let Some(configs) = status.configs.as_ref() else {
         return Vec::new();
     };
-    let in_force = context.in_force();
+    let in_force = context.active_settings();
     let leads = status.state == ServerState::Leading;
-    let view = View {
+    let view = EnsembleView {
         own: status.sid,
         serving: status.serving,
         leader: status.leader,
@@ -176,7 +176,7 @@ fn secure_port(context: &ServerContext) -> Option<u16> {
 
 fn fsync(context: &ServerContext) -> Fsync {
     let summary = &context.metrics.fsync;
-    let threshold = context.in_force().settings.fsync_warning.as_millis();
+    let threshold = context.active_settings().settings.fsync_warning.as_millis();
     Fsync {
         count: summary.count(),
         p50_ms: summary.quantile(500),
@@ -190,42 +190,42 @@ fn fsync(context: &ServerContext) -> Fsync {
     }
 }
 
-fn limits(context: &ServerContext, clients: &[Arc<Client>]) -> Vec<Limit> {
+fn limits(context: &ServerContext, clients: &[Arc<Client>]) -> Vec<LimitUsage> {
     let (limits, metrics) = (&context.settings.limits, &context.metrics);
-    let in_force = context.in_force();
+    let in_force = context.active_settings();
     let outstanding = context.published().status.outstanding;
     let count = |n: usize| u64::try_from(n).unwrap_or(u64::MAX);
     let rejected = metrics.connection_rejected.value();
     vec![
-        Limit {
+        LimitUsage {
             key: "maxCnxns",
             what: "client connections",
             used: Some(context.connections()),
             max: in_force.settings.connections_max.map(count),
             reached: Some(rejected),
         },
-        Limit {
+        LimitUsage {
             key: "maxClientCnxns",
             what: "connections from one IP address",
-            used: Some(top_clients::most_of_one_address(clients)),
+            used: Some(top_clients::max_connections_per_ip(clients)),
             max: in_force.settings.connections_per_ip_max.map(count),
             reached: None,
         },
-        Limit {
+        LimitUsage {
             key: "globalOutstandingLimit",
             what: "requests in progress",
             used: Some(outstanding),
             max: Some(count(limits.outstanding_max)),
             reached: None,
         },
-        Limit {
+        LimitUsage {
             key: "request_throttle_max_requests",
             what: "requests in progress before others are throttled",
             used: Some(outstanding),
             max: limits.requests.max.map(count),
             reached: Some(metrics.request_throttle_wait_count.value()),
         },
-        Limit {
+        LimitUsage {
             key: "largeRequestMaxBytes",
             what: "total bytes of large requests",
             used: None,
@@ -235,7 +235,7 @@ fn limits(context: &ServerContext, clients: &[Arc<Client>]) -> Vec<Limit> {
                 .map(|_| limits.large_requests.max_bytes),
             reached: Some(metrics.large_requests_rejected.value()),
         },
-        Limit {
+        LimitUsage {
             key: "jute.maxbuffer",
             what: "bytes of one request",
             used: None,

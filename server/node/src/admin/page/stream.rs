@@ -12,30 +12,30 @@ use futures::stream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
 
-use super::Shared;
+use super::UiState;
 use crate::admin::failure::failure;
 
 /// Maximum number of concurrent event streams. Further clients get 503 and must poll `/v1/overview`.
 const STREAMS_MAX: usize = 16;
 
 /// Interval between two overview events.
-const PAUSE: Duration = Duration::from_secs(1);
+const EVENT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum lifetime of an event stream, after which the client reconnects. This frees the permits of clients that
 /// vanished silently, and forces logins to be checked again.
 const DURATION_MAX: Duration = Duration::from_secs(300);
 
 /// The semaphore that limits concurrent event streams.
-pub(super) type Places = Arc<Semaphore>;
+pub(super) type StreamPermits = Arc<Semaphore>;
 
 /// Creates the semaphore with `STREAMS_MAX` permits.
-pub(super) fn places() -> Places {
+pub(super) fn permits() -> StreamPermits {
     Arc::new(Semaphore::new(STREAMS_MAX))
 }
 
 /// Handles `GET /v1/overview/stream`, or responds with 503 if too many streams are open.
-pub(in crate::admin) async fn get(State(shared): State<Arc<Shared>>) -> Response {
-    let Ok(place) = shared.streams.clone().try_acquire_owned() else {
+pub(in crate::admin) async fn get(State(shared): State<Arc<UiState>>) -> Response {
+    let Ok(place) = shared.stream_permits.clone().try_acquire_owned() else {
         let why = format!(
             "{STREAMS_MAX} event streams are open, which is the maximum; poll /v1/overview \
                            instead"
@@ -54,9 +54,9 @@ pub(in crate::admin) async fn get(State(shared): State<Arc<Shared>>) -> Response
 }
 
 /// Sends overviews until the client disconnects or the stream reaches its maximum lifetime.
-async fn feed(shared: Arc<Shared>, sender: mpsc::Sender<Arc<str>>, place: OwnedSemaphorePermit) {
+async fn feed(shared: Arc<UiState>, sender: mpsc::Sender<Arc<str>>, permit: OwnedSemaphorePermit) {
     let end = Instant::now() + DURATION_MAX;
-    let mut ticks = interval(PAUSE);
+    let mut ticks = interval(EVENT_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while Instant::now() < end {
         ticks.tick().await;
@@ -66,5 +66,5 @@ async fn feed(shared: Arc<Shared>, sender: mpsc::Sender<Arc<str>>, place: OwnedS
             Ok(Err(_)) | Err(_) => break,
         }
     }
-    drop(place);
+    drop(permit);
 }

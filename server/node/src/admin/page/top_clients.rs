@@ -34,8 +34,8 @@ pub(super) struct TopClient {
 }
 
 impl TopClient {
-    fn of(client: &Client) -> Self {
-        let p = client.stats.picture();
+    fn from_client(client: &Client) -> Self {
+        let p = client.stats.snapshot();
         Self {
             address: client.address.to_string(),
             secure: client.secure,
@@ -68,10 +68,10 @@ pub(super) struct TopClients {
 
 impl TopClients {
     /// Ranks the network connections. In-process connections, such as the web UI's own, have port 0 and are skipped.
-    pub(super) fn of(clients: &[impl AsRef<Client>]) -> Self {
+    pub(super) fn rank(clients: &[impl AsRef<Client>]) -> Self {
         let all = clients.iter().map(AsRef::as_ref);
         let real = all.filter(|client| client.address.port() != 0);
-        Self::top(&real.map(TopClient::of).collect::<Vec<_>>())
+        Self::top(&real.map(TopClient::from_client).collect::<Vec<_>>())
     }
 
     fn top(all: &[TopClient]) -> Self {
@@ -89,7 +89,7 @@ impl TopClients {
 }
 
 /// Returns the largest number of connections that come from a single IP address.
-pub(super) fn most_of_one_address(clients: &[impl AsRef<Client>]) -> u64 {
+pub(super) fn max_connections_per_ip(clients: &[impl AsRef<Client>]) -> u64 {
     let mut counts: HashMap<IpAddr, u64> = HashMap::new();
     for client in clients {
         *counts.entry(client.as_ref().address.ip()).or_default() += 1;

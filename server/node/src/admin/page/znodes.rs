@@ -13,10 +13,10 @@ use zk_wire::Acl;
 use zk_wire::client::ErrorCode;
 use zk_wire::data::Stat;
 
-use super::Shared;
+use super::UiState;
 use crate::admin::access::Identities;
 use crate::admin::failure::failure;
-use crate::net::client_port::{Hidden, Znode, ZnodeError, read_znode};
+use crate::net::client_port::{OmitReason, Znode, ZnodeError, read_znode};
 use zk_wire::data::perms::letters;
 
 /// Maximum number of child names per response.
@@ -26,19 +26,19 @@ const NAMES_MAX: usize = 200;
 const DATA_LEN_MAX: usize = 64 * 1024;
 
 /// Maximum number of concurrent znode reads. Each read opens a session.
-const VISITS_MAX: usize = 4;
+const READS_MAX: usize = 4;
 
 /// The semaphore that limits concurrent znode reads.
-pub(super) type Places = Semaphore;
+pub(super) type ZnodePermits = Semaphore;
 
 /// Creates the semaphore with `READS_MAX` permits.
-pub(super) fn places() -> Places {
-    Semaphore::new(VISITS_MAX)
+pub(super) fn permits() -> ZnodePermits {
+    Semaphore::new(READS_MAX)
 }
 
 /// Query parameters of `GET /v1/znodes`.
 #[derive(Debug, Deserialize)]
-pub(in crate::admin) struct Asked {
+pub(in crate::admin) struct ZnodeParams {
     path: String,
     /// Pagination cursor: list only the children whose names sort after this name.
     after: Option<String>,
@@ -113,29 +113,29 @@ struct ChildrenPage {
 
 /// Handles `GET /v1/znodes`: reads the znode through an in-process session that has the caller's identities.
 pub(in crate::admin) async fn get(
-    State(shared): State<Arc<Shared>>,
+    State(shared): State<Arc<UiState>>,
     ConnectInfo(from): ConnectInfo<SocketAddr>,
     Extension(Identities(identities)): Extension<Identities>,
-    Query(asked): Query<Asked>,
+    Query(asked): Query<ZnodeParams>,
 ) -> Response {
     if !shared.context().published().status.serving {
         let why = "this server has no leader; znodes are shown again when it has one";
         return failure(StatusCode::SERVICE_UNAVAILABLE, why);
     }
-    let Ok(_place) = shared.visits.try_acquire() else {
-        let why = format!("{VISITS_MAX} znodes are being read, which is the maximum; try again");
+    let Ok(_place) = shared.znode_permits.try_acquire() else {
+        let why = format!("{READS_MAX} znodes are being read, which is the maximum; try again");
         return failure(StatusCode::TOO_MANY_REQUESTS, why);
     };
     // Use the caller's IP address, not this server's, so that `ip` ACLs are checked against the caller.
     let address = SocketAddr::new(from.ip().to_canonical(), 0);
     match read_znode(&shared.clients, address, identities, &asked.path).await {
         Ok(znode) => Json(page(asked, znode)).into_response(),
-        Err(ZnodeError::Code(code)) => refused(code),
+        Err(ZnodeError::Code(code)) => error_response(code),
         Err(ZnodeError::Failed(why)) => failure(StatusCode::BAD_GATEWAY, why),
     }
 }
 
-fn refused(code: i32) -> Response {
+fn error_response(code: i32) -> Response {
     match ErrorCode::from_wire(code) {
         Some(ErrorCode::NoNode) => failure(StatusCode::NOT_FOUND, "this znode does not exist"),
         Some(ErrorCode::NoAuth) => {
@@ -147,7 +147,7 @@ fn refused(code: i32) -> Response {
     }
 }
 
-fn page(asked: Asked, znode: Znode) -> ZnodePage {
+fn page(asked: ZnodeParams, znode: Znode) -> ZnodePage {
     let after = asked.after.as_deref();
     ZnodePage {
         path: asked.path,
@@ -158,12 +158,14 @@ fn page(asked: Asked, znode: Znode) -> ZnodePage {
     }
 }
 
-fn part<T, P>(found: Result<T, Hidden>, show: impl FnOnce(T) -> P) -> Part<P> {
+fn part<T, P>(found: Result<T, OmitReason>, show: impl FnOnce(T) -> P) -> Part<P> {
     let hidden = match found {
         Ok(found) => return Part::Shown(show(found)),
-        Err(Hidden::Denied) => "the ACL of this znode does not allow you to read this".to_owned(),
-        Err(Hidden::TooLong) => "too long to show here".to_owned(),
-        Err(Hidden::Failed(why)) => why,
+        Err(OmitReason::Denied) => {
+            "the ACL of this znode does not allow you to read this".to_owned()
+        }
+        Err(OmitReason::TooLong) => "too long to show here".to_owned(),
+        Err(OmitReason::Failed(why)) => why,
     };
     Part::Hidden { hidden }
 }
@@ -291,7 +293,7 @@ mod tests {
 
     #[test]
     fn what_is_hidden_says_why() {
-        let denied: Part<()> = part(Err::<(), _>(Hidden::Denied), |()| ());
+        let denied: Part<()> = part(Err::<(), _>(OmitReason::Denied), |()| ());
         let json = serde_json::to_value(denied).unwrap();
         assert!(json["hidden"].as_str().unwrap().contains("ACL"), "{json}");
         let shown = part(Ok(Vec::<String>::new()), |names| children_page(names, None));

@@ -3,7 +3,7 @@
 use super::Scope::{self, Bare, Both, Field, Prefixed};
 
 /// Keys that Quorate implements.
-pub(super) const OBEYED: &[(&str, Scope)] = &[
+pub(super) const SUPPORTED: &[(&str, Scope)] = &[
     ("dataDir", Field),
     ("dataLogDir", Field),
     ("clientPort", Field),
@@ -219,7 +219,7 @@ const KERBEROS: &str = "it only concerns Kerberos in Java";
 const JAVA: &str = "it only concerns the Java virtual machine";
 
 /// Keys that tune features that only the Java server has, each with an explanation.
-pub(super) const NO_MEANING: &[(&str, Scope, &str)] = &[
+pub(super) const NOT_APPLICABLE: &[(&str, Scope, &str)] = &[
     (
         "admin.httpVersion",
         Prefixed,
@@ -421,7 +421,7 @@ pub(super) const NO_MEANING: &[(&str, Scope, &str)] = &[
 const SYNC_ENABLED: &str = "observers always write log and snapshots";
 
 /// Keys that are not implemented yet, as (name, scope, value that matches Quorate's behavior, explanation).
-pub(super) const NOT_YET: &[(&str, Scope, &str, &str)] = &[
+pub(super) const UNIMPLEMENTED: &[(&str, Scope, &str, &str)] = &[
     (
         "closeSessionTxn.enabled",
         Prefixed,
@@ -508,7 +508,7 @@ pub(super) const NOT_YET: &[(&str, Scope, &str, &str)] = &[
 const REVOCATION: &str = "OCSP responders are not asked, but ssl.crl checks revocation lists";
 
 /// Keys that enable a security feature that Quorate lacks. Enabling such a key is a configuration error.
-pub(super) const GUARDED: &[(&str, Scope, &str)] = &[
+pub(super) const REJECTED: &[(&str, Scope, &str)] = &[
     ("ssl.ocsp", Prefixed, REVOCATION),
     ("ssl.quorum.ocsp", Prefixed, REVOCATION),
 ];

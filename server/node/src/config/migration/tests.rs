@@ -1,6 +1,7 @@
 //! Tests the `quorate.migration.*` settings: a server's id and peer addresses during a migration, and invalid lines.
+
 use super::*;
-use crate::config::{BindAddress, Flags, Mode, Settings};
+use crate::config::{BindAddress, JvmFlags, Mode, Settings};
 
 const OLD: &str = "quorate.migration.from.1=old1:1:2;3\nquorate.migration.from.2=old2:1:2;3\n\
                    quorate.migration.from.3=old3:1:2;3\n";
@@ -17,7 +18,7 @@ fn load(dir: &Path, lines: &str) -> Result<Settings, ConfigError> {
          {FILE_KEY}={data}/members\n{lines}"
     );
     fs::write(&path, text).unwrap();
-    Settings::load(&path, None, &Flags::default())
+    Settings::load(&path, None, &JvmFlags::default())
 }
 
 fn sid(settings: &Settings) -> i64 {
@@ -31,7 +32,7 @@ fn sid(settings: &Settings) -> i64 {
 fn places(settings: &Settings) -> Vec<String> {
     let (_, configs) = crate::net::members::at_start(settings).unwrap();
     let of = |line: &ServerSpec| {
-        let places = line.quorum_places();
+        let places = line.quorum_addresses();
         let places: Vec<String> = places.iter().map(ToString::to_string).collect();
         places.join(" ")
     };
@@ -46,7 +47,10 @@ fn a_new_server_has_another_id_until_it_is_given_the_vote() {
     assert_eq!((sid(&follows), follows.own_id()), (102, Some(Sid(2))));
     assert_eq!(follows.client, Some(BindAddress::All(6)));
     assert_eq!(places(&follows)[1], "new2:4 old2:1");
-    assert!(!follows.reconfig.first_version, "old servers would refuse");
+    assert!(
+        !follows.reconfig.versions_initial_config,
+        "old servers would refuse"
+    );
 
     follows.migration.unwrap().set_vote(true).unwrap();
     let votes = load();

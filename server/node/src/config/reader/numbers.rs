@@ -13,11 +13,11 @@ use crate::config::error::ConfigError;
 use crate::config::keys::Scope;
 
 /// The prefix of Quorate-specific keys.
-const OWN: &str = "quorate.";
+const QUORATE_PREFIX: &str = "quorate.";
 
 /// Prefixes of boolean properties that enable a security feature. An invalid value is an error instead of meaning
 /// `false`.
-const PROTECTING: [&str; 7] = [
+const SECURITY_SWITCH_PREFIXES: [&str; 7] = [
     "admin.forceHttps",
     "admin.needClientAuth",
     "audit.enable",
@@ -29,9 +29,9 @@ const PROTECTING: [&str; 7] = [
 
 /// The replacement for a number that is below its allowed range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::config) enum Instead {
+pub(in crate::config) enum Fallback {
     /// Use the minimum of the allowed range.
-    Lowest,
+    Minimum,
     /// Use the key's default value.
     Default,
 }
@@ -62,17 +62,17 @@ impl Reader {
         } else {
             format!("the value is not in {low}..={high}; write for example {key}={example}")
         };
-        Err(self.bad(key, why))
+        Err(self.invalid(key, why))
     }
 
     /// Reads an integer, and replaces an out-of-range value as Apache does, with a warning. A value below `range` is
     /// replaced according to `fallback`. A value above `range` overflows the Java type and yields the default.
-    pub(in crate::config) fn corrected(
+    pub(in crate::config) fn int_or_fallback(
         &self,
         key: &str,
         default: i64,
         range: RangeInclusive<i64>,
-        instead: Instead,
+        fallback: Fallback,
     ) -> Result<i64, ConfigError> {
         let value = self.number(key, default, &default.to_string())?;
         if range.contains(&value) {
@@ -80,7 +80,7 @@ impl Reader {
         }
         let (fault, used) = if value > *range.end() {
             ("too high", default)
-        } else if instead == Instead::Lowest {
+        } else if fallback == Fallback::Minimum {
             ("too low", *range.start())
         } else {
             ("too low", default)
@@ -95,11 +95,11 @@ impl Reader {
         key: &str,
         default: u64,
         low: u32,
-        instead: Instead,
+        fallback: Fallback,
     ) -> Result<u64, ConfigError> {
         let default = i64::try_from(default).unwrap_or(i64::MAX);
         let range = i64::from(low)..=i64::from(i32::MAX);
-        let value = self.corrected(key, default, range, instead)?;
+        let value = self.int_or_fallback(key, default, range, fallback)?;
         Ok(value.unsigned_abs())
     }
 
@@ -136,7 +136,7 @@ impl Reader {
         let Some(value) = value else {
             let why =
                 format!("this is not a number from 0 to 1; write for example {key}={default}");
-            return Err(self.bad(key, why));
+            return Err(self.invalid(key, why));
         };
         let used = value.clamp(0.0, 1.0);
         if (0.0..=1.0).contains(&value) {
@@ -156,8 +156,8 @@ impl Reader {
 
     /// Reads a case-insensitive boolean. An invalid value is an error, except in Apache's non-security system
     /// properties, where it means `false` as in Java.
-    pub(in crate::config) fn flag(&self, key: &str, default: bool) -> Result<bool, ConfigError> {
-        let Some(text) = self.said(key, "true or false") else {
+    pub(in crate::config) fn boolean(&self, key: &str, default: bool) -> Result<bool, ConfigError> {
+        let Some(text) = self.non_empty_text(key, "true or false") else {
             return Ok(default);
         };
         if text.eq_ignore_ascii_case("true") {
@@ -166,8 +166,12 @@ impl Reader {
         if text.eq_ignore_ascii_case("false") {
             return Ok(false);
         }
-        if !is_lenient(key) || PROTECTING.iter().any(|start| key.starts_with(start)) {
-            return Err(self.bad(key, "write true or false"));
+        if !is_lenient(key)
+            || SECURITY_SWITCH_PREFIXES
+                .iter()
+                .any(|start| key.starts_with(start))
+        {
+            return Err(self.invalid(key, "write true or false"));
         }
         self.warn(format!("{key}={text}: neither true nor false; using false"));
         Ok(false)
@@ -176,7 +180,7 @@ impl Reader {
     /// Parses an integer. An unparsable value is an error, except in Apache's system properties, where it yields the
     /// default as in Java.
     fn number(&self, key: &str, default: i64, example: &str) -> Result<i64, ConfigError> {
-        let Some(text) = self.said(key, &format!("for example {key}={example}")) else {
+        let Some(text) = self.non_empty_text(key, &format!("for example {key}={example}")) else {
             return Ok(default);
         };
         // Java's `Integer.getInteger` also accepts hexadecimal with a `0x` prefix.
@@ -196,14 +200,14 @@ impl Reader {
             }
             None => {
                 let why = format!("this is not a whole number; write for example {key}={example}");
-                Err(self.bad(key, why))
+                Err(self.invalid(key, why))
             }
         }
     }
 
     /// Returns the value of `key` if it is not empty. Apache rejects an empty value for its `QuorumPeerConfig` fields.
     /// Quorate has always treated that as unset and only warns, so that existing files keep working.
-    fn said(&self, key: &str, example: &str) -> Option<&str> {
+    fn non_empty_text(&self, key: &str, example: &str) -> Option<&str> {
         let text = self.text(key);
         if text.is_none() && scope(key) == Scope::Field && self.raw(key).is_some() {
             self.warn(format!(
@@ -216,7 +220,7 @@ impl Reader {
 
 /// Whether an invalid value of `key` is tolerated, which is the case for keys that Apache reads as system properties.
 fn is_lenient(key: &str) -> bool {
-    scope(key) != Scope::Field && !key.starts_with(OWN)
+    scope(key) != Scope::Field && !key.starts_with(QUORATE_PREFIX)
 }
 
 #[cfg(test)]
@@ -224,21 +228,21 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::Flags;
+    use crate::config::JvmFlags;
 
     fn reader(text: &str) -> Reader {
-        Reader::new(Path::new("zoo.cfg"), text, &Flags::default())
+        Reader::new(Path::new("zoo.cfg"), text, &JvmFlags::default())
     }
 
     /// Asserts that `line` yields `expected`, with a warning exactly if the value was replaced.
     #[track_caller]
-    fn check(line: &str, default: i64, low: i64, instead: Instead, expected: i64) {
+    fn check(line: &str, default: i64, low: i64, instead: Fallback, expected: i64) {
         let r = reader(line);
         let (key, value) = line.split_once('=').unwrap();
         let range = low..=i64::from(i32::MAX);
-        let found = r.corrected(key, default, range, instead).unwrap();
+        let found = r.int_or_fallback(key, default, range, instead).unwrap();
         assert_eq!(found, expected, "{line}");
-        let warnings = r.judge_rest().unwrap();
+        let warnings = r.check_unread_keys().unwrap();
         if value.parse::<i64>() == Ok(expected) {
             assert_eq!(warnings, [""; 0], "{line}");
         } else {
@@ -250,12 +254,18 @@ mod tests {
 
     #[test]
     fn numbers_are_corrected_and_named() {
-        check("snapCount=7", 100_000, 2, Instead::Lowest, 7);
-        check("snapCount=1", 100_000, 2, Instead::Lowest, 2);
-        check("snapCount=-1", 100_000, 2, Instead::Default, 100_000);
-        check("snapCount=9999999999", 100_000, 2, Instead::Lowest, 100_000);
-        check("snapCount=ten", 100_000, 2, Instead::Lowest, 100_000);
-        let hexadecimal = reader("snapCount=0X10").at_least("snapCount", 9, 2, Instead::Lowest);
+        check("snapCount=7", 100_000, 2, Fallback::Minimum, 7);
+        check("snapCount=1", 100_000, 2, Fallback::Minimum, 2);
+        check("snapCount=-1", 100_000, 2, Fallback::Default, 100_000);
+        check(
+            "snapCount=9999999999",
+            100_000,
+            2,
+            Fallback::Minimum,
+            100_000,
+        );
+        check("snapCount=ten", 100_000, 2, Fallback::Minimum, 100_000);
+        let hexadecimal = reader("snapCount=0X10").at_least("snapCount", 9, 2, Fallback::Minimum);
         assert_eq!(hexadecimal.unwrap(), 16);
     }
 
@@ -283,8 +293,8 @@ mod tests {
         let flag = |line: &str| {
             let r = reader(line);
             let (key, _) = line.split_once('=').unwrap();
-            let found = r.flag(key, true).map_err(|e| e.to_string())?;
-            Ok::<_, String>((found, r.judge_rest().unwrap().join("\n")))
+            let found = r.boolean(key, true).map_err(|e| e.to_string())?;
+            Ok::<_, String>((found, r.check_unread_keys().unwrap().join("\n")))
         };
         assert_eq!(flag("enforceQuota=TRUE"), Ok((true, String::new())));
         let (found, said) = flag("enforceQuota=yes").unwrap();

@@ -18,7 +18,7 @@ fn load(text: &str, my_id: Option<&str>) -> Result<Settings, ConfigError> {
     let path = dir.path().join("zoo.cfg");
     let text = text.replace("dataDir=/d\n", &format!("dataDir={}\n", data.display()));
     std::fs::write(&path, text).unwrap();
-    Settings::load(&path, None, &Flags::default())
+    Settings::load(&path, None, &JvmFlags::default())
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn a_dynamic_file_holds_the_members() {
     let s = Settings::load(
         &path,
         None,
-        &Flags::collect(|_| Some("-Djute.maxbuffer=5000 -Dzookeeper.snapCount=9".into())),
+        &JvmFlags::collect(|_| Some("-Djute.maxbuffer=5000 -Dzookeeper.snapCount=9".into())),
     )
     .unwrap();
     let Mode::Ensemble { membership, .. } = &s.mode else {
@@ -232,7 +232,7 @@ fn no_password_is_in_what_is_printed_of_settings() {
     let keys = "DigestAuthenticationProvider.superDigest=super:hush\nssl.keyStore.password=hush\n";
     let s = load(&format!("{BASE}{keys}"), None).unwrap();
     let definition = "-Dzookeeper.ssl.keyStore.password=hush";
-    let flags = Flags::collect(|_| Some(definition.to_owned()));
+    let flags = JvmFlags::collect(|_| Some(definition.to_owned()));
     let printed = format!("{s:?} {:?} {:?} {flags:?}", s.runtime, s.auth);
     for expected in ["zoo.cfg", "super_digests", "ssl.keyStore.password"] {
         assert!(printed.contains(expected), "{printed}");

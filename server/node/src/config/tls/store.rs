@@ -33,7 +33,7 @@ pub enum StorePassword {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoreFile {
     /// The prefix of this store's configuration keys, such as `ssl.keyStore`, for error messages.
-    pub family: &'static str,
+    pub setting_prefix: &'static str,
     /// The store file, or the directory of a mounted Kubernetes Secret that holds `tls.key` and `tls.crt`, or `ca.crt`.
     pub path: PathBuf,
     /// The declared store format. If `None`, the format is detected from the file contents.
@@ -43,8 +43,11 @@ pub struct StoreFile {
 }
 
 /// Reads the store settings under `setting_prefix`, such as `ssl.keyStore`. Returns `None` if `location` is not set.
-pub(super) fn store(r: &Reader, family: &'static str) -> Result<Option<StoreFile>, ConfigError> {
-    let key = |tail: &str| format!("{family}.{tail}");
+pub(super) fn store(
+    r: &Reader,
+    setting_prefix: &'static str,
+) -> Result<Option<StoreFile>, ConfigError> {
+    let key = |tail: &str| format!("{setting_prefix}.{tail}");
     let location = key("location");
     let Some(path) = r.text(&location).map(PathBuf::from) else {
         return Ok(None);
@@ -58,9 +61,9 @@ pub(super) fn store(r: &Reader, family: &'static str) -> Result<Option<StoreFile
     let kind = match name.to_ascii_uppercase().as_str() {
         "PEM" => Some(StoreKind::Pem),
         "JKS" | "PKCS12" | "P12" | "PFX" => Some(StoreKind::Java),
-        "BCFKS" => return Err(r.bad(blamed, of_bouncy_castle(&path))),
+        "BCFKS" => return Err(r.invalid(blamed, bcfks_unsupported_message(&path))),
         _ if *blamed == location => None,
-        _ => return Err(r.bad(blamed, "write PEM, JKS or PKCS12")),
+        _ => return Err(r.invalid(blamed, "write PEM, JKS or PKCS12")),
     };
     let password = match r.text(&key("passwordPath")).map(PathBuf::from) {
         Some(path) => {
@@ -79,7 +82,7 @@ pub(super) fn store(r: &Reader, family: &'static str) -> Result<Option<StoreFile
         }
     };
     Ok(Some(StoreFile {
-        family,
+        setting_prefix,
         path,
         kind,
         password,
@@ -87,7 +90,7 @@ pub(super) fn store(r: &Reader, family: &'static str) -> Result<Option<StoreFile
 }
 
 /// Returns the error message for an unsupported BCFKS (Bouncy Castle) store, including the command to convert it.
-pub(crate) fn of_bouncy_castle(path: &Path) -> String {
+pub(crate) fn bcfks_unsupported_message(path: &Path) -> String {
     let path = path.display();
     format!(
         "BCFKS stores are not supported; convert it to PKCS#12: keytool -importkeystore -srckeystore {path} \
@@ -98,11 +101,11 @@ pub(crate) fn of_bouncy_castle(path: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::flags::Flags;
+    use super::super::super::flags::JvmFlags;
     use super::*;
 
     fn read(lines: &str) -> Result<Option<StoreFile>, ConfigError> {
-        let flags = Flags::collect(|_| None);
+        let flags = JvmFlags::collect(|_| None);
         store(
             &Reader::new(Path::new("zoo.cfg"), lines, &flags),
             "ssl.keyStore",

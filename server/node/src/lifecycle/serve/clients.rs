@@ -8,10 +8,10 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::ServeError;
-use super::keys::open_tls;
+use super::tls_keys::open_tls;
 use crate::config::BindAddress;
 use crate::context::ServerContext;
-use crate::net::client_port::{self, ClientPort, Speaks};
+use crate::net::client_port::{self, ClientPort, ListenerMode};
 use crate::net::listen::listen;
 use crate::net::tls::{Listener, TlsAcceptor};
 
@@ -21,11 +21,11 @@ const REBIND_PAUSE: Duration = Duration::from_secs(1);
 /// The client listeners that are bound but not yet accepting connections.
 pub(super) struct ClientListeners {
     /// The protocols of the main client port, whose address follows the membership; `None` if that port is disabled.
-    plain: Option<Speaks>,
+    plain: Option<ListenerMode>,
     /// The listener of the main client port, if its address is known at startup.
     listener: Option<TcpListener>,
     /// The listeners whose address never changes, such as `secureClientPort`.
-    fixed: Vec<(TcpListener, Speaks)>,
+    fixed: Vec<(TcpListener, ListenerMode)>,
 }
 
 impl ClientListeners {
@@ -56,7 +56,7 @@ impl ClientListeners {
 /// Binds the client ports and loads their TLS keys.
 pub(super) async fn open(context: &Arc<ServerContext>) -> Result<ClientListeners, ServeError> {
     let settings = &context.settings;
-    let (mut plain, mut with) = (Speaks::Plain, "");
+    let (mut plain, mut with) = (ListenerMode::Plain, "");
     let mut secure = None;
     if let Some(tls) = &settings.tls {
         let contexts = open_tls(context, tls, Listener::Client)?;
@@ -64,7 +64,7 @@ pub(super) async fn open(context: &Arc<ServerContext>) -> Result<ClientListeners
         info!("TLS: this server uses the certificate {subject}, valid until {ends}");
         let acceptor = Arc::new(TlsAcceptor::new(contexts, settings));
         if tls.port_unification {
-            (plain, with) = (Speaks::Both(acceptor.clone()), ", plain or with TLS");
+            (plain, with) = (ListenerMode::Both(acceptor.clone()), ", plain or with TLS");
         }
         secure = tls.secure_client.as_ref().zip(Some(acceptor));
     }
@@ -81,7 +81,7 @@ pub(super) async fn open(context: &Arc<ServerContext>) -> Result<ClientListeners
     };
     let mut fixed = Vec::new();
     if let Some((at, acceptor)) = secure {
-        fixed.push((open(at, " with TLS").await?, Speaks::Tls(acceptor)));
+        fixed.push((open(at, " with TLS").await?, ListenerMode::Tls(acceptor)));
     }
     if listener.is_none() && fixed.is_empty() {
         warn!("clients cannot connect: set clientPort or secureClientPort");
@@ -97,7 +97,7 @@ pub(super) async fn open(context: &Arc<ServerContext>) -> Result<ClientListeners
 /// open.
 async fn follow_client_address(
     port: Arc<ClientPort>,
-    speaks: Speaks,
+    speaks: ListenerMode,
     mut listener: Option<TcpListener>,
     mut at: watch::Receiver<Option<BindAddress>>,
 ) {

@@ -6,7 +6,7 @@ use tokio::net::TcpListener;
 use tracing::{info, warn};
 
 use super::ServeError;
-use super::keys::open_tls;
+use super::tls_keys::open_tls;
 use crate::admin::{self, token};
 use crate::config::{MetricsProvider, Mode};
 use crate::context::ServerContext;
@@ -37,7 +37,7 @@ async fn open_admin(context: &Arc<ServerContext>) -> Result<Option<TcpListener>,
             "cannot write the admin token to the data directory: {e}; local callers need a login"
         );
     }
-    if let Some(keys) = &admin.keys {
+    if let Some(keys) = &admin.tls {
         // The admin port uses the quorum TLS keys, so its certificate is tracked as the quorum certificate.
         let contexts = open_tls(context, keys, Listener::Quorum)?;
         let (subject, ends) = contexts.own_certificate();

@@ -11,10 +11,10 @@ use super::ServeError;
 use crate::config::{BindAddress, Mode, Settings, bind};
 use crate::context::ServerContext;
 use crate::driver::router::PeerPorts;
-use crate::lifecycle::memory::Shares;
+use crate::lifecycle::memory::MemoryBudgets;
 use crate::lifecycle::shutdown::{self, exit_code};
 use crate::net::connect;
-use crate::net::door::Door;
+use crate::net::connection_limiter::ConnectionLimiter;
 use crate::net::election_port::{self, ElectionPort, ElectionSettings};
 use crate::net::members;
 use crate::net::messages::PeerMessage;
@@ -29,7 +29,7 @@ pub(super) fn open_tls(context: &Arc<ServerContext>) -> Result<PeerSecurity, Ser
     let (Some(tls), Mode::Ensemble { .. }) = (&settings.peer_tls, &settings.mode) else {
         return Ok(PeerSecurity::default());
     };
-    let contexts = super::keys::open_tls(context, &tls.keys, Listener::Quorum)?;
+    let contexts = super::tls_keys::open_tls(context, &tls.tls, Listener::Quorum)?;
     let (subject, ends) = contexts.own_certificate();
     info!("TLS between servers: this server uses the certificate {subject}, valid until {ends}");
     let own_line = members::at_start(settings).and_then(|(sid, configs)| {
@@ -40,11 +40,11 @@ pub(super) fn open_tls(context: &Arc<ServerContext>) -> Result<PeerSecurity, Ser
             .or(settings.joining.as_ref())
             .cloned()
     });
-    let places = own_line.iter().flat_map(ServerSpec::election_places);
+    let places = own_line.iter().flat_map(ServerSpec::election_addresses);
     // Skip wildcard addresses in this server's own line: no peer dials them, so the certificate need not cover them.
     let hosts = places.filter(|place| !matches!(bind(&place.host, 0), BindAddress::All(_)));
     let hosts = hosts
-        .map(|place| quorate_dns::certified(&place.host).to_owned())
+        .map(|place| quorate_dns::certificate_name(&place.host).to_owned())
         .collect();
     let security = PeerSecurity::new(contexts, tls.clone(), hosts, context.peer_failures.clone());
     tokio::spawn(security.clone().check_own_certificate());
@@ -60,7 +60,8 @@ pub(super) fn ports(
 ) -> Option<PeerPorts> {
     let settings = &context.settings;
     let (sid, configs) = members::at_start(settings)?;
-    let door = |name| Door::new(name, Limit::PeerConnections, context.metrics.limits.clone());
+    let door =
+        |name| ConnectionLimiter::new(name, Limit::PeerConnections, context.metrics.limits.clone());
     // A joining member is not in any config yet, so its own `server.N` line comes from the settings.
     let joining = settings.joining.as_ref();
     let auth = PeerAuth::new(context.clone());
@@ -69,18 +70,18 @@ pub(super) fn ports(
         addresses: members::election_addresses(sid, &configs, joining),
         connect_timeout: settings.election_connect_timeout,
         handshake_timeout: settings.election_handshake_timeout,
-        silence_max: settings.multi_address.silence_max,
+        reachability_timeout: settings.multi_address.reachability_timeout,
         security: security.clone(),
         auth: auth.clone(),
-        door: door("election port"),
+        limiter: door("election port"),
     };
     let field_len_max = quorum_port::field_len_max(settings.limits.jute_maxbuffer);
-    let link_bytes = Shares::here(&settings.limits.memory).link_bytes;
+    let link_bytes = MemoryBudgets::for_process(&settings.limits.memory).link_bytes;
     let queue_bytes_max = usize::try_from(link_bytes).unwrap_or(usize::MAX);
     let listen_all = settings.quorum_listen_all;
     let line = configs.committed.servers.get(&sid).or(joining)?.clone();
-    let own = |places: &[HostPort]| members::bind_of(places, listen_all);
-    let silence_max = settings.multi_address.silence_max;
+    let own = |places: &[HostPort]| members::bind_addresses(places, listen_all);
+    let silence_max = settings.multi_address.reachability_timeout;
     let port = |name, bind_pause, places: &[HostPort]| LeaderPort {
         name,
         bind_pause,
@@ -89,37 +90,37 @@ pub(super) fn ports(
         queue_bytes_max,
         security: security.clone(),
         auth: auth.clone(),
-        door: door(name),
+        limiter: door(name),
         closing: context.metrics.link_closing.clone(),
         to_core: to_core.clone(),
     };
     let leader = port(
         "quorum port",
         quorum_port::QUORUM_BIND_PAUSE,
-        &line.quorum_places(),
+        &line.quorum_addresses(),
     );
     let leader = LeaderSide::new(runtime.clone(), leader);
     let master = settings.observer_master_port.map(|number| {
         let master = port(
             "observerMasterPort",
             quorum_port::OBSERVER_BIND_PAUSE,
-            &line.places_of(number),
+            &line.addresses_with_port(number),
         );
-        (number, leader.beside(master))
+        (number, leader.sibling(master))
     });
     Some(PeerPorts {
         sid,
         listen_all,
-        election_bind: watch::Sender::new(Some(own(&line.election_places()))),
+        election_bind: watch::Sender::new(Some(own(&line.election_addresses()))),
         client_bind: watch::Sender::new(settings.client.clone()),
-        client_kept_to: settings.client_kept_to.clone(),
+        client_port_address: settings.client_port_address.clone(),
         election: ElectionPort::new(runtime.clone(), election, to_core.clone()),
         leader,
         master,
         learner: LearnerSide {
             runtime: runtime.clone(),
             retry_delay: settings.leader_connect_delay,
-            answer_max: silence_max.unwrap_or(connect::ANSWER_MAX),
+            attempt_timeout: silence_max.unwrap_or(connect::ATTEMPT_TIMEOUT),
             field_len_max: quorum_port::leader_field_len_max(settings.limits.jute_maxbuffer),
             queue_bytes_max,
             security,

@@ -11,15 +11,15 @@ use tokio::time::sleep;
 use zk_core::ClientFrame;
 use zk_wire::client::Request;
 
+use crate::net::client_port::close_reason::CloseReason;
 use crate::net::client_port::connection::Client;
-use crate::net::client_port::ending::Ending;
-use crate::net::client_port::frames::Frames;
-use crate::net::client_port::large::Large;
+use crate::net::client_port::frames::FrameReader;
+use crate::net::client_port::large::SizePermits;
 use crate::observability::metrics::Limit;
 
 /// The outcome for a request that passed the request throttle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Passed {
+pub(super) enum Admission {
     /// The request was admitted in time and is executed.
     InTime,
     /// The request waited at the throttle for longer than `throttled_op_wait_time`.
@@ -29,26 +29,29 @@ pub(super) enum Passed {
 /// Waits until the request limits admit a request. Fails if the request goes stale while it waits, in which case the
 /// caller closes the connection.
 pub(super) async fn admit<R: AsyncRead + Unpin>(
-    frames: &mut Frames<'_, R>,
+    frames: &mut FrameReader<'_, R>,
     client: &Client,
-    large: Option<Large>,
-) -> Result<Passed, Ending> {
+    large: Option<SizePermits>,
+) -> Result<Admission, CloseReason> {
     let context = &frames.port.context;
     let (clock, metrics) = (context.clock, &context.metrics);
-    let came = clock.elapsed();
-    client.throttle.admit(came, large, &metrics.limits).await;
+    let received_at = clock.elapsed();
+    client
+        .throttle
+        .admit(received_at, large, &metrics.limits)
+        .await;
     if !client.throttle.is_throttled() {
-        return Ok(Passed::InTime);
+        return Ok(Admission::InTime);
     }
     // Boxed because throttling is rare, and inlining this future would enlarge the task of every connection.
-    Box::pin(wait_at_throttle(frames, client, came)).await
+    Box::pin(wait_at_throttle(frames, client, received_at)).await
 }
 
 async fn wait_at_throttle<R: AsyncRead + Unpin>(
-    frames: &mut Frames<'_, R>,
+    frames: &mut FrameReader<'_, R>,
     client: &Client,
-    came: Duration,
-) -> Result<Passed, Ending> {
+    received_at: Duration,
+) -> Result<Admission, CloseReason> {
     let context = &frames.port.context;
     let (clock, metrics) = (context.clock, &context.metrics);
     let rules = &context.settings.limits.requests;
@@ -57,13 +60,13 @@ async fn wait_at_throttle<R: AsyncRead + Unpin>(
     let began = clock.elapsed();
     let too_old = client
         .session_timeout
-        .saturating_sub(began.saturating_sub(came));
+        .saturating_sub(began.saturating_sub(received_at));
     let stale = tokio::select! {
         () = client.throttle.pass_throttle() => None,
-        why = frames.gone(), if rules.drop_stale && rules.stale_by_connection => Some(why),
+        why = frames.disconnected(), if rules.drop_stale && rules.stale_by_connection => Some(why),
         () = sleep(too_old), if rules.drop_stale && rules.stale_by_latency => {
             let why = "a request waited longer than the session timeout (request_stale_latency_check)";
-            Some(Ending::closed(why))
+            Some(CloseReason::by_server(why))
         }
     };
     if let Some(why) = stale {
@@ -71,24 +74,24 @@ async fn wait_at_throttle<R: AsyncRead + Unpin>(
         return Err(why);
     }
     let now = clock.elapsed();
-    if rules.stale_by_latency && now.saturating_sub(came) > client.session_timeout {
+    if rules.stale_by_latency && now.saturating_sub(received_at) > client.session_timeout {
         metrics.stale_requests.inc();
     }
     let waited = now.saturating_sub(began);
     metrics.request_throttle_queue_time.observe_ms(waited);
-    Ok(judge(waited, rules.throttled_op_wait))
+    Ok(classify_wait(waited, rules.throttled_op_wait))
 }
 
-fn judge(waited: Duration, max: Option<Duration>) -> Passed {
+fn classify_wait(waited: Duration, max: Option<Duration>) -> Admission {
     if max.is_some_and(|max| waited > max) {
-        Passed::Late
+        Admission::Late
     } else {
-        Passed::InTime
+        Admission::InTime
     }
 }
 
 /// Replaces a request that waited too long with `ClientFrame::Throttled`. Pings and `closeSession` are never replaced.
-pub(super) fn late(frame: ClientFrame) -> ClientFrame {
+pub(super) fn mark_throttled(frame: ClientFrame) -> ClientFrame {
     match frame {
         ClientFrame::Request {
             xid,
@@ -116,9 +119,9 @@ mod tests {
     #[test]
     fn who_waits_too_long_is_late() {
         let ms = Duration::from_millis;
-        assert_eq!(judge(ms(10), None), Passed::InTime);
-        assert_eq!(judge(ms(10), Some(ms(10))), Passed::InTime);
-        assert_eq!(judge(ms(11), Some(ms(10))), Passed::Late);
+        assert_eq!(classify_wait(ms(10), None), Admission::InTime);
+        assert_eq!(classify_wait(ms(10), Some(ms(10))), Admission::InTime);
+        assert_eq!(classify_wait(ms(11), Some(ms(10))), Admission::Late);
     }
 
     #[test]
@@ -129,9 +132,12 @@ mod tests {
             body: Bytes::new(),
         };
         for request in [Request::Ping, Request::CloseSession] {
-            assert_eq!(late(frame(request.clone())), frame(request));
+            assert_eq!(mark_throttled(frame(request.clone())), frame(request));
         }
         let sync = Request::Sync { path: None };
-        assert_eq!(late(frame(sync)), ClientFrame::Throttled { xid: Xid(7) });
+        assert_eq!(
+            mark_throttled(frame(sync)),
+            ClientFrame::Throttled { xid: Xid(7) }
+        );
     }
 }

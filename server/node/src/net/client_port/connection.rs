@@ -13,27 +13,27 @@ use zk_core::{ClientFrame, ConnId};
 use zk_wire::Id;
 use zk_wire::client::{ConnectRequest, Request, RequestHeader};
 
-use crate::net::client_port::admission::{Passed, admit, late};
-use crate::net::client_port::ending::{Ending, other_protocol};
-use crate::net::client_port::four_letter::{self, Asker, SET_TRACE_MASK, TELNET_CLOSE};
-use crate::net::client_port::frames::{Frame, Frames};
-use crate::net::client_port::greeting::{Greeted, Speaks, greet};
-use crate::net::client_port::large::Large;
+use crate::net::client_port::admission::{Admission, admit, mark_throttled};
+use crate::net::client_port::close_reason::{CloseReason, detect_other_protocol};
+use crate::net::client_port::connection_counts::ConnectionPermit;
+use crate::net::client_port::four_letter::{self, SET_TRACE_MASK, TELNET_CLOSE, WordRequest};
+use crate::net::client_port::frames::{Frame, FrameReader};
+use crate::net::client_port::large::SizePermits;
 use crate::net::client_port::listener::ClientPort;
-use crate::net::client_port::places::Place;
+use crate::net::client_port::negotiation::{ClientStream, ListenerMode, negotiate};
 use crate::net::client_port::request_throttle::RequestThrottle;
 use crate::net::client_port::shared_reads;
 use crate::net::client_port::stats::ConnStats;
-use crate::net::kerberos::Exchange;
-use crate::net::outbox::{DRAIN_MAX, Direct, Outbox, PlainWriter};
+use crate::net::kerberos::KerberosLogin;
+use crate::net::outbox::{DRAIN_TIMEOUT, DirectWriter, Outbox, PlainWriter};
 use crate::observability::metrics::{Counter, Limit};
-use crate::observability::traces::Traced;
+use crate::observability::traces::TracedRequest;
 
 /// Maximum bytes of replies and watch events queued for one client. A client that falls further behind is disconnected.
 pub(crate) const OUTBOX_MAX_BYTES: usize = 64 * 1024 * 1024;
 
 /// Timeout for writing the response to a four-letter word.
-const ANSWER_MAX: Duration = Duration::from_secs(30);
+const WORD_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The state of a client connection, shared between its task and the driver that runs the core.
 #[derive(Debug)]
@@ -78,7 +78,7 @@ pub enum ClientMessage {
         /// The decoded frame.
         frame: ClientFrame,
         /// When the frame was admitted for delivery to the driver, as time since process start.
-        sent: Duration,
+        admitted_at: Duration,
     },
     /// A client connection has closed.
     Closed {
@@ -92,11 +92,11 @@ pub(super) async fn serve(
     port: &Arc<ClientPort>,
     stream: TcpStream,
     address: SocketAddr,
-    speaks: &Speaks,
-    place: Place,
-) -> Ending {
-    let (keep_alive, patience) = {
-        let in_force = port.context.in_force();
+    mode: &ListenerMode,
+    permit: ConnectionPermit,
+) -> CloseReason {
+    let (keep_alive, sessionless_timeout) = {
+        let in_force = port.context.active_settings();
         let settings = &in_force.settings;
         (settings.tcp_keep_alive, settings.sessionless_timeout)
     };
@@ -104,63 +104,63 @@ pub(super) async fn serve(
         .set_nodelay(true)
         .and_then(|()| SockRef::from(&stream).set_keepalive(keep_alive));
     if let Err(e) = options {
-        return Ending::usual(e.to_string());
+        return CloseReason::normal(e.to_string());
     }
-    let deadline = Instant::now() + patience;
-    let greeted = match Box::pin(greet(port, speaks, stream, address, deadline)).await {
+    let deadline = Instant::now() + sessionless_timeout;
+    let greeted = match Box::pin(negotiate(port, mode, stream, address, deadline)).await {
         Ok(greeted) => greeted,
         Err(why) => return why,
     };
-    let secure = matches!(greeted, Greeted::Tls(_));
+    let secure = matches!(greeted, ClientStream::Tls(_));
     if !secure {
-        port.context.metrics.plain_connection(address.ip());
+        port.context.metrics.count_plain_connection(address.ip());
     }
-    let mut who = Who {
-        direct: Direct::default(),
+    let mut info = ConnectionInfo {
+        direct: DirectWriter::default(),
         address,
         secure,
         identities: greeted.identities(),
         deadline,
-        place: Some(place),
+        permit: Some(permit),
     };
     match greeted {
-        Greeted::Plain(stream) => {
+        ClientStream::Plain(stream) => {
             let (reader, writer) = stream.into_split();
             let (writer, direct) = PlainWriter::share(writer);
-            who.direct = direct;
-            converse(port, reader, writer, who).await
+            info.direct = direct;
+            serve_stream(port, reader, writer, info).await
         }
-        Greeted::Tls(accepted) => {
+        ClientStream::Tls(accepted) => {
             let (reader, writer) = tokio::io::split(accepted.stream);
-            converse(port, reader, writer, who).await
+            serve_stream(port, reader, writer, info).await
         }
     }
 }
 
 /// Serves an in-process client until it disconnects, and returns the reason. The client is treated as authenticated
 /// with `identities` and bypasses the connection rate limit.
-pub(super) async fn serve_within(
+pub(super) async fn serve_in_process(
     port: &Arc<ClientPort>,
     stream: DuplexStream,
     address: SocketAddr,
     identities: Vec<Id>,
     deadline: Instant,
-) -> Ending {
-    let who = Who {
-        direct: Direct::default(),
+) -> CloseReason {
+    let info = ConnectionInfo {
+        direct: DirectWriter::default(),
         address,
         secure: true,
         identities,
         deadline,
-        place: None,
+        permit: None,
     };
     let (reader, writer) = tokio::io::split(stream);
-    converse(port, reader, writer, who).await
+    serve_stream(port, reader, writer, info).await
 }
 
 /// Properties of an accepted client connection that are known before its first frame.
-struct Who {
-    direct: Direct,
+struct ConnectionInfo {
+    direct: DirectWriter,
     address: SocketAddr,
     secure: bool,
     identities: Vec<Id>,
@@ -168,27 +168,27 @@ struct Who {
     deadline: Instant,
     /// The connection's permit under the listener's limits. `None` for an in-process client, which is exempt from those
     /// limits and from the connection rate limit.
-    place: Option<Place>,
+    permit: Option<ConnectionPermit>,
 }
 
-async fn converse<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
+async fn serve_stream<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     port: &Arc<ClientPort>,
     reader: R,
     writer: W,
-    who: Who,
-) -> Ending {
-    let mut frames = Frames::new(port, reader);
-    let first = match Box::pin(first_frame(&mut frames, who.deadline)).await {
-        Ok(First::Connect(frame)) => frame,
-        Ok(First::Word(word)) => {
-            return Box::pin(answer_word(&mut frames, writer, word, who)).await;
+    info: ConnectionInfo,
+) -> CloseReason {
+    let mut frames = FrameReader::new(port, reader);
+    let first = match Box::pin(first_frame(&mut frames, info.deadline)).await {
+        Ok(FirstFrame::Connect(frame)) => frame,
+        Ok(FirstFrame::Word(word)) => {
+            return Box::pin(answer_word(&mut frames, writer, word, info)).await;
         }
         Err(why) => return why,
     };
     let Ok(request) = ConnectRequest::decode(first.payload) else {
-        return Ending::closed("it sent a request before it opened a session");
+        return CloseReason::by_server("it sent a request before it opened a session");
     };
-    if let Some(why) = port.turns_away(who.place.as_ref(), &request) {
+    if let Some(why) = port.reject_reason(info.permit.as_ref(), &request) {
         return why;
     }
     let metrics = &port.context.metrics;
@@ -203,107 +203,107 @@ async fn converse<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     let conn = port.next_conn();
     let client = Arc::new(Client {
         outbox: Outbox::counted(OUTBOX_MAX_BYTES, port.context.unread.clone()),
-        throttle: RequestThrottle::new(port.room.clone()),
-        address: who.address,
-        identities: who.identities,
+        throttle: RequestThrottle::new(port.request_limits.clone()),
+        address: info.address,
+        identities: info.identities,
         session_timeout: Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0)),
-        secure: who.secure,
+        secure: info.secure,
         stats: ConnStats::new(port.context.clock.wall_ms()),
         received: Counter::default(),
         sent: Counter::default(),
     });
-    client.outbox.connect(who.direct);
+    client.outbox.attach_socket(info.direct);
     port.context.client_opened(conn, client.clone());
-    let why = session(
+    let why = serve_session(
         frames,
         writer,
         conn,
         &client,
         request,
-        first.large,
-        who.place,
+        first.permits,
+        info.permit,
     )
     .await;
     port.context.client_closed(conn);
     // The channel to the driver closes only when the process is exiting.
-    let Ok(place) = port.to_core.reserve().await else {
-        return why.and("shutting down");
+    let Ok(send_permit) = port.to_core.reserve().await else {
+        return why.with_detail("shutting down");
     };
-    place.send(ClientMessage::Closed { conn });
+    send_permit.send(ClientMessage::Closed { conn });
     why
 }
 
 async fn answer_word<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
-    frames: &mut Frames<'_, R>,
+    frames: &mut FrameReader<'_, R>,
     mut writer: W,
     word: &'static str,
-    who: Who,
-) -> Ending {
+    info: ConnectionInfo,
+) -> CloseReason {
     let context = &frames.port.context;
-    let visit = context.visit();
-    let asker = Asker {
-        address: who.address,
-        mask: mask(frames, word, who.deadline).await,
+    let visit = context.track_four_letter_word();
+    let asker = WordRequest {
+        address: info.address,
+        mask: read_trace_mask(frames, word, info.deadline).await,
     };
     let answer = four_letter::answer(context, word, asker).await;
     drop(visit);
-    let written = timeout(ANSWER_MAX, writer.write_all(answer.as_bytes())).await;
+    let written = timeout(WORD_RESPONSE_TIMEOUT, writer.write_all(answer.as_bytes())).await;
     let written = matches!(written, Ok(Ok(())));
     // Release the connection permit before closing the socket, so that a client that sees EOF can reconnect at once.
-    drop(who.place);
+    drop(info.permit);
     // The socket is closed either way. A failed write or shutdown means that the client has gone.
-    let ended = written && matches!(timeout(DRAIN_MAX, writer.shutdown()).await, Ok(Ok(())));
+    let ended = written && matches!(timeout(DRAIN_TIMEOUT, writer.shutdown()).await, Ok(Ok(())));
     if ended {
-        return Ending::Usual(format!("answered {word}"));
+        return CloseReason::Normal(format!("answered {word}"));
     }
-    Ending::Usual(format!(
+    CloseReason::Normal(format!(
         "the client closed the connection before the answer to {word}"
     ))
 }
 
-async fn session<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
-    mut frames: Frames<'_, R>,
+async fn serve_session<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
+    mut frames: FrameReader<'_, R>,
     mut writer: W,
     conn: ConnId,
     client: &Arc<Client>,
     request: ConnectRequest,
-    large: Option<Large>,
-    place: Option<Place>,
-) -> Ending {
+    large: Option<SizePermits>,
+    permit: Option<ConnectionPermit>,
+) -> CloseReason {
     let port = frames.port;
     note_received(port, client);
     if let Err(why) = admit(&mut frames, client, large).await {
         return why;
     }
-    client.stats.connect_asked(request.session.is_some());
+    client.stats.record_connect(request.session.is_some());
     let connect = ClientMessage::Connect {
         conn,
         client: client.clone(),
         request,
     };
     if Box::pin(port.to_core.send(connect)).await.is_err() {
-        return Ending::usual("shutting down");
+        return CloseReason::normal("shutting down");
     }
     let why = tokio::select! {
         why = read_frames(frames, conn, client) => why,
         // Whichever component closed the outbox has already logged the reason.
-        done = client.outbox.drain_to(&mut writer) => Ending::Usual(done.unwrap_or_else(|e| e.to_string())),
+        done = client.outbox.drain_to(&mut writer) => CloseReason::Normal(done.unwrap_or_else(|e| e.to_string())),
     };
     // The core may queue more replies until it learns that the connection has closed. Discard them.
     client.outbox.discard(why.to_string());
-    drop(place);
+    drop(permit);
     // Shutdown fails if the client has already gone. It needs a timeout because sending the TLS `close_notify` blocks
     // if the client does not read.
-    if !matches!(timeout(DRAIN_MAX, writer.shutdown()).await, Ok(Ok(()))) {
-        return why.and("reset");
+    if !matches!(timeout(DRAIN_TIMEOUT, writer.shutdown()).await, Ok(Ok(()))) {
+        return why.with_detail("reset");
     }
     why
 }
 
 /// Reads the 8-byte trace mask that follows `stmk`. Returns `None` for other four-letter words, or if the mask does not
 /// arrive by `deadline`.
-async fn mask<R: AsyncRead + Unpin>(
-    frames: &mut Frames<'_, R>,
+async fn read_trace_mask<R: AsyncRead + Unpin>(
+    frames: &mut FrameReader<'_, R>,
     word: &str,
     deadline: Instant,
 ) -> Option<i64> {
@@ -314,58 +314,58 @@ async fn mask<R: AsyncRead + Unpin>(
         if let Some(mask) = frames.after_head() {
             return Some(i64::from_be_bytes(mask));
         }
-        timeout_at(deadline, frames.more()).await.ok()?.ok()?;
+        timeout_at(deadline, frames.read_more()).await.ok()?.ok()?;
     }
 }
 
-enum First {
+enum FirstFrame {
     Word(&'static str),
     Connect(Frame),
 }
 
 async fn first_frame<R: AsyncRead + Unpin>(
-    frames: &mut Frames<'_, R>,
+    frames: &mut FrameReader<'_, R>,
     deadline: Instant,
-) -> Result<First, Ending> {
+) -> Result<FirstFrame, CloseReason> {
     loop {
-        if let Some(word) = frames.head().and_then(four_letter::known) {
-            return Ok(First::Word(word));
+        if let Some(word) = frames.head().and_then(four_letter::parse_word) {
+            return Ok(FirstFrame::Word(word));
         }
         if frames.head() == Some(TELNET_CLOSE.0) {
-            return Ok(First::Word(TELNET_CLOSE.1));
+            return Ok(FirstFrame::Word(TELNET_CLOSE.1));
         }
         let head = frames.head();
         let taken = frames.take(0);
         // An invalid length prefix may mean that the client speaks another protocol, such as TLS or HTTP. Report that
         // instead.
-        let taken = taken.map_err(|why| head.and_then(other_protocol).unwrap_or(why));
+        let taken = taken.map_err(|why| head.and_then(detect_other_protocol).unwrap_or(why));
         if let Some(frame) = taken? {
-            return Ok(First::Connect(frame));
+            return Ok(FirstFrame::Connect(frame));
         }
-        match timeout_at(deadline, frames.more()).await {
+        match timeout_at(deadline, frames.read_more()).await {
             Ok(read) => read?,
             Err(_) => {
                 let metrics = &frames.port.context.metrics;
                 metrics.sessionless_expired.inc();
                 metrics.limits.count(Limit::SessionlessTime);
                 let why = "it opened no session in time (nio.sessionlessCnxnTimeout)";
-                return Err(Ending::closed(why));
+                return Err(CloseReason::by_server(why));
             }
         }
     }
 }
 
 async fn read_frames<R: AsyncRead + Unpin>(
-    mut frames: Frames<'_, R>,
+    mut frames: FrameReader<'_, R>,
     conn: ConnId,
     client: &Client,
-) -> Ending {
+) -> CloseReason {
     let port = frames.port;
     let limits = &port.context.settings.limits;
     // Limit fields inside a request to `jute.maxbuffer` plus the extra allowance, to accept any value that the server
     // may have stored.
     let field_len_max = limits.jute_maxbuffer.saturating_add(limits.jute_extra);
-    let mut login = Exchange::default();
+    let mut login = KerberosLogin::default();
     // Replies to reads that this task answers itself are batched, and flushed before the task waits for anything.
     let mut has_replies = false;
     loop {
@@ -376,19 +376,19 @@ async fn read_frames<R: AsyncRead + Unpin>(
         let raw = frame.payload.clone();
         let mut request = match ClientFrame::decode(frame.payload, field_len_max) {
             Ok(request) => request,
-            Err(e) => return Ending::Closed(format!("cannot read a request: {e}")),
+            Err(e) => return CloseReason::ByServer(format!("cannot read a request: {e}")),
         };
         let context = &port.context;
         let mut traced = context
             .telemetry
             .traces
-            .choose(|| Traced::new(&request, context.clock.elapsed()));
+            .sample(|| TracedRequest::new(&request, context.clock.elapsed()));
         let is_answered =
-            traced.is_none() && shared_reads::answer(port, conn, client, &request, &raw);
+            traced.is_none() && shared_reads::try_answer(port, conn, client, &request, &raw);
         has_replies |= is_answered;
         if has_replies && !(is_answered && frames.has_short_frame()) {
             has_replies = false;
-            client.outbox.write_here();
+            client.outbox.flush_inline();
         }
         if is_answered {
             // Yield periodically, so that the other connections on this thread are not starved.
@@ -396,10 +396,10 @@ async fn read_frames<R: AsyncRead + Unpin>(
             continue;
         }
         note_received(port, client);
-        match admit(&mut frames, client, frame.large).await {
-            Ok(Passed::InTime) => {}
-            Ok(Passed::Late) => {
-                request = late(request);
+        match admit(&mut frames, client, frame.permits).await {
+            Ok(Admission::InTime) => {}
+            Ok(Admission::Late) => {
+                request = mark_throttled(request);
                 if matches!(request, ClientFrame::Throttled { .. }) {
                     port.context.metrics.throttled_ops.inc();
                 }
@@ -410,7 +410,7 @@ async fn read_frames<R: AsyncRead + Unpin>(
         if let Some(traced) = &mut traced {
             traced.admitted = sent;
         }
-        client.stats.asked(&raw, traced);
+        client.stats.record_request(&raw, traced);
         drop(raw);
         if matches!(
             request,
@@ -419,15 +419,16 @@ async fn read_frames<R: AsyncRead + Unpin>(
                 ..
             }
         ) {
-            request = Box::pin(login.judge(request, context, client.address.ip())).await;
+            request =
+                Box::pin(login.verify_sasl_frame(request, context, client.address.ip())).await;
         }
-        let Ok(place) = port.to_core.reserve().await else {
-            return Ending::usual("shutting down");
+        let Ok(send_permit) = port.to_core.reserve().await else {
+            return CloseReason::normal("shutting down");
         };
-        place.send(ClientMessage::Frame {
+        send_permit.send(ClientMessage::Frame {
             conn,
             frame: request,
-            sent,
+            admitted_at: sent,
         });
     }
 }

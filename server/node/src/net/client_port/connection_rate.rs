@@ -10,7 +10,7 @@ use crate::config::{ConnectionThrottle, SessionWeights};
 
 /// The kind of session that a connect request asks for, which determines its cost in tokens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wants {
+pub(super) enum ConnectKind {
     /// A new global session, replicated to the whole ensemble.
     Global,
     /// A new local session, known only to this server.
@@ -21,35 +21,35 @@ pub(super) enum Wants {
 
 /// Rate limiter for connect requests. Admits everything if `connection_throttle_tokens` is not set.
 #[derive(Debug)]
-pub(super) struct ConnectionRate(Option<Limited>);
+pub(super) struct ConnectRateLimiter(Option<RateLimitState>);
 
 #[derive(Debug)]
-struct Limited {
-    bucket: Bucket,
-    refusals: Option<Refusals>,
+struct RateLimitState {
+    bucket: TokenBucket,
+    random_drop: Option<RandomDrop>,
     weights: Option<SessionWeights>,
 }
 
-impl ConnectionRate {
+impl ConnectRateLimiter {
     /// Creates a limiter from `rules`, with a full token bucket at `now_ms`.
     pub(super) fn new(rules: &ConnectionThrottle, now_ms: u64) -> Self {
         Self(rules.tokens.map(|tokens| {
             // The configured token counts are in units of new global sessions, so scale them by that weight.
             let unit = rules.weights.map_or(1, |weights| weights.global);
             let size = tokens.saturating_mul(unit);
-            Limited {
-                bucket: Bucket {
+            RateLimitState {
+                bucket: TokenBucket {
                     size,
                     taken: 0,
                     refill: rules.fill_count.saturating_mul(unit),
-                    refills: Every::new(rules.fill_time_ms, now_ms),
+                    refills: Ticker::new(rules.fill_time_ms, now_ms),
                 },
-                refusals: rules.freeze_time_ms.map(|every_ms| Refusals {
-                    share: 0.0,
-                    checks: Every::new(every_ms, now_ms),
+                random_drop: rules.freeze_time_ms.map(|every_ms| RandomDrop {
+                    probability: 0.0,
+                    checks: Ticker::new(every_ms, now_ms),
                     rise: rules.drop_increase,
                     fall: rules.drop_decrease,
-                    relaxed_above: part(size, rules.decrease_ratio),
+                    decrease_threshold: fraction_of(size, rules.decrease_ratio),
                 }),
                 weights: rules.weights,
             }
@@ -58,20 +58,20 @@ impl ConnectionRate {
 
     /// Decides whether to admit a connect request at `now_ms`, and takes its tokens if so. `draw` is a random number in
     /// `[0, 1)`.
-    pub(super) fn admits(&mut self, wants: Wants, now_ms: u64, draw: f64) -> bool {
+    pub(super) fn try_admit(&mut self, kind: ConnectKind, now_ms: u64, draw: f64) -> bool {
         let Some(limited) = &mut self.0 else {
             return true;
         };
-        let price = limited.weights.map_or(1, |weights| match wants {
-            Wants::Global => weights.global,
-            Wants::Local => weights.local,
-            Wants::Renewal => weights.renew,
+        let price = limited.weights.map_or(1, |weights| match kind {
+            ConnectKind::Global => weights.global,
+            ConnectKind::Local => weights.local,
+            ConnectKind::Renewal => weights.renew,
         });
         limited.bucket.fill(now_ms);
         let left = limited.bucket.left();
-        if let Some(refusals) = &mut limited.refusals {
+        if let Some(refusals) = &mut limited.random_drop {
             refusals.adapt(left, price, now_ms);
-            if draw < refusals.share {
+            if draw < refusals.probability {
                 return false;
             }
         }
@@ -79,7 +79,7 @@ impl ConnectionRate {
     }
 
     /// Returns the token deficit: the bucket's capacity minus its available tokens.
-    pub(super) fn tokens_missing(&self) -> u64 {
+    pub(super) fn token_deficit(&self) -> u64 {
         self.0.as_ref().map_or(0, |limited| limited.bucket.taken)
     }
 
@@ -93,24 +93,24 @@ impl ConnectionRate {
         let refusals = self
             .0
             .as_ref()
-            .and_then(|limited| limited.refusals.as_ref());
-        refusals.map_or(0, |refusals| (refusals.share * 1e6).round() as u64)
+            .and_then(|limited| limited.random_drop.as_ref());
+        refusals.map_or(0, |refusals| (refusals.probability * 1e6).round() as u64)
     }
 }
 
 /// A token bucket that is refilled at a fixed interval.
 #[derive(Debug)]
-struct Bucket {
+struct TokenBucket {
     size: u64,
     taken: u64,
     /// Number of tokens added by each refill.
     refill: u64,
-    refills: Every,
+    refills: Ticker,
 }
 
-impl Bucket {
+impl TokenBucket {
     fn fill(&mut self, now_ms: u64) {
-        let back = self.refills.since_last(now_ms).saturating_mul(self.refill);
+        let back = self.refills.take_ticks(now_ms).saturating_mul(self.refill);
         self.taken = self.taken.saturating_sub(back);
     }
 
@@ -130,45 +130,45 @@ impl Bucket {
 
 /// The adaptive probability with which connect requests are dropped at random.
 #[derive(Debug)]
-struct Refusals {
+struct RandomDrop {
     /// The drop probability, from 0 to 1.
-    share: f64,
-    checks: Every,
+    probability: f64,
+    checks: Ticker,
     rise: f64,
     fall: f64,
     /// The drop probability decreases while more than this many tokens are available.
-    relaxed_above: u64,
+    decrease_threshold: u64,
 }
 
-impl Refusals {
+impl RandomDrop {
     /// Adjusts the drop probability, at most once per check interval, for a request that costs `price` tokens when
     /// `left` are available.
     fn adapt(&mut self, left: u64, price: u64, now_ms: u64) {
-        let checks = self.checks.since_last(now_ms);
+        let checks = self.checks.take_ticks(now_ms);
         if checks == 0 {
             return;
         }
         let change = if left < price {
             // Increase by one step only: intervals in which no request arrived were not overloaded.
             self.rise
-        } else if left > self.relaxed_above {
+        } else if left > self.decrease_threshold {
             -self.fall * as_f64(checks)
         } else {
             0.0
         };
-        self.share = (self.share + change).clamp(0.0, 1.0);
+        self.probability = (self.probability + change).clamp(0.0, 1.0);
     }
 }
 
 /// A fixed-period timer that counts how many periods have elapsed.
 #[derive(Debug)]
-struct Every {
+struct Ticker {
     period_ms: u64,
     /// Time of the most recent tick that was counted.
     last_ms: u64,
 }
 
-impl Every {
+impl Ticker {
     /// Creates a timer whose first tick is one period after `now_ms`.
     fn new(period_ms: u64, now_ms: u64) -> Self {
         Self {
@@ -178,7 +178,7 @@ impl Every {
     }
 
     /// Returns the number of ticks since the previous call.
-    fn since_last(&mut self, now_ms: u64) -> u64 {
+    fn take_ticks(&mut self, now_ms: u64) -> u64 {
         let times = now_ms.saturating_sub(self.last_ms) / self.period_ms;
         self.last_ms += times * self.period_ms;
         times
@@ -198,7 +198,7 @@ fn as_f64(n: u64) -> f64 {
     clippy::cast_sign_loss,
     reason = "a part of a whole number of tokens, rounded down"
 )]
-fn part(tokens: u64, ratio: f64) -> u64 {
+fn fraction_of(tokens: u64, ratio: f64) -> u64 {
     (as_f64(tokens) * ratio) as u64
 }
 
@@ -221,16 +221,16 @@ mod tests {
     }
 
     /// Sends 100 connect requests at `now_ms`, with evenly spaced random draws, and returns how many are admitted.
-    fn admitted(rate: &mut ConnectionRate, wants: Wants, now_ms: u64) -> usize {
+    fn admitted(rate: &mut ConnectRateLimiter, wants: ConnectKind, now_ms: u64) -> usize {
         let draws = (0..100_u32).map(|n| f64::from(n) / 100.0);
         draws
-            .filter(|draw| rate.admits(wants, now_ms, *draw))
+            .filter(|draw| rate.try_admit(wants, now_ms, *draw))
             .count()
     }
 
     #[test]
     fn a_burst_passes_and_then_what_is_filled_in_again() {
-        let mut rate = ConnectionRate::new(&rules(), 1_000);
+        let mut rate = ConnectRateLimiter::new(&rules(), 1_000);
         for (now_ms, expected) in [
             (1_000, 3),
             (1_009, 0),
@@ -240,9 +240,9 @@ mod tests {
             // Even after a long idle period, the bucket holds at most three tokens.
             (900_000, 3),
         ] {
-            let n = admitted(&mut rate, Wants::Global, now_ms);
+            let n = admitted(&mut rate, ConnectKind::Global, now_ms);
             assert_eq!(n, expected, "at {now_ms}");
-            assert_eq!(rate.tokens_missing(), 3);
+            assert_eq!(rate.token_deficit(), 3);
         }
         assert_eq!(rate.refused_per_million(), 0);
     }
@@ -254,9 +254,9 @@ mod tests {
             freeze_time_ms: Some(1),
             ..rules()
         };
-        let mut rate = ConnectionRate::new(&off, 0);
-        assert_eq!(admitted(&mut rate, Wants::Global, 5), 100);
-        assert_eq!((rate.tokens_missing(), rate.refused_per_million()), (0, 0));
+        let mut rate = ConnectRateLimiter::new(&off, 0);
+        assert_eq!(admitted(&mut rate, ConnectKind::Global, 5), 100);
+        assert_eq!((rate.token_deficit(), rate.refused_per_million()), (0, 0));
     }
 
     #[test]
@@ -270,11 +270,11 @@ mod tests {
             ..rules()
         };
         for (wants, at_once, later) in [
-            (Wants::Global, 3, 1),
-            (Wants::Renewal, 9, 3),
-            (Wants::Local, 18, 6),
+            (ConnectKind::Global, 3, 1),
+            (ConnectKind::Renewal, 9, 3),
+            (ConnectKind::Local, 18, 6),
         ] {
-            let mut rate = ConnectionRate::new(&weighted, 0);
+            let mut rate = ConnectRateLimiter::new(&weighted, 0);
             assert_eq!(admitted(&mut rate, wants, 0), at_once, "{wants:?}");
             assert_eq!(admitted(&mut rate, wants, 10), later, "{wants:?}");
         }
@@ -289,10 +289,10 @@ mod tests {
             freeze_time_ms: Some(100),
             ..rules()
         };
-        let mut rate = ConnectionRate::new(&adaptive, 0);
+        let mut rate = ConnectRateLimiter::new(&adaptive, 0);
         let mut refused = |now_ms, clients: usize| {
             for _ in 0..clients / 100 {
-                admitted(&mut rate, Wants::Global, now_ms);
+                admitted(&mut rate, ConnectKind::Global, now_ms);
             }
             rate.refused_per_million()
         };
@@ -321,9 +321,12 @@ mod tests {
             freeze_time_ms: Some(10),
             ..rules()
         };
-        let mut rate = ConnectionRate::new(&adaptive, 0);
-        assert_eq!(admitted(&mut rate, Wants::Global, 0), 3);
-        assert!(!rate.admits(Wants::Global, 9, 0.9));
-        assert!(rate.admits(Wants::Global, 10, 0.0), "the refill came first");
+        let mut rate = ConnectRateLimiter::new(&adaptive, 0);
+        assert_eq!(admitted(&mut rate, ConnectKind::Global, 0), 3);
+        assert!(!rate.try_admit(ConnectKind::Global, 9, 0.9));
+        assert!(
+            rate.try_admit(ConnectKind::Global, 10, 0.0),
+            "the refill came first"
+        );
     }
 }

@@ -8,7 +8,7 @@ mod summary;
 
 use std::net::SocketAddr;
 
-use crate::admin::WORDS;
+use crate::admin::FOUR_LETTER_WORDS;
 use crate::context::ServerContext;
 use crate::observability::metrics;
 
@@ -26,14 +26,14 @@ pub(super) const SET_TRACE_MASK: &str = "stmk";
 pub(crate) const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 
 /// Returns the four-letter word that matches a connection's first four bytes, if any.
-pub(super) fn known(head: [u8; 4]) -> Option<&'static str> {
-    let mut names = WORDS.iter().map(|word| word.name);
+pub(super) fn parse_word(head: [u8; 4]) -> Option<&'static str> {
+    let mut names = FOUR_LETTER_WORDS.iter().map(|word| word.name);
     names.find(|name| name.as_bytes() == head)
 }
 
 /// The sender and the argument of a four-letter word.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Asker {
+pub(super) struct WordRequest {
     /// The client's remote address.
     pub(super) address: SocketAddr,
     /// The trace mask argument of `stmk`. `None` for other words.
@@ -41,7 +41,11 @@ pub(super) struct Asker {
 }
 
 /// Executes a four-letter word and returns the complete response text.
-pub(super) async fn answer(context: &ServerContext, word: &'static str, asker: Asker) -> String {
+pub(super) async fn answer(
+    context: &ServerContext,
+    word: &'static str,
+    request: WordRequest,
+) -> String {
     if !allows(context, word) {
         return format!("{word} is not executed because it is not in the whitelist.\n");
     }
@@ -59,7 +63,7 @@ pub(super) async fn answer(context: &ServerContext, word: &'static str, asker: A
         "isro" => if serving { "rw" } else { "null" }.into(),
         "gtmk" => context.trace_mask().to_string(),
         "stmk" => {
-            if let Some(mask) = asker.mask {
+            if let Some(mask) = request.mask {
                 context.set_trace_mask(mask);
             }
             context.trace_mask().to_string()
@@ -70,10 +74,10 @@ pub(super) async fn answer(context: &ServerContext, word: &'static str, asker: A
         "srvr" => format!("{head}{}", summary::summary(context)),
         "stat" => format!(
             "{head}Clients:\n{}\n{}",
-            summary::clients(context, asker.address, false),
+            summary::clients(context, request.address, false),
             summary::summary(context)
         ),
-        "cons" => format!("{}\n", summary::clients(context, asker.address, true)),
+        "cons" => format!("{}\n", summary::clients(context, request.address, true)),
         "crst" => {
             context.reset_connections();
             "Connection stats reset.\n".into()
@@ -88,7 +92,7 @@ pub(super) async fn answer(context: &ServerContext, word: &'static str, asker: A
             let [data, log] = directory_sizes(context).await;
             format!("datadir_size: {data}\nlogdir_size: {log}\n")
         }
-        "dump" => lists::dump(context, asker.address).await,
+        "dump" => lists::dump(context, request.address).await,
         "wchs" => lists::watch_summary(context).await,
         "wchc" => lists::watches_by_session(context).await,
         "wchp" => lists::watches_by_path(context).await,
@@ -97,9 +101,11 @@ pub(super) async fn answer(context: &ServerContext, word: &'static str, asker: A
 }
 
 fn allows(context: &ServerContext, word: &str) -> bool {
-    let in_force = context.in_force();
+    let in_force = context.active_settings();
     let whitelist = &in_force.settings.four_letter_words;
-    let always = WORDS.iter().any(|known| known.always && known.name == word);
+    let always = FOUR_LETTER_WORDS
+        .iter()
+        .any(|known| known.always && known.name == word);
     always || whitelist.contains(word) || whitelist.contains("*")
 }
 
@@ -136,10 +142,10 @@ mod tests {
 
     #[test]
     fn words_are_exact() {
-        assert_eq!(known(*b"ruok"), Some("ruok"));
-        assert_eq!(known(*b"wchp"), Some("wchp"));
+        assert_eq!(parse_word(*b"ruok"), Some("ruok"));
+        assert_eq!(parse_word(*b"wchp"), Some("wchp"));
         for other in [*b"RUOK", *b"ruo\n", [0, 0, 0, 45]] {
-            assert_eq!(known(other), None);
+            assert_eq!(parse_word(other), None);
         }
     }
 }

@@ -7,8 +7,8 @@ use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use zk_wire::frame::whole_frame_len;
 
-use crate::net::client_port::ending::Ending;
-use crate::net::client_port::large::{self, Large, Room, Share};
+use crate::net::client_port::close_reason::CloseReason;
+use crate::net::client_port::large::{self, LargeRequestPermit, MemoryPermit, SizePermits};
 use crate::net::client_port::listener::ClientPort;
 use crate::observability::metrics::Limit;
 
@@ -29,28 +29,28 @@ const AHEAD_MAX: usize = 64 * 1024;
 pub(super) struct Frame {
     pub(super) payload: Bytes,
     /// The permits that the request holds because of its size. `None` for a small request.
-    pub(super) large: Option<Large>,
+    pub(super) permits: Option<SizePermits>,
 }
 
 /// Buffers the read half of a client connection and splits the bytes into frames.
-pub(super) struct Frames<'a, R> {
+pub(super) struct FrameReader<'a, R> {
     pub(super) port: &'a ClientPort,
     reader: R,
     buf: BytesMut,
     /// The incoming frame's reservation against `largeRequestMaxBytes`.
-    share: Option<Share>,
+    large_permit: Option<LargeRequestPermit>,
     /// The incoming frame's reservation in the memory budget for requests.
-    room: Option<Room>,
+    memory_permit: Option<MemoryPermit>,
 }
 
-impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
+impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
     pub(super) fn new(port: &'a ClientPort, reader: R) -> Self {
         Self {
             port,
             reader,
             buf: BytesMut::new(),
-            share: None,
-            room: None,
+            large_permit: None,
+            memory_permit: None,
         }
     }
 
@@ -65,7 +65,7 @@ impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
     }
 
     /// Returns the length and opcode of the incoming frame, once its header is buffered.
-    fn announced(&self) -> Option<(usize, i32)> {
+    fn peek_header(&self) -> Option<(usize, i32)> {
         let len = i32::from_be_bytes(self.head()?);
         let op = i32::from_be_bytes(*self.buf.get(8..)?.first_chunk()?);
         Some((usize::try_from(len).ok()?, op))
@@ -73,8 +73,8 @@ impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
 
     /// Whether a complete frame is buffered that needs no memory permit, so that `next` returns without waiting.
     pub(super) fn has_short_frame(&self) -> bool {
-        self.announced().is_some_and(|(len, op)| {
-            4 + len <= self.buf.len() && large::is_short(large::weight(len, op))
+        self.peek_header().is_some_and(|(len, op)| {
+            4 + len <= self.buf.len() && large::is_short(large::estimated_memory(len, op))
         })
     }
 
@@ -83,18 +83,18 @@ impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
     ///
     /// The payload gets its own allocation: parts of it may be stored indefinitely as znode data, and must not keep a
     /// whole read buffer alive.
-    pub(super) fn take(&mut self, min: usize) -> Result<Option<Frame>, Ending> {
+    pub(super) fn take(&mut self, min: usize) -> Result<Option<Frame>, CloseReason> {
         let max = self.port.context.settings.limits.jute_maxbuffer;
         let len = self.head().map(i32::from_be_bytes);
         if let Some(len) = len.and_then(|len| usize::try_from(len).ok())
             && len <= max
-            && self.share.is_none()
+            && self.large_permit.is_none()
         {
-            self.share = self.port.large.enter(len as u64).map_err(|_| {
+            self.large_permit = self.port.large.try_acquire(len as u64).map_err(|_| {
                 let metrics = &self.port.context.metrics;
                 metrics.large_requests_rejected.inc();
                 metrics.limits.count(Limit::LargeRequests);
-                Ending::Closed(format!(
+                CloseReason::ByServer(format!(
                     "a request of {len} bytes would exceed largeRequestMaxBytes, together with those in \
                      progress"
                 ))
@@ -105,13 +105,13 @@ impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
         {
             let metrics = &self.port.context.metrics;
             metrics.limits.count(Limit::RequestSize);
-            return Err(Ending::Closed(format!(
+            return Err(CloseReason::ByServer(format!(
                 "a request of {len} bytes exceeds jute.maxbuffer, which is {max} here; to allow it, raise \
                  jute.maxbuffer on all servers and clients"
             )));
         }
         let len = whole_frame_len(&self.buf, min, max).map_err(|e| {
-            Ending::Closed(format!("it sent data that is not a ZooKeeper request: {e}"))
+            CloseReason::ByServer(format!("it sent data that is not a ZooKeeper request: {e}"))
         })?;
         let Some(len) = len else { return Ok(None) };
         self.buf.advance(4);
@@ -127,25 +127,25 @@ impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
         }
         Ok(Some(Frame {
             payload,
-            large: Large::of(self.share.take(), self.room.take()),
+            permits: SizePermits::combine(self.large_permit.take(), self.memory_permit.take()),
         }))
     }
 
     /// Waits for a memory permit if the incoming frame needs one. Returns the number of bytes to read next.
-    async fn make_room(&mut self) -> usize {
+    async fn reserve_memory(&mut self) -> usize {
         let context = &self.port.context;
-        let Some((len, op)) = self.announced() else {
+        let Some((len, op)) = self.peek_header() else {
             return READ_CHUNK;
         };
         // A frame that exceeds `jute.maxbuffer` gets no permit, because `take` rejects it.
-        if self.room.is_none() && len <= context.settings.limits.jute_maxbuffer {
+        if self.memory_permit.is_none() && len <= context.settings.limits.jute_maxbuffer {
             let limits = &context.metrics.limits;
-            let weight = large::weight(len, op);
-            self.room = context.long_requests.enter(weight, limits).await;
+            let weight = large::estimated_memory(len, op);
+            self.memory_permit = context.long_requests.acquire(weight, limits).await;
         }
         // Once a frame has a memory permit, grow the buffer to the frame's full size in one allocation.
         let missing = (4 + len).saturating_sub(self.buf.len());
-        if self.room.is_some() && missing > 0 {
+        if self.memory_permit.is_some() && missing > 0 {
             missing
         } else {
             READ_CHUNK
@@ -153,8 +153,8 @@ impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
     }
 
     /// Reads more bytes from the socket into the buffer. Fails on EOF or an I/O error.
-    pub(super) async fn more(&mut self) -> Result<(), Ending> {
-        let wanted = self.make_room().await;
+    pub(super) async fn read_more(&mut self) -> Result<(), CloseReason> {
+        let wanted = self.reserve_memory().await;
         let read = poll_fn(|cx| {
             self.buf.reserve(wanted);
             let read = pin!(self.reader.read_buf(&mut self.buf)).poll(cx);
@@ -165,32 +165,32 @@ impl<'a, R: AsyncRead + Unpin> Frames<'a, R> {
             read
         });
         match read.await {
-            Ok(0) => Err(Ending::usual("closed by the client")),
+            Ok(0) => Err(CloseReason::normal("closed by the client")),
             Ok(n) => {
                 self.port.context.metrics.bytes_received.add(n as u64);
                 Ok(())
             }
-            Err(e) => Err(Ending::usual(e.to_string())),
+            Err(e) => Err(CloseReason::normal(e.to_string())),
         }
     }
 
     /// Waits for the next frame, which must have at least `min` bytes. Fails if the frame is invalid or the connection
     /// closes.
-    pub(super) async fn next(&mut self, min: usize) -> Result<Frame, Ending> {
+    pub(super) async fn next(&mut self, min: usize) -> Result<Frame, CloseReason> {
         loop {
-            self.make_room().await;
+            self.reserve_memory().await;
             if let Some(frame) = self.take(min)? {
                 return Ok(frame);
             }
-            self.more().await?;
+            self.read_more().await?;
         }
     }
 
     /// Resolves when the client disconnects. Detects this by reading ahead, and never resolves once `AHEAD_MAX` bytes
     /// are buffered.
-    pub(super) async fn gone(&mut self) -> Ending {
+    pub(super) async fn disconnected(&mut self) -> CloseReason {
         while self.buf.len() < AHEAD_MAX {
-            if let Err(why) = self.more().await {
+            if let Err(why) = self.read_more().await {
                 return why;
             }
         }

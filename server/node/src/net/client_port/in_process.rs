@@ -19,10 +19,10 @@ use super::connection;
 use super::listener::ClientPort;
 
 /// Total timeout for opening a session and executing a reconfiguration.
-const ANSWER_MAX: Duration = Duration::from_secs(30);
+const RECONFIG_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Timeout for closing the session. A session that is not closed expires on its own.
-const CLOSE_MAX: Duration = Duration::from_secs(2);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Session timeout that the in-process client requests, in milliseconds.
 const SESSION_MS: i32 = 30_000;
@@ -41,7 +41,7 @@ pub enum InProcessError {
     Code(i32),
     /// No session could be opened, so the request was never sent.
     #[error("{0}; the members were not changed")]
-    NotAsked(String),
+    NotSent(String),
     /// The request was sent but no valid reply arrived, so it may or may not have been applied.
     #[error("{0}; it is unknown whether the members were changed: see config in /v1/status")]
     Unknown(String),
@@ -55,16 +55,22 @@ pub async fn change_members(
     port: &Arc<ClientPort>,
     change: ReconfigRequest,
 ) -> Result<Bytes, InProcessError> {
-    let deadline = Instant::now() + ANSWER_MAX;
+    let deadline = Instant::now() + RECONFIG_TIMEOUT;
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-    let mut link = Link::begin(port, address, all_rights(port), deadline, CONFIG_LEN_MAX);
+    let mut link = InProcessClient::open(
+        port,
+        address,
+        superuser_identities(port),
+        deadline,
+        CONFIG_LEN_MAX,
+    );
     let late = |_| "no answer in time".to_owned();
     let connected = timeout_at(deadline, link.connect()).await;
     connected
         .map_err(late)
         .and_then(|connected| connected)
-        .map_err(InProcessError::NotAsked)?;
-    let asked = timeout_at(deadline, link.ask(Xid(1), &Request::Reconfig(change))).await;
+        .map_err(InProcessError::NotSent)?;
+    let asked = timeout_at(deadline, link.call(Xid(1), &Request::Reconfig(change))).await;
     let (code, mut body) = asked
         .map_err(late)
         .and_then(|asked| asked)
@@ -80,7 +86,7 @@ pub async fn change_members(
 }
 
 /// Returns the `super` identity, plus a placeholder identity for each authentication scheme that the server enforces.
-pub(super) fn all_rights(port: &ClientPort) -> Vec<Id> {
+pub(super) fn superuser_identities(port: &ClientPort) -> Vec<Id> {
     let required = port.context.settings.auth.enforced_schemes.iter();
     let required = required.map(|scheme| Id::new(scheme, "admin"));
     std::iter::once(Id::new("super", ""))
@@ -89,16 +95,16 @@ pub(super) fn all_rights(port: &ClientPort) -> Vec<Id> {
 }
 
 /// The client side of an in-process connection to this server.
-pub(super) struct Link {
+pub(super) struct InProcessClient {
     stream: DuplexStream,
     unread: BytesMut,
     frame_len_max: usize,
 }
 
-impl Link {
+impl InProcessClient {
     /// Opens an in-process connection that appears to come from `address`, authenticated as `identities`. The connect
     /// request must be sent by `deadline`. Replies longer than `frame_len_max` bytes are an error.
-    pub(super) fn begin(
+    pub(super) fn open(
         port: &Arc<ClientPort>,
         address: SocketAddr,
         identities: Vec<Id>,
@@ -109,7 +115,7 @@ impl Link {
         let server = port.clone();
         tokio::spawn(async move {
             let why =
-                connection::serve_within(&server, theirs, address, identities, deadline).await;
+                connection::serve_in_process(&server, theirs, address, identities, deadline).await;
             tracing::debug!("internal client: {why}");
         });
         Self {
@@ -129,7 +135,8 @@ impl Link {
             read_only: Some(false),
         };
         self.send(&request.encode()).await?;
-        let answer = ConnectResponse::decode(self.frame().await?).map_err(|e| e.to_string())?;
+        let answer =
+            ConnectResponse::decode(self.read_frame().await?).map_err(|e| e.to_string())?;
         if answer.timeout_ms > 0 {
             return Ok(());
         }
@@ -137,14 +144,14 @@ impl Link {
     }
 
     /// Sends a request and waits for its reply. Returns the reply's error code and body.
-    pub(super) async fn ask(
+    pub(super) async fn call(
         &mut self,
         xid: Xid,
         request: &Request,
     ) -> Result<(i32, Reader), String> {
         self.send(&request.encode_with_header(xid)).await?;
         loop {
-            let mut reader = Reader::unlimited(self.frame().await?);
+            let mut reader = Reader::unlimited(self.read_frame().await?);
             let header = ReplyHeader::decode(&mut reader).map_err(|e| e.to_string())?;
             if header.xid == xid {
                 return Ok((header.err, reader));
@@ -154,7 +161,7 @@ impl Link {
 
     /// Closes the session on a best-effort basis. A failure does not affect the requests that were already answered.
     pub(super) async fn close(&mut self, xid: Xid) {
-        if let Ok(Err(why)) = timeout(CLOSE_MAX, self.ask(xid, &Request::CloseSession)).await {
+        if let Ok(Err(why)) = timeout(CLOSE_TIMEOUT, self.call(xid, &Request::CloseSession)).await {
             tracing::debug!("closing the internal client's session failed: {why}");
         }
     }
@@ -167,7 +174,7 @@ impl Link {
         self.stream.write_all(&raw).await.map_err(|e| e.to_string())
     }
 
-    async fn frame(&mut self) -> Result<Bytes, String> {
+    async fn read_frame(&mut self) -> Result<Bytes, String> {
         loop {
             let whole = take_frame(&mut self.unread, 0, self.frame_len_max);
             if let Some(frame) = whole.map_err(|e| e.to_string())? {

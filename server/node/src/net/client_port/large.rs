@@ -13,19 +13,19 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use zk_wire::client::OpCode;
 
 use crate::config::LargeRequests;
-use crate::observability::metrics::{ByKind, Limit};
+use crate::observability::metrics::{LabelledCounter, Limit};
 
 /// Estimated ratio of decoded size to wire size for requests that contain lists, where five bytes can become a
 /// separately allocated path.
-const LISTS_GROW: usize = 8;
+const LIST_EXPANSION_FACTOR: usize = 8;
 
 /// Estimates the memory in bytes that a request with wire length `len` and opcode `op` needs once decoded.
-pub(super) fn weight(len: usize, op: i32) -> usize {
+pub(super) fn estimated_memory(len: usize, op: i32) -> usize {
     let has_lists = matches!(
         OpCode::from_wire(op),
         Some(OpCode::Multi | OpCode::MultiRead | OpCode::SetWatches | OpCode::SetWatches2)
     );
-    len.saturating_mul(if has_lists { LISTS_GROW } else { 1 })
+    len.saturating_mul(if has_lists { LIST_EXPANSION_FACTOR } else { 1 })
 }
 
 /// Requests whose estimated memory is at most this many bytes bypass the memory budget. The limits on outstanding
@@ -42,12 +42,12 @@ const UNIT_BYTES: usize = 1024;
 
 /// The memory budget that the large requests of all clients share.
 #[derive(Debug)]
-pub struct LongRequests {
+pub struct RequestMemoryBudget {
     units: Arc<Semaphore>,
     units_max: u32,
 }
 
-impl LongRequests {
+impl RequestMemoryBudget {
     /// Creates a memory budget of `bytes`.
     #[must_use]
     pub fn new(bytes: u64) -> Self {
@@ -62,65 +62,72 @@ impl LongRequests {
 
     /// Waits until `weight` bytes of the budget are free, and reserves them. Returns `None` at once for a small
     /// request. A request larger than the whole budget waits until it can reserve all of it.
-    pub(super) async fn enter(&self, weight: usize, reached: &ByKind<Limit>) -> Option<Room> {
+    pub(super) async fn acquire(
+        &self,
+        weight: usize,
+        reached: &LabelledCounter<Limit>,
+    ) -> Option<MemoryPermit> {
         if is_short(weight) {
             return None;
         }
         let units = u32::try_from(weight.div_ceil(UNIT_BYTES)).unwrap_or(u32::MAX);
         let units = units.min(self.units_max);
         if let Ok(room) = self.units.clone().try_acquire_many_owned(units) {
-            return Some(Room { _units: room });
+            return Some(MemoryPermit { _units: room });
         }
         reached.count(Limit::OutstandingRequests);
         // Acquiring cannot fail, because the semaphore is never closed.
         let room = self.units.clone().acquire_many_owned(units).await.ok()?;
-        Some(Room { _units: room })
+        Some(MemoryPermit { _units: room })
     }
 }
 
 /// One request's reservation in the `RequestMemoryBudget`, released on drop.
 #[derive(Debug)]
-pub(super) struct Room {
+pub(super) struct MemoryPermit {
     _units: OwnedSemaphorePermit,
 }
 
 /// Tracks the total bytes of large requests in flight, and enforces `largeRequestMaxBytes`.
 #[derive(Debug)]
-pub(super) struct LargeSum {
+pub(super) struct LargeRequestTracker {
     rules: LargeRequests,
     bytes: Mutex<u64>,
 }
 
 /// A request's reservations against `largeRequestMaxBytes` and in the memory budget, released on drop.
 #[derive(Debug)]
-pub(super) struct Large {
-    _share: Option<Share>,
-    _room: Option<Room>,
+pub(super) struct SizePermits {
+    _large: Option<LargeRequestPermit>,
+    _memory: Option<MemoryPermit>,
 }
 
-impl Large {
+impl SizePermits {
     /// Combines a request's two optional permits. Returns `None` if it holds neither.
-    pub(super) fn of(share: Option<Share>, room: Option<Room>) -> Option<Self> {
+    pub(super) fn combine(
+        share: Option<LargeRequestPermit>,
+        room: Option<MemoryPermit>,
+    ) -> Option<Self> {
         let is_large = share.is_some() || room.is_some();
         is_large.then_some(Self {
-            _share: share,
-            _room: room,
+            _large: share,
+            _memory: room,
         })
     }
 }
 
 /// One request's reservation against `largeRequestMaxBytes`, released on drop.
 #[derive(Debug)]
-pub(super) struct Share {
-    sum: Arc<LargeSum>,
+pub(super) struct LargeRequestPermit {
+    tracker: Arc<LargeRequestTracker>,
     len: u64,
 }
 
 /// The error for a request that would bring the total over `largeRequestMaxBytes`.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct TooMuch;
+pub(super) struct LargeRequestLimitExceeded;
 
-impl LargeSum {
+impl LargeRequestTracker {
     pub(super) fn new(rules: &LargeRequests) -> Arc<Self> {
         Arc::new(Self {
             rules: rules.clone(),
@@ -129,7 +136,10 @@ impl LargeSum {
     }
 
     /// Reserves `len` bytes for a request. Returns `Ok(None)` if the request does not exceed `largeRequestThreshold`.
-    pub(super) fn enter(self: &Arc<Self>, len: u64) -> Result<Option<Share>, TooMuch> {
+    pub(super) fn try_acquire(
+        self: &Arc<Self>,
+        len: u64,
+    ) -> Result<Option<LargeRequestPermit>, LargeRequestLimitExceeded> {
         if self
             .rules
             .threshold
@@ -140,20 +150,20 @@ impl LargeSum {
         let mut bytes = self.bytes.lock().unwrap_or_else(PoisonError::into_inner);
         let sum = bytes.saturating_add(len);
         if sum > self.rules.max_bytes {
-            return Err(TooMuch);
+            return Err(LargeRequestLimitExceeded);
         }
         *bytes = sum;
-        Ok(Some(Share {
-            sum: self.clone(),
+        Ok(Some(LargeRequestPermit {
+            tracker: self.clone(),
             len,
         }))
     }
 }
 
-impl Drop for Share {
+impl Drop for LargeRequestPermit {
     fn drop(&mut self) {
         let mut bytes = self
-            .sum
+            .tracker
             .bytes
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
@@ -167,15 +177,15 @@ mod tests {
 
     #[tokio::test]
     async fn long_requests_wait_for_room_and_short_ones_do_not() {
-        let reached = ByKind::default();
-        let all = LongRequests::new(1 << 20);
-        let half = all.enter(600_000, &reached).await;
+        let reached = LabelledCounter::default();
+        let all = RequestMemoryBudget::new(1 << 20);
+        let half = all.acquire(600_000, &reached).await;
         assert!(half.is_some());
-        assert!(all.enter(SHORT_MAX_BYTES, &reached).await.is_none());
+        assert!(all.acquire(SHORT_MAX_BYTES, &reached).await.is_none());
         let counts = || reached.iter().map(|(_, n)| n.value()).sum::<u64>();
         assert_eq!(counts(), 0);
         {
-            let second = all.enter(600_000, &reached);
+            let second = all.acquire(600_000, &reached);
             tokio::pin!(second);
             let blocked = tokio::time::timeout(std::time::Duration::from_millis(10), &mut second);
             assert!(blocked.await.is_err());
@@ -183,7 +193,7 @@ mod tests {
             drop(half);
             assert!(second.await.is_some());
         }
-        assert!(all.enter(100 << 20, &reached).await.is_some(), "alone");
+        assert!(all.acquire(100 << 20, &reached).await.is_some(), "alone");
     }
 
     #[test]
@@ -192,18 +202,18 @@ mod tests {
             threshold: Some(100),
             max_bytes: 300,
         };
-        let sum = LargeSum::new(&rules);
-        assert!(sum.enter(100).unwrap().is_none());
-        let first = sum.enter(200).unwrap();
-        assert_eq!(sum.enter(101).unwrap_err(), TooMuch);
-        assert!(sum.enter(100).unwrap().is_none());
+        let sum = LargeRequestTracker::new(&rules);
+        assert!(sum.try_acquire(100).unwrap().is_none());
+        let first = sum.try_acquire(200).unwrap();
+        assert_eq!(sum.try_acquire(101).unwrap_err(), LargeRequestLimitExceeded);
+        assert!(sum.try_acquire(100).unwrap().is_none());
         drop(first);
-        assert!(sum.enter(300).unwrap().is_some());
-        assert_eq!(sum.enter(301).unwrap_err(), TooMuch);
-        let off = LargeSum::new(&LargeRequests {
+        assert!(sum.try_acquire(300).unwrap().is_some());
+        assert_eq!(sum.try_acquire(301).unwrap_err(), LargeRequestLimitExceeded);
+        let off = LargeRequestTracker::new(&LargeRequests {
             threshold: None,
             max_bytes: 1,
         });
-        assert!(off.enter(1 << 40).unwrap().is_none());
+        assert!(off.try_acquire(1 << 40).unwrap().is_none());
     }
 }

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::net::client_port::large::Large;
-use crate::observability::metrics::{ByKind, Limit};
+use crate::net::client_port::large::SizePermits;
+use crate::observability::metrics::{LabelledCounter, Limit};
 
 /// Maximum number of outstanding requests per connection.
 ///
@@ -21,14 +21,14 @@ const UNANSWERED_MAX: usize = 256;
 
 /// The server-wide limits on outstanding requests, shared by all client connections.
 #[derive(Debug, Clone)]
-pub struct Room {
+pub struct OutstandingLimits {
     /// Permits for `globalOutstandingLimit`.
     outstanding: Arc<Semaphore>,
     /// Permits for `request_throttle_max_requests`, if that is set.
     throttle: Option<Arc<Semaphore>>,
 }
 
-impl Room {
+impl OutstandingLimits {
     /// Creates the limits: `outstanding` is `globalOutstandingLimit`, and `throttled` is the optional
     /// `request_throttle_max_requests`.
     #[must_use]
@@ -44,8 +44,8 @@ impl Room {
 /// Tracks and limits the outstanding requests of one client connection.
 #[derive(Debug)]
 pub struct RequestThrottle {
-    own: Semaphore,
-    room: Room,
+    per_connection: Semaphore,
+    limits: OutstandingLimits,
     /// The connection's outstanding requests with their permits, oldest first.
     admitted: Mutex<VecDeque<Admitted>>,
 }
@@ -56,16 +56,16 @@ struct Admitted {
     since: Duration,
     _outstanding: Option<OwnedSemaphorePermit>,
     _throttle: Option<OwnedSemaphorePermit>,
-    _large: Option<Large>,
+    _large: Option<SizePermits>,
 }
 
 impl RequestThrottle {
     /// Creates the throttle for one connection, which draws on the server-wide `limits`.
     #[must_use]
-    pub fn new(room: Room) -> Self {
+    pub fn new(limits: OutstandingLimits) -> Self {
         Self {
-            own: Semaphore::new(UNANSWERED_MAX),
-            room,
+            per_connection: Semaphore::new(UNANSWERED_MAX),
+            limits,
             admitted: Mutex::default(),
         }
     }
@@ -79,18 +79,18 @@ impl RequestThrottle {
     pub(super) async fn admit(
         &self,
         since: Duration,
-        large: Option<Large>,
-        reached: &ByKind<Limit>,
+        large: Option<SizePermits>,
+        reached: &LabelledCounter<Limit>,
     ) {
-        if self.own.available_permits() == 0 {
+        if self.per_connection.available_permits() == 0 {
             reached.count(Limit::ConnectionRequests);
         }
         // Acquiring cannot fail, because the semaphores are never closed.
-        if let Ok(permit) = self.own.acquire().await {
+        if let Ok(permit) = self.per_connection.acquire().await {
             permit.forget();
         }
         let outstanding = if self.unanswered() > 0 {
-            let room = self.room.outstanding.clone();
+            let room = self.limits.outstanding.clone();
             if room.available_permits() == 0 {
                 reached.count(Limit::OutstandingRequests);
             }
@@ -109,24 +109,24 @@ impl RequestThrottle {
     /// Tries to acquire a `request_throttle_max_requests` permit for the most recently admitted request. Returns true
     /// if none is free, so that the request must wait.
     pub(super) fn is_throttled(&self) -> bool {
-        let Some(throttle) = &self.room.throttle else {
+        let Some(throttle) = &self.limits.throttle else {
             return false;
         };
         let permit = throttle.clone().try_acquire_owned().ok();
         let must_wait = permit.is_none();
-        self.hold(permit);
+        self.attach_permit(permit);
         must_wait
     }
 
     /// Waits for a `request_throttle_max_requests` permit for the most recently admitted request.
     pub(super) async fn pass_throttle(&self) {
-        if let Some(throttle) = &self.room.throttle {
+        if let Some(throttle) = &self.limits.throttle {
             let permit = throttle.clone().acquire_owned().await.ok();
-            self.hold(permit);
+            self.attach_permit(permit);
         }
     }
 
-    fn hold(&self, permit: Option<OwnedSemaphorePermit>) {
+    fn attach_permit(&self, permit: Option<OwnedSemaphorePermit>) {
         // The request at the throttle was admitted last and cannot have been answered yet, so it is at the back of the
         // queue.
         if let Some(last) = self.lock().back_mut() {
@@ -138,7 +138,7 @@ impl RequestThrottle {
     /// time.
     pub fn answered(&self) -> Option<Duration> {
         let admitted = self.lock().pop_front()?;
-        self.own.add_permits(1);
+        self.per_connection.add_permits(1);
         Some(admitted.since)
     }
 
@@ -155,8 +155,8 @@ mod tests {
 
     #[tokio::test]
     async fn one_request_always_passes_and_what_was_held_comes_back() {
-        let reached = ByKind::default();
-        let room = Room::new(1, None);
+        let reached = LabelledCounter::default();
+        let room = OutstandingLimits::new(1, None);
         let shared = room.outstanding.clone();
         let (a, b) = (
             RequestThrottle::new(room.clone()),
@@ -188,8 +188,8 @@ mod tests {
 
     #[tokio::test]
     async fn all_wait_at_the_throttle() {
-        let reached = ByKind::default();
-        let room = Room::new(1000, Some(1));
+        let reached = LabelledCounter::default();
+        let room = OutstandingLimits::new(1000, Some(1));
         let (a, b) = (
             RequestThrottle::new(room.clone()),
             RequestThrottle::new(room),

@@ -13,7 +13,7 @@ const UNREAD_MAX_BYTES: usize = 32 * 1024;
 
 /// Tries to answer a read under the core's shared lock, and queues the reply. `raw` is the encoded request. Returns
 /// false if the request must go through the driver.
-pub(super) fn answer(
+pub(super) fn try_answer(
     port: &ClientPort,
     conn: ConnId,
     client: &Client,
@@ -26,7 +26,7 @@ pub(super) fn answer(
     // requests that are still in its input channel.
     if is_throttled
         || client.throttle.unanswered() > 0
-        || client.outbox.held_bytes() > UNREAD_MAX_BYTES
+        || client.outbox.pending_bytes() > UNREAD_MAX_BYTES
     {
         return false;
     }
@@ -38,7 +38,9 @@ pub(super) fn answer(
         let took_ms = now_ms.saturating_sub(began_ms);
         client.received.inc();
         client.sent.inc();
-        client.stats.read(raw, &read.reply, took_ms, now_ms);
+        client
+            .stats
+            .record_shared_read(raw, &read.reply, took_ms, now_ms);
         context.metrics.count_read(&AnsweredRead {
             reply_bytes: read.reply.len() as u64,
             took_ms,
@@ -46,6 +48,6 @@ pub(super) fn answer(
         });
         Some(())
     });
-    context.relieve();
+    context.evict_slow_clients();
     answered.is_some()
 }

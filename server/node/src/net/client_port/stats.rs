@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use zk_wire::client::{ConnectResponse, OpCode};
 
-use crate::observability::traces::Traced;
+use crate::observability::traces::TracedRequest;
 
 /// Request and latency statistics of one client connection.
 #[derive(Debug)]
@@ -19,9 +19,9 @@ pub struct ConnStats {
 #[derive(Debug, Default)]
 struct State {
     /// The outstanding requests, oldest first. The request throttle limits their number.
-    asked: VecDeque<Asked>,
+    outstanding: VecDeque<RequestRecord>,
     session: Option<(i64, i32)>,
-    last: Last,
+    last: LastReply,
     min_ms: Option<u64>,
     max_ms: u64,
     count: u64,
@@ -30,16 +30,16 @@ struct State {
 
 /// The details of an outstanding request that are kept until its reply is sent.
 #[derive(Debug)]
-pub struct Asked {
+pub struct RequestRecord {
     /// The request's opcode. `None` for an unknown opcode or a session renewal.
     pub operation: Option<OpCode>,
     xid: i64,
     /// The request's trace data, if it was sampled for tracing.
-    pub traced: Option<Box<Traced>>,
+    pub traced: Option<Box<TracedRequest>>,
 }
 
-impl Asked {
-    fn by(frame: &[u8], traced: Option<Box<Traced>>) -> Self {
+impl RequestRecord {
+    fn from_frame(frame: &[u8], traced: Option<Box<TracedRequest>>) -> Self {
         let number = |at: usize| Some(i32::from_be_bytes(*frame.get(at..)?.first_chunk()?));
         Self {
             operation: number(4).and_then(OpCode::from_wire),
@@ -54,11 +54,11 @@ fn zxid_of(reply: &[u8]) -> Option<i64> {
 }
 
 impl State {
-    fn count(&mut self, asked: &Asked, zxid: i64, latency_ms: u64, now_ms: u64) {
+    fn count(&mut self, asked: &RequestRecord, zxid: i64, latency_ms: u64, now_ms: u64) {
         let Some(operation) = asked.operation else {
             return;
         };
-        self.last = Last {
+        self.last = LastReply {
             operation: operation.short_name(),
             cxid: asked.xid,
             zxid,
@@ -73,7 +73,7 @@ impl State {
 }
 
 #[derive(Debug, Clone)]
-struct Last {
+struct LastReply {
     operation: &'static str,
     cxid: i64,
     zxid: i64,
@@ -81,7 +81,7 @@ struct Last {
     latency_ms: u64,
 }
 
-impl Default for Last {
+impl Default for LastReply {
     fn default() -> Self {
         Self {
             operation: "NA",
@@ -95,7 +95,7 @@ impl Default for Last {
 
 /// A snapshot of one client connection's statistics.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConnPicture {
+pub struct ConnStatsSnapshot {
     /// When the connection was established, in milliseconds since the Unix epoch.
     pub established_ms: i64,
     /// The session id and its timeout in milliseconds. `None` until the session is established.
@@ -134,10 +134,10 @@ impl ConnStats {
     }
 
     /// Records a connect request. `renewal` is true if the client resumes an existing session.
-    pub fn connect_asked(&self, renewal: bool) {
+    pub fn record_connect(&self, renewal: bool) {
         // A session renewal does not pass through the request pipeline, so it is not recorded as an operation.
         let operation = (!renewal).then_some(OpCode::CreateSession);
-        self.lock().asked.push_back(Asked {
+        self.lock().outstanding.push_back(RequestRecord {
             operation,
             xid: 0,
             traced: None,
@@ -145,14 +145,16 @@ impl ConnStats {
     }
 
     /// Records an incoming request frame, with its trace data if it is traced.
-    pub fn asked(&self, frame: &[u8], traced: Option<Box<Traced>>) {
-        self.lock().asked.push_back(Asked::by(frame, traced));
+    pub fn record_request(&self, frame: &[u8], traced: Option<Box<TracedRequest>>) {
+        self.lock()
+            .outstanding
+            .push_back(RequestRecord::from_frame(frame, traced));
     }
 
     /// Records both the request and the reply of a read that was answered immediately, without going through the
     /// driver.
-    pub fn read(&self, request: &[u8], reply: &[u8], latency_ms: u64, now_ms: u64) {
-        let asked = Asked::by(request, None);
+    pub fn record_shared_read(&self, request: &[u8], reply: &[u8], latency_ms: u64, now_ms: u64) {
+        let asked = RequestRecord::from_frame(request, None);
         let zxid = zxid_of(reply).unwrap_or(-1);
         self.lock().count(&asked, zxid, latency_ms, now_ms);
     }
@@ -160,15 +162,15 @@ impl ConnStats {
     /// Records an outgoing reply, and returns the request that it answers, or `None` if no request is outstanding.
     ///
     /// `zxid_applied` is the server's last applied zxid, which is recorded for replies that carry no zxid.
-    pub fn replied(
+    pub fn record_reply(
         &self,
         frame: &bytes::Bytes,
         latency_ms: u64,
         now_ms: u64,
         zxid_applied: i64,
-    ) -> Option<Asked> {
+    ) -> Option<RequestRecord> {
         let mut state = self.lock();
-        let asked = state.asked.pop_front()?;
+        let asked = state.outstanding.pop_front()?;
         let is_connect = state.session.is_none();
         if is_connect && let Ok(answer) = ConnectResponse::decode(frame.clone()) {
             state.session = Some((answer.session.0, answer.timeout_ms));
@@ -182,7 +184,7 @@ impl ConnStats {
     pub fn reset(&self) {
         let mut state = self.lock();
         *state = State {
-            asked: std::mem::take(&mut state.asked),
+            outstanding: std::mem::take(&mut state.outstanding),
             session: state.session,
             ..State::default()
         };
@@ -190,9 +192,9 @@ impl ConnStats {
 
     /// Returns a snapshot of the connection's statistics.
     #[must_use]
-    pub fn picture(&self) -> ConnPicture {
+    pub fn snapshot(&self) -> ConnStatsSnapshot {
         let state = self.lock();
-        ConnPicture {
+        ConnStatsSnapshot {
             established_ms: self.established_ms,
             session: state.session,
             last_operation: state.last.operation,
@@ -224,20 +226,20 @@ mod tests {
     #[test]
     fn replies_are_matched_with_their_requests() {
         let stats = ConnStats::new(77);
-        stats.connect_asked(false);
+        stats.record_connect(false);
         let answer = ConnectResponse {
             timeout_ms: 4000,
             session: SessionId(5),
             password: [0; 16],
             read_only: Some(false),
         };
-        stats.replied(&answer.encode(), 3, 10, 9);
-        let first = stats.picture();
+        stats.record_reply(&answer.encode(), 3, 10, 9);
+        let first = stats.snapshot();
         assert_eq!((first.session, first.last_zxid), (Some((5, 4000)), 9));
         assert_eq!((first.last_operation, first.last_cxid), ("SESS", 0));
-        stats.asked(&[0, 0, 0, 7, 0, 0, 0, 4, 0], None);
-        stats.replied(&reply(7, 11), 1, 20, 0);
-        let p = stats.picture();
+        stats.record_request(&[0, 0, 0, 7, 0, 0, 0, 4, 0], None);
+        stats.record_reply(&reply(7, 11), 1, 20, 0);
+        let p = stats.snapshot();
         assert_eq!(
             (p.last_operation, p.last_cxid, p.last_zxid),
             ("GETD", 7, 11)
@@ -247,7 +249,7 @@ mod tests {
             (1, 2, 3)
         );
         stats.reset();
-        let p = stats.picture();
+        let p = stats.snapshot();
         assert_eq!(
             (p.last_operation, p.last_cxid, p.max_latency_ms),
             ("NA", -1, 0)

@@ -9,15 +9,15 @@ use tokio::time::{Instant, timeout, timeout_at};
 use zk_wire::Xid;
 use zk_wire::client::Request;
 
-use super::in_process::{Link, all_rights};
+use super::in_process::{InProcessClient, superuser_identities};
 use super::listener::ClientPort;
 
 /// Timeout for one request. Longer than a connection stays suspended during a leader change, and shorter than the
 /// session timeout.
-const ANSWER_MAX: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Maximum size of a reply, in bytes.
-const ANSWER_LEN_MAX: usize = 4 << 20;
+const REPLY_LEN_MAX: usize = 4 << 20;
 
 const PING_XID: Xid = Xid(-2);
 
@@ -29,23 +29,29 @@ pub(crate) enum CallError {
     #[error("{0}")]
     Closed(String),
     #[error("no answer in time")]
-    Late,
+    Timeout,
 }
 
 /// An in-process client session with superuser rights.
 pub(crate) struct Superuser {
-    link: Link,
+    link: InProcessClient,
     last_xid: i32,
 }
 
 impl Superuser {
     pub(crate) async fn connect(port: &Arc<ClientPort>) -> Result<Self, CallError> {
-        let deadline = Instant::now() + ANSWER_MAX;
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let mut link = Link::begin(port, address, all_rights(port), deadline, ANSWER_LEN_MAX);
+        let mut link = InProcessClient::open(
+            port,
+            address,
+            superuser_identities(port),
+            deadline,
+            REPLY_LEN_MAX,
+        );
         let connected = timeout_at(deadline, link.connect()).await;
         connected
-            .map_err(|_| CallError::Late)?
+            .map_err(|_| CallError::Timeout)?
             .map_err(CallError::Closed)?;
         Ok(Self { link, last_xid: 0 })
     }
@@ -58,9 +64,9 @@ impl Superuser {
         } else {
             self.next_xid()
         };
-        let answer = timeout(ANSWER_MAX, self.link.ask(xid, request)).await;
+        let answer = timeout(REQUEST_TIMEOUT, self.link.call(xid, request)).await;
         match answer
-            .map_err(|_| CallError::Late)?
+            .map_err(|_| CallError::Timeout)?
             .map_err(CallError::Closed)?
         {
             (0, _) => Ok(()),

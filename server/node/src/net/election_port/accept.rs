@@ -78,10 +78,10 @@ async fn accept_at(
 /// Accepts election connections until the task is cancelled. Each holds a limiter slot only during its handshake.
 pub(super) async fn accept_all(port: &Arc<ElectionPort>, listener: TcpListener) {
     loop {
-        let (stream, address, place) = port.door.next(&listener).await;
+        let (stream, address, slot) = port.limiter.accept_with_slot(&listener).await;
         let port = port.clone();
         tokio::spawn(async move {
-            match place.while_kept(introduce(&port, stream)).await {
+            match slot.until_evicted(handshake(&port, stream)).await {
                 Some(Ok(())) => {}
                 Some(Err(why)) => debug!("election port: {address}: {why}"),
                 None => {
@@ -92,26 +92,26 @@ pub(super) async fn accept_all(port: &Arc<ElectionPort>, listener: TcpListener) 
     }
 }
 
-async fn introduce(port: &Arc<ElectionPort>, stream: TcpStream) -> Result<(), String> {
-    port.between_servers(&stream).map_err(|e| e.to_string())?;
-    let mut stream = port.security.accepted(stream).await?;
+async fn handshake(port: &Arc<ElectionPort>, stream: TcpStream) -> Result<(), String> {
+    port.configure_socket(&stream).map_err(|e| e.to_string())?;
+    let mut stream = port.security.secure_incoming(stream).await?;
     let hello = timeout(port.handshake_timeout, read_hello(&mut stream))
         .await
         .map_err(|_| "no initial message in time".to_owned())??;
     // Authenticate before comparing server ids, so that only an authenticated server can trigger a dial-back.
-    let stream = port.auth.accepted(stream).await?;
+    let stream = port.auth.authenticate_incoming(stream).await?;
     let sid = hello.sid;
     if sid == port.sid {
         return Err("the other server has the same id as this one".into());
     }
-    let Some(peer_link) = port.greeted(&hello) else {
+    let Some(peer_link) = port.register_peer(&hello) else {
         return Err(format!("server {sid} is not a member"));
     };
     match sid.cmp(&port.sid) {
         Ordering::Greater => link::spawn(port, &peer_link, stream),
         Ordering::Less => {
             drop(stream);
-            peer_link.ask();
+            peer_link.request_dial_back();
             port.dial(&peer_link);
         }
         Ordering::Equal => {}

@@ -15,13 +15,13 @@ use crate::net::connect;
 use crate::net::tls::PeerStream;
 
 /// Initial delay between dial attempts. Doubles after each failure, up to [`BACKOFF_MAX`].
-const PAUSE_MIN: Duration = Duration::from_millis(50);
+const BACKOFF_MIN: Duration = Duration::from_millis(50);
 
 /// Maximum delay between dial attempts, and so roughly the longest time until a restarted peer is reached.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 pub(super) async fn run(port: Arc<ElectionPort>, peer_link: Arc<PeerLink>) {
-    let mut pause = PAUSE_MIN;
+    let mut pause = BACKOFF_MIN;
     let mut failures = 0_u64;
     while !peer_link.end_dial() {
         match attempt(&port, &peer_link).await {
@@ -32,16 +32,16 @@ pub(super) async fn run(port: Arc<ElectionPort>, peer_link: Arc<PeerLink>) {
             }
             // The peer has a larger id and will dial back. Wait the maximum delay, because a second initial message
             // would make the peer drop the connection that it is about to open.
-            Ok(None) => pause = PAUSE_MAX,
+            Ok(None) => pause = BACKOFF_MAX,
             Err(why) => debug!("election port of server {}: {why}", peer_link.sid),
         }
         failures += 1;
         let rest = pause + jitter(port.sid.0.unsigned_abs(), failures);
-        pause = (pause * 2).min(PAUSE_MAX);
+        pause = (pause * 2).min(BACKOFF_MAX);
         tokio::select! {
             () = sleep(rest) => {}
             // The peer has just requested a dial-back. Retry at once, or the election may finish during the backoff.
-            () = peer_link.called.notified() => pause = PAUSE_MIN,
+            () = peer_link.interrupt_backoff.notified() => pause = BACKOFF_MIN,
         }
     }
 }
@@ -56,8 +56,8 @@ fn jitter(sid: u64, failures: u64) -> Duration {
 /// it will dial back.
 async fn attempt(port: &ElectionPort, peer_link: &PeerLink) -> Result<Option<PeerStream>, String> {
     let mut last = String::new();
-    for place in peer_link.places() {
-        match connect(port, peer_link, &place).await {
+    for target in peer_link.dial_addresses() {
+        match connect(port, peer_link, &target).await {
             Ok(reached) => return Ok(reached),
             Err(why) => last = why,
         }
@@ -68,28 +68,30 @@ async fn attempt(port: &ElectionPort, peer_link: &PeerLink) -> Result<Option<Pee
 async fn connect(
     port: &ElectionPort,
     peer_link: &PeerLink,
-    place: &HostPort,
+    target: &HostPort,
 ) -> Result<Option<PeerStream>, String> {
-    let addresses = quorate_dns::addresses(&place.host, place.port).await;
+    let addresses = quorate_dns::resolve(&target.host, target.port).await;
     let mut last = String::new();
     for address in addresses.map_err(|e| e.to_string())? {
         let connected = async {
-            let answer_max = port.silence_max.unwrap_or(connect::ANSWER_MAX);
-            let stream = connect::server(address, answer_max).await;
+            let attempt_timeout = port
+                .reachability_timeout
+                .unwrap_or(connect::ATTEMPT_TIMEOUT);
+            let stream = connect::server(address, attempt_timeout).await;
             let stream = stream.map_err(|e| e.to_string())?;
-            port.between_servers(&stream).map_err(|e| e.to_string())?;
+            port.configure_socket(&stream).map_err(|e| e.to_string())?;
             let mut stream = port
                 .security
-                .dialed(stream, quorate_dns::certified(&place.host))
+                .secure_outgoing(stream, quorate_dns::certificate_name(&target.host))
                 .await?;
             // Send the initial message in a single write: Apache rejects an address that arrives in two pieces.
             let hello = port.initial_message().encode();
-            let said = async {
+            let sent = async {
                 stream.write_all(&hello).await?;
                 stream.flush().await
             };
-            said.await.map_err(|e| e.to_string())?;
-            port.auth.dialed(stream, &place.host).await
+            sent.await.map_err(|e| e.to_string())?;
+            port.auth.authenticate_outgoing(stream, &target.host).await
         };
         match timeout(port.connect_timeout, connected).await {
             Ok(Ok(stream)) if port.sid > peer_link.sid => return Ok(Some(stream)),
@@ -100,8 +102,8 @@ async fn connect(
                     .map(|()| None)
                     .map_err(|e| e.to_string());
             }
-            Ok(Err(e)) => last = format!("{place} ({address}): {e}"),
-            Err(_) => last = format!("{place} ({address}): no connection in time"),
+            Ok(Err(e)) => last = format!("{target} ({address}): {e}"),
+            Err(_) => last = format!("{target} ({address}): no connection in time"),
         }
     }
     Err(last)

@@ -18,7 +18,7 @@ pub(super) struct PeerLink {
     /// Wakes the writer task when a message is queued.
     pub(super) wake: Notify,
     /// Interrupts the dial backoff when the peer requests a dial-back or the link is retired.
-    pub(super) called: Notify,
+    pub(super) interrupt_backoff: Notify,
     /// Generation number of the current connection. Incrementing it closes that connection.
     generation: watch::Sender<u64>,
 }
@@ -30,9 +30,9 @@ struct State {
     connected: bool,
     dialing: bool,
     /// Whether the peer has requested a dial-back since the last dial attempt began.
-    asked: bool,
+    dial_back_requested: bool,
     /// The addresses that the peer advertised in its initial message.
-    said: Vec<HostPort>,
+    advertised: Vec<HostPort>,
     /// Whether the peer was removed or changed its address. A retired link is never dialed again.
     retired: bool,
 }
@@ -44,7 +44,7 @@ impl PeerLink {
             configured,
             state: Mutex::default(),
             wake: Notify::new(),
-            called: Notify::new(),
+            interrupt_backoff: Notify::new(),
             generation: watch::Sender::new(0),
         }
     }
@@ -80,8 +80,9 @@ impl PeerLink {
     /// dial-back request. Returns false if dialing must continue.
     pub(super) fn end_dial(&self) -> bool {
         let mut state = self.lock();
-        let asked = std::mem::take(&mut state.asked);
-        state.dialing = !state.retired && !state.connected && (state.unsent.is_some() || asked);
+        let dial_back_requested = std::mem::take(&mut state.dial_back_requested);
+        state.dialing =
+            !state.retired && !state.connected && (state.unsent.is_some() || dial_back_requested);
         !state.dialing
     }
 
@@ -114,29 +115,29 @@ impl PeerLink {
 
     /// Records the peer's request for a dial-back, and closes the current connection, which the peer has evidently
     /// lost.
-    pub(super) fn ask(&self) {
+    pub(super) fn request_dial_back(&self) {
         let mut state = self.lock();
         state.connected = false;
-        state.asked = true;
-        self.called.notify_one();
+        state.dial_back_requested = true;
+        self.interrupt_backoff.notify_one();
         self.generation.send_modify(|n| *n += 1);
     }
 
     /// Records the addresses that the peer advertises. They can differ from the configured ones: a server changes its
     /// address only when it learns that a reconfiguration was committed, which it may have missed.
-    pub(super) fn said(&self, places: Vec<HostPort>) {
-        self.lock().said = places;
+    pub(super) fn set_advertised(&self, addresses: Vec<HostPort>) {
+        self.lock().advertised = addresses;
     }
 
     /// Returns the peer's addresses in dialing order: advertised first, then configured.
-    pub(super) fn places(&self) -> Vec<HostPort> {
-        let mut places = self.lock().said.clone();
-        for place in &self.configured {
-            if !places.contains(place) {
-                places.push(place.clone());
+    pub(super) fn dial_addresses(&self) -> Vec<HostPort> {
+        let mut addresses = self.lock().advertised.clone();
+        for address in &self.configured {
+            if !addresses.contains(address) {
+                addresses.push(address.clone());
             }
         }
-        places
+        addresses
     }
 
     /// Closes the peer's connection and permanently stops dialing it.
@@ -144,7 +145,7 @@ impl PeerLink {
         let mut state = self.lock();
         state.retired = true;
         state.connected = false;
-        self.called.notify_one();
+        self.interrupt_backoff.notify_one();
         self.generation.send_modify(|n| *n += 1);
     }
 

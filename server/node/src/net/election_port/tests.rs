@@ -13,7 +13,7 @@ use crate::config::bind;
 use crate::observability::metrics::Limit;
 
 /// A generous timeout that only a failing test reaches.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Server {
     port: Arc<ElectionPort>,
@@ -34,9 +34,9 @@ async fn servers(n: i64, running: &[i64]) -> BTreeMap<i64, Server> {
     let membership = Membership::parse(&text).unwrap();
     let addresses = |me: i64| {
         let all = membership.servers.iter();
-        let all = all.map(|(sid, spec)| (*sid, spec.election_places()));
+        let all = all.map(|(sid, spec)| (*sid, spec.election_addresses()));
         let mut others: BTreeMap<Sid, Vec<HostPort>> = all.collect();
-        Addresses {
+        ElectionAddresses {
             own: others.remove(&Sid(me)).unwrap(),
             others,
         }
@@ -50,12 +50,16 @@ async fn servers(n: i64, running: &[i64]) -> BTreeMap<i64, Server> {
         let settings = ElectionSettings {
             sid: Sid(sid),
             addresses: addresses(sid),
-            connect_timeout: PATIENCE,
-            handshake_timeout: PATIENCE,
-            silence_max: Some(PATIENCE),
+            connect_timeout: TIMEOUT,
+            handshake_timeout: TIMEOUT,
+            reachability_timeout: Some(TIMEOUT),
             security: PeerSecurity::default(),
             auth: PeerAuth::default(),
-            door: Door::new("election port", Limit::PeerConnections, Arc::default()),
+            limiter: ConnectionLimiter::new(
+                "election port",
+                Limit::PeerConnections,
+                Arc::default(),
+            ),
         };
         let port = ElectionPort::new(Handle::current(), settings, to_core);
         let address = listener.local_addr().unwrap().to_string();
@@ -87,7 +91,7 @@ fn vote(round: i64) -> Notification {
 }
 
 async fn next(server: &mut Server) -> (Sid, i64) {
-    let message = tokio::time::timeout(PATIENCE, server.received.recv()).await;
+    let message = tokio::time::timeout(TIMEOUT, server.received.recv()).await;
     match message.expect("a notification in time") {
         Some(PeerMessage::Input(Input::Notification { from, notification })) => {
             (from, notification.round.0)
@@ -122,14 +126,14 @@ async fn read_round(stream: &mut TcpStream) -> i64 {
         stream.read_exact(&mut body).await.unwrap();
         Notification::decode(body.into()).unwrap().round.0
     };
-    tokio::time::timeout(PATIENCE, read)
+    tokio::time::timeout(TIMEOUT, read)
         .await
         .expect("a message in time")
 }
 
 async fn is_closed(mut stream: TcpStream) -> bool {
     let mut rest = Vec::new();
-    let end = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await;
+    let end = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut rest)).await;
     end.is_ok() && rest.is_empty()
 }
 
@@ -165,8 +169,8 @@ async fn who_leaves_loses_its_connection_and_who_stays_keeps_it() {
     let (gone, mut stays) = (hello(&two.address, 4).await, hello(&two.address, 3).await);
     two.port.notify(Sid(3), &vote(1));
     assert_eq!(read_round(&mut stays).await, 1);
-    let mut addresses = Addresses::default();
-    let three = two.port.known().members[&Sid(3)].configured.clone();
+    let mut addresses = ElectionAddresses::default();
+    let three = two.port.lock_peers().members[&Sid(3)].configured.clone();
     addresses.others.insert(Sid(3), three);
     two.port.set_addresses(addresses);
     assert!(is_closed(gone).await);
@@ -183,7 +187,7 @@ async fn a_member_that_missed_its_move_is_dialed_back_where_it_is() {
         host: "127.0.0.1".into(),
         port: 1,
     };
-    two.set_addresses(Addresses {
+    two.set_addresses(ElectionAddresses {
         own: Vec::new(),
         others: BTreeMap::from([(Sid(1), vec![elsewhere])]),
     });
@@ -201,9 +205,9 @@ async fn a_server_is_dialed_at_its_next_address_where_one_does_not_answer() {
         host: "127.0.0.1".into(),
         port: 1,
     };
-    let mut places = two.known().members[&Sid(1)].configured.clone();
+    let mut places = two.lock_peers().members[&Sid(1)].configured.clone();
     places.insert(0, gone);
-    two.set_addresses(Addresses {
+    two.set_addresses(ElectionAddresses {
         own: Vec::new(),
         others: BTreeMap::from([(Sid(1), places)]),
     });
@@ -238,7 +242,7 @@ fn a_server_says_all_places_where_it_can_be_dialed() {
     let said = |addresses: &[&str]| -> Vec<String> {
         let addresses = addresses.iter().map(ToString::to_string).collect();
         let sid = Sid(1);
-        let places = said_addresses(&InitialMessage { sid, addresses });
+        let places = advertised_addresses(&InitialMessage { sid, addresses });
         places.iter().map(ToString::to_string).collect()
     };
     let all = ["a:1", "0.0.0.0:2", "[::]:3", "[fe80::1%eth0]:4", "b:0"];

@@ -9,37 +9,37 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use zk_kerberos::{ANSWER_LEN_MAX, Credential, NoTicket, Principal, Question};
+use zk_kerberos::{Credential, KDC_REPLY_LEN_MAX, Principal, TicketError, TicketRequest};
 use zk_wire::membership::HostPort;
 
 use super::{now, random};
 use crate::config::LearnerKerberos;
 
 /// Timeout for each KDC. Leaves time to try several within the 10 seconds allowed for the whole SASL exchange.
-const PATIENCE: Duration = Duration::from_secs(3);
+const KDC_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A cached ticket is refreshed when it has less than this time left.
-const SPARE: Duration = Duration::from_secs(10 * 60);
+const REFRESH_MARGIN: Duration = Duration::from_secs(10 * 60);
 
 /// A cache of Kerberos tickets, keyed by service principal.
 #[derive(Debug, Default)]
-pub struct Tickets(Mutex<BTreeMap<Principal, Kept>>);
+pub struct TicketCache(Mutex<BTreeMap<Principal, CachedTicket>>);
 
 #[derive(Debug, Clone)]
-struct Kept {
+struct CachedTicket {
     ticket: Credential,
     /// Whether the peer rejected this ticket, for example because its service key was rotated.
-    is_doubted: bool,
+    was_rejected: bool,
 }
 
-impl Kept {
-    fn lasts(&self, spare: Duration) -> bool {
-        self.ticket.expires > now() + spare
+impl CachedTicket {
+    fn is_valid_for(&self, margin: Duration) -> bool {
+        self.ticket.expires > now() + margin
     }
 }
 
-impl Tickets {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Principal, Kept>> {
+impl TicketCache {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Principal, CachedTicket>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -48,20 +48,20 @@ impl Tickets {
     /// # Errors
     /// Fails if no KDC issues a ticket and no unexpired one is cached.
     pub async fn get(&self, kerberos: &LearnerKerberos, host: &str) -> Result<Credential, String> {
-        let service = service_on(kerberos, host)?;
+        let service = service_principal(kerberos, host)?;
         let known = self.lock().get(&service).cloned();
-        let known = known.filter(|known| known.lasts(Duration::ZERO));
+        let known = known.filter(|known| known.is_valid_for(Duration::ZERO));
         if let Some(known) = &known
-            && known.lasts(SPARE)
-            && !known.is_doubted
+            && known.is_valid_for(REFRESH_MARGIN)
+            && !known.was_rejected
         {
             return Ok(known.ticket.clone());
         }
         match fetch(kerberos, &service).await {
             Ok(ticket) => {
-                let kept = Kept {
+                let kept = CachedTicket {
                     ticket: ticket.clone(),
-                    is_doubted: false,
+                    was_rejected: false,
                 };
                 self.lock().insert(service, kept);
                 Ok(ticket)
@@ -72,19 +72,19 @@ impl Tickets {
     }
 
     /// Records that the server on `host` rejected its ticket, so that the next login fetches a new one.
-    pub fn doubt(&self, kerberos: &LearnerKerberos, host: &str) {
-        if let Ok(service) = service_on(kerberos, host)
+    pub fn mark_rejected(&self, kerberos: &LearnerKerberos, host: &str) {
+        if let Ok(service) = service_principal(kerberos, host)
             && let Some(kept) = self.lock().get_mut(&service)
         {
-            kept.is_doubted = true;
+            kept.was_rejected = true;
         }
     }
 }
 
 /// Builds the service principal of the server on `host`, substituting `_HOST` and defaulting to this server's realm.
-fn service_on(kerberos: &LearnerKerberos, host: &str) -> Result<Principal, String> {
+fn service_principal(kerberos: &LearnerKerberos, host: &str) -> Result<Principal, String> {
     let name = kerberos
-        .peers
+        .peer_principal
         .replace("/_HOST", &format!("/{}", host.to_lowercase()));
     let name = if name.contains('@') {
         name
@@ -97,37 +97,37 @@ fn service_on(kerberos: &LearnerKerberos, host: &str) -> Result<Principal, Strin
 
 async fn fetch(kerberos: &LearnerKerberos, service: &Principal) -> Result<Credential, String> {
     let own = kerberos.own.clone();
-    let keytab = spawn_blocking(move || own.keys()).await;
+    let keytab = spawn_blocking(move || own.read_keytab()).await;
     let keytab = keytab.map_err(|e| e.to_string())??;
     let client = &kerberos.own.principal;
     let mut unreached = Vec::new();
     for kdc in &kerberos.kdcs {
-        let question = Question::new(client, service, &keytab, now(), random(), random());
+        let question = TicketRequest::new(client, service, &keytab, now(), random(), random());
         let question = question.map_err(|e| e.to_string())?;
-        match timeout(PATIENCE, ask(kdc, &question.message)).await {
-            Ok(Ok(answer)) => match question.answered(&answer) {
-                Err(e @ NoTicket::Unavailable) => unreached.push(format!("{kdc}: {e}")),
+        match timeout(KDC_TIMEOUT, query_kdc(kdc, &question.message)).await {
+            Ok(Ok(answer)) => match question.parse_reply(&answer) {
+                Err(e @ TicketError::Unavailable) => unreached.push(format!("{kdc}: {e}")),
                 outcome => return outcome.map_err(|e| e.to_string()),
             },
             Ok(Err(e)) => unreached.push(format!("{kdc}: {e}")),
-            Err(_) => unreached.push(format!("{kdc}: no answer in {} s", PATIENCE.as_secs())),
+            Err(_) => unreached.push(format!("{kdc}: no answer in {} s", KDC_TIMEOUT.as_secs())),
         }
     }
-    let path = kerberos.kdcs_from.display();
+    let path = kerberos.krb5_conf_path.display();
     let unreached = unreached.join("; ");
     Err(format!("no KDC listed in {path} answers ({unreached})"))
 }
 
 /// Sends one length-prefixed request to a KDC over TCP, and reads its response.
-async fn ask(kdc: &HostPort, question: &[u8]) -> std::io::Result<Vec<u8>> {
-    let addresses = quorate_dns::addresses(&kdc.host, kdc.port).await;
+async fn query_kdc(kdc: &HostPort, question: &[u8]) -> std::io::Result<Vec<u8>> {
+    let addresses = quorate_dns::resolve(&kdc.host, kdc.port).await;
     let addresses = addresses.map_err(std::io::Error::other)?;
     let mut stream = TcpStream::connect(addresses.as_slice()).await?;
     let len = u32::try_from(question.len()).map_err(std::io::Error::other)?;
     let message = [&len.to_be_bytes(), question].concat();
     stream.write_all(&message).await?;
     let len = usize::try_from(stream.read_u32().await?).unwrap_or(usize::MAX);
-    if len > ANSWER_LEN_MAX {
+    if len > KDC_REPLY_LEN_MAX {
         return Err(std::io::Error::other("the answer has an invalid length"));
     }
     let mut answer = vec![0; len];
@@ -181,11 +181,14 @@ mod tests {
                 principal,
                 keytab: file.path().to_owned(),
             },
-            peers: "zk/_HOST".to_owned(),
+            peer_principal: "zk/_HOST".to_owned(),
             kdcs: vec![refusing(29).await, refusing(7).await],
-            kdcs_from: "krb5.conf".into(),
+            krb5_conf_path: "krb5.conf".into(),
         };
-        let why = Tickets::default().get(&kerberos, "b").await.unwrap_err();
+        let why = TicketCache::default()
+            .get(&kerberos, "b")
+            .await
+            .unwrap_err();
         assert!(why.contains("does not know the service"), "{why}");
     }
 }

@@ -19,14 +19,14 @@ pub struct PlainWriter(Arc<OwnedWriteHalf>);
 /// A weak handle through which other threads write to a plaintext socket. TLS connections use the empty default,
 /// because only their own task can write to them.
 #[derive(Debug, Default, Clone)]
-pub struct Direct(Weak<OwnedWriteHalf>);
+pub struct DirectWriter(Weak<OwnedWriteHalf>);
 
 impl PlainWriter {
     /// Wraps a socket's write half, and returns the owning handle and a weak handle for other threads.
     #[must_use]
-    pub fn share(half: OwnedWriteHalf) -> (Self, Direct) {
+    pub fn share(half: OwnedWriteHalf) -> (Self, DirectWriter) {
         let half = Arc::new(half);
-        let direct = Direct(Arc::downgrade(&half));
+        let direct = DirectWriter(Arc::downgrade(&half));
         (Self(half), direct)
     }
 
@@ -35,7 +35,7 @@ impl PlainWriter {
     }
 }
 
-impl Direct {
+impl DirectWriter {
     pub(super) fn socket(&self) -> Option<Arc<OwnedWriteHalf>> {
         self.0.upgrade()
     }

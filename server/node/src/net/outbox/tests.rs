@@ -33,11 +33,11 @@ fn frame(len: usize) -> Bytes {
 
 #[tokio::test]
 async fn what_is_being_written_counts_until_it_is_read() {
-    let unread = Unread::new(100_000);
+    let unread = QueuedBytes::new(100_000);
     let outbox = Arc::new(Outbox::counted(200_000, unread.clone()));
     let (mut near, mut far) = tokio::io::duplex(1000);
     outbox.push(frame(120_000)).unwrap();
-    assert!(unread.is_too_much());
+    assert!(unread.is_over_limit());
     let writer = {
         let outbox = outbox.clone();
         tokio::spawn(async move { outbox.drain_to(&mut near).await })
@@ -46,7 +46,7 @@ async fn what_is_being_written_counts_until_it_is_read() {
     tokio::io::AsyncReadExt::read_exact(&mut far, &mut first)
         .await
         .unwrap();
-    assert!(unread.is_too_much(), "it is on its way, and not read");
+    assert!(unread.is_over_limit(), "it is on its way, and not read");
     assert_eq!(outbox.push(frame(90_000)), Err(Overflow));
     outbox.push(frame(70_000)).unwrap();
     outbox.finish("done");
@@ -61,7 +61,7 @@ async fn what_is_being_written_counts_until_it_is_read() {
 
 #[tokio::test]
 async fn a_discarded_queue_holds_nothing_and_its_writer_ends() {
-    let unread = Unread::new(100_000);
+    let unread = QueuedBytes::new(100_000);
     let outbox = Arc::new(Outbox::counted(1 << 20, unread.clone()));
     let (mut near, _far) = tokio::io::duplex(1000);
     let writer = {
@@ -83,25 +83,25 @@ async fn a_discarded_queue_holds_nothing_and_its_writer_ends() {
 
 #[test]
 fn who_takes_nothing_is_the_greater_burden() {
-    let unread = Unread::new(1 << 20);
+    let unread = QueuedBytes::new(1 << 20);
     let [small, large] = [10_000, 100_000].map(|len| {
         let outbox = Outbox::counted(1 << 20, unread.clone());
         outbox.push(frame(len)).unwrap();
         outbox
     });
     let now = Instant::now();
-    assert!(small.burden(now) < large.burden(now));
+    assert!(small.slowness_score(now) < large.slowness_score(now));
     // It is being written, and nobody reads.
     assert_eq!(small.take().0.len(), 1);
     let later = now + Duration::from_secs(1);
-    assert!(small.burden(later) > large.burden(later));
+    assert!(small.slowness_score(later) > large.slowness_score(later));
     drop((small, large));
     assert_eq!(unread.bytes.load(Relaxed), 0);
 }
 
 #[test]
 fn small_replies_that_are_taken_at_once_never_touch_the_sum() {
-    let unread = Unread::new(1 << 20);
+    let unread = QueuedBytes::new(1 << 20);
     let outbox = Outbox::counted(1 << 20, unread.clone());
     for _ in 0..100 {
         outbox.push_frame(&frame(500)).unwrap();
@@ -112,7 +112,7 @@ fn small_replies_that_are_taken_at_once_never_touch_the_sum() {
         outbox.push_frame(&frame(500)).unwrap();
     }
     let off = (101 * 504) - unread.bytes.load(Relaxed);
-    assert!(off <= UNSUMMED_MAX_BYTES as u64, "{off}");
+    assert!(off <= TOTAL_DRIFT_MAX_BYTES as u64, "{off}");
 }
 
 #[tokio::test]
@@ -139,7 +139,7 @@ async fn a_stream_is_dropped_when_its_connection_breaks() {
     let (mut near, far) = tokio::io::duplex(1000);
     drop(far);
     assert!(outbox.drain_to(&mut near).await.is_err());
-    assert_eq!(timeout(DRAIN_MAX, dropped.recv()).await, Ok(None));
+    assert_eq!(timeout(DRAIN_TIMEOUT, dropped.recv()).await, Ok(None));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -155,7 +155,7 @@ async fn bytes_stay_in_order_whichever_thread_writes_them() {
         .unwrap();
     let (mut writer, direct) = PlainWriter::share(near.into_split().1);
     let outbox = Arc::new(Outbox::new(usize::MAX));
-    outbox.connect(direct);
+    outbox.attach_socket(direct);
     let task = tokio::spawn({
         let outbox = outbox.clone();
         async move { outbox.drain_to(&mut writer).await }
@@ -176,7 +176,7 @@ async fn bytes_stay_in_order_whichever_thread_writes_them() {
                         let pushed = outbox.push(bytes.into()).unwrap();
                         drop(next);
                         if pushed == Pushed::First {
-                            outbox.write_here();
+                            outbox.flush_inline();
                         }
                     }
                 });

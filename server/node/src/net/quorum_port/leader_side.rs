@@ -14,27 +14,27 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tracing::debug;
 use zk_core::{Input, LinkId};
-use zk_wire::quorum::{From, Packet};
+use zk_wire::quorum::{Packet, PacketSource};
 
-use super::{Intake, carry, next_of_link, next_packet, part};
+use super::{LinkFlowControl, close_gracefully, next_link_packet, next_packet, run_link};
 use crate::config::BindAddress;
-use crate::net::door::Door;
-use crate::net::listen::{between_servers, listen};
+use crate::net::connection_limiter::ConnectionLimiter;
+use crate::net::listen::{listen, set_peer_socket_options};
 use crate::net::messages::PeerMessage;
-use crate::net::outbox::{Direct, Outbox};
+use crate::net::outbox::{DirectWriter, Outbox};
 use crate::net::peer_auth::PeerAuth;
 use crate::net::tls::{PeerReader, PeerSecurity, PeerWriter};
 use crate::observability::metrics::Summary;
-use crate::observability::repeated::Repeated;
+use crate::observability::repeated::RateLimitedLog;
 
 /// Maximum number of connected learners, far more than any real ensemble has.
 const LINKS_MAX: usize = 512;
 
 /// Timeout for a learner's first packet, FOLLOWERINFO or OBSERVERINFO, which it sends right after connecting.
-const INTRODUCTION_MAX: Duration = Duration::from_secs(10);
+const FIRST_PACKET_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum field length in a learner's first packet, which holds only a few numbers.
-const INTRODUCTION_LEN_MAX: usize = 4096;
+const FIRST_PACKET_FIELD_LEN_MAX: usize = 4096;
 
 /// Length of the listen backlog, in which learners wait while a new leader starts up.
 const BACKLOG: u32 = 128;
@@ -64,7 +64,7 @@ pub struct LeaderPort {
     /// SASL authentication of learners.
     pub auth: PeerAuth,
     /// Limits incoming connections that have not completed their handshake.
-    pub door: Arc<Door>,
+    pub limiter: Arc<ConnectionLimiter>,
     /// Metric for the time that it takes to close a connection.
     pub closing: Arc<Summary>,
     /// Channel to the driver that runs the core.
@@ -77,7 +77,7 @@ pub struct LeaderSide {
     runtime: Handle,
     port: Arc<LeaderPort>,
     next: Arc<AtomicU64>,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     accepting: Option<JoinHandle<()>>,
 }
 
@@ -89,14 +89,14 @@ impl LeaderSide {
             runtime,
             port: Arc::new(port),
             next: Arc::new(AtomicU64::new(2)),
-            places: Arc::new(Semaphore::new(LINKS_MAX)),
+            permits: Arc::new(Semaphore::new(LINKS_MAX)),
             accepting: None,
         }
     }
 
     /// Creates a listener for another learner port that shares this listener's link id sequence.
     #[must_use]
-    pub fn beside(&self, port: LeaderPort) -> Self {
+    pub fn sibling(&self, port: LeaderPort) -> Self {
         Self {
             next: self.next.clone(),
             ..Self::new(self.runtime.clone(), port)
@@ -128,26 +128,27 @@ impl LeaderSide {
             task.abort();
         }
         if open {
-            let (port, next, places) = (self.port.clone(), self.next.clone(), self.places.clone());
-            self.accepting = Some(self.runtime.spawn(accept_all(port, next, places)));
+            let (port, next, permits) =
+                (self.port.clone(), self.next.clone(), self.permits.clone());
+            self.accepting = Some(self.runtime.spawn(accept_all(port, next, permits)));
         }
     }
 }
 
 /// Accepts learners on all bind addresses concurrently, so that an address that cannot be bound does not block the
 /// others.
-async fn accept_all(port: Arc<LeaderPort>, next: Arc<AtomicU64>, places: Arc<Semaphore>) {
+async fn accept_all(port: Arc<LeaderPort>, next: Arc<AtomicU64>, permits: Arc<Semaphore>) {
     let each = port.bind.iter();
-    join_all(each.map(|bind| accept_at(bind, &port, &next, &places))).await;
+    join_all(each.map(|bind| accept_at(bind, &port, &next, &permits))).await;
 }
 
 async fn accept_at(
     bind: &BindAddress,
     port: &Arc<LeaderPort>,
     next: &Arc<AtomicU64>,
-    places: &Arc<Semaphore>,
+    permits: &Arc<Semaphore>,
 ) {
-    let failed = Repeated::new(format!("{}: cannot listen", port.name));
+    let failed = RateLimitedLog::new(format!("{}: cannot listen", port.name));
     let listener = loop {
         match listen(bind, BACKLOG).await {
             Ok(listener) => break listener,
@@ -159,11 +160,11 @@ async fn accept_at(
     };
     debug!("{} open", port.name);
     loop {
-        let (stream, address, place) = port.door.next(&listener).await;
-        let (port, next, places) = (port.clone(), next.clone(), places.clone());
+        let (stream, address, slot) = port.limiter.accept_with_slot(&listener).await;
+        let (port, next, permits) = (port.clone(), next.clone(), permits.clone());
         tokio::spawn(async move {
-            let introduced = place.while_kept(introduce(&port, stream, address)).await;
-            drop(place);
+            let introduced = slot.until_evicted(handshake(&port, stream, address)).await;
+            drop(slot);
             let learner = match introduced {
                 Some(Ok(learner)) => learner,
                 Some(Err(why)) => return debug!("{}: {address}: {why}", port.name),
@@ -174,19 +175,19 @@ async fn accept_at(
                     );
                 }
             };
-            let Ok(place) = places.try_acquire_owned() else {
-                port.door.count_limit();
+            let Ok(permit) = permits.try_acquire_owned() else {
+                port.limiter.count_limit();
                 let line = format_args!(
                     "{}: {LINKS_MAX} learners are connected, which is the maximum; {address} is refused",
                     port.name
                 );
                 return port
-                    .door
+                    .limiter
                     .refused
                     .warn(Some(address.ip().to_canonical()), line);
             };
             let link = LinkId(next.fetch_add(2, Ordering::Relaxed));
-            let why = serve(&port, link, learner, place).await;
+            let why = serve(&port, link, learner, permit).await;
             debug!("link {} of learner {address} ended: {why}", link.0);
         });
     }
@@ -196,7 +197,7 @@ async fn accept_at(
 struct Learner {
     reader: PeerReader,
     writer: PeerWriter,
-    direct: Direct,
+    direct: DirectWriter,
     /// The learner's FOLLOWERINFO or OBSERVERINFO packet.
     first: Packet,
     /// Bytes that were already read beyond the first packet.
@@ -205,26 +206,31 @@ struct Learner {
 
 /// Performs TLS and SASL on an accepted connection, and reads the learner's first packet. The core only sees
 /// connections that pass this handshake.
-async fn introduce(
+async fn handshake(
     port: &LeaderPort,
     stream: TcpStream,
     address: SocketAddr,
 ) -> Result<Learner, String> {
-    between_servers(&stream).map_err(|e| e.to_string())?;
-    let stream = match port.security.accepted(stream).await {
-        Ok(stream) => port.auth.accepted(stream).await,
+    set_peer_socket_options(&stream).map_err(|e| e.to_string())?;
+    let stream = match port.security.secure_incoming(stream).await {
+        Ok(stream) => port.auth.authenticate_incoming(stream).await,
         Err(why) => Err(why),
     };
     let stream = stream.inspect_err(|why| {
         let line = format_args!("{}: connection from a learner refused: {why}", port.name);
-        port.door
+        port.limiter
             .refused
             .warn(Some(address.ip().to_canonical()), line);
     })?;
     let (mut reader, writer, direct) = stream.into_split();
     let mut buf = BytesMut::new();
-    let first = next_packet(&mut reader, &mut buf, From::Learner, INTRODUCTION_LEN_MAX);
-    let first = timeout(INTRODUCTION_MAX, first)
+    let first = next_packet(
+        &mut reader,
+        &mut buf,
+        PacketSource::Learner,
+        FIRST_PACKET_FIELD_LEN_MAX,
+    );
+    let first = timeout(FIRST_PACKET_TIMEOUT, first)
         .await
         .map_err(|_| "it did not send its id in time")??;
     if !matches!(first, Packet::FollowerInfo(_) | Packet::ObserverInfo(_)) {
@@ -243,7 +249,7 @@ async fn serve(
     port: &LeaderPort,
     link: LinkId,
     learner: Learner,
-    place: OwnedSemaphorePermit,
+    permit: OwnedSemaphorePermit,
 ) -> String {
     let Learner {
         mut reader,
@@ -253,7 +259,7 @@ async fn serve(
         mut buf,
     } = learner;
     let outbox = Arc::new(Outbox::new(port.queue_bytes_max));
-    outbox.connect(direct);
+    outbox.attach_socket(direct);
     let read = async {
         let accepted = PeerMessage::LinkAccepted {
             link,
@@ -262,17 +268,17 @@ async fn serve(
         if port.to_core.send(accepted).await.is_err() {
             return "shutting down".into();
         }
-        let (mut packet, mut intake) = (first, Intake::new(link, &port.to_core));
+        let (mut packet, mut flow) = (first, LinkFlowControl::new(link, &port.to_core));
         loop {
             let input = Input::LearnerPacket { link, packet };
             if port.to_core.send(PeerMessage::Input(input)).await.is_err() {
                 return "shutting down".into();
             }
-            let next = next_of_link(
-                &mut intake,
+            let next = next_link_packet(
+                &mut flow,
                 &mut reader,
                 &mut buf,
-                From::Learner,
+                PacketSource::Learner,
                 port.field_len_max,
             );
             packet = match next.await {
@@ -281,9 +287,9 @@ async fn serve(
             };
         }
     };
-    let why = carry(read, outbox.drain_to(&mut writer)).await;
-    tokio::spawn(part(reader, writer, port.closing.clone()));
-    drop(place);
+    let why = run_link(read, outbox.drain_to(&mut writer)).await;
+    tokio::spawn(close_gracefully(reader, writer, port.closing.clone()));
+    drop(permit);
     if port
         .to_core
         .send(PeerMessage::Input(Input::LinkClosed { link }))

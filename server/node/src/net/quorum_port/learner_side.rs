@@ -11,9 +11,11 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info};
 use zk_core::{Input, LinkId};
 use zk_wire::membership::HostPort;
-use zk_wire::quorum::{From, Packet};
+use zk_wire::quorum::{Packet, PacketSource};
 
-use super::{Activity, Intake, carry, next_of_link, part, snapshot};
+use super::{
+    LinkFlowControl, ProgressReporter, close_gracefully, next_link_packet, run_link, snapshot,
+};
 use crate::net::connect;
 use crate::net::messages::PeerMessage;
 use crate::net::nonce;
@@ -31,19 +33,22 @@ const PAUSE_MIN: Duration = Duration::from_millis(2);
 
 /// Minimum time to keep retrying a leader that is unreachable, because its DNS name may still resolve to an old
 /// address. Kept short because its host may be down, which only a new election resolves.
-const SILENCE_MAX: Duration = Duration::from_secs(3);
+const UNREACHABLE_RETRY_WINDOW: Duration = Duration::from_secs(3);
 
 /// A failed attempt to connect to the leader.
 #[derive(Debug, Default)]
-struct Missed {
-    why: String,
+struct ConnectFailure {
+    reason: String,
     /// Whether the attempt timed out, found no route, or failed in DNS, as opposed to being refused.
-    silent: bool,
+    unreachable: bool,
 }
 
-impl Missed {
-    fn silent(why: String) -> Self {
-        Self { why, silent: true }
+impl ConnectFailure {
+    fn unreachable(why: String) -> Self {
+        Self {
+            reason: why,
+            unreachable: true,
+        }
     }
 }
 
@@ -55,7 +60,7 @@ pub struct Dial {
     /// The leader's candidate addresses, tried in order.
     pub addresses: Vec<HostPort>,
     /// Total timeout for all connection attempts.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 /// Configuration for a learner's connections to the leader.
@@ -67,7 +72,7 @@ pub struct LearnerSide {
     pub retry_delay: Duration,
     /// Timeout for one TCP connect. If the leader has several addresses, also the timeout for the whole attempt on
     /// each.
-    pub answer_max: Duration,
+    pub attempt_timeout: Duration,
     /// Maximum length of a field in a packet from the leader, in bytes.
     pub field_len_max: usize,
     /// Maximum bytes of packets queued for the leader.
@@ -115,7 +120,7 @@ impl LearnerSide {
 
     async fn follow(&self, dial: Dial, outbox: &Outbox) -> String {
         let stream = tokio::select! {
-            connected = timeout(dial.patience, self.connect(&dial.addresses)) => connected,
+            connected = timeout(dial.timeout, self.connect(&dial.addresses)) => connected,
             why = outbox.finished() => return why,
         };
         let stream = match stream {
@@ -124,43 +129,47 @@ impl LearnerSide {
             Err(_) => return "no connection to the leader in time".into(),
         };
         let (mut reader, mut writer, direct) = stream.into_split();
-        outbox.connect(direct);
+        outbox.attach_socket(direct);
         let read = async {
             let end = self.read(dial.link, &mut reader).await;
             end.err().unwrap_or_default()
         };
-        let why = carry(read, outbox.drain_to(&mut writer)).await;
-        tokio::spawn(part(reader, writer, self.closing.clone()));
+        let why = run_link(read, outbox.drain_to(&mut writer)).await;
+        tokio::spawn(close_gracefully(reader, writer, self.closing.clone()));
         why
     }
 
     async fn connect(&self, leader: &[HostPort]) -> Result<PeerStream, String> {
         let start = Instant::now();
-        let mut patience = self.retry_delay * ATTEMPTS;
+        let mut retry_window = self.retry_delay * ATTEMPTS;
         let mut pause = PAUSE_MIN.min(self.retry_delay);
         loop {
             let mut last = String::new();
-            for place in leader {
-                let attempt = self.attempt(place);
+            for target in leader {
+                let attempt = self.attempt(target);
                 // If the leader has several addresses, time out each attempt, so that one address cannot block the
                 // others.
                 let outcome = match leader.len() {
                     1 => attempt.await,
-                    _ => timeout(self.answer_max, attempt).await.unwrap_or_else(|_| {
-                        Err(Missed::silent(format!("{place} does not answer")))
-                    }),
+                    _ => timeout(self.attempt_timeout, attempt)
+                        .await
+                        .unwrap_or_else(|_| {
+                            Err(ConnectFailure::unreachable(format!(
+                                "{target} does not answer"
+                            )))
+                        }),
                 };
                 match outcome {
                     Ok(stream) => return Ok(stream),
-                    Err(missed) => {
-                        if missed.silent {
-                            patience = patience.max(SILENCE_MAX);
+                    Err(failure) => {
+                        if failure.unreachable {
+                            retry_window = retry_window.max(UNREACHABLE_RETRY_WINDOW);
                         }
-                        last = missed.why;
+                        last = failure.reason;
                     }
                 }
             }
-            if start.elapsed() >= patience {
+            if start.elapsed() >= retry_window {
                 return Err(last);
             }
             sleep(pause + jitter(pause)).await;
@@ -169,32 +178,32 @@ impl LearnerSide {
     }
 
     /// Tries once to connect and authenticate at each IP address that `target` resolves to.
-    async fn attempt(&self, place: &HostPort) -> Result<PeerStream, Missed> {
-        let addresses = quorate_dns::addresses(&place.host, place.port).await;
-        let mut last = Missed::default();
-        for address in addresses.map_err(|e| Missed::silent(e.to_string()))? {
-            let named = |why: String| format!("{place} ({address}): {why}");
-            let stream = match connect::server(address, self.answer_max).await {
+    async fn attempt(&self, target: &HostPort) -> Result<PeerStream, ConnectFailure> {
+        let addresses = quorate_dns::resolve(&target.host, target.port).await;
+        let mut last = ConnectFailure::default();
+        for address in addresses.map_err(|e| ConnectFailure::unreachable(e.to_string()))? {
+            let named = |why: String| format!("{target} ({address}): {why}");
+            let stream = match connect::server(address, self.attempt_timeout).await {
                 Ok(stream) => stream,
                 Err(e) => {
-                    last = Missed {
-                        silent: connect::is_silence(&e),
-                        why: named(e.to_string()),
+                    last = ConnectFailure {
+                        unreachable: connect::is_unreachable(&e),
+                        reason: named(e.to_string()),
                     };
                     continue;
                 }
             };
-            let name = quorate_dns::certified(&place.host);
-            let proven = match self.security.dialed(stream, name).await {
-                Ok(stream) => self.auth.dialed(stream, &place.host).await,
+            let name = quorate_dns::certificate_name(&target.host);
+            let authenticated = match self.security.secure_outgoing(stream, name).await {
+                Ok(stream) => self.auth.authenticate_outgoing(stream, &target.host).await,
                 Err(e) => Err(e),
             };
-            match proven {
+            match authenticated {
                 Ok(stream) => return Ok(stream),
                 Err(e) => {
-                    last = Missed {
-                        silent: false,
-                        why: named(e),
+                    last = ConnectFailure {
+                        unreachable: false,
+                        reason: named(e),
                     };
                 }
             }
@@ -204,18 +213,18 @@ impl LearnerSide {
 
     async fn read<R: AsyncRead + Unpin>(&self, link: LinkId, reader: &mut R) -> Result<(), String> {
         self.send(Input::LeaderConnected { link }).await?;
-        let (mut buf, mut intake) = (BytesMut::new(), Intake::new(link, &self.to_core));
+        let (mut buf, mut flow) = (BytesMut::new(), LinkFlowControl::new(link, &self.to_core));
         loop {
-            let next = next_of_link(
-                &mut intake,
+            let next = next_link_packet(
+                &mut flow,
                 reader,
                 &mut buf,
-                From::Leader,
+                PacketSource::Leader,
                 self.field_len_max,
             );
             let packet = next.await?;
             let input = if let Packet::Snap(zxid) = packet {
-                let activity = Activity::new(link, self.to_core.clone());
+                let activity = ProgressReporter::new(link, self.to_core.clone());
                 let database =
                     snapshot::receive(reader, &mut buf, zxid, self.field_len_max, activity).await?;
                 Input::LeaderSnapshot {
@@ -239,7 +248,7 @@ mod tests {
         LearnerSide {
             runtime: Handle::current(),
             retry_delay: Duration::from_millis(10),
-            answer_max: connect::ANSWER_MAX,
+            attempt_timeout: connect::ATTEMPT_TIMEOUT,
             field_len_max: 4096,
             queue_bytes_max: 1 << 20,
             security: PeerSecurity::default(),
@@ -258,12 +267,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_leader_that_does_not_answer_yet_is_asked_again() {
-        let (listener, _queued) = connect::tests::silent();
+        let (listener, _queued) = connect::tests::unresponsive_listener();
         let leader = at(listener.local_addr().unwrap());
         let side = side();
         let accepting = async {
             // Start accepting only after the first connection attempt has timed out.
-            sleep(connect::ANSWER_MAX).await;
+            sleep(connect::ATTEMPT_TIMEOUT).await;
             let mut accepted = Vec::new();
             loop {
                 accepted.push(listener.accept().await.unwrap());
@@ -282,6 +291,6 @@ mod tests {
         drop(listener);
         let start = Instant::now();
         assert!(side().connect(&leader).await.is_err());
-        assert!(start.elapsed() < SILENCE_MAX);
+        assert!(start.elapsed() < UNREACHABLE_RETRY_WINDOW);
     }
 }

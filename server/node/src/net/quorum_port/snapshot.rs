@@ -13,18 +13,18 @@ use zk_wire::jute::Writer;
 use zk_wire::recovery::RecoverySink;
 use zk_wire::snapshot::{BodyParser, Progress, SNAP_SIGNATURE};
 
-use super::{BYTES_PAUSE, read_more};
+use super::{PROGRESS_INTERVAL, read_more};
 use crate::net::messages::PeerMessage;
 
 /// Periodically reports to the core that a snapshot transfer is making progress on a link.
 #[derive(Debug)]
-pub(crate) struct Activity {
+pub(crate) struct ProgressReporter {
     link: LinkId,
     to_core: mpsc::Sender<PeerMessage>,
     reported: Instant,
 }
 
-impl Activity {
+impl ProgressReporter {
     pub(crate) fn new(link: LinkId, to_core: mpsc::Sender<PeerMessage>) -> Self {
         Self {
             link,
@@ -34,9 +34,9 @@ impl Activity {
     }
 
     fn report(&mut self) {
-        let message = PeerMessage::Input(Input::LinkBytes { link: self.link });
+        let message = PeerMessage::Input(Input::LinkProgress { link: self.link });
         // If the core's channel is full, the report is retried with the next piece of the snapshot.
-        if self.reported.elapsed() >= BYTES_PAUSE && self.to_core.try_send(message).is_ok() {
+        if self.reported.elapsed() >= PROGRESS_INTERVAL && self.to_core.try_send(message).is_ok() {
             self.reported = Instant::now();
         }
     }
@@ -46,7 +46,7 @@ impl Activity {
 /// learner reads them.
 pub(crate) fn pieces(
     state: &Database,
-    mut activity: Activity,
+    mut activity: ProgressReporter,
 ) -> impl Iterator<Item = Bytes> + use<> {
     let mut signature = Writer::with_capacity(4 + SNAP_SIGNATURE.len());
     signature.string(SNAP_SIGNATURE);
@@ -60,7 +60,7 @@ pub(super) async fn receive<R: AsyncRead + Unpin>(
     buf: &mut BytesMut,
     zxid: Zxid,
     field_len_max: usize,
-    mut activity: Activity,
+    mut activity: ProgressReporter,
 ) -> Result<Box<Database>, String> {
     let mut parser = BodyParser::new(field_len_max);
     let mut builder = RecoveryBuilder::new();
@@ -94,17 +94,17 @@ mod tests {
     use super::*;
 
     /// Returns a progress reporter whose next report is due, and the receiver that stands in for the core.
-    fn activity() -> (Activity, mpsc::Receiver<PeerMessage>) {
+    fn activity() -> (ProgressReporter, mpsc::Receiver<PeerMessage>) {
         let (to_core, core) = mpsc::channel(8);
-        let mut activity = Activity::new(LinkId(2), to_core);
-        activity.reported -= BYTES_PAUSE;
+        let mut activity = ProgressReporter::new(LinkId(2), to_core);
+        activity.reported -= PROGRESS_INTERVAL;
         (activity, core)
     }
 
     fn was_reported(core: &mut mpsc::Receiver<PeerMessage>) -> bool {
         matches!(
             core.try_recv(),
-            Ok(PeerMessage::Input(Input::LinkBytes { link: LinkId(2) }))
+            Ok(PeerMessage::Input(Input::LinkProgress { link: LinkId(2) }))
         )
     }
 

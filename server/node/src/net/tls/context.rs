@@ -12,25 +12,25 @@ use tracing::warn;
 
 use super::algorithms::unsupported_key;
 use super::certificate::{Certificate, time_text};
-use super::files::{Files, StoreError};
-use super::hosts::Hosts;
+use super::files::{StoreContents, StoreError};
+use super::hosts::CertificateHosts;
 use super::name;
 use super::stores::Identity;
-use super::trusted::Trusted;
+use super::trust_store::TrustStore;
 use super::verifier::Verifier;
 use crate::config::{ClientAuth, TlsSettings, TlsVersion};
-use crate::observability::metrics::Validity;
+use crate::observability::metrics::CertificateValidity;
 
 /// The rustls server and client configurations, with the files and certificates that they were built from.
-pub(super) struct Context {
+pub(super) struct TlsContext {
     /// The rustls configuration for incoming connections.
     pub(super) config: Arc<ServerConfig>,
     /// The rustls configuration for outgoing connections. `None` if this server does not dial with TLS.
     pub(super) client: Option<Arc<ClientConfig>>,
     /// The file contents that this context was built from, kept to detect changes.
-    pub(super) files: Files,
+    pub(super) files: StoreContents,
     /// The trust store. `None` if remote certificates are not verified.
-    trusted: Option<Arc<Trusted>>,
+    trust_store: Option<Arc<TrustStore>>,
     /// The server's own certificate chain, leaf first.
     pub(super) chain: Vec<CertificateDer<'static>>,
     /// Subject of the server's certificate, in RFC 2253 form.
@@ -41,16 +41,16 @@ pub(super) struct Context {
     pub(super) not_after: u64,
 }
 
-impl Context {
+impl TlsContext {
     /// Builds the rustls configurations from the contents of the key and trust stores.
-    pub(super) fn build(settings: &TlsSettings, files: Files) -> Result<Self, StoreError> {
+    pub(super) fn build(settings: &TlsSettings, files: StoreContents) -> Result<Self, StoreError> {
         let bad = |why: String| StoreError::content(files.chain_path(), why);
         let provider = CryptoProvider {
-            cipher_suites: suites(&settings.offered.cipher_suites),
+            cipher_suites: suites(&settings.protocols.cipher_suites),
             ..aws_lc_rs::default_provider()
         };
         let provider = Arc::new(provider);
-        let versions = versions(&settings.offered.versions);
+        let versions = versions(&settings.protocols.versions);
         let mismatch = |e| {
             bad(format!(
                 "the TLS versions and cipher suites do not match: {e}"
@@ -74,7 +74,7 @@ impl Context {
         let subject = name::rfc2253(own.subject).unwrap_or_default();
         let (not_before, not_after) = (own.not_before, own.not_after);
         let own = certified_key(&chain, key, &own, &provider).map_err(bad)?;
-        let client = match verifier.clone().filter(|_| settings.dials) {
+        let client = match verifier.clone().filter(|_| settings.used_for_outbound) {
             Some(verifier) => {
                 let builder = ClientConfig::builder_with_provider(provider);
                 let builder = builder
@@ -98,7 +98,7 @@ impl Context {
             config: Arc::new(config),
             client,
             files,
-            trusted: verifier.map(|verifier| verifier.trusted.clone()),
+            trust_store: verifier.map(|verifier| verifier.trusted.clone()),
             chain,
             subject,
             not_before,
@@ -107,10 +107,10 @@ impl Context {
     }
 
     /// Returns the host names and IP addresses that an already validated certificate chain is valid for.
-    pub(super) fn hosts(&self, chain: &[CertificateDer<'_>]) -> Hosts {
-        self.trusted
+    pub(super) fn hosts(&self, chain: &[CertificateDer<'_>]) -> CertificateHosts {
+        self.trust_store
             .as_ref()
-            .map(|trusted| Hosts::of(chain, trusted))
+            .map(|trusted| CertificateHosts::from_chain(chain, trusted))
             .unwrap_or_default()
     }
 
@@ -153,15 +153,15 @@ fn certified_key(
 /// configured.
 fn verifier(
     settings: &TlsSettings,
-    files: &Files,
+    files: &StoreContents,
     provider: &CryptoProvider,
 ) -> Result<Option<Arc<Verifier>>, StoreError> {
-    let is_needed = settings.client_auth != ClientAuth::None || settings.dials;
+    let is_needed = settings.client_auth != ClientAuth::None || settings.used_for_outbound;
     let Some((path, certificates)) = files.trusted()?.filter(|_| is_needed) else {
         return Ok(None);
     };
     Ok(Some(Arc::new(Verifier {
-        trusted: Arc::new(Trusted::new(path, certificates, files.revocations()?)?),
+        trusted: Arc::new(TrustStore::new(path, certificates, files.revocations()?)?),
         algorithms: provider.signature_verification_algorithms,
         is_mandatory: settings.client_auth == ClientAuth::Need,
     })))
@@ -187,13 +187,13 @@ fn suites(names: &[String]) -> Vec<SupportedCipherSuite> {
 
 /// Holds the current TLS context, which is swapped when certificates are reloaded. Established connections keep the
 /// context that they started with.
-pub struct Contexts {
+pub struct ReloadableTls {
     /// The TLS settings from which each context is built.
     pub(super) settings: TlsSettings,
-    present: RwLock<Arc<Context>>,
+    current: RwLock<Arc<TlsContext>>,
 }
 
-impl std::fmt::Debug for Contexts {
+impl std::fmt::Debug for ReloadableTls {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Contexts")
             .field("settings", &self.settings)
@@ -201,13 +201,13 @@ impl std::fmt::Debug for Contexts {
     }
 }
 
-impl Contexts {
+impl ReloadableTls {
     /// Loads the key and trust stores and builds the initial TLS context.
     ///
     /// # Errors
     /// Fails if a file cannot be read or its contents are invalid.
     pub fn open(settings: TlsSettings) -> Result<Self, StoreError> {
-        let first = Context::build(&settings, Files::read(&settings)?)?;
+        let first = TlsContext::build(&settings, StoreContents::read(&settings)?)?;
         // Start even if the certificate has expired: peers depend on this server, and a renewed certificate is loaded
         // when it appears.
         if let Some(why) = first.expired() {
@@ -215,35 +215,35 @@ impl Contexts {
         }
         Ok(Self {
             settings,
-            present: RwLock::new(Arc::new(first)),
+            current: RwLock::new(Arc::new(first)),
         })
     }
 
     /// Returns the quoted subject and the expiry time of the server's certificate, for the log.
     #[must_use]
     pub fn own_certificate(&self) -> (String, String) {
-        let present = self.present();
+        let current = self.current();
         (
-            name::for_log(&present.subject),
-            time_text(present.not_after),
+            name::for_log(&current.subject),
+            time_text(current.not_after),
         )
     }
 
     /// Sets the `validity` metrics to the validity period of the current certificate.
-    pub fn show_validity(&self, validity: &Validity) {
-        let present = self.present();
-        validity.not_before.set(present.not_before);
-        validity.not_after.set(present.not_after);
+    pub fn publish_validity(&self, validity: &CertificateValidity) {
+        let current = self.current();
+        validity.not_before.set(current.not_before);
+        validity.not_after.set(current.not_after);
     }
 
-    pub(super) fn present(&self) -> Arc<Context> {
-        self.present
+    pub(super) fn current(&self) -> Arc<TlsContext> {
+        self.current
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
     }
 
-    pub(super) fn replace(&self, context: Context) {
-        *self.present.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(context);
+    pub(super) fn replace(&self, context: TlsContext) {
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(context);
     }
 }

@@ -15,11 +15,11 @@ use thiserror::Error;
 use webpki::{CertRevocationList, OwnedCertRevocationList};
 use zk_core::Secret;
 
-use super::form::{self, Form};
-use super::stores::{Fault, Identity};
+use super::store_format::{self, StoreFormat};
+use super::stores::{Identity, KeyStoreFault};
 use super::{jks, pem, pkcs12};
 use crate::config::{StoreFile, StoreKind, StorePassword, TlsSettings};
-use crate::text_file::text_of;
+use crate::text_file::decode_text;
 
 /// Maximum size of a key or trust store in bytes, so that a wrongly configured file cannot exhaust memory.
 const FILE_LEN_MAX: u64 = 4 << 20;
@@ -42,12 +42,12 @@ pub enum StoreError {
         source: std::io::Error,
     },
     /// A file's contents are invalid or unsupported.
-    #[error("{}: {why}", path.display())]
+    #[error("{}: {reason}", path.display())]
     Content {
         /// Path of the invalid file.
         path: PathBuf,
         /// Description of the problem, often with a remedy.
-        why: String,
+        reason: String,
     },
 }
 
@@ -55,14 +55,14 @@ impl StoreError {
     pub(super) fn content(path: &Path, why: impl Into<String>) -> Self {
         Self::Content {
             path: path.to_owned(),
-            why: why.into(),
+            reason: why.into(),
         }
     }
 }
 
 /// A file's path and raw bytes.
 #[derive(Clone, PartialEq, Eq)]
-struct Content {
+struct FileContent {
     path: PathBuf,
     raw: Vec<u8>,
 }
@@ -70,23 +70,23 @@ struct Content {
 /// A key or trust store file, with its configured type and password.
 #[derive(Clone, PartialEq, Eq)]
 struct Store {
-    content: Content,
-    family: &'static str,
+    content: FileContent,
+    setting_prefix: &'static str,
     kind: Option<StoreKind>,
     password: Option<Secret>,
 }
 
 /// A snapshot of the contents of all files of one TLS configuration.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct Files {
+pub(super) struct StoreContents {
     key: Store,
     /// The certificate chain, if it is in a separate file from the key (`tls.crt` of a Secret).
-    chain: Option<Content>,
+    chain: Option<FileContent>,
     trust: Option<Store>,
-    revocations: Option<Content>,
+    revocations: Option<FileContent>,
 }
 
-impl Files {
+impl StoreContents {
     /// Reads all TLS files that `settings` names.
     pub(super) fn read(settings: &TlsSettings) -> Result<Self, StoreError> {
         let own = &settings.key_store;
@@ -94,14 +94,14 @@ impl Files {
         Ok(Self {
             key: Store::read(own, "tls.key")?,
             chain: match own.path.is_dir() {
-                true => Some(content(own.path.join("tls.crt"), FILE_LEN_MAX)?),
+                true => Some(read_file(own.path.join("tls.crt"), FILE_LEN_MAX)?),
                 false => None,
             },
             trust: trust.map(|at| Store::read(at, "ca.crt")).transpose()?,
             revocations: settings
                 .revocations
                 .clone()
-                .map(|path| content(path, REVOCATIONS_LEN_MAX))
+                .map(|path| read_file(path, REVOCATIONS_LEN_MAX))
                 .transpose()?,
         })
     }
@@ -114,26 +114,30 @@ impl Files {
     /// Decodes the server's certificate chain and decrypts its private key.
     pub(super) fn identity(&self) -> Result<Identity, StoreError> {
         let store = &self.key;
-        match store.form()? {
-            Form::Pem => {
+        match store.detect_format()? {
+            StoreFormat::Pem => {
                 let file = self.chain.as_ref().unwrap_or(&store.content);
                 let chain = certificates(file)?;
-                let key = pem::key(&text_of(&store.content.raw), store.password(), store.family);
+                let key = pem::key(
+                    &decode_text(&store.content.raw),
+                    store.password(),
+                    store.setting_prefix,
+                );
                 let key = key.map_err(|why| store.error(why))?;
                 Ok(Identity { chain, key })
             }
-            Form::Jks => store.opened(jks::identity),
-            Form::Pkcs12 => store.opened(pkcs12::identity),
+            StoreFormat::Jks => store.decode_with(jks::identity),
+            StoreFormat::Pkcs12 => store.decode_with(pkcs12::identity),
         }
     }
 
     /// Parses the certificate revocation lists: several in PEM, or one in DER. Empty only if revocation is not checked.
     pub(super) fn revocations(&self) -> Result<Vec<CertRevocationList<'static>>, StoreError> {
-        let Some(Content { path, raw }) = &self.revocations else {
+        let Some(FileContent { path, raw }) = &self.revocations else {
             return Ok(Vec::new());
         };
         let bad = |why: String| StoreError::content(path, why);
-        let text = text_of(raw);
+        let text = decode_text(raw);
         let lists = match pem::is_pem(&text) {
             true => CertificateRevocationListDer::pem_slice_iter(text.as_bytes()).collect(),
             false => Ok(vec![CertificateRevocationListDer::from(raw.clone())]),
@@ -161,10 +165,10 @@ impl Files {
         let Some(store) = &self.trust else {
             return Ok(None);
         };
-        let trusted = match store.form()? {
-            Form::Pem => certificates(&store.content),
-            Form::Jks => store.opened(jks::trusted),
-            Form::Pkcs12 => store.opened(pkcs12::trusted),
+        let trusted = match store.detect_format()? {
+            StoreFormat::Pem => certificates(&store.content),
+            StoreFormat::Jks => store.decode_with(jks::trusted),
+            StoreFormat::Pkcs12 => store.decode_with(pkcs12::trusted),
         };
         Ok(Some((store.content.path.as_path(), trusted?)))
     }
@@ -180,15 +184,15 @@ impl Store {
         let password = match &file.password {
             Some(StorePassword::Given(password)) => Some(password.clone()),
             Some(StorePassword::File(path)) => {
-                let file = content(path.clone(), PASSWORD_LEN_MAX)?;
-                let text = text_of(&file.raw);
+                let file = read_file(path.clone(), PASSWORD_LEN_MAX)?;
+                let text = decode_text(&file.raw);
                 Some(Secret(text.trim_end_matches('\n').to_owned()))
             }
             None => None,
         };
         Ok(Self {
-            content: content(path, FILE_LEN_MAX)?,
-            family: file.family,
+            content: read_file(path, FILE_LEN_MAX)?,
+            setting_prefix: file.setting_prefix,
             kind: file.kind,
             password: password.filter(|password| !password.0.is_empty()),
         })
@@ -203,16 +207,19 @@ impl Store {
     }
 
     /// Detects the store's format from its contents. Fails if that contradicts the configured type.
-    fn form(&self) -> Result<Form, StoreError> {
-        let family = self.family;
-        let form = form::of(&self.content.raw, &self.content.path).map_err(|e| self.error(e))?;
+    fn detect_format(&self) -> Result<StoreFormat, StoreError> {
+        let family = self.setting_prefix;
+        let form = store_format::detect(&self.content.raw, &self.content.path)
+            .map_err(|e| self.error(e))?;
         let (is, name) = match (self.kind, form) {
-            (Some(StoreKind::Pem), Form::Jks) => ("a store of type JKS", "JKS"),
-            (Some(StoreKind::Pem), Form::Pkcs12) => ("a store of type PKCS#12", "PKCS12"),
-            (Some(StoreKind::Java), Form::Pem) if pem::is_pem(&text_of(&self.content.raw)) => {
+            (Some(StoreKind::Pem), StoreFormat::Jks) => ("a store of type JKS", "JKS"),
+            (Some(StoreKind::Pem), StoreFormat::Pkcs12) => ("a store of type PKCS#12", "PKCS12"),
+            (Some(StoreKind::Java), StoreFormat::Pem)
+                if pem::is_pem(&decode_text(&self.content.raw)) =>
+            {
                 ("a PEM file", "PEM")
             }
-            (Some(StoreKind::Java), Form::Pem) => {
+            (Some(StoreKind::Java), StoreFormat::Pem) => {
                 return Err(self.error("it is not a key store: neither JKS nor PKCS#12"));
             }
             _ => return Ok(form),
@@ -224,29 +231,32 @@ impl Store {
     }
 
     /// Calls `open` with the store's bytes and password, and converts a failure into an error that names the file.
-    fn opened<T>(&self, open: impl Fn(&[u8], &str) -> Result<T, Fault>) -> Result<T, StoreError> {
+    fn decode_with<T>(
+        &self,
+        open: impl Fn(&[u8], &str) -> Result<T, KeyStoreFault>,
+    ) -> Result<T, StoreError> {
         let password = self.password();
         open(&self.content.raw, password.unwrap_or_default()).map_err(|fault| {
-            self.error(fault.reported(&self.content.path, self.family, password.is_some()))
+            self.error(fault.describe(&self.content.path, self.setting_prefix, password.is_some()))
         })
     }
 }
 
-fn content(path: PathBuf, len_max: u64) -> Result<Content, StoreError> {
+fn read_file(path: PathBuf, len_max: u64) -> Result<FileContent, StoreError> {
     let mut raw = Vec::new();
     let read = File::open(&path).and_then(|file| file.take(len_max + 1).read_to_end(&mut raw));
     match read {
         Ok(len) if len as u64 > len_max => {
             let why = format!("it is longer than {len_max} bytes, so it must be the wrong file");
-            Err(StoreError::Content { path, why })
+            Err(StoreError::Content { path, reason: why })
         }
-        Ok(_) => Ok(Content { path, raw }),
+        Ok(_) => Ok(FileContent { path, raw }),
         Err(source) => Err(StoreError::Io { path, source }),
     }
 }
 
-fn certificates(file: &Content) -> Result<Vec<CertificateDer<'static>>, StoreError> {
-    pem::certificates(&text_of(&file.raw)).map_err(|why| StoreError::content(&file.path, why))
+fn certificates(file: &FileContent) -> Result<Vec<CertificateDer<'static>>, StoreError> {
+    pem::certificates(&decode_text(&file.raw)).map_err(|why| StoreError::content(&file.path, why))
 }
 
 #[cfg(test)]

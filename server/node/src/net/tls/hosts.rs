@@ -13,18 +13,18 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Version};
 
 use super::name::for_log;
-use super::trusted::Trusted;
-use crate::config::ClientHosts;
+use super::trust_store::TrustStore;
+use crate::config::ClientHostVerification;
 
 /// Total timeout for the DNS lookups of one host name verification.
-const LOOKUP_MAX: Duration = Duration::from_secs(5);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of reverse DNS names that are tried for one address.
 const NAMES_MAX: usize = 8;
 
 /// The DNS names and IP addresses that a certificate is valid for.
 #[derive(Debug, Default)]
-pub(super) struct Hosts {
+pub(super) struct CertificateHosts {
     /// DNS names, which may contain a wildcard in the first label.
     names: Vec<String>,
     addresses: Vec<IpAddr>,
@@ -36,10 +36,10 @@ fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
     Some(X509Certificate::from_der(der).ok()?.1)
 }
 
-impl Hosts {
+impl CertificateHosts {
     /// Extracts the hosts of a chain's leaf certificate from its subject alternative names, falling back to its common
     /// name.
-    pub(super) fn of(chain: &[CertificateDer<'_>], trusted: &Trusted) -> Self {
+    pub(super) fn from_chain(chain: &[CertificateDer<'_>], trusted: &TrustStore) -> Self {
         let mut hosts = Self::default();
         let Some((der, intermediates)) = chain.split_first() else {
             return hosts;
@@ -114,29 +114,31 @@ impl Hosts {
     pub(super) async fn check_source(
         &self,
         address: IpAddr,
-        rule: ClientHosts,
+        rule: ClientHostVerification,
     ) -> Result<(), String> {
         let address = address.to_canonical();
         let detail = match rule {
-            ClientHosts::Unchecked => return Ok(()),
+            ClientHostVerification::Unchecked => return Ok(()),
             _ if self.addresses.contains(&address) => return Ok(()),
-            ClientHosts::ByAddress => {
+            ClientHostVerification::ByAddress => {
                 "; allowReverseDnsLookup=true also accepts a host name of this address"
             }
-            ClientHosts::ByName => match timeout(LOOKUP_MAX, self.has_a_name_of(address)).await {
-                Ok(true) => return Ok(()),
-                Ok(false) | Err(_) => {
-                    ", nor is it valid for a host name of this address in the DNS"
+            ClientHostVerification::ByName => {
+                match timeout(LOOKUP_TIMEOUT, self.matches_reverse_dns(address)).await {
+                    Ok(true) => return Ok(()),
+                    Ok(false) | Err(_) => {
+                        ", nor is it valid for a host name of this address in the DNS"
+                    }
                 }
-            },
+            }
         };
         Err(format!(
             "is not valid for its address {address}, and clientHostnameVerification requires it{detail}"
         ))
     }
 
-    async fn has_a_name_of(&self, address: IpAddr) -> bool {
-        for name in quorate_dns::names(address)
+    async fn matches_reverse_dns(&self, address: IpAddr) -> bool {
+        for name in quorate_dns::reverse_lookup(address)
             .await
             .into_iter()
             .take(NAMES_MAX)
@@ -152,7 +154,7 @@ impl Hosts {
 /// Whether `name` resolves to `address`. This confirms a reverse DNS name, which the owner of an address can set to
 /// anything.
 async fn resolves_to(name: &str, address: IpAddr) -> bool {
-    let found = quorate_dns::addresses(name, 0).await;
+    let found = quorate_dns::resolve(name, 0).await;
     found.is_ok_and(|found| found.iter().any(|at| at.ip().to_canonical() == address))
 }
 
@@ -174,8 +176,8 @@ fn matches_name(pattern: &str, host: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn hosts(names: &[&str], addresses: &[&str]) -> Hosts {
-        Hosts {
+    fn hosts(names: &[&str], addresses: &[&str]) -> CertificateHosts {
+        CertificateHosts {
             names: names.iter().map(|name| (*name).to_owned()).collect(),
             addresses: addresses
                 .iter()
@@ -210,7 +212,10 @@ mod tests {
     #[tokio::test]
     async fn a_source_address_needs_its_own_entry_or_a_confirmed_reverse_name() {
         let from = "::ffff:127.0.0.1".parse().unwrap();
-        for rule in [ClientHosts::ByAddress, ClientHosts::ByName] {
+        for rule in [
+            ClientHostVerification::ByAddress,
+            ClientHostVerification::ByName,
+        ] {
             hosts(&[], &["127.0.0.1"])
                 .check_source(from, rule)
                 .await
@@ -224,11 +229,11 @@ mod tests {
         // This test relies on `/etc/hosts` mapping 127.0.0.1 to `localhost`.
         let localhost = hosts(&["localhost"], &[]);
         localhost
-            .check_source(from, ClientHosts::ByName)
+            .check_source(from, ClientHostVerification::ByName)
             .await
             .unwrap();
         let why = localhost
-            .check_source(from, ClientHosts::ByAddress)
+            .check_source(from, ClientHostVerification::ByAddress)
             .await
             .unwrap_err();
         assert!(why.contains("allowReverseDnsLookup=true"), "{why}");

@@ -12,7 +12,7 @@ use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use sha1::{Digest, Sha1};
 
 use super::der::{OCTET_STRING, SEQUENCE, expect};
-use super::stores::{Fault, Identity, only_key};
+use super::stores::{Identity, KeyStoreFault, only_key};
 
 /// Magic bytes at the start of a JKS store.
 pub(super) const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
@@ -24,14 +24,14 @@ const BLOCK: usize = 20;
 const KEY_PROTECTOR: [u8; 12] = [6, 10, 0x2b, 6, 1, 4, 1, 0x2a, 2, 0x11, 1, 1];
 
 /// Extracts the server's private key and certificate chain from a JKS store.
-pub(super) fn identity(raw: &[u8], password: &str) -> Result<Identity, Fault> {
-    let password = characters(password);
+pub(super) fn identity(raw: &[u8], password: &str) -> Result<Identity, KeyStoreFault> {
+    let password = utf16_be(password);
     let Entries { keys, .. } = entries(raw, &password)?;
     let (alias, (protected, chain)) = only_key(keys)?;
     if chain.is_empty() {
-        return Err(Fault::NoCertificate(alias));
+        return Err(KeyStoreFault::NoCertificate(alias));
     }
-    let key = key(protected, &password).ok_or(Fault::KeyPassword(Some(alias)))?;
+    let key = decrypt_key(protected, &password).ok_or(KeyStoreFault::KeyPassword(Some(alias)))?;
     Ok(Identity {
         chain,
         key: PrivatePkcs8KeyDer::from(key).into(),
@@ -39,10 +39,13 @@ pub(super) fn identity(raw: &[u8], password: &str) -> Result<Identity, Fault> {
 }
 
 /// Extracts the trusted certificates from a JKS store.
-pub(super) fn trusted(raw: &[u8], password: &str) -> Result<Vec<CertificateDer<'static>>, Fault> {
-    let Entries { trusted, .. } = entries(raw, &characters(password))?;
+pub(super) fn trusted(
+    raw: &[u8],
+    password: &str,
+) -> Result<Vec<CertificateDer<'static>>, KeyStoreFault> {
+    let Entries { trusted, .. } = entries(raw, &utf16_be(password))?;
     if trusted.is_empty() {
-        return Err(Fault::NoTrusted);
+        return Err(KeyStoreFault::NoTrusted);
     }
     Ok(trusted)
 }
@@ -56,15 +59,15 @@ struct Entries<'a> {
 }
 
 /// Parses all entries of a JKS store, and verifies the password against the store's integrity digest.
-fn entries<'a>(raw: &'a [u8], password: &[u8]) -> Result<Entries<'a>, Fault> {
-    let damaged = || Fault::Unreadable("it is damaged or incomplete".into());
+fn entries<'a>(raw: &'a [u8], password: &[u8]) -> Result<Entries<'a>, KeyStoreFault> {
+    let damaged = || KeyStoreFault::Unreadable("it is damaged or incomplete".into());
     let mut input = Input(raw);
     let found = input.entries().ok_or_else(damaged)?;
     let len = raw.len() - input.0.len();
     let body = raw.get(..len).unwrap_or_default();
     let digest = input.take(BLOCK).ok_or_else(damaged)?;
     if sha1(&[password, b"Mighty Aphrodite", body]) != *digest {
-        return Err(Fault::Password);
+        return Err(KeyStoreFault::Password);
     }
     Ok(found)
 }
@@ -131,7 +134,7 @@ impl<'a> Input<'a> {
 }
 
 /// Encodes a password as big-endian UTF-16, the layout of Java's `char` array.
-fn characters(password: &str) -> Vec<u8> {
+fn utf16_be(password: &str) -> Vec<u8> {
     password.encode_utf16().flat_map(u16::to_be_bytes).collect()
 }
 
@@ -144,7 +147,7 @@ fn sha1(parts: &[&[u8]]) -> [u8; BLOCK] {
 }
 
 /// Decrypts a JKS-protected private key to PKCS#8. Returns `None` if the password is wrong or the data is malformed.
-fn key(protected: &[u8], password: &[u8]) -> Option<Vec<u8>> {
+fn decrypt_key(protected: &[u8], password: &[u8]) -> Option<Vec<u8>> {
     let (info, _) = expect(SEQUENCE, protected)?;
     let (algorithm, rest) = expect(SEQUENCE, info)?;
     let (data, _) = expect(OCTET_STRING, rest)?;
@@ -152,10 +155,10 @@ fn key(protected: &[u8], password: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
     let (salt, rest) = data.split_first_chunk::<BLOCK>()?;
-    let (hidden, check) = rest.split_last_chunk::<BLOCK>()?;
+    let (encrypted, check) = rest.split_last_chunk::<BLOCK>()?;
     let mut pad = *salt;
-    let mut key = Vec::with_capacity(hidden.len());
-    for block in hidden.chunks(BLOCK) {
+    let mut key = Vec::with_capacity(encrypted.len());
+    for block in encrypted.chunks(BLOCK) {
         pad = sha1(&[password, &pad]);
         key.extend(block.iter().zip(pad).map(|(byte, pad)| byte ^ pad));
     }

@@ -74,7 +74,7 @@ impl<'a> Leaf<'a> {
         &self,
         inner: &'static dyn SignatureVerificationAlgorithm,
     ) -> Box<dyn SignatureVerificationAlgorithm + '_> {
-        Box::new(OverOriginal { inner, leaf: self })
+        Box::new(OriginalBytesAlgorithm { inner, leaf: self })
     }
 }
 
@@ -118,12 +118,12 @@ fn allows_any_usage(fields: &[u8]) -> Option<bool> {
 /// A signature algorithm that substitutes the leaf's original bytes for its rewritten ones. The rewritten certificate
 /// cannot be abused as an issuer, because it has no basic constraints.
 #[derive(Debug)]
-struct OverOriginal<'a> {
+struct OriginalBytesAlgorithm<'a> {
     inner: &'static dyn SignatureVerificationAlgorithm,
     leaf: &'a Leaf<'a>,
 }
 
-impl SignatureVerificationAlgorithm for OverOriginal<'_> {
+impl SignatureVerificationAlgorithm for OriginalBytesAlgorithm<'_> {
     fn verify_signature(
         &self,
         key: &[u8],

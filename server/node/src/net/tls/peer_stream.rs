@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
-use crate::net::outbox::{Direct, PlainWriter};
+use crate::net::outbox::{DirectWriter, PlainWriter};
 
 /// A plaintext or TLS connection between servers, which supports pushing back bytes that were already read.
 #[derive(Debug)]
@@ -71,7 +71,7 @@ impl PeerStream {
     /// Splits the connection into read and write halves for concurrent use, plus a handle for direct writes from other
     /// threads.
     #[must_use]
-    pub fn into_split(self) -> (PeerReader, PeerWriter, Direct) {
+    pub fn into_split(self) -> (PeerReader, PeerWriter, DirectWriter) {
         let unread = std::io::Cursor::new(self.unread.freeze());
         match self.socket {
             PeerSocket::Plain(stream) => {
@@ -84,7 +84,7 @@ impl PeerStream {
                 (
                     Box::new(unread.chain(reader)),
                     Box::new(writer),
-                    Direct::default(),
+                    DirectWriter::default(),
                 )
             }
         }

@@ -14,16 +14,16 @@ use tokio_rustls::TlsConnector;
 use tracing::warn;
 
 use super::accept::TlsAcceptor;
-use super::context::{Context, Contexts};
-use super::hosts::Hosts;
+use super::context::{ReloadableTls, TlsContext};
+use super::hosts::CertificateHosts;
 use super::peer_stream::PeerStream;
 use super::refusal::{self, PEER};
-use super::verifier::explained;
-use crate::config::{PeerTlsSettings, ServerNames};
+use super::verifier::with_rejection_reason;
+use crate::config::{PeerTlsSettings, ServerHostVerification};
 use crate::net::peer_failures::{Direction, PeerFailures};
 
 /// Timeout for a TLS handshake between servers.
-const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const TIMED_OUT: &str = "TLS: the handshake timed out";
 
@@ -35,7 +35,7 @@ pub struct PeerSecurity {
 
 #[derive(Debug)]
 struct PeerTls {
-    contexts: Arc<Contexts>,
+    contexts: Arc<ReloadableTls>,
     settings: PeerTlsSettings,
     /// The host names or addresses at which the other servers dial this server.
     own_hosts: Vec<String>,
@@ -46,9 +46,9 @@ impl PeerTls {
     /// Whether X.509 version 1 certificates are exempt from host name verification. They are if verification is on only
     /// by default and this server's own version 1 certificate would fail it. Otherwise an ensemble with such
     /// certificates would lose quorum on upgrade.
-    fn exempts_version_one(&self, context: &Context) -> bool {
+    fn exempts_version_one(&self, context: &TlsContext) -> bool {
         let own = context.hosts(&context.chain);
-        self.settings.server_names == ServerNames::CheckedByDefault
+        self.settings.server_host_verification == ServerHostVerification::CheckedByDefault
             && own.is_version_one
             && self
                 .own_hosts
@@ -56,8 +56,8 @@ impl PeerTls {
                 .any(|host| own.check_dialed(host).is_err())
     }
 
-    fn checks(&self, other: &Hosts, context: &Context) -> bool {
-        self.settings.server_names != ServerNames::Unchecked
+    fn must_verify_host(&self, other: &CertificateHosts, context: &TlsContext) -> bool {
+        self.settings.server_host_verification != ServerHostVerification::Unchecked
             && !(other.is_version_one && self.exempts_version_one(context))
     }
 
@@ -73,7 +73,7 @@ impl PeerSecurity {
     /// Enables TLS between servers. `own_hosts` are the hosts at which the other servers dial this server.
     #[must_use]
     pub fn new(
-        contexts: Arc<Contexts>,
+        contexts: Arc<ReloadableTls>,
         settings: PeerTlsSettings,
         own_hosts: Vec<String>,
         failures: Arc<PeerFailures>,
@@ -90,13 +90,12 @@ impl PeerSecurity {
 
     /// Warns if this server's certificate would fail host name verification on peers that have the same settings.
     pub async fn check_own_certificate(self) {
-        let Some(tls) = self
-            .tls
-            .filter(|tls| tls.settings.server_names != ServerNames::Unchecked)
-        else {
+        let Some(tls) = self.tls.filter(|tls| {
+            tls.settings.server_host_verification != ServerHostVerification::Unchecked
+        }) else {
             return;
         };
-        let context = tls.contexts.present();
+        let context = tls.contexts.current();
         if tls.exempts_version_one(&context) {
             return warn!(
                 "TLS between servers: host names are not verified for certificates of X.509 version 1, because this \
@@ -116,9 +115,9 @@ impl PeerSecurity {
                 return report(why, "hostnameVerification");
             }
             // Ignore DNS failures here. They are reported when the port is bound.
-            for address in quorate_dns::addresses(host, 0).await.unwrap_or_default() {
+            for address in quorate_dns::resolve(host, 0).await.unwrap_or_default() {
                 if let Err(why) = own
-                    .check_source(address.ip(), tls.settings.keys.client_hosts)
+                    .check_source(address.ip(), tls.settings.tls.client_host_verification)
                     .await
                 {
                     return report(why, "clientHostnameVerification");
@@ -131,27 +130,35 @@ impl PeerSecurity {
     ///
     /// # Errors
     /// Fails if the handshake fails or the peer's certificate is not valid for `host`.
-    pub async fn dialed(&self, stream: TcpStream, host: &str) -> Result<PeerStream, String> {
-        let Some(tls) = self.tls.as_ref().filter(|tls| tls.settings.dials) else {
+    pub async fn secure_outgoing(
+        &self,
+        stream: TcpStream,
+        host: &str,
+    ) -> Result<PeerStream, String> {
+        let Some(tls) = self.tls.as_ref().filter(|tls| tls.settings.outbound_tls) else {
             return Ok(PeerStream::plain(stream));
         };
         let failed = |why: &str| tls.failed(Direction::To(host), why);
-        let context = tls.contexts.present();
+        let context = tls.contexts.current();
         let config = context
             .client
             .clone()
             .ok_or_else(|| failed("there is no trust store for other servers"))?;
         let name = ServerName::try_from(host.to_owned())
             .map_err(|e| failed(&format!("{host} is not a valid server name: {e}")))?;
-        let handshake = explained(TlsConnector::from(config).connect(name, stream));
-        let outcome = timeout(HANDSHAKE_MAX, handshake)
+        let handshake = with_rejection_reason(TlsConnector::from(config).connect(name, stream));
+        let outcome = timeout(HANDSHAKE_TIMEOUT, handshake)
             .await
             .map_err(|_| TIMED_OUT)?;
         let stream = outcome.map_err(|failure| {
-            failed(&refusal::reason(&failure, PEER, tls.settings.keys.asked_by))
+            failed(&refusal::reason(
+                &failure,
+                PEER,
+                tls.settings.tls.client_auth_setting,
+            ))
         })?;
         let hosts = context.hosts(stream.get_ref().1.peer_certificates().unwrap_or_default());
-        if tls.checks(&hosts, &context) {
+        if tls.must_verify_host(&hosts, &context) {
             let checked = hosts.check_dialed(host);
             checked.map_err(|why| {
                 failed(&format!(
@@ -168,11 +175,11 @@ impl PeerSecurity {
     /// # Errors
     /// Fails if the peer does not use TLS although it is required, the handshake fails, or the peer's certificate is
     /// not valid for its address.
-    pub async fn accepted(&self, stream: TcpStream) -> Result<PeerStream, String> {
+    pub async fn secure_incoming(&self, stream: TcpStream) -> Result<PeerStream, String> {
         let Some(tls) = &self.tls else {
             return Ok(PeerStream::plain(stream));
         };
-        let keys = &tls.settings.keys;
+        let keys = &tls.settings.tls;
         let from = stream
             .peer_addr()
             .map_err(|e| e.to_string())?
@@ -188,28 +195,32 @@ impl PeerSecurity {
             Err(_) => false,
         };
         if !speaks_tls {
-            return match tls.settings.takes_plain {
+            return match tls.settings.accepts_plaintext {
                 true => Ok(PeerStream::plain(stream)),
                 false => Err(failed(
                     "the other server does not use TLS, which sslQuorum requires without portUnification",
                 )),
             };
         }
-        let context = tls.contexts.present();
-        let handshake =
-            explained(tokio_rustls::TlsAcceptor::from(context.config.clone()).accept(stream));
-        let outcome = timeout(HANDSHAKE_MAX, handshake)
+        let context = tls.contexts.current();
+        let handshake = with_rejection_reason(
+            tokio_rustls::TlsAcceptor::from(context.config.clone()).accept(stream),
+        );
+        let outcome = timeout(HANDSHAKE_TIMEOUT, handshake)
             .await
             .map_err(|_| TIMED_OUT)?;
-        let stream =
-            outcome.map_err(|failure| failed(&refusal::reason(&failure, PEER, keys.asked_by)))?;
+        let stream = outcome.map_err(|failure| {
+            failed(&refusal::reason(&failure, PEER, keys.client_auth_setting))
+        })?;
         let hosts = stream
             .get_ref()
             .1
             .peer_certificates()
             .map(|chain| context.hosts(chain));
-        if let Some(hosts) = hosts.filter(|hosts| tls.checks(hosts, &context)) {
-            let checked = hosts.check_source(from, keys.client_hosts).await;
+        if let Some(hosts) = hosts.filter(|hosts| tls.must_verify_host(hosts, &context)) {
+            let checked = hosts
+                .check_source(from, keys.client_host_verification)
+                .await;
             checked.map_err(|why| failed(&format!("{} {why}", PEER.certificate)))?;
         }
         Ok(PeerStream::tls(stream.into()))

@@ -37,11 +37,11 @@ pub(super) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, S
 pub(super) fn key(
     text: &str,
     password: Option<&str>,
-    family: &str,
+    setting_prefix: &str,
 ) -> Result<PrivateKeyDer<'static>, String> {
     if let Some(encrypted) = encrypted_key(text) {
         let password = password.ok_or_else(|| {
-            format!("the private key is encrypted; set {family}.password or {family}.passwordPath")
+            format!("the private key is encrypted; set {setting_prefix}.password or {setting_prefix}.passwordPath")
         })?;
         return decrypt(&encrypted, password);
     }

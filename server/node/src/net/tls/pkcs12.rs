@@ -11,13 +11,13 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
 use super::certificate::Certificate;
 use super::der::{INTEGER, SEQUENCE, expect, next};
-use super::stores::{Fault, Identity, only_key};
+use super::stores::{Identity, KeyStoreFault, only_key};
 
 /// Maximum length of a certificate chain that is assembled from a store.
 const CHAIN_MAX: usize = 16;
 
 /// Extracts the server's private key and certificate chain from a PKCS#12 store.
-pub(super) fn identity(raw: &[u8], password: &str) -> Result<Identity, Fault> {
+pub(super) fn identity(raw: &[u8], password: &str) -> Result<Identity, KeyStoreFault> {
     let Pkcs12Archive { keys, certs, .. } = open(raw, password)?;
     let named = keys.into_iter().enumerate().map(|(n, bag)| {
         let name = bag.friendly_name.clone();
@@ -25,33 +25,36 @@ pub(super) fn identity(raw: &[u8], password: &str) -> Result<Identity, Fault> {
     });
     let (alias, bag) = only_key(named.collect())?;
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(bag.key.as_der().to_vec()));
-    let own = own(&bag, &key, &certs).ok_or(Fault::NoCertificate(alias))?;
+    let own = find_certificate(&bag, &key, &certs).ok_or(KeyStoreFault::NoCertificate(alias))?;
     Ok(Identity {
-        chain: chain(own, &certs),
+        chain: build_chain(own, &certs),
         key,
     })
 }
 
 /// Extracts the certificates marked as trusted from a PKCS#12 store. If it has neither marks nor a key, as OpenSSL
 /// writes trust stores, all certificates are trusted.
-pub(super) fn trusted(raw: &[u8], password: &str) -> Result<Vec<CertificateDer<'static>>, Fault> {
+pub(super) fn trusted(
+    raw: &[u8],
+    password: &str,
+) -> Result<Vec<CertificateDer<'static>>, KeyStoreFault> {
     let Pkcs12Archive { keys, certs, .. } = open(raw, password)?;
     let all = keys.is_empty() && !certs.iter().any(|bag| bag.trusted);
     let trusted = certs.iter().filter(|bag| all || bag.trusted);
     let trusted: Vec<_> = trusted.map(|bag| der(bag).to_vec().into()).collect();
     if trusted.is_empty() {
-        return Err(Fault::NoTrusted);
+        return Err(KeyStoreFault::NoTrusted);
     }
     Ok(trusted)
 }
 
-fn open(raw: &[u8], password: &str) -> Result<Pkcs12Archive, Fault> {
-    let unreadable = |why: String| Err(Fault::Unreadable(why));
+fn open(raw: &[u8], password: &str) -> Result<Pkcs12Archive, KeyStoreFault> {
+    let unreadable = |why: String| Err(KeyStoreFault::Unreadable(why));
     // Ignore any bytes after the store's outer DER element.
     let whole = next(raw).map_or(raw, |(element, _)| element.raw);
     match Pkcs12Archive::from_pkcs12(whole, password) {
         Ok(archive) => Ok(archive),
-        Err(Error::MacError(_)) => Err(Fault::Password),
+        Err(Error::MacError(_)) => Err(KeyStoreFault::Password),
         Err(Error::InvalidParameters) => unreadable(
             "its password protection is invalid, or uses more than a million iterations".into(),
         ),
@@ -67,9 +70,9 @@ fn open(raw: &[u8], password: &str) -> Result<Pkcs12Archive, Fault> {
             | Error::UnpadError
             | Error::InvalidPrivateKey
             | Error::InvalidLength,
-        ) if has_mac(whole) => Err(Fault::KeyPassword(None)),
+        ) if has_mac(whole) => Err(KeyStoreFault::KeyPassword(None)),
         Err(Error::Pkcs5Error(_) | Error::UnpadError | Error::InvalidPrivateKey) => {
-            Err(Fault::Password)
+            Err(KeyStoreFault::Password)
         }
         Err(e) => unreadable(format!("it is not a valid PKCS#12 file: {e}")),
     }
@@ -91,7 +94,7 @@ fn der(bag: &CertificateBag) -> &[u8] {
 }
 
 /// Finds the certificate of a private key: by matching `localKeyId`, or else by matching public key.
-fn own<'a>(
+fn find_certificate<'a>(
     bag: &PrivateKeyBag,
     key: &PrivateKeyDer<'_>,
     certificates: &'a [CertificateBag],
@@ -110,7 +113,10 @@ fn own<'a>(
 
 /// Builds the certificate chain from `own` towards the root, following issuer names as far as the store has the
 /// certificates.
-fn chain(own: &CertificateBag, certificates: &[CertificateBag]) -> Vec<CertificateDer<'static>> {
+fn build_chain(
+    own: &CertificateBag,
+    certificates: &[CertificateBag],
+) -> Vec<CertificateDer<'static>> {
     let mut chain = vec![der(own)];
     while let Some(last) = chain.last().copied().and_then(Certificate::parse) {
         let signer = certificates.iter().map(der).find(|one| {

@@ -43,7 +43,7 @@ pub(super) fn is_about_certificate(error: &io::Error) -> bool {
 pub(super) fn reason(
     (error, rejected): &(io::Error, Option<String>),
     remote: Remote,
-    asked_by: &str,
+    required_by: &str,
 ) -> String {
     let Remote { name, certificate } = remote;
     if let Some(why) = rejected {
@@ -59,7 +59,7 @@ pub(super) fn reason(
     };
     match error {
         Error::NoCertificatesPresented => {
-            format!("{name} sent no certificate, which {asked_by} requires")
+            format!("{name} sent no certificate, which {required_by} requires")
         }
         // The certificate chain was accepted, so the bad signature must be the handshake's own.
         Error::InvalidCertificate(CertificateError::BadSignature) => {

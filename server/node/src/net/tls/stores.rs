@@ -20,7 +20,7 @@ pub(super) struct Identity {
 
 /// A problem with a JKS or PKCS#12 store.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(super) enum KeyStoreFault {
     /// The store's password is wrong or missing.
     Password,
     /// The private key has a different password than the store. Holds the key's alias, if known.
@@ -37,17 +37,17 @@ pub(super) enum Fault {
     Unreadable(String),
 }
 
-impl Fault {
+impl KeyStoreFault {
     /// Returns an error message with a remedy for the store at `path`, whose settings start with `setting_prefix`.
-    pub(super) fn reported(&self, path: &Path, family: &str, has_password: bool) -> String {
+    pub(super) fn describe(&self, path: &Path, setting_prefix: &str, has_password: bool) -> String {
         let path = path.display();
         match self {
             Self::Password if has_password => format!(
-                "the password in {family}.password or {family}.passwordPath is wrong, or the file is damaged; \
+                "the password in {setting_prefix}.password or {setting_prefix}.passwordPath is wrong, or the file is damaged; \
                  try the password with keytool -list -keystore {path}"
             ),
             Self::Password => format!(
-                "it has a password; set {family}.password, or {family}.passwordPath with a file that has it"
+                "it has a password; set {setting_prefix}.password, or {setting_prefix}.passwordPath with a file that has it"
             ),
             Self::KeyPassword(alias) => format!(
                 "the private key {}has another password than the store, and both must be the same; convert \
@@ -57,7 +57,7 @@ impl Fault {
                     .map_or_else(String::new, |alias| for_log(alias) + " ")
             ),
             Self::NoKey => format!(
-                "it has only certificates and no private key; set {family}.location to the store with the \
+                "it has only certificates and no private key; set {setting_prefix}.location to the store with the \
                  server's own key"
             ),
             Self::SeveralKeys(aliases) => {
@@ -83,13 +83,13 @@ impl Fault {
 }
 
 /// Returns the single `(alias, key)` entry of a store. Fails if there are none or several.
-pub(super) fn only_key<T>(mut keys: Vec<(String, T)>) -> Result<(String, T), Fault> {
+pub(super) fn only_key<T>(mut keys: Vec<(String, T)>) -> Result<(String, T), KeyStoreFault> {
     match (keys.pop(), keys.is_empty()) {
-        (None, _) => Err(Fault::NoKey),
+        (None, _) => Err(KeyStoreFault::NoKey),
         (Some(key), true) => Ok(key),
         (Some((last, _)), false) => {
             let names = keys.into_iter().map(|(name, _)| name).chain([last]);
-            Err(Fault::SeveralKeys(names.collect()))
+            Err(KeyStoreFault::SeveralKeys(names.collect()))
         }
     }
 }

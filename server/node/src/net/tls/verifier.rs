@@ -13,7 +13,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
 use super::leaf::Leaf;
-use super::trusted::{Rejection, Trusted, Usage};
+use super::trust_store::{Rejection, TrustStore, Usage};
 
 tokio::task_local! {
     static REJECTED: RefCell<Option<String>>;
@@ -21,7 +21,7 @@ tokio::task_local! {
 
 /// Runs a TLS handshake. On failure, also returns the reason why the local verifier rejected the remote certificate, if
 /// it did.
-pub(super) async fn explained<T, E>(
+pub(super) async fn with_rejection_reason<T, E>(
     handshake: impl Future<Output = Result<T, E>>,
 ) -> Result<T, (E, Option<String>)> {
     let scoped = async {
@@ -36,7 +36,7 @@ pub(super) async fn explained<T, E>(
 /// is exchanged.
 #[derive(Debug)]
 pub(super) struct Verifier {
-    pub(super) trusted: Arc<Trusted>,
+    pub(super) trusted: Arc<TrustStore>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
     /// Whether a client must present a certificate.
     pub(super) is_mandatory: bool,
@@ -50,7 +50,7 @@ impl Verifier {
         now: UnixTime,
     ) -> Result<(), Error> {
         let verified = self.trusted.verify(chain, usage, self.algorithms.all, now);
-        verified.map_err(|Rejection { error, why }| {
+        verified.map_err(|Rejection { error, reason: why }| {
             // The task-local exists only inside `with_rejection_reason`. Elsewhere, the reason is not needed.
             drop(REJECTED.try_with(|slot| slot.replace(Some(why))));
             error.into()

@@ -12,40 +12,40 @@ use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 
 use super::certificate::time_text;
-use super::context::{Context, Contexts};
-use super::files::Files;
+use super::context::{ReloadableTls, TlsContext};
+use super::files::StoreContents;
 use super::name::for_log;
 use crate::context::ServerContext;
-use crate::observability::metrics::{Metrics, Validity};
+use crate::observability::metrics::{CertificateValidity, Metrics};
 
 /// Interval for polling the TLS files. A change takes effect within two intervals.
-const PERIOD: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The result of one poll of the TLS files.
-enum Look {
+enum FilePollResult {
     /// The files match the configuration in use.
-    Same,
+    Unchanged,
     /// The files changed since the previous poll, and may still be being written.
-    Changing(Box<Files>),
+    Changing(Box<StoreContents>),
     /// The changed files are stable and form a valid TLS context.
-    Good(Box<Context>),
+    Valid(Box<TlsContext>),
     /// The changed files are stable but invalid, for the given reason.
-    Bad(Box<Files>, String),
+    Invalid(Box<StoreContents>, String),
     /// The files cannot be read, for the given reason.
     Unreadable(String),
 }
 
 /// The state carried from one poll of the TLS files to the next.
 #[derive(Default)]
-enum Before {
+enum PreviousPoll {
     /// No change is pending.
     #[default]
     Nothing,
     /// The previous poll found these new contents, which are loaded if the next poll finds them unchanged.
-    Changed(Box<Files>),
+    Changed(Box<StoreContents>),
     /// These contents were rejected for the given reason. They are not decoded again, because key derivation from store
     /// passwords is expensive.
-    Refused(Box<Files>, String),
+    Refused(Box<StoreContents>, String),
 }
 
 /// Identifies the ports that a TLS configuration belongs to.
@@ -60,7 +60,7 @@ pub enum Listener {
 impl Listener {
     /// Returns the metrics that report the validity period of this listener's certificate.
     #[must_use]
-    pub fn validity(self, metrics: &Metrics) -> &Validity {
+    pub fn validity(self, metrics: &Metrics) -> &CertificateValidity {
         match self {
             Self::Client => &metrics.client_certificate,
             Self::Quorum => &metrics.quorum_certificate,
@@ -69,39 +69,39 @@ impl Listener {
 }
 
 /// Polls the TLS files and reloads the configuration when they change, until the task is cancelled.
-pub async fn watch(contexts: Arc<Contexts>, context: Arc<ServerContext>, listener: Listener) {
-    let mut last = Before::Nothing;
+pub async fn watch(contexts: Arc<ReloadableTls>, context: Arc<ServerContext>, listener: Listener) {
+    let mut last = PreviousPoll::Nothing;
     let mut complained: Option<String> = None;
     loop {
-        tokio::time::sleep(PERIOD).await;
-        let (look_at, before) = (contexts.clone(), std::mem::take(&mut last));
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let (tls, before) = (contexts.clone(), std::mem::take(&mut last));
         // Read the files on a blocking thread, so that a slow disk cannot stall network I/O.
-        let Ok(look) = spawn_blocking(move || look(&look_at, before)).await else {
+        let Ok(look) = spawn_blocking(move || poll_files(&tls, before)).await else {
             continue;
         };
         let why = match look {
-            Look::Same => {
+            FilePollResult::Unchanged => {
                 complained = None;
                 continue;
             }
-            Look::Changing(files) => {
-                last = Before::Changed(files);
+            FilePollResult::Changing(files) => {
+                last = PreviousPoll::Changed(files);
                 continue;
             }
-            Look::Good(keys) => {
+            FilePollResult::Valid(keys) => {
                 let (subject, ends) = (for_log(&keys.subject), time_text(keys.not_after));
                 info!("TLS: certificates renewed; this server uses {subject}, valid until {ends}");
                 contexts.replace(*keys);
-                contexts.show_validity(listener.validity(&context.metrics));
+                contexts.publish_validity(listener.validity(&context.metrics));
                 context.metrics.tls_reloads.inc();
                 complained = None;
                 continue;
             }
-            Look::Bad(files, why) => {
-                last = Before::Refused(files, why.clone());
+            FilePollResult::Invalid(files, why) => {
+                last = PreviousPoll::Refused(files, why.clone());
                 why
             }
-            Look::Unreadable(why) => why,
+            FilePollResult::Unreadable(why) => why,
         };
         if complained.as_ref() != Some(&why) {
             warn!(
@@ -113,26 +113,28 @@ pub async fn watch(contexts: Arc<Contexts>, context: Arc<ServerContext>, listene
     }
 }
 
-fn look(contexts: &Contexts, before: Before) -> Look {
-    let files = match Files::read(&contexts.settings) {
+fn poll_files(contexts: &ReloadableTls, before: PreviousPoll) -> FilePollResult {
+    let files = match StoreContents::read(&contexts.settings) {
         Ok(files) => files,
-        Err(e) => return Look::Unreadable(e.to_string()),
+        Err(e) => return FilePollResult::Unreadable(e.to_string()),
     };
-    if files == contexts.present().files {
-        return Look::Same;
+    if files == contexts.current().files {
+        return FilePollResult::Unchanged;
     }
     match before {
-        Before::Refused(refused, why) if *refused == files => return Look::Bad(refused, why),
-        Before::Changed(changed) if *changed == files => {}
-        Before::Nothing | Before::Changed(_) | Before::Refused(..) => {
-            return Look::Changing(Box::new(files));
+        PreviousPoll::Refused(refused, why) if *refused == files => {
+            return FilePollResult::Invalid(refused, why);
+        }
+        PreviousPoll::Changed(changed) if *changed == files => {}
+        PreviousPoll::Nothing | PreviousPoll::Changed(_) | PreviousPoll::Refused(..) => {
+            return FilePollResult::Changing(Box::new(files));
         }
     }
-    match Context::build(&contexts.settings, files.clone()) {
+    match TlsContext::build(&contexts.settings, files.clone()) {
         Ok(context) => match context.expired() {
-            Some(why) => Look::Bad(Box::new(files), why),
-            None => Look::Good(Box::new(context)),
+            Some(why) => FilePollResult::Invalid(Box::new(files), why),
+            None => FilePollResult::Valid(Box::new(context)),
         },
-        Err(e) => Look::Bad(Box::new(files), e.to_string()),
+        Err(e) => FilePollResult::Invalid(Box::new(files), e.to_string()),
     }
 }

@@ -1,23 +1,23 @@
 //! Converts audit entries to lines, with the fields in the order of Apache ZooKeeper 3.9 (`AuditHelper`, `AuditEvent`).
 
 use bytes::Bytes;
-use zk_core::audit::{Asker, Audited};
+use zk_core::audit::{AuditEntry, AuditedClient};
 use zk_core::db::{CONFIG_PATH, TxnOutcome};
 use zk_wire::Acl;
 use zk_wire::client::{CreateOp, MultiOp, OpCode, Request};
 use zk_wire::txn::TxnBody;
 
-use super::{AUTHENTICATE, Asked, Outcome};
+use super::{AUTHENTICATE, Outcome, SessionlessRequest};
 use zk_wire::data::perms::letters;
 
 /// Field values are truncated at this many bytes, because a client can send a path of a megabyte.
 const VALUE_LEN_MAX: usize = 4096;
 
 /// Fixed number of bytes charged against the audit queue's limit for each entry, in addition to its payload.
-const ENTRY_LEN: usize = 256;
+const ENTRY_OVERHEAD_BYTES: usize = 256;
 
 /// The audited write operations and their names in Apache's `AuditConstants`.
-const NAMES: [(OpCode, &str); 10] = [
+const OPERATION_NAMES: [(OpCode, &str); 10] = [
     (OpCode::Create, "create"),
     (OpCode::Create2, "create"),
     (OpCode::CreateContainer, "create"),
@@ -34,9 +34,12 @@ const NAMES: [(OpCode, &str); 10] = [
 #[derive(Debug)]
 pub(super) enum Entry {
     /// An event emitted by the core: a write, a login or the deletion of an ephemeral znode.
-    Core(Audited),
+    Core(AuditEntry),
     /// A request made without a session.
-    Asked { asked: Asked, outcome: Outcome },
+    Sessionless {
+        request: SessionlessRequest,
+        outcome: Outcome,
+    },
     /// An operation of the server itself, such as `serverStart`.
     Server {
         operation: &'static str,
@@ -48,16 +51,16 @@ impl Entry {
     /// Returns the number of bytes that this entry is charged against the audit queue's limit.
     pub(super) fn len(&self) -> usize {
         let request = match self {
-            Self::Core(Audited::Write { body, .. }) => body.len(),
-            Self::Core(Audited::Login { scheme, .. }) => scheme.as_ref().map_or(0, String::len),
-            Self::Core(Audited::EphemeralGone { path, .. }) => path.len(),
-            Self::Asked { asked, .. } => {
+            Self::Core(AuditEntry::Write { body, .. }) => body.len(),
+            Self::Core(AuditEntry::Login { scheme, .. }) => scheme.as_ref().map_or(0, String::len),
+            Self::Core(AuditEntry::EphemeralDeleted { path, .. }) => path.len(),
+            Self::Sessionless { request: asked, .. } => {
                 let texts = [&asked.user, &asked.scheme].into_iter().flatten();
                 texts.map(String::len).sum()
             }
             Self::Server { .. } => 0,
         };
-        request.saturating_add(ENTRY_LEN)
+        request.saturating_add(ENTRY_OVERHEAD_BYTES)
     }
 }
 
@@ -76,7 +79,7 @@ impl Line {
         }
     }
 
-    fn of(who: &Asker, operation: &str, outcome: Outcome) -> Self {
+    fn for_client(who: &AuditedClient, operation: &str, outcome: Outcome) -> Self {
         Self::new(outcome)
             .with("session", Some(who.session.to_string()))
             .with("user", Some(who.users.clone()))
@@ -88,13 +91,13 @@ impl Line {
     fn with(mut self, name: &'static str, value: Option<String>) -> Self {
         let value = value.filter(|value| !value.is_empty());
         self.fields
-            .extend(value.map(|value| (name, printable(&value))));
+            .extend(value.map(|value| (name, sanitize(&value))));
         self
     }
 }
 
 /// Builds the line that reports the loss of `count` audit lines.
-pub(super) fn lost(user: &str, count: u64) -> Line {
+pub(super) fn loss_report(user: &str, count: u64) -> Line {
     by_server(user, "auditLinesLost", Outcome::Failure).with("count", Some(count.to_string()))
 }
 
@@ -107,21 +110,21 @@ fn by_server(user: &str, operation: &str, outcome: Outcome) -> Line {
 /// Converts an entry to its audit lines. `user` is the operating system user that the server runs as.
 pub(super) fn lines(entry: &Entry, user: &str) -> Vec<Line> {
     match entry {
-        Entry::Core(Audited::Write {
-            who,
+        Entry::Core(AuditEntry::Write {
+            client: who,
             op,
             body,
             outcome,
-        }) => of_write(who, *op, body, outcome.as_ref()),
-        Entry::Core(Audited::Login {
-            who,
+        }) => lines_for_write(who, *op, body, outcome.as_ref()),
+        Entry::Core(AuditEntry::Login {
+            client: who,
             scheme,
-            proven,
+            succeeded: proven,
         }) => {
-            let line = Line::of(who, AUTHENTICATE, Outcome::of(*proven));
+            let line = Line::for_client(who, AUTHENTICATE, Outcome::from_success(*proven));
             vec![line.with("scheme", scheme.clone())]
         }
-        Entry::Core(Audited::EphemeralGone { session, path }) => {
+        Entry::Core(AuditEntry::EphemeralDeleted { session, path }) => {
             let line = Line::new(Outcome::Success)
                 .with("session", Some(session.to_string()))
                 .with("user", Some(user.to_owned()))
@@ -131,7 +134,10 @@ pub(super) fn lines(entry: &Entry, user: &str) -> Vec<Line> {
                 );
             vec![line.with("znode", Some(path.clone()))]
         }
-        Entry::Asked { asked, outcome } => {
+        Entry::Sessionless {
+            request: asked,
+            outcome,
+        } => {
             let line = Line::new(*outcome)
                 .with("user", asked.user.clone())
                 .with("ip", Some(asked.ip.to_string()))
@@ -143,25 +149,30 @@ pub(super) fn lines(entry: &Entry, user: &str) -> Vec<Line> {
 }
 
 /// Builds the audit lines for a write request. A multi or a restore can produce several lines.
-fn of_write(who: &Asker, op: OpCode, body: &Bytes, outcome: Option<&TxnOutcome>) -> Vec<Line> {
+fn lines_for_write(
+    who: &AuditedClient,
+    op: OpCode,
+    body: &Bytes,
+    outcome: Option<&TxnOutcome>,
+) -> Vec<Line> {
     let request = Request::decode(op, body.clone(), body.len()).unwrap_or_default();
     let result = match outcome {
         None => Outcome::Invoked,
-        Some(outcome) => Outcome::of(!failed(outcome)),
+        Some(outcome) => Outcome::from_success(!failed(outcome)),
     };
     if let Some(Request::Restore(body)) = &request {
-        return of_restore(who, body, result);
+        return lines_for_restore(who, body, result);
     }
     if let Some(TxnOutcome::Multi(outcomes)) = outcome {
-        return of_multi(who, request.as_ref(), outcomes);
+        return lines_for_multi(who, request.as_ref(), outcomes);
     }
-    let Some(operation) = name(op) else {
+    let Some(operation) = operation_name(op) else {
         return Vec::new();
     };
-    let line = Line::of(who, operation, result);
+    let line = Line::for_client(who, operation, result);
     let line = if let Some(Request::Create { create, op }) = request {
-        let kind = kind(op, create.flags, true).map(str::to_owned);
-        let path = created(outcome).map_or(create.path, str::to_owned);
+        let kind = create_mode(op, create.flags, true).map(str::to_owned);
+        let path = created_path(outcome).map_or(create.path, str::to_owned);
         line.with("znode", Some(path)).with("znode_type", kind)
     } else if let Some(Request::Delete { path, .. } | Request::SetData { path, .. }) = request {
         line.with("znode", Some(path))
@@ -178,14 +189,14 @@ fn of_write(who: &Asker, op: OpCode, body: &Bytes, outcome: Option<&TxnOutcome>)
 }
 
 /// Builds one audit line for each znode change in a restore request.
-fn of_restore(who: &Asker, body: &TxnBody, outcome: Outcome) -> Vec<Line> {
+fn lines_for_restore(who: &AuditedClient, body: &TxnBody, outcome: Outcome) -> Vec<Line> {
     let line = |operation, path: &String| {
-        Line::of(who, operation, outcome).with("znode", Some(path.clone()))
+        Line::for_client(who, operation, outcome).with("znode", Some(path.clone()))
     };
     match body {
         TxnBody::Multi(ops) => ops
             .iter()
-            .flat_map(|op| of_restore(who, op, outcome))
+            .flat_map(|op| lines_for_restore(who, op, outcome))
             .collect(),
         TxnBody::Create(create) => vec![line("create", &create.path)],
         TxnBody::Delete { path, .. } => vec![line("delete", path)],
@@ -205,7 +216,7 @@ fn failed(outcome: &TxnOutcome) -> bool {
 }
 
 /// Returns the actual path of the created znode, or `None` if the outcome is not a successful create.
-fn created(outcome: Option<&TxnOutcome>) -> Option<&str> {
+fn created_path(outcome: Option<&TxnOutcome>) -> Option<&str> {
     if let Some(TxnOutcome::Created { path, .. }) = outcome {
         Some(path)
     } else {
@@ -214,22 +225,26 @@ fn created(outcome: Option<&TxnOutcome>) -> Option<&str> {
 }
 
 /// Builds one audit line for each write in a multi, or a single `multiOperation` line if the multi failed.
-fn of_multi(who: &Asker, request: Option<&Request>, outcomes: &[TxnOutcome]) -> Vec<Line> {
+fn lines_for_multi(
+    who: &AuditedClient,
+    request: Option<&Request>,
+    outcomes: &[TxnOutcome],
+) -> Vec<Line> {
     let succeeded = !outcomes.iter().any(failed);
     let Some(Request::Multi(ops)) = request.filter(|_| succeeded) else {
-        return vec![Line::of(who, "multiOperation", Outcome::Failure)];
+        return vec![Line::for_client(who, "multiOperation", Outcome::Failure)];
     };
     let line = |operation, path: &str| {
-        Line::of(who, operation, Outcome::Success).with("znode", Some(path.to_owned()))
+        Line::for_client(who, operation, Outcome::Success).with("znode", Some(path.to_owned()))
     };
     let pairs = ops.iter().zip(outcomes);
     pairs
         .filter_map(|(op, outcome)| match op {
             MultiOp::Create { create, op } => {
-                let path = created(Some(outcome)).unwrap_or(&create.path);
+                let path = created_path(Some(outcome)).unwrap_or(&create.path);
                 // Apache looks up the create mode by the requested path, so it omits the mode of sequential znodes.
                 // Match that.
-                let kind = kind(*op, create.flags, false).filter(|_| path == create.path);
+                let kind = create_mode(*op, create.flags, false).filter(|_| path == create.path);
                 Some(line("create", path).with("znode_type", kind.map(str::to_owned)))
             }
             MultiOp::Delete { path, .. } => Some(line("delete", path)),
@@ -240,14 +255,14 @@ fn of_multi(who: &Asker, request: Option<&Request>, outcomes: &[TxnOutcome]) -> 
 }
 
 /// Returns the audit name of a write operation, or `None` if the operation is not audited.
-fn name(op: OpCode) -> Option<&'static str> {
-    let mut names = NAMES.iter();
+fn operation_name(op: OpCode) -> Option<&'static str> {
+    let mut names = OPERATION_NAMES.iter();
     names.find(|(known, _)| *known == op).map(|(_, name)| *name)
 }
 
 /// Returns the name of Apache's `CreateMode` for `flags`. Like Apache, omits it for TTL znodes created in a multi.
-fn kind(op: CreateOp, flags: i32, alone: bool) -> Option<&'static str> {
-    if op == CreateOp::Ttl && !alone {
+fn create_mode(op: CreateOp, flags: i32, outside_multi: bool) -> Option<&'static str> {
+    if op == CreateOp::Ttl && !outside_multi {
         return None;
     }
     Some(match flags {
@@ -273,7 +288,7 @@ fn acl_text(acl: &[Acl]) -> String {
 }
 
 /// Escapes control characters and truncates long values, so that client input cannot forge audit fields or lines.
-fn printable(value: &str) -> String {
+fn sanitize(value: &str) -> String {
     let mut out = String::with_capacity(value.len().min(VALUE_LEN_MAX));
     for c in value.chars() {
         if out.len() >= VALUE_LEN_MAX {

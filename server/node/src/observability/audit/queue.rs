@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
-use super::AuditLines;
+use super::AuditCounters;
 use super::line::Entry;
 
 /// Maximum number of queued audit entries.
@@ -13,19 +13,19 @@ const ENTRIES_MAX: usize = 20_000;
 const BYTES_MAX: usize = 16 << 20;
 
 /// An audit entry with its timestamp in ms since the Unix epoch.
-pub(super) type Timed = (i64, Entry);
+pub(super) type TimestampedEntry = (i64, Entry);
 
 /// Passes audit entries from any number of producers to the writer thread.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     state: Mutex<State>,
-    filled: Condvar,
-    lines: Arc<AuditLines>,
+    not_empty: Condvar,
+    counters: Arc<AuditCounters>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    waiting: VecDeque<Timed>,
+    waiting: VecDeque<TimestampedEntry>,
     bytes: usize,
     closed: bool,
     /// Number of entries or lines lost since the writer thread took the last batch.
@@ -34,7 +34,7 @@ struct State {
 
 /// All entries that were queued when the writer thread drained the queue.
 pub(super) struct Batch {
-    pub(super) entries: VecDeque<Timed>,
+    pub(super) entries: VecDeque<TimestampedEntry>,
     /// Number of entries or lines lost since the previous batch.
     pub(super) lost: u64,
 }
@@ -46,20 +46,20 @@ impl Queue {
     }
 
     /// Enqueues an entry, or drops it and counts it as lost if the queue is full or closed.
-    pub(super) fn put(&self, at_ms: i64, entry: Entry) {
+    pub(super) fn push(&self, at_ms: i64, entry: Entry) {
         let len = entry.len();
         let mut state = self.lock();
         let is_full = state.waiting.len() >= ENTRIES_MAX || state.bytes + len > BYTES_MAX;
         if is_full || state.closed {
             state.lost += 1;
             drop(state);
-            self.lines.lost.inc();
+            self.counters.lost.inc();
             return;
         }
         state.bytes += len;
         state.waiting.push_back((at_ms, entry));
         drop(state);
-        self.filled.notify_one();
+        self.not_empty.notify_one();
     }
 
     /// Blocks until entries are queued, and takes them all. Returns `None` once the queue is closed and drained.
@@ -67,7 +67,7 @@ impl Queue {
         let mut state = self.lock();
         while state.waiting.is_empty() && !state.closed {
             state = self
-                .filled
+                .not_empty
                 .wait(state)
                 .unwrap_or_else(PoisonError::into_inner);
         }
@@ -82,8 +82,8 @@ impl Queue {
     }
 
     /// Counts `lines` audit lines as lost after a write error. The next batch reports the loss.
-    pub(super) fn failed(&self, lines: u64) {
-        self.lines.lost.add(lines);
+    pub(super) fn record_write_failure(&self, lines: u64) {
+        self.counters.lost.add(lines);
         let mut state = self.lock();
         // After the queue has closed, no later batch is left to report the loss.
         if !state.closed {
@@ -94,11 +94,11 @@ impl Queue {
     /// Rejects all further entries and wakes the writer thread, so that it drains the queue and exits.
     pub(super) fn close(&self) {
         self.lock().closed = true;
-        self.filled.notify_one();
+        self.not_empty.notify_one();
     }
 
-    pub(super) fn lines(&self) -> &Arc<AuditLines> {
-        &self.lines
+    pub(super) fn counters(&self) -> &Arc<AuditCounters> {
+        &self.counters
     }
 }
 
@@ -118,17 +118,17 @@ mod tests {
     fn what_does_not_fit_is_lost_and_reported() {
         let queue = Queue::default();
         for at in 0..=ENTRIES_MAX {
-            queue.put(i64::try_from(at).unwrap(), entry());
+            queue.push(i64::try_from(at).unwrap(), entry());
         }
-        assert_eq!(queue.lines().lost.value(), 1);
+        assert_eq!(queue.counters().lost.value(), 1);
         let batch = queue.take().unwrap();
         assert_eq!((batch.entries.len(), batch.lost), (ENTRIES_MAX, 1));
-        queue.put(0, entry());
+        queue.push(0, entry());
         queue.close();
-        queue.put(0, entry());
+        queue.push(0, entry());
         let batch = queue.take().unwrap();
         assert_eq!((batch.entries.len(), batch.lost), (1, 1));
         assert!(queue.take().is_none());
-        assert_eq!(queue.lines().lost.value(), 2);
+        assert_eq!(queue.counters().lost.value(), 2);
     }
 }

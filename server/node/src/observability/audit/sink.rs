@@ -12,12 +12,12 @@ pub(super) enum Sink {
     /// Standard error, interleaved with the regular log.
     StandardError,
     /// A file that is rotated by size.
-    File(Rotating),
+    File(RotatingFile),
 }
 
 /// An audit log file with size-based rotation. `audit.log.1` is the most recently rotated file.
 #[derive(Debug)]
-pub(super) struct Rotating {
+pub(super) struct RotatingFile {
     path: PathBuf,
     file: File,
     len: u64,
@@ -40,7 +40,7 @@ impl Sink {
             return Ok(Self::StandardError);
         };
         let (file, len) = open(path)?;
-        Ok(Self::File(Rotating {
+        Ok(Self::File(RotatingFile {
             path: path.clone(),
             file,
             len,
@@ -64,18 +64,18 @@ fn open(path: &Path) -> io::Result<(File, u64)> {
     Ok((file, len))
 }
 
-impl Rotating {
+impl RotatingFile {
     fn write(&mut self, lines: &[u8]) -> io::Result<()> {
         let added = lines.len() as u64;
         if self.len > 0 && self.len + added > self.len_max {
-            self.put_aside()?;
+            self.rotate()?;
         }
         self.len += added;
         self.file.write_all(lines)
     }
 
     /// Rotates the files: increments each numeric suffix, discards the oldest file and opens a new one.
-    fn put_aside(&mut self) -> io::Result<()> {
+    fn rotate(&mut self) -> io::Result<()> {
         let numbered = |number: usize| {
             let mut name = self.path.clone().into_os_string();
             name.push(format!(".{number}"));
@@ -83,11 +83,11 @@ impl Rotating {
         };
         let oldest = self.files_max - 1;
         for number in (1..oldest).rev() {
-            rename(&numbered(number), &numbered(number + 1))?;
+            rename_if_exists(&numbered(number), &numbered(number + 1))?;
         }
         match oldest {
             0 => fs::remove_file(&self.path)?,
-            _ => rename(&self.path, &numbered(1))?,
+            _ => rename_if_exists(&self.path, &numbered(1))?,
         }
         (self.file, self.len) = open(&self.path)?;
         Ok(())
@@ -95,7 +95,7 @@ impl Rotating {
 }
 
 /// Renames `from` to `to`. A missing source file is not an error.
-fn rename(from: &Path, to: &Path) -> io::Result<()> {
+fn rename_if_exists(from: &Path, to: &Path) -> io::Result<()> {
     match fs::rename(from, to) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         done => done,

@@ -3,7 +3,7 @@
 use rustix::process::getuid;
 
 /// Returns the user name of this process, or its numeric uid if `/etc/passwd` has no entry, as in most containers.
-pub(super) fn own_name() -> String {
+pub(super) fn current_user_name() -> String {
     let uid = getuid().as_raw().to_string();
     let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
     name_of(&users, &uid).unwrap_or(uid)

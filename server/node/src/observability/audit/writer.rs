@@ -16,7 +16,7 @@ use super::sink::Sink;
 use super::user;
 
 /// Maximum number of audit lines in one write call.
-const LINES_AT_ONCE: usize = 256;
+const LINES_PER_WRITE: usize = 256;
 
 /// Starts the audit writer thread, which exits when the queue is closed and empty.
 pub(super) fn spawn(
@@ -26,15 +26,15 @@ pub(super) fn spawn(
 ) -> std::io::Result<JoinHandle<()>> {
     let thread = std::thread::Builder::new().name("quorate-audit".into());
     thread.spawn(move || {
-        let user = user::own_name();
+        let user = user::current_user_name();
         let mut works = true;
         while let Some(batch) = queue.take() {
-            let lines = lines(&batch, &user, format);
-            for some in lines.chunks(LINES_AT_ONCE) {
+            let lines = format_batch(&batch, &user, format);
+            for some in lines.chunks(LINES_PER_WRITE) {
                 let outcome = sink.write(some.concat().as_bytes());
                 match &outcome {
-                    Ok(()) => queue.lines().written.add(some.len() as u64),
-                    Err(_) => queue.failed(some.len() as u64),
+                    Ok(()) => queue.counters().written.add(some.len() as u64),
+                    Err(_) => queue.record_write_failure(some.len() as u64),
                 }
                 if let (true, Err(e)) = (works, &outcome) {
                     warn!("cannot write the audit log: {e}; its lines are lost until this is corrected");
@@ -46,20 +46,24 @@ pub(super) fn spawn(
 }
 
 /// Formats a batch as newline-terminated lines, preceded by a loss report if entries were lost.
-fn lines(batch: &Batch, user: &str, format: LogFormat) -> Vec<String> {
+fn format_batch(batch: &Batch, user: &str, format: LogFormat) -> Vec<String> {
     let mut out = Vec::with_capacity(batch.entries.len() + 1);
     let reported = batch.entries.front().map_or(0, |(at_ms, _)| *at_ms);
     if batch.lost > 0 {
-        out.push(print(reported, &line::lost(user, batch.lost), format));
+        out.push(format_line(
+            reported,
+            &line::loss_report(user, batch.lost),
+            format,
+        ));
     }
     for (at_ms, entry) in &batch.entries {
         let lines = line::lines(entry, user);
-        out.extend(lines.iter().map(|line| print(*at_ms, line, format)));
+        out.extend(lines.iter().map(|line| format_line(*at_ms, line, format)));
     }
     out
 }
 
-fn print(at_ms: i64, line: &Line, format: LogFormat) -> String {
+fn format_line(at_ms: i64, line: &Line, format: LogFormat) -> String {
     let at = Timestamp::from_millisecond(at_ms).unwrap_or_default();
     let level = match line.outcome {
         Outcome::Failure => "ERROR",
@@ -97,12 +101,12 @@ mod tests {
 
     #[test]
     fn lines_are_for_people_or_for_programs() {
-        let line = line::lost("zoo", 7);
+        let line = line::loss_report("zoo", 7);
         assert_eq!(
-            print(1_795_341_206_123, &line, LogFormat::Text),
+            format_line(1_795_341_206_123, &line, LogFormat::Text),
             "2026-11-22T09:53:26.123Z ERROR audit: user=zoo\toperation=auditLinesLost\tcount=7\tresult=failure\n"
         );
-        let json: Value = serde_json::from_str(&print(0, &line, LogFormat::Json)).unwrap();
+        let json: Value = serde_json::from_str(&format_line(0, &line, LogFormat::Json)).unwrap();
         assert_eq!(
             json,
             json!({"timestamp": "1970-01-01T00:00:00.000Z", "level": "ERROR", "target": "audit", "fields":

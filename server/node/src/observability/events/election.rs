@@ -6,14 +6,16 @@ use zk_wire::Round;
 use zk_wire::election::ServerState;
 
 /// Describes each voter's vote, or for how long the voter has been unreachable.
-pub(super) fn votes(election: &ElectionStatus, at: Mono) -> String {
+pub(super) fn describe_votes(election: &ElectionStatus, at: Mono) -> String {
     let voters = election.voters.iter();
-    let each: Vec<String> = voters.map(|v| voter(v, election.round, at)).collect();
+    let each: Vec<String> = voters
+        .map(|v| describe_voter(v, election.round, at))
+        .collect();
     each.join("; ")
 }
 
 /// Formats a duration in ms for humans, as `7 ms`, `7 s` or `11 min`.
-pub(super) fn time(ms: u64) -> String {
+pub(super) fn format_duration(ms: u64) -> String {
     match ms {
         0..1_000 => format!("{ms} ms"),
         1_000..120_000 => format!("{} s", ms / 1_000),
@@ -21,18 +23,18 @@ pub(super) fn time(ms: u64) -> String {
     }
 }
 
-fn voter(voter: &VoterStatus, round: Round, at: Mono) -> String {
+fn describe_voter(voter: &VoterStatus, round: Round, at: Mono) -> String {
     let sid = voter.sid;
     if let Some(ms) = voter.unreachable_ms(at) {
-        return format!("server {sid} unreachable for {}", time(ms));
+        return format!("server {sid} unreachable for {}", format_duration(ms));
     }
     match &voter.vote {
-        Some(vote) => format!("server {sid} {}", said(vote, round)),
+        Some(vote) => format!("server {sid} {}", describe_vote(vote, round)),
         None => format!("server {sid} has no vote"),
     }
 }
 
-fn said(vote: &VoteStatus, round: Round) -> String {
+fn describe_vote(vote: &VoteStatus, round: Round) -> String {
     let leader = vote
         .leader
         .map_or_else(|| "nobody".to_owned(), |sid| sid.to_string());
@@ -52,8 +54,12 @@ fn said(vote: &VoteStatus, round: Round) -> String {
 }
 
 /// Describes a learner synchronization: its type (DIFF, TRUNC or SNAP) and the amount of data sent.
-pub(super) fn synchronized(sync: &Synchronization) -> String {
-    let Synchronization { how, txns, bytes } = sync;
+pub(super) fn describe_sync(sync: &Synchronization) -> String {
+    let Synchronization {
+        method: how,
+        txns,
+        bytes,
+    } = sync;
     match *how {
         "TRUNC" => "TRUNC: transactions that were never committed are removed".to_owned(),
         "SNAP" => format!("SNAP: a snapshot of {bytes} bytes"),
@@ -81,9 +87,9 @@ mod tests {
     fn each_voter_is_reported() {
         let voter = |sid, vote| VoterStatus {
             sid: Sid(sid),
-            here: sid == 1,
+            is_self: sid == 1,
             vote,
-            heard_at: Mono::from_ms(5_000),
+            last_contact: Mono::from_ms(5_000),
         };
         let election = ElectionStatus {
             round: Round(4),
@@ -96,7 +102,7 @@ mod tests {
             ],
         };
         assert_eq!(
-            votes(&election, Mono::from_ms(7_100)),
+            describe_votes(&election, Mono::from_ms(7_100)),
             "server 1 votes for 1 (epoch 3, zxid 0x300000007); \
              server 2 votes for 2 (epoch 3, zxid 0x300000007) in round 3; \
              server 3 follows 5; server 4 unreachable for 2 s"
@@ -106,8 +112,8 @@ mod tests {
     #[test]
     fn how_much_is_reported_where_it_is_known() {
         let sync = |how| {
-            synchronized(&Synchronization {
-                how,
+            describe_sync(&Synchronization {
+                method: how,
                 txns: 2,
                 bytes: 90,
             })
@@ -118,6 +124,9 @@ mod tests {
         );
         assert_eq!(sync("SNAP"), "SNAP: a snapshot of 90 bytes");
         assert!(!sync("TRUNC").contains("90"));
-        assert_eq!([7, 7_000, 700_000].map(time), ["7 ms", "7 s", "11 min"]);
+        assert_eq!(
+            [7, 7_000, 700_000].map(format_duration),
+            ["7 ms", "7 s", "11 min"]
+        );
     }
 }

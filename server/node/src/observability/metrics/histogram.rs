@@ -12,8 +12,8 @@ const BOUNDS: [u64; 18] = [
 /// A Prometheus-style histogram of durations, with fixed buckets from 100 µs to 60 s.
 #[derive(Debug, Default)]
 pub struct Histogram {
-    within: [AtomicU64; BOUNDS.len()],
-    beyond: AtomicU64,
+    counts: [AtomicU64; BOUNDS.len()],
+    overflow: AtomicU64,
     sum_us: AtomicU64,
 }
 
@@ -21,7 +21,7 @@ pub struct Histogram {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Buckets {
     /// For each bucket, its upper bound in µs and the number of observations at or below that bound.
-    pub(crate) upto: Vec<(u64, u64)>,
+    pub(crate) cumulative: Vec<(u64, u64)>,
     /// Total number of observations.
     pub(crate) count: u64,
     /// Sum of all observed durations, in µs.
@@ -33,7 +33,7 @@ impl Histogram {
     pub fn observe(&self, took: Duration) {
         let us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         let at = BOUNDS.partition_point(|bound| *bound < us);
-        let count = self.within.get(at).unwrap_or(&self.beyond);
+        let count = self.counts.get(at).unwrap_or(&self.overflow);
         count.fetch_add(1, Relaxed);
         self.sum_us.fetch_add(us, Relaxed);
     }
@@ -41,7 +41,7 @@ impl Histogram {
     /// Returns the current cumulative bucket counts, total count and sum.
     pub(crate) fn buckets(&self) -> Buckets {
         let mut count = 0;
-        let within = BOUNDS.into_iter().zip(&self.within);
+        let within = BOUNDS.into_iter().zip(&self.counts);
         let upto = within
             .map(|(bound, n)| {
                 count += n.load(Relaxed);
@@ -49,8 +49,8 @@ impl Histogram {
             })
             .collect();
         Buckets {
-            upto,
-            count: count + self.beyond.load(Relaxed),
+            cumulative: upto,
+            count: count + self.overflow.load(Relaxed),
             sum_us: self.sum_us.load(Relaxed),
         }
     }
@@ -68,8 +68,8 @@ mod tests {
         }
         let buckets = histogram.buckets();
         let first = [(100, 2), (250, 4), (500, 5), (1000, 5)];
-        assert_eq!(buckets.upto[..4], first);
-        assert_eq!(buckets.upto.last(), Some(&(60_000_000, 6)));
+        assert_eq!(buckets.cumulative[..4], first);
+        assert_eq!(buckets.cumulative.last(), Some(&(60_000_000, 6)));
         assert_eq!((buckets.count, buckets.sum_us), (7, 120_000_703));
     }
 

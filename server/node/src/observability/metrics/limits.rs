@@ -1,6 +1,6 @@
 //! The values of the `limit` label of `zk_limit_reached_total`.
 
-use super::Kind;
+use super::LabelValue;
 
 /// A server limit that is counted in `zk_limit_reached_total` each time it is reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +59,7 @@ pub enum Limit {
     MetricLabels,
 }
 
-impl Kind for Limit {
+impl LabelValue for Limit {
     const LABEL: &'static str = "limit";
     const ALL: &'static [Self] = &[
         Self::Connections,

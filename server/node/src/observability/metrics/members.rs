@@ -8,15 +8,15 @@ use zk_wire::Sid;
 use zk_wire::election::ServerState;
 
 use super::samples::{Sample, Series, gauge};
-use super::values::ratio_text;
-use super::{Metrics, Space, Validity};
+use super::values::format_millionths;
+use super::{CertificateValidity, DiskSpace, Metrics};
 use crate::clock::ms;
-use crate::context::{Published, ServerContext};
+use crate::context::{PublishedStatus, ServerContext};
 
 /// Returns the Quorate-specific samples that describe this member's state, in any role.
-pub(super) fn of_member(context: &ServerContext) -> Vec<Sample<'static>> {
-    if !context.reading.is_over() {
-        return while_reading(context);
+pub(super) fn member_samples(context: &ServerContext) -> Vec<Sample<'static>> {
+    if !context.load_progress.is_finished() {
+        return loading_samples(context);
     }
     let published = context.published();
     let (s, m) = (&published.status, &context.metrics);
@@ -35,7 +35,7 @@ pub(super) fn of_member(context: &ServerContext) -> Vec<Sample<'static>> {
         gauge("zk_disk_backlog_bytes", s.disk_backlog_bytes),
         Sample::Text(
             "zk_disk_wait_seconds",
-            ratio_text(ms(context.disk_wait(s)).saturating_mul(1000)),
+            format_millionths(ms(context.disk_wait(s)).saturating_mul(1000)),
         ),
         gauge(
             "zk_outstanding_requests_limit",
@@ -67,7 +67,7 @@ pub(super) fn of_member(context: &ServerContext) -> Vec<Sample<'static>> {
 }
 
 /// Returns the samples that are available while the data directory is still being loaded.
-fn while_reading(context: &ServerContext) -> Vec<Sample<'static>> {
+fn loading_samples(context: &ServerContext) -> Vec<Sample<'static>> {
     let mut out = vec![info(context), gauge("zk_serving", 0)];
     out.extend(disks(&context.metrics));
     out.extend(certificates(&context.metrics));
@@ -99,7 +99,7 @@ fn info(context: &ServerContext) -> Sample<'static> {
 }
 
 fn disks(m: &Metrics) -> [Sample<'static>; 2] {
-    let series = |value: fn(&Space) -> u64| {
+    let series = |value: fn(&DiskSpace) -> u64| {
         let dirs = [("data", &m.data_space), ("log", &m.log_space)].into_iter();
         dirs.filter(|(_, space)| space.size.value() != 0)
             .map(|(dir, space)| Series::new(&[("dir", dir)], value(space)))
@@ -112,7 +112,7 @@ fn disks(m: &Metrics) -> [Sample<'static>; 2] {
 }
 
 fn certificates(m: &Metrics) -> [Sample<'static>; 2] {
-    let series = |value: fn(&Validity) -> u64| {
+    let series = |value: fn(&CertificateValidity) -> u64| {
         let listeners = [
             ("client", &m.client_certificate),
             ("quorum", &m.quorum_certificate),
@@ -135,7 +135,7 @@ fn certificates(m: &Metrics) -> [Sample<'static>; 2] {
     ]
 }
 
-fn learners(published: &Published, now_ms: u64) -> Vec<Sample<'static>> {
+fn learners(published: &PublishedStatus, now_ms: u64) -> Vec<Sample<'static>> {
     let s = &published.status;
     // A reconnecting learner briefly has two connections, but a series needs one value. Prefer the synced connection.
     let mut newest: BTreeMap<Sid, &LearnerStatus> = BTreeMap::new();
@@ -166,7 +166,7 @@ fn learners(published: &Published, now_ms: u64) -> Vec<Sample<'static>> {
         Sample::Gauges("zk_member_lag_txns", series(&|l| l.lag_txns.to_string())),
         Sample::Gauges(
             "zk_member_lag_seconds",
-            series(&|l| ratio_text(l.lag_ms(now).saturating_mul(1000))),
+            series(&|l| format_millionths(l.lag_ms(now).saturating_mul(1000))),
         ),
     ]
 }

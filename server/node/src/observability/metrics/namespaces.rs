@@ -10,7 +10,7 @@ use zk_core::PeerEvent;
 use zk_core::db::QuotaTotals;
 
 use super::values::Totals;
-use super::{ByKind, Counter, Limit, Summary};
+use super::{Counter, LabelledCounter, Limit, Summary};
 
 /// Maximum number of tracked namespaces. Further ones are not counted, so that a client that may create znodes cannot
 /// exhaust the memory of the server or of the scraper.
@@ -21,46 +21,46 @@ const NAMESPACES_MAX: usize = 1000;
 const LABEL_LEN_MAX: usize = 128;
 
 /// Length of the suffix that keeps truncated labels distinct: `~` and a CRC-32 in 8 hex digits.
-const MARK_LEN: usize = 9;
+const HASH_SUFFIX_LEN: usize = 9;
 
 /// Returns the label value for a namespace: its name or, if that is too long, a prefix plus a CRC-32 of the full name.
 fn label(name: &str) -> Cow<'_, str> {
     if name.len() <= LABEL_LEN_MAX {
         return Cow::Borrowed(name);
     }
-    let end = name.floor_char_boundary(LABEL_LEN_MAX - MARK_LEN);
+    let end = name.floor_char_boundary(LABEL_LEN_MAX - HASH_SUFFIX_LEN);
     let begin = name.get(..end).unwrap_or_default();
     Cow::Owned(format!("{begin}~{:08x}", crc32fast::hash(name.as_bytes())))
 }
 
 /// A bounded map from namespace to a metric of type `T`.
 #[derive(Debug)]
-pub(super) struct Set<T>(Mutex<Members<T>>);
+pub(super) struct PerNamespace<T>(Mutex<NamespaceMap<T>>);
 
 #[derive(Debug)]
-struct Members<T> {
+struct NamespaceMap<T> {
     all: BTreeMap<Arc<str>, Arc<T>>,
     /// Cache of the most recently updated entry, because consecutive updates usually hit the same namespace.
     last: Option<(Arc<str>, Arc<T>)>,
 }
 
-impl<T> Default for Set<T> {
+impl<T> Default for PerNamespace<T> {
     fn default() -> Self {
-        Self(Mutex::new(Members {
+        Self(Mutex::new(NamespaceMap {
             all: BTreeMap::new(),
             last: None,
         }))
     }
 }
 
-impl<T: Default> Set<T> {
-    fn lock(&self) -> MutexGuard<'_, Members<T>> {
+impl<T: Default> PerNamespace<T> {
+    fn lock(&self) -> MutexGuard<'_, NamespaceMap<T>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Calls `count` on the metric of `namespace`, creating it if needed. Returns false if the namespace limit is
     /// reached.
-    fn with(&self, namespace: &Arc<str>, count: impl FnOnce(&T)) -> bool {
+    fn update(&self, namespace: &Arc<str>, count: impl FnOnce(&T)) -> bool {
         let mut members = self.lock();
         if let Some((name, last)) = &members.last
             && Arc::ptr_eq(name, namespace)
@@ -101,39 +101,41 @@ impl<T: Default> Set<T> {
 
 /// All per-namespace metrics: reads, writes and quotas.
 #[derive(Debug, Default)]
-pub struct Namespaces {
+pub struct NamespaceMetrics {
     /// Bytes read by clients of this server.
-    pub(super) read: Set<Summary>,
+    pub(super) read: PerNamespace<Summary>,
     /// Bytes written, by clients of any server in the ensemble.
-    pub(super) written: Set<Summary>,
+    pub(super) written: PerNamespace<Summary>,
     /// Writes rejected by a hard quota.
-    pub(super) over_quota: Set<Counter>,
+    pub(super) over_quota: PerNamespace<Counter>,
     quotas: ArcSwap<BTreeMap<String, QuotaTotals>>,
 }
 
-impl Namespaces {
+impl NamespaceMetrics {
     /// Applies an event of the core to the per-namespace metrics. Returns false if the event concerns no namespace.
     ///
     /// An event for a namespace beyond the limit is counted in `reached` instead.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others name none")]
-    pub(super) fn event(&self, event: &PeerEvent, reached: &ByKind<Limit>) -> bool {
+    pub(super) fn record_event(&self, event: &PeerEvent, reached: &LabelledCounter<Limit>) -> bool {
         let counted = match event {
-            PeerEvent::Read { namespace, bytes } => {
-                self.read.with(namespace, |summary| summary.observe(*bytes))
-            }
+            PeerEvent::Read { namespace, bytes } => self
+                .read
+                .update(namespace, |summary| summary.observe(*bytes)),
             PeerEvent::Wrote {
                 namespace,
                 bytes,
                 count,
-            } => self.written.with(namespace, |summary| {
+            } => self.written.update(namespace, |summary| {
                 summary.add(&Totals::with_sum(*bytes, *count))
             }),
-            PeerEvent::NamespaceGone { namespace } => {
+            PeerEvent::NamespaceDeleted { namespace } => {
                 self.read.remove(namespace);
                 self.written.remove(namespace);
                 true
             }
-            PeerEvent::QuotaExceeded { namespace } => self.over_quota.with(namespace, Counter::inc),
+            PeerEvent::QuotaExceeded { namespace } => {
+                self.over_quota.update(namespace, Counter::inc)
+            }
             _ => return false,
         };
         if !counted {
@@ -143,14 +145,19 @@ impl Namespaces {
     }
 
     /// Merges one thread's totals of bytes read from `namespace` into the per-namespace metrics.
-    pub(super) fn add_reads(&self, namespace: &Arc<str>, bytes: &Totals, reached: &ByKind<Limit>) {
-        if !self.read.with(namespace, |summary| summary.add(bytes)) {
+    pub(super) fn add_reads(
+        &self,
+        namespace: &Arc<str>,
+        bytes: &Totals,
+        reached: &LabelledCounter<Limit>,
+    ) {
+        if !self.read.update(namespace, |summary| summary.add(bytes)) {
             reached.count(Limit::MetricLabels);
         }
     }
 
     /// Replaces the exported quota limits and usage of all namespaces.
-    pub fn put_quotas(&self, mut quotas: BTreeMap<String, QuotaTotals>) {
+    pub fn set_quotas(&self, mut quotas: BTreeMap<String, QuotaTotals>) {
         if quotas.keys().any(|name| name.len() > LABEL_LEN_MAX) {
             let all = quotas.into_iter();
             quotas = all
@@ -184,46 +191,46 @@ mod tests {
         }
     }
 
-    fn tell(namespaces: &Namespaces, event: &PeerEvent) -> u64 {
-        let reached = ByKind::default();
-        assert!(namespaces.event(event, &reached));
+    fn record(namespaces: &NamespaceMetrics, event: &PeerEvent) -> u64 {
+        let reached = LabelledCounter::default();
+        assert!(namespaces.record_event(event, &reached));
         reached.iter().map(|(_, counter)| counter.value()).sum()
     }
 
-    fn names(namespaces: &Namespaces) -> Vec<Arc<str>> {
+    fn names(namespaces: &NamespaceMetrics) -> Vec<Arc<str>> {
         let all = namespaces.written.all().into_iter();
         all.map(|(name, _)| name).collect()
     }
 
     #[test]
     fn long_names_are_cut_and_distinguished() {
-        let namespaces = Namespaces::default();
+        let namespaces = NamespaceMetrics::default();
         let long = "é".repeat(450_000);
         let other = format!("{long}x");
         for name in [&long, &other, &long] {
-            tell(&namespaces, &wrote(name, 1));
+            record(&namespaces, &wrote(name, 1));
         }
         let shown = names(&namespaces);
         assert_eq!(shown.len(), 2);
         assert!(shown.iter().all(|name| name.len() <= LABEL_LEN_MAX));
         assert!(shown.iter().all(|name| name.starts_with("éé")));
         let exact = "y".repeat(LABEL_LEN_MAX);
-        tell(&namespaces, &wrote(&exact, 1));
+        record(&namespaces, &wrote(&exact, 1));
         assert!(names(&namespaces).iter().any(|name| **name == *exact));
         for namespace in [long.as_str(), &other, &exact].map(Arc::from) {
-            tell(&namespaces, &PeerEvent::NamespaceGone { namespace });
+            record(&namespaces, &PeerEvent::NamespaceDeleted { namespace });
         }
         assert_eq!(names(&namespaces), []);
-        namespaces.put_quotas([(long, QuotaTotals::default())].into());
+        namespaces.set_quotas([(long, QuotaTotals::default())].into());
         let quotas = namespaces.quotas(|totals| totals.count_used);
         assert!(quotas.iter().all(|(name, _)| name.len() <= LABEL_LEN_MAX));
     }
 
     #[test]
     fn what_is_written_is_counted_until_the_namespace_goes() {
-        let namespaces = Namespaces::default();
+        let namespaces = NamespaceMetrics::default();
         for event in [wrote("a", 3), wrote("b", 4), wrote("a", 5)] {
-            assert_eq!(tell(&namespaces, &event), 0);
+            assert_eq!(record(&namespaces, &event), 0);
         }
         let shown = || -> Vec<(String, u64, u64)> {
             let all = namespaces.written.all().into_iter();
@@ -232,18 +239,18 @@ mod tests {
         };
         assert_eq!(shown(), [("a".to_owned(), 2, 8), ("b".to_owned(), 1, 4)]);
         let namespace = "a".into();
-        tell(&namespaces, &PeerEvent::NamespaceGone { namespace });
+        record(&namespaces, &PeerEvent::NamespaceDeleted { namespace });
         assert_eq!(shown(), [("b".to_owned(), 1, 4)]);
     }
 
     #[test]
     fn there_is_room_for_so_many() {
-        let namespaces = Namespaces::default();
+        let namespaces = NamespaceMetrics::default();
         for n in 0..NAMESPACES_MAX + 10 {
-            let left_out = tell(&namespaces, &wrote(&format!("n{n}"), 1));
+            let left_out = record(&namespaces, &wrote(&format!("n{n}"), 1));
             assert_eq!(left_out, u64::from(n >= NAMESPACES_MAX));
         }
-        assert_eq!(tell(&namespaces, &wrote("n0", 1)), 0);
+        assert_eq!(record(&namespaces, &wrote("n0", 1)), 0);
         let all = namespaces.written.all();
         assert_eq!(all.len(), NAMESPACES_MAX);
         let sum: u64 = all.iter().map(|(_, s)| s.count()).sum();

@@ -9,11 +9,11 @@ use super::{Counter, Summary};
 
 /// Counts and latencies along the request pipeline, exported under Apache's names. Times are in ms.
 #[derive(Debug, Default)]
-pub struct Processors {
+pub struct ProcessorMetrics {
     /// Requests submitted to the core, including those forwarded by learners.
-    pub asked: Counter,
+    pub requests_queued: Counter,
     /// Time that a client request waited in the queue for the core, in ms.
-    pub asked_wait: Summary,
+    pub request_queue_time: Summary,
     /// Learner only: length of the client request queue, sampled each time the core drains it.
     pub learner_queue: Summary,
     /// Leader only: time that the core took to turn an input into proposals, in ms.
@@ -51,17 +51,17 @@ pub struct Processors {
     /// Transactions applied per turn of the core, for turns that apply at least one.
     pub commits_applied: Summary,
     /// Time spent applying transactions per turn of the core, in ms.
-    pub applying: Summary,
+    pub apply_time: Summary,
     /// Number of connections with pending requests, sampled when a write is answered.
-    pub waiting_lines: Summary,
+    pub pending_connections: Summary,
     /// Number of pending requests on a connection, sampled when a request has to wait and when a write is answered.
-    pub line_len: Summary,
+    pub connection_queue_len: Summary,
     /// For each answered write, the number of reads that waited behind it on its connection and were answered with it.
-    pub reads_behind: Summary,
+    pub reads_after_write: Summary,
     /// Total number of reads unblocked by writes, per turn of the core that applies a transaction.
-    pub turn_reads_behind: Summary,
+    pub turn_reads_after_write: Summary,
     /// Connection queues unblocked by an answered write, per turn of the core that applies a transaction.
-    pub lines_drained: Summary,
+    pub queues_drained: Summary,
     /// Time from when the core receives a read until it replies, in ms.
     pub read_wait: Summary,
     /// Time from when the core receives a write until it replies, including the commit, in ms.
@@ -71,12 +71,12 @@ pub struct Processors {
     /// Time to apply committed writes and answer them, in ms.
     pub write_answer: Summary,
     /// Follower only: time to relay a commit to its observers (as an Apache `ObserverMaster`), in ms.
-    pub pass_on: Summary,
+    pub commit_relay: Summary,
     /// Replies owed to clients that had already disconnected, or that came later than the client's session timeout.
     pub stale_replies: Counter,
 }
 
-impl Processors {
+impl ProcessorMetrics {
     /// Returns the request processor metrics under their Apache names.
     pub(super) fn samples(&self) -> Vec<Sample<'_>> {
         use Detail::{Advanced, Basic};
@@ -84,8 +84,8 @@ impl Processors {
         let basic = |name, summary| Sample::Summary(name, Basic, Some(summary));
         let advanced = |name, summary| Sample::Summary(name, Advanced, Some(summary));
         vec![
-            counter("prep_processor_request_queued", &self.asked),
-            advanced("prep_processor_queue_time_ms", &self.asked_wait),
+            counter("prep_processor_request_queued", &self.requests_queued),
+            advanced("prep_processor_queue_time_ms", &self.request_queue_time),
             basic("learner_request_processor_queue_size", &self.learner_queue),
             basic("prep_process_time", &self.prepare),
             basic("proposal_process_time", &self.propose),
@@ -104,17 +104,23 @@ impl Processors {
             basic("commit_commit_proc_req_queued", &self.turn_commits),
             basic("read_commit_proc_issued", &self.reads_answered),
             basic("write_commit_proc_issued", &self.commits_applied),
-            basic("write_batch_time_in_commit_processor", &self.applying),
-            basic("pending_session_queue_size", &self.waiting_lines),
-            basic("requests_in_session_queue", &self.line_len),
-            basic("reads_after_write_in_session_queue", &self.reads_behind),
-            basic("reads_issued_from_session_queue", &self.turn_reads_behind),
-            basic("session_queues_drained", &self.lines_drained),
+            basic("write_batch_time_in_commit_processor", &self.apply_time),
+            basic("pending_session_queue_size", &self.pending_connections),
+            basic("requests_in_session_queue", &self.connection_queue_len),
+            basic(
+                "reads_after_write_in_session_queue",
+                &self.reads_after_write,
+            ),
+            basic(
+                "reads_issued_from_session_queue",
+                &self.turn_reads_after_write,
+            ),
+            basic("session_queues_drained", &self.queues_drained),
             advanced("read_commitproc_time_ms", &self.read_wait),
             advanced("write_commitproc_time_ms", &self.write_wait),
             advanced("read_final_proc_time_ms", &self.read_answer),
             advanced("write_final_proc_time_ms", &self.write_answer),
-            advanced("om_commit_process_time_ms", &self.pass_on),
+            advanced("om_commit_process_time_ms", &self.commit_relay),
             counter("stale_replies", &self.stale_replies),
         ]
     }

@@ -60,7 +60,7 @@ impl Quantiles {
         self.0.iter().map(|n| n.load(Relaxed)).sum()
     }
 
-    pub(super) fn at(&self, per_mille: u64) -> u64 {
+    pub(super) fn quantile(&self, per_mille: u64) -> u64 {
         let wanted = self.count().saturating_mul(per_mille).div_ceil(1000).max(1);
         let mut seen = 0;
         for (at, count) in (0..).zip(&self.0) {
@@ -98,12 +98,12 @@ mod tests {
     #[test]
     fn quantiles_of_a_hundred() {
         let quantiles = Quantiles::default();
-        assert_eq!(quantiles.at(500), 0);
+        assert_eq!(quantiles.quantile(500), 0);
         for value in 1..=100 {
             quantiles.observe(value % 10, 1);
         }
-        assert_eq!((quantiles.at(500), quantiles.at(999)), (4, 9));
+        assert_eq!((quantiles.quantile(500), quantiles.quantile(999)), (4, 9));
         quantiles.reset();
-        assert_eq!(quantiles.at(999), 0);
+        assert_eq!(quantiles.quantile(999), 0);
     }
 }

@@ -59,7 +59,7 @@ impl Metrics {
         if read.took_ms == 0 {
             counts.quick += 1;
         } else {
-            self.reads_took(read.took_ms, 1);
+            self.record_read_latency(read.took_ms, 1);
         }
         let Some((namespace, bytes)) = read.traffic else {
             return;
@@ -73,7 +73,7 @@ impl Metrics {
         }
         counts
             .namespaces
-            .push((namespace.into(), Totals::of(bytes, 1)));
+            .push((namespace.into(), Totals::repeated(bytes, 1)));
     }
 
     /// Merges the read counts of all threads into the global metrics.
@@ -93,19 +93,19 @@ impl Metrics {
             for size in [replies.min, replies.max, replies.last] {
                 self.response_sizes.observe(size);
             }
-            self.processors.asked.add(replies.count);
+            self.processors.requests_queued.add(replies.count);
             self.processors
-                .asked_wait
-                .add(&Totals::of(0, replies.count));
-            self.reads_took(0, counts.quick);
+                .request_queue_time
+                .add(&Totals::repeated(0, replies.count));
+            self.record_read_latency(0, counts.quick);
         }
         for (namespace, totals) in &counts.namespaces {
             self.namespaces.add_reads(namespace, totals, &self.limits);
         }
     }
 
-    fn reads_took(&self, ms: u64, count: u64) {
-        let (totals, processors) = (Totals::of(ms, count), &self.processors);
+    fn record_read_latency(&self, ms: u64, count: u64) {
+        let (totals, processors) = (Totals::repeated(ms, count), &self.processors);
         for summary in [
             &self.latency,
             &self.read_latency,

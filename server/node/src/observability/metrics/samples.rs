@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use zk_wire::election::ServerState;
 
-use super::families;
-use super::values::ratio_text;
-use super::{ByKind, Counter, Histogram, Kind, Metrics, Stages, Summary};
+use super::inactive;
+use super::values::format_millionths;
+use super::{Counter, Histogram, LabelValue, LabelledCounter, Metrics, StageMetrics, Summary};
 use crate::context::ServerContext;
 
 /// Selects the quantiles that a summary exports, like Apache's `DetailLevel`.
@@ -85,12 +85,12 @@ pub(super) fn gauge(name: &'static str, value: u64) -> Sample<'static> {
     Sample::Gauge(name, i64::try_from(value).unwrap_or(i64::MAX))
 }
 
-fn by_kind<'a, K: Kind>(name: &'static str, kinds: &'a ByKind<K>) -> Sample<'a> {
+fn by_kind<'a, K: LabelValue>(name: &'static str, kinds: &'a LabelledCounter<K>) -> Sample<'a> {
     Sample::Counters(name, K::LABEL, kinds.iter().collect())
 }
 
-/// Metric names for closed suspended connections, in the order of `HoldEnd::ALL`.
-const HOLDS_ENDED: [&str; zk_core::HoldEnd::ALL.len()] = [
+/// Metric names for closed suspended connections, in the order of `HoldEndReason::ALL`.
+const HOLDS_ENDED: [&str; zk_core::HoldEndReason::ALL.len()] = [
     "zk_holds_ended_time_total",
     "zk_holds_ended_requests_total",
     "zk_holds_ended_bytes_total",
@@ -99,7 +99,7 @@ const HOLDS_ENDED: [&str; zk_core::HoldEnd::ALL.len()] = [
     "zk_holds_ended_moved_total",
 ];
 
-fn of_stages(m: &Stages) -> Vec<Sample<'_>> {
+fn stage_samples(m: &StageMetrics) -> Vec<Sample<'_>> {
     use Detail::{Advanced, Basic};
     use Sample::{Counter, Summary};
     vec![
@@ -154,7 +154,7 @@ fn of_stages(m: &Stages) -> Vec<Sample<'_>> {
     ]
 }
 
-fn of_own(m: &Metrics) -> Vec<Sample<'_>> {
+fn quorate_samples(m: &Metrics) -> Vec<Sample<'_>> {
     use Sample::{Counter, Histogram};
     let mut out = vec![
         Counter("zk_tls_plain_refused_total", &m.tls_plain_refused),
@@ -164,7 +164,7 @@ fn of_own(m: &Metrics) -> Vec<Sample<'_>> {
         Counter("zk_settings_refused_total", &m.settings_refused),
         Counter("zk_audit_lines_total", &m.audit.written),
         Counter("zk_audit_lines_lost_total", &m.audit.lost),
-        Counter("zk_traced_requests_total", &m.traces.made),
+        Counter("zk_traced_requests_total", &m.traces.created),
         Counter("zk_traced_requests_lost_total", &m.traces.lost),
         Counter("zk_slow_clients_closed_total", &m.slow_clients_closed),
         by_kind("zk_elections_total", &m.elections),
@@ -187,7 +187,7 @@ fn of_own(m: &Metrics) -> Vec<Sample<'_>> {
     out
 }
 
-fn of_disk(m: &Metrics) -> [Sample<'_>; 9] {
+fn disk_samples(m: &Metrics) -> [Sample<'_>; 9] {
     use Detail::{Advanced, Basic};
     use Sample::{Counter, Summary};
     [
@@ -208,7 +208,7 @@ fn of_disk(m: &Metrics) -> [Sample<'_>; 9] {
 }
 
 /// Returns the samples that the process exports in every role, whether or not it is serving.
-pub(super) fn of_process(m: &Metrics) -> Vec<Sample<'_>> {
+pub(super) fn process_samples(m: &Metrics) -> Vec<Sample<'_>> {
     use Detail::{Advanced, Basic};
     use Sample::{Counter, Summary};
     let mut out = vec![
@@ -267,17 +267,17 @@ pub(super) fn of_process(m: &Metrics) -> Vec<Sample<'_>> {
             m.namespaces.over_quota.all(),
         ),
     ]);
-    out.extend(of_disk(m));
-    out.extend(of_own(m));
-    out.extend(of_stages(&m.stages));
+    out.extend(disk_samples(m));
+    out.extend(quorate_samples(m));
+    out.extend(stage_samples(&m.stages));
     out.extend(m.processors.samples());
-    out.extend(families::WITHOUT_MEANING.iter().map(|idle| idle.sample()));
+    out.extend(inactive::INACTIVE_METRICS.iter().map(|idle| idle.sample()));
     out
 }
 
 /// Returns the gauges that exist only while the server is serving. As in Apache, they are absent otherwise, and alerts
 /// rely on that: `count(leader_uptime) == 0` means that there is no leader.
-pub(super) fn while_serving(context: &ServerContext) -> Vec<Sample<'static>> {
+pub(super) fn serving_samples(context: &ServerContext) -> Vec<Sample<'static>> {
     let published = context.published();
     let s = &published.status;
     if !(s.serving || s.read_only) {
@@ -311,7 +311,7 @@ pub(super) fn while_serving(context: &ServerContext) -> Vec<Sample<'static>> {
         gauge("non_mtls_remote_conn_count", m.plain_remote.value()),
         Sample::Text(
             "connection_drop_probability",
-            ratio_text(m.connection_drop_millionths.value()),
+            format_millionths(m.connection_drop_millionths.value()),
         ),
     ];
     let quotas = |name, figure| Sample::GaugeSet(name, m.namespaces.quotas(figure));
@@ -327,12 +327,12 @@ pub(super) fn while_serving(context: &ServerContext) -> Vec<Sample<'static>> {
         out.push(gauge("quorum_size", context.voters()));
     }
     if s.state == ServerState::Leading && !s.standalone {
-        out.extend(while_leading(context));
+        out.extend(leader_samples(context));
     }
     out
 }
 
-fn while_leading(context: &ServerContext) -> Vec<Sample<'static>> {
+fn leader_samples(context: &ServerContext) -> Vec<Sample<'static>> {
     let published = context.published();
     let s = &published.status;
     let followers = || s.learners.iter().filter(|l| l.synced && !l.observer);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
-use super::Space;
+use super::DiskSpace;
 use crate::context::ServerContext;
 
 /// Interval between disk space measurements.
@@ -20,7 +20,7 @@ pub async fn watch(context: Arc<ServerContext>) {
         let looking = context.clone();
         let look = spawn_blocking(move || {
             let (s, m) = (&looking.settings, &looking.metrics);
-            look(&s.data_dir, &m.data_space).and(look(&s.data_log_dir, &m.log_space))
+            measure(&s.data_dir, &m.data_space).and(measure(&s.data_log_dir, &m.log_space))
         });
         match look.await {
             Ok(Ok(())) => complained = false,
@@ -36,7 +36,7 @@ pub async fn watch(context: Arc<ServerContext>) {
     }
 }
 
-fn look(dir: &Path, space: &Space) -> std::io::Result<()> {
+fn measure(dir: &Path, space: &DiskSpace) -> std::io::Result<()> {
     let found = rustix::fs::statvfs(dir).inspect_err(|_| {
         // On error, clear the gauges instead of reporting stale values.
         space.free.set(0);
@@ -54,10 +54,10 @@ mod tests {
 
     #[test]
     fn a_directory_has_room_and_one_that_is_missing_has_none() {
-        let (dir, space) = (tempfile::tempdir().unwrap(), Space::default());
-        look(dir.path(), &space).unwrap();
+        let (dir, space) = (tempfile::tempdir().unwrap(), DiskSpace::default());
+        measure(dir.path(), &space).unwrap();
         assert!(space.size.value() > 0);
         assert!(space.free.value() <= space.size.value());
-        assert!(look(&dir.path().join("missing"), &space).is_err());
+        assert!(measure(&dir.path().join("missing"), &space).is_err());
     }
 }

@@ -4,7 +4,7 @@ use super::{Counter, Summary};
 
 /// Counts and latencies of replication, synchronization, startup and watches, exported under Apache's names.
 #[derive(Debug, Default)]
-pub struct Stages {
+pub struct StageMetrics {
     /// Leader only: transactions proposed. Not counted on a standalone server.
     pub proposals: Counter,
     /// Leader only: transactions committed. Not counted on a standalone server.

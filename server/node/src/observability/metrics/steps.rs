@@ -1,19 +1,19 @@
 //! Derives the request processor metrics from the core's steps and turns. A step handles one input; a turn is a batch
 //! of steps.
 
-mod lines;
+mod queues;
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use zk_core::{ClientFrame, ConnId, DiskSeq};
 
-use super::Processors;
-use lines::{Asks, Lines};
+use super::ProcessorMetrics;
+use queues::{RequestClass, RequestQueues};
 
 /// Timestamps of one step (the handling of one input by the core), relative to process start.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Times {
+pub(crate) struct StepTimes {
     /// The time at which the core started to handle the input.
     pub(crate) began: Duration,
     /// The time at which the core had produced its outputs.
@@ -29,13 +29,13 @@ struct Step {
     conn: Option<ConnId>,
     proposes: bool,
     /// Whether this step proposed a transaction that closes a session.
-    closes: bool,
+    closes_session: bool,
     commits: u64,
     reads: u64,
     /// The connection whose write was answered last, and the number of its reads answered after that write.
-    behind: Option<(ConnId, u64)>,
+    reads_after_write: Option<(ConnId, u64)>,
     /// Time spent relaying commits to observers in this step.
-    passing_on: Option<Duration>,
+    relay_time: Option<Duration>,
 }
 
 /// Measurements collected during one turn, in which the core handles a batch of inputs.
@@ -45,14 +45,14 @@ struct Turn {
     reads: u64,
     writes: u64,
     commits: u64,
-    applying: Duration,
+    apply_time: Duration,
     drained: u64,
-    reads_behind: u64,
+    reads_after_write: u64,
 }
 
 /// A transaction that is queued for the log but not yet durable.
 #[derive(Debug)]
-struct Logged {
+struct PendingAppend {
     seq: DiskSeq,
     at: Duration,
     /// The proposal time by the leader's clock, in ms since the Unix epoch.
@@ -61,92 +61,97 @@ struct Logged {
 
 /// State for deriving the request processor metrics. Guarded by the core's lock.
 #[derive(Debug, Default)]
-pub(crate) struct Steps {
-    lines: Lines,
+pub(crate) struct StepTracker {
+    queues: RequestQueues,
     step: Step,
     turn: Turn,
-    to_disk: VecDeque<Logged>,
+    to_disk: VecDeque<PendingAppend>,
 }
 
-impl Steps {
+impl StepTracker {
     /// Records a client's connect request as a pending write on its connection.
-    pub(crate) fn opened(&mut self, conn: ConnId, now: Duration) {
-        self.lines.taken(conn, Asks::Write, now);
+    pub(crate) fn on_client_opened(&mut self, conn: ConnId, now: Duration) {
+        self.queues.push(conn, RequestClass::Write, now);
     }
 
     /// Records that the core starts to process a request, which was queued for it at `sent`.
-    pub(crate) fn taken(
+    pub(crate) fn on_request(
         &mut self,
-        m: &Processors,
+        m: &ProcessorMetrics,
         conn: ConnId,
         frame: &ClientFrame,
         [sent, now]: [Duration; 2],
     ) {
-        m.asked.inc();
-        m.asked_wait.observe_ms(now.saturating_sub(sent));
-        self.lines.taken(conn, Asks::by(frame), now);
+        m.requests_queued.inc();
+        m.request_queue_time.observe_ms(now.saturating_sub(sent));
+        self.queues.push(conn, RequestClass::from_frame(frame), now);
         self.step.conn = Some(conn);
     }
 
     /// Records the reply to the oldest pending request of `conn`.
-    pub(crate) fn answered(&mut self, m: &Processors, conn: ConnId, now: Duration) {
-        let Some(answered) = self.lines.answered(conn, now) else {
+    pub(crate) fn on_reply(&mut self, m: &ProcessorMetrics, conn: ConnId, now: Duration) {
+        let Some(answered) = self.queues.pop(conn, now) else {
             return;
         };
-        if answered.asks == Asks::Read {
+        if answered.class == RequestClass::Read {
             m.read_wait.observe_ms(answered.took);
             self.step.reads += 1;
             self.turn.reads += 1;
-            if let Some((_, reads)) = self.step.behind.as_mut().filter(|(of, _)| *of == conn) {
+            if let Some((_, reads)) = self
+                .step
+                .reads_after_write
+                .as_mut()
+                .filter(|(of, _)| *of == conn)
+            {
                 *reads += 1;
             }
             return;
         }
         m.write_wait.observe_ms(answered.took);
-        m.line_len.observe(answered.line_len);
-        m.waiting_lines.observe(answered.lines);
+        m.connection_queue_len.observe(answered.queue_len);
+        m.pending_connections.observe(answered.pending_connections);
         self.turn.writes += 1;
-        self.end_of_line(m);
-        self.step.behind = Some((conn, 0));
+        self.flush_reads_after_write(m);
+        self.step.reads_after_write = Some((conn, 0));
     }
 
     /// Records how many reads were answered directly after the most recently answered write.
-    fn end_of_line(&mut self, m: &Processors) {
-        if let Some((_, reads)) = self.step.behind.take() {
-            m.reads_behind.observe(reads);
-            self.turn.reads_behind += reads;
+    fn flush_reads_after_write(&mut self, m: &ProcessorMetrics) {
+        if let Some((_, reads)) = self.step.reads_after_write.take() {
+            m.reads_after_write.observe(reads);
+            self.turn.reads_after_write += reads;
             self.turn.drained += 1;
         }
     }
 
     /// Forgets a closed connection, and returns the number of replies that were still owed to it.
-    pub(crate) fn closed(&mut self, conn: ConnId) -> u64 {
-        self.lines.closed(conn)
+    pub(crate) fn on_client_closed(&mut self, conn: ConnId) -> u64 {
+        self.queues.remove(conn)
     }
 
     /// Records that this leader proposed a transaction in the current step.
-    pub(crate) fn proposed(&mut self, ends_session: bool) {
+    pub(crate) fn on_proposed(&mut self, ends_session: bool) {
         self.step.proposes = true;
-        self.step.closes |= ends_session;
+        self.step.closes_session |= ends_session;
     }
 
     /// Records that a committed transaction was applied in the current step.
-    pub(crate) fn applied(&mut self) {
+    pub(crate) fn on_applied(&mut self) {
         self.step.commits += 1;
     }
 
     /// Records the time that this follower took to relay a commit to an observer.
-    pub(crate) fn passed_on(&mut self, took: Duration) {
-        *self.step.passing_on.get_or_insert_default() += took;
+    pub(crate) fn on_commit_relayed(&mut self, took: Duration) {
+        *self.step.relay_time.get_or_insert_default() += took;
     }
 
     /// Ends the current step and records its measurements in the metrics.
-    pub(crate) fn ended(&mut self, m: &Processors, at: Times) {
-        self.end_of_line(m);
+    pub(crate) fn end_step(&mut self, m: &ProcessorMetrics, at: StepTimes) {
+        self.flush_reads_after_write(m);
         let step = std::mem::take(&mut self.step);
-        let waits = step.conn.map_or(0, |conn| self.lines.len(conn));
+        let waits = step.conn.map_or(0, |conn| self.queues.len(conn));
         if waits > 0 {
-            m.line_len.observe(waits);
+            m.connection_queue_len.observe(waits);
         }
         let deciding = at.decided.saturating_sub(at.began);
         let all = at.done.saturating_sub(at.began);
@@ -154,52 +159,52 @@ impl Steps {
             m.prepare.observe_ms(deciding);
             m.propose.observe_ms(all.saturating_sub(deciding));
         }
-        if step.closes {
+        if step.closes_session {
             m.close_session.observe_ms(deciding);
         }
         if step.commits > 0 {
             m.write_answer.observe_ms(all);
             self.turn.commits += step.commits;
-            self.turn.applying += all;
+            self.turn.apply_time += all;
         } else if step.reads > 0 {
             m.read_answer.observe_ms(all);
         }
-        if let Some(took) = step.passing_on {
-            m.pass_on.observe_ms(took);
+        if let Some(took) = step.relay_time {
+            m.commit_relay.observe_ms(took);
         }
         self.turn.began.get_or_insert(at.began);
     }
 
     /// Ends the current turn and records its measurements, unless it answered and applied nothing.
-    pub(crate) fn turned(&mut self, m: &Processors, now: Duration) {
+    pub(crate) fn end_turn(&mut self, m: &ProcessorMetrics, now: Duration) {
         let turn = std::mem::take(&mut self.turn);
         let Some(began) = turn.began else { return };
         if turn.reads + turn.writes + turn.commits == 0 {
             return;
         }
         m.turn.observe_ms(now.saturating_sub(began));
-        m.turn_reads.observe(turn.reads + self.lines.reads);
-        m.turn_writes.observe(turn.writes + self.lines.writes);
+        m.turn_reads.observe(turn.reads + self.queues.reads);
+        m.turn_writes.observe(turn.writes + self.queues.writes);
         m.turn_commits.observe(turn.commits);
         m.reads_answered.observe(turn.reads);
         if turn.commits > 0 {
             m.commits_applied.observe(turn.commits);
-            m.applying.observe_ms(turn.applying);
-            m.lines_drained.observe(turn.drained);
-            m.turn_reads_behind.observe(turn.reads_behind);
+            m.apply_time.observe_ms(turn.apply_time);
+            m.queues_drained.observe(turn.drained);
+            m.turn_reads_after_write.observe(turn.reads_after_write);
         }
     }
 
     /// Records that a transaction was queued for the log.
-    pub(crate) fn logged(
+    pub(crate) fn on_append(
         &mut self,
-        m: &Processors,
+        m: &ProcessorMetrics,
         seq: DiskSeq,
         now: Duration,
         proposed_ms: Option<i64>,
     ) {
         m.logged.inc();
-        self.to_disk.push_back(Logged {
+        self.to_disk.push_back(PendingAppend {
             seq,
             at: now,
             proposed_ms,
@@ -208,9 +213,9 @@ impl Steps {
 
     /// Records that all disk operations up to `through` are durable. `wall_ms` is the current wall-clock time if this
     /// server acknowledges proposals, and `None` otherwise.
-    pub(crate) fn durable(
+    pub(crate) fn on_durable(
         &mut self,
-        m: &Processors,
+        m: &ProcessorMetrics,
         through: DiskSeq,
         now: Duration,
         wall_ms: Option<i64>,

@@ -6,10 +6,10 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::members::of_member;
-use super::own::{self, Own};
-use super::samples::{Detail, Sample, Series, of_process, while_serving};
-use super::values::ratio_text;
+use super::catalog::{self, MetricInfo};
+use super::members::member_samples;
+use super::samples::{Detail, Sample, Series, process_samples, serving_samples};
+use super::values::format_millionths;
 use super::{Counter, Histogram, Summary};
 use crate::config::MetricsProvider;
 use crate::context::ServerContext;
@@ -28,11 +28,11 @@ const DEFAULT_QUANTILES: [(&str, u64); 4] =
 #[must_use]
 pub fn prometheus_text(context: &ServerContext) -> String {
     let mut out = String::with_capacity(64 * 1024);
-    let process = of_process(&context.metrics);
+    let process = process_samples(&context.metrics);
     for sample in process
         .iter()
-        .chain(&while_serving(context))
-        .chain(&of_member(context))
+        .chain(&serving_samples(context))
+        .chain(&member_samples(context))
     {
         let (name, kind) = match sample {
             Sample::Gauge(name, _)
@@ -47,7 +47,7 @@ pub fn prometheus_text(context: &ServerContext) -> String {
             Sample::Summary(name, ..) | Sample::SummarySet(name, _) => (name, "summary"),
             Sample::Histogram(name, _) => (name, "histogram"),
         };
-        let own = own::find(name);
+        let own = catalog::find(name);
         debug_assert!(own.is_none_or(|own| has_labels_of(sample, own)), "{name}");
         let help = match own {
             // For Apache's metrics, the help text is just the metric name, as in Apache.
@@ -67,7 +67,7 @@ pub fn prometheus_text(context: &ServerContext) -> String {
 }
 
 /// Whether `sample` has exactly the labels that its catalog entry declares.
-fn has_labels_of(sample: &Sample<'_>, own: &Own) -> bool {
+fn has_labels_of(sample: &Sample<'_>, own: &MetricInfo) -> bool {
     match sample {
         Sample::Counters(_, label, _) => own.labels == [*label],
         Sample::Gauges(_, series) => series.iter().all(|series| {
@@ -113,7 +113,7 @@ fn prometheus_lines(sample: &Sample<'_>) -> Vec<(String, String)> {
         Sample::Text(name, value) => one(name, value.clone()),
         Sample::Counter(name, counter) => one(name, counter.value().to_string()),
         Sample::Zero(name) => one(name, "0".into()),
-        Sample::Seconds(name, ms) => one(name, ratio_text(ms.saturating_mul(1000))),
+        Sample::Seconds(name, ms) => one(name, format_millionths(ms.saturating_mul(1000))),
         Sample::Gauges(name, series) => series.iter().map(|s| labelled(name, s)).collect(),
         Sample::Counters(name, label, kinds) => {
             let series = |(kind, counter): &(&str, &Counter)| {
@@ -147,10 +147,12 @@ fn prometheus_lines(sample: &Sample<'_>) -> Vec<(String, String)> {
 fn histogram_lines(name: &str, histogram: &Histogram) -> Vec<(String, String)> {
     let buckets = histogram.buckets();
     let bucket = |le: &str, n: u64| (format!("{name}_bucket{{le=\"{le}\"}}"), n.to_string());
-    let upto = buckets.upto.iter();
-    let mut lines: Vec<_> = upto.map(|(us, n)| bucket(&ratio_text(*us), *n)).collect();
+    let upto = buckets.cumulative.iter();
+    let mut lines: Vec<_> = upto
+        .map(|(us, n)| bucket(&format_millionths(*us), *n))
+        .collect();
     lines.push(bucket("+Inf", buckets.count));
-    lines.push((format!("{name}_sum"), ratio_text(buckets.sum_us)));
+    lines.push((format!("{name}_sum"), format_millionths(buckets.sum_us)));
     lines.push((format!("{name}_count"), buckets.count.to_string()));
     lines
 }
@@ -275,16 +277,16 @@ pub fn values(context: &ServerContext) -> Vec<(String, String)> {
     let spelled: fn(&Sample<'_>) -> Vec<(String, String)> = match &context.settings.metrics {
         MetricsProvider::Default => default_lines,
         MetricsProvider::Prometheus { .. } => |sample| {
-            let decimal = |(key, value): (String, String)| (key, with_decimals(&value));
+            let decimal = |(key, value): (String, String)| (key, java_double(&value));
             prometheus_lines(sample).into_iter().map(decimal).collect()
         },
         MetricsProvider::Null => return Vec::new(),
     };
-    let process = of_process(&context.metrics);
-    while_serving(context)
+    let process = process_samples(&context.metrics);
+    serving_samples(context)
         .iter()
         .chain(&process)
-        .chain(&of_member(context))
+        .chain(&member_samples(context))
         .flat_map(|sample| flat_lines(sample).unwrap_or_else(|| spelled(sample)))
         .map(|(key, value)| match key.strip_prefix("zk_") {
             Some(own) => (own.to_owned(), value),
@@ -305,7 +307,7 @@ pub fn mntr_lines(context: &ServerContext) -> String {
 }
 
 /// Formats an integer like Java's `Double.toString`: `20.0`, `1.795341026092E9`. Other input is returned unchanged.
-fn with_decimals(number: &str) -> String {
+fn java_double(number: &str) -> String {
     let digits = number.trim_start_matches('-');
     if !digits.bytes().all(|b| b.is_ascii_digit()) {
         return number.to_owned();
@@ -383,7 +385,7 @@ mod tests {
             ("9.4324", "9.4324"),
             ("NaN", "NaN"),
         ] {
-            assert_eq!(with_decimals(number), expected);
+            assert_eq!(java_double(number), expected);
         }
     }
 }

@@ -34,7 +34,7 @@ impl Counter {
 }
 
 /// An enum whose variants are the values of a metric label.
-pub trait Kind: Copy + PartialEq + 'static {
+pub trait LabelValue: Copy + PartialEq + 'static {
     /// The name of the metric label.
     const LABEL: &'static str;
     /// All values of the label, in export order.
@@ -45,16 +45,16 @@ pub trait Kind: Copy + PartialEq + 'static {
 
 /// A counter family with one counter for each value of the label `K`.
 #[derive(Debug)]
-pub struct ByKind<K>(Vec<(K, Counter)>);
+pub struct LabelledCounter<K>(Vec<(K, Counter)>);
 
-impl<K: Kind> Default for ByKind<K> {
+impl<K: LabelValue> Default for LabelledCounter<K> {
     fn default() -> Self {
         let kinds = K::ALL.iter();
         Self(kinds.map(|kind| (*kind, Counter::default())).collect())
     }
 }
 
-impl<K: Kind> ByKind<K> {
+impl<K: LabelValue> LabelledCounter<K> {
     /// Increments the counter for the label value `kind`.
     pub fn count(&self, kind: K) {
         if let Some((_, counter)) = self.0.iter().find(|(k, _)| *k == kind) {
@@ -70,14 +70,14 @@ impl<K: Kind> ByKind<K> {
 
 /// Tracks the last, minimum and maximum of a series of sizes.
 #[derive(Debug, Default)]
-pub struct Sizes {
+pub struct SizeStats {
     /// The last size plus one, so that 0 means "no observation yet". `min` and `max` use the same encoding.
     last: AtomicU64,
     min: AtomicU64,
     max: AtomicU64,
 }
 
-impl Sizes {
+impl SizeStats {
     /// Records a size. Concurrent calls are safe, but can lose an update of the minimum.
     pub fn observe(&self, size: u64) {
         let shifted = size.saturating_add(1);
@@ -138,12 +138,12 @@ impl Totals {
     pub(super) fn with_sum(sum: u64, count: u64) -> Self {
         Self {
             sum,
-            ..Self::of(sum / count.max(1), count)
+            ..Self::repeated(sum / count.max(1), count)
         }
     }
 
     /// Creates totals for `count` observations of the same `value`.
-    pub(super) fn of(value: u64, count: u64) -> Self {
+    pub(super) fn repeated(value: u64, count: u64) -> Self {
         Self {
             count,
             sum: value * count,
@@ -189,21 +189,21 @@ impl Default for Summary {
 impl Summary {
     /// Records one value.
     pub fn observe(&self, value: u64) {
-        self.note(value, value, value);
+        self.update_totals(value, value, value);
         self.quantiles.observe(value, 1);
     }
 
     /// Merges a batch of observations. The quantiles treat each value in the batch as the batch's mean.
     pub(super) fn add(&self, totals: &Totals) {
         if let Some(mean) = totals.sum.checked_div(totals.count) {
-            self.note(totals.sum, totals.min, totals.max);
+            self.update_totals(totals.sum, totals.min, totals.max);
             self.quantiles.observe(mean, totals.count);
         }
     }
 
     /// Updates the sum, minimum and maximum. Skips needless writes, because most values are 0 ms and no new extreme,
     /// and an atomic load is much cheaper than an atomic update.
-    fn note(&self, sum: u64, min: u64, max: u64) {
+    fn update_totals(&self, sum: u64, min: u64, max: u64) {
         if sum > 0 {
             self.sum.fetch_add(sum, Relaxed);
         }
@@ -218,7 +218,7 @@ impl Summary {
     /// Returns the approximate quantile at `per_mille` (500 is the median), or 0 before the first observation.
     #[must_use]
     pub fn quantile(&self, per_mille: u64) -> u64 {
-        self.quantiles.at(per_mille)
+        self.quantiles.quantile(per_mille)
     }
 
     /// Discards all observations.
@@ -276,7 +276,7 @@ impl Summary {
 }
 
 /// Formats a number of millionths as a decimal with one to six places: 20000 becomes `0.02`.
-pub(super) fn ratio_text(millionths: u64) -> String {
+pub(super) fn format_millionths(millionths: u64) -> String {
     let text = format!("{}.{:06}", millionths / 1_000_000, millionths % 1_000_000);
     let short = text.trim_end_matches('0');
     if short.ends_with('.') {
@@ -288,23 +288,23 @@ pub(super) fn ratio_text(millionths: u64) -> String {
 
 /// Accumulates the total duration of outages, such as periods without a leader.
 #[derive(Debug)]
-pub struct Absence {
+pub struct OutageTimer {
     /// Total duration of the finished outages, in ms.
-    over_ms: AtomicU64,
+    finished_ms: AtomicU64,
     /// Start of the current outage, in ms since process start; [`u64::MAX`] if there is no outage.
     since_ms: AtomicU64,
 }
 
-impl Default for Absence {
+impl Default for OutageTimer {
     fn default() -> Self {
         Self {
-            over_ms: AtomicU64::new(0),
+            finished_ms: AtomicU64::new(0),
             since_ms: AtomicU64::new(u64::MAX),
         }
     }
 }
 
-impl Absence {
+impl OutageTimer {
     /// Starts an outage at `now_ms`, unless one is already in progress.
     pub fn begin(&self, now_ms: u64) {
         if self.since_ms.load(Relaxed) == u64::MAX {
@@ -320,7 +320,7 @@ impl Absence {
             return None;
         }
         let took = now_ms.saturating_sub(since);
-        self.over_ms.fetch_add(took, Relaxed);
+        self.finished_ms.fetch_add(took, Relaxed);
         self.since_ms.store(u64::MAX, Relaxed);
         Some(took)
     }
@@ -329,7 +329,7 @@ impl Absence {
     #[must_use]
     pub fn total_ms(&self, now_ms: u64) -> u64 {
         let since = self.since_ms.load(Relaxed).min(now_ms);
-        self.over_ms.load(Relaxed) + (now_ms - since)
+        self.finished_ms.load(Relaxed) + (now_ms - since)
     }
 }
 
@@ -339,7 +339,7 @@ mod tests {
 
     #[test]
     fn absence_grows_while_it_lasts() {
-        let absence = Absence::default();
+        let absence = OutageTimer::default();
         assert_eq!((absence.total_ms(50), absence.end(50)), (0, None));
         absence.begin(100);
         absence.begin(150);
@@ -352,13 +352,13 @@ mod tests {
     #[test]
     fn ratios_are_decimal() {
         for (millionths, text) in [(0, "0.0"), (20_000, "0.02"), (1_000_000, "1.0")] {
-            assert_eq!(ratio_text(millionths), text);
+            assert_eq!(format_millionths(millionths), text);
         }
     }
 
     #[test]
     fn sizes_are_minus_one_until_there_is_one() {
-        let sizes = Sizes::default();
+        let sizes = SizeStats::default();
         assert_eq!(sizes.values(), [-1, -1, -1]);
         for size in [5, 0, 3] {
             sizes.observe(size);

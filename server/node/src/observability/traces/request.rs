@@ -11,7 +11,7 @@ use crate::net::client_port::Client;
 
 /// A traced request that is in flight. Times are relative to process start.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Traced {
+pub struct TracedRequest {
     /// The request's operation, or `None` if it is unimplemented or the request was throttled.
     pub operation: Option<OpCode>,
     /// The znode path of the request, if it has one.
@@ -19,12 +19,12 @@ pub struct Traced {
     /// The request id that the client assigned.
     pub xid: i32,
     /// The time at which the request was received.
-    pub came: Duration,
+    pub received: Duration,
     /// The time at which the request had passed all throttles and limits.
     pub admitted: Duration,
 }
 
-impl Traced {
+impl TracedRequest {
     /// Starts the trace record for a request received at `now`.
     #[must_use]
     pub fn new(frame: &ClientFrame, now: Duration) -> Self {
@@ -39,7 +39,7 @@ impl Traced {
             operation,
             path: path.map(str::to_owned),
             xid: frame.xid().0,
-            came: now,
+            received: now,
             admitted: now,
         }
     }
@@ -47,9 +47,9 @@ impl Traced {
 
 /// A traced request together with the details of its reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answered {
+pub struct CompletedRequest {
     /// The data recorded while the request was in flight.
-    pub asked: Traced,
+    pub request: TracedRequest,
     /// Id of the session that sent the request.
     pub session: Option<i64>,
     /// Socket address of the client.
@@ -64,14 +64,14 @@ pub struct Answered {
     pub write: Option<WriteTimes>,
 }
 
-impl Answered {
+impl CompletedRequest {
     /// Completes a traced request with the reply `frame` that is sent to `client` at time `at`.
     #[must_use]
-    pub fn new(asked: Traced, client: &Client, frame: &[u8], at: Duration) -> Self {
-        let (zxid, error) = outcome(frame).unwrap_or_default();
+    pub fn new(asked: TracedRequest, client: &Client, frame: &[u8], at: Duration) -> Self {
+        let (zxid, error) = parse_reply_header(frame).unwrap_or_default();
         Self {
-            asked,
-            session: client.stats.picture().session.map(|(id, _)| id),
+            request: asked,
+            session: client.stats.snapshot().session.map(|(id, _)| id),
             address: client.address,
             at,
             zxid,
@@ -92,7 +92,7 @@ impl Answered {
 }
 
 /// Parses the zxid and the error code from a reply header. Returns `None` if the frame is too short.
-fn outcome(frame: &[u8]) -> Option<(i64, i32)> {
+fn parse_reply_header(frame: &[u8]) -> Option<(i64, i32)> {
     let zxid = frame.get(4..12)?.try_into().ok()?;
     let error = frame.get(12..16)?.try_into().ok()?;
     Some((i64::from_be_bytes(zxid), i32::from_be_bytes(error)))
@@ -106,8 +106,8 @@ mod tests {
     fn a_reply_tells_its_zxid_and_its_error() {
         let mut frame = vec![0, 0, 0, 7];
         frame.extend_from_slice(&9_i64.to_be_bytes());
-        assert_eq!(outcome(&frame), None);
+        assert_eq!(parse_reply_header(&frame), None);
         frame.extend_from_slice(&(-101_i32).to_be_bytes());
-        assert_eq!(outcome(&frame), Some((9, -101)));
+        assert_eq!(parse_reply_header(&frame), Some((9, -101)));
     }
 }

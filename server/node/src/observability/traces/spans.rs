@@ -6,7 +6,7 @@ use opentelemetry::trace::{Span as _, SpanContext, SpanKind, TraceContextExt as 
 use opentelemetry::{Context, KeyValue};
 use zk_wire::client::OpCode;
 
-use super::request::Answered;
+use super::request::CompletedRequest;
 use crate::clock::Clock;
 
 /// Minimum admission delay that gets a `held` span. A shorter delay is normal processing overhead, not throttling.
@@ -16,13 +16,13 @@ const HELD_MIN: Duration = Duration::from_micros(100);
 type Stage = (&'static str, Duration, Duration);
 
 /// Creates the root span of a request and a child span for each of its stages.
-pub(super) fn make<T: Tracer>(tracer: &T, clock: Clock, answered: &Answered) {
+pub(super) fn create<T: Tracer>(tracer: &T, clock: Clock, answered: &CompletedRequest) {
     let (wall, elapsed) = (SystemTime::now(), clock.elapsed());
     let at = |time: Duration| wall - elapsed.saturating_sub(time);
     let builder = tracer
-        .span_builder(name(answered.asked.operation))
+        .span_builder(name(answered.request.operation))
         .with_kind(SpanKind::Server)
-        .with_start_time(at(answered.asked.came))
+        .with_start_time(at(answered.request.received))
         .with_attributes(attributes(answered));
     let mut whole = tracer.build_with_context(builder, &Context::new());
     let parent = whole.span_context().clone();
@@ -56,8 +56,8 @@ fn name(operation: Option<OpCode>) -> String {
     first.into_iter().chain(letters).collect()
 }
 
-fn attributes(answered: &Answered) -> Vec<KeyValue> {
-    let asked = &answered.asked;
+fn attributes(answered: &CompletedRequest) -> Vec<KeyValue> {
+    let asked = &answered.request;
     let mut known = vec![
         KeyValue::new("network.protocol.name", "zookeeper"),
         KeyValue::new("client.address", answered.address.ip().to_string()),
@@ -90,11 +90,11 @@ fn attributes(answered: &Answered) -> Vec<KeyValue> {
 ///   leader.
 /// - `log`: until the write was durable on this server.
 /// - `commit`: until the write was committed and applied.
-fn stages(answered: &Answered) -> Vec<Stage> {
-    let asked = &answered.asked;
+fn stages(answered: &CompletedRequest) -> Vec<Stage> {
+    let asked = &answered.request;
     let mut stages = Vec::new();
-    if asked.admitted.saturating_sub(asked.came) >= HELD_MIN {
-        stages.push(("held", asked.came, asked.admitted));
+    if asked.admitted.saturating_sub(asked.received) >= HELD_MIN {
+        stages.push(("held", asked.received, asked.admitted));
     }
     let Some(write) = answered.write else {
         return stages;
@@ -109,7 +109,7 @@ fn stages(answered: &Answered) -> Vec<Stage> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::request::Traced;
+    use super::super::request::TracedRequest;
     use super::super::writes::WriteTimes;
     use super::*;
 
@@ -117,13 +117,13 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    fn answered(write: Option<WriteTimes>) -> Answered {
-        Answered {
-            asked: Traced {
+    fn answered(write: Option<WriteTimes>) -> CompletedRequest {
+        CompletedRequest {
+            request: TracedRequest {
                 operation: Some(OpCode::SetData),
                 path: Some("/orders".to_owned()),
                 xid: 7,
-                came: at(10),
+                received: at(10),
                 admitted: at(12),
             },
             session: Some(0x1234),
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn a_read_that_nothing_held_back_has_no_parts() {
         let mut read = answered(None);
-        read.asked.admitted = read.asked.came + Duration::from_micros(20);
+        read.request.admitted = read.request.received + Duration::from_micros(20);
         assert_eq!(stages(&read), []);
     }
 

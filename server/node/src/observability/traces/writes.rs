@@ -7,7 +7,7 @@ use zk_core::DiskSeq;
 use zk_wire::Zxid;
 
 /// Maximum number of tracked writes, chosen to exceed the number that can be in flight.
-const REMEMBERED: usize = 65_536;
+const TRACKED_MAX: usize = 65_536;
 
 /// The timestamps of one write on this server, relative to process start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,16 +30,16 @@ struct Write {
 
 /// The timestamps of the writes in flight, in zxid order.
 #[derive(Debug, Default)]
-pub struct Writes(VecDeque<Write>);
+pub struct WriteTracker(VecDeque<Write>);
 
-impl Writes {
+impl WriteTracker {
     /// Starts tracking a write that was queued for the log.
-    pub fn logged(&mut self, zxid: Zxid, seq: DiskSeq, now: Duration) {
+    pub fn on_append(&mut self, zxid: Zxid, seq: DiskSeq, now: Duration) {
         // A new leader can resend or replace transactions of an earlier one. Drop the old entries to keep zxid order.
         while self.0.back().is_some_and(|last| last.zxid >= zxid) {
             self.0.pop_back();
         }
-        if self.0.len() == REMEMBERED {
+        if self.0.len() == TRACKED_MAX {
             self.0.pop_front();
         }
         self.0.push_back(Write {
@@ -54,7 +54,7 @@ impl Writes {
     }
 
     /// Marks all writes up to the disk operation `through` as durable.
-    pub fn durable(&mut self, through: DiskSeq, now: Duration) {
+    pub fn on_durable(&mut self, through: DiskSeq, now: Duration) {
         let not_yet = |write: &&mut Write| write.times.durable.is_none();
         let done = self.0.iter_mut().rev();
         for write in done
@@ -66,7 +66,7 @@ impl Writes {
     }
 
     /// Marks the write with this zxid as applied.
-    pub fn applied(&mut self, zxid: Zxid, now: Duration) {
+    pub fn on_applied(&mut self, zxid: Zxid, now: Duration) {
         if let Some(write) = self.find(zxid).and_then(|at| self.0.get_mut(at)) {
             write.times.applied = Some(now);
         }
@@ -74,7 +74,7 @@ impl Writes {
 
     /// Returns the timestamps of the write with this zxid, if it is still tracked.
     #[must_use]
-    pub fn of(&self, zxid: Zxid) -> Option<WriteTimes> {
+    pub fn get(&self, zxid: Zxid) -> Option<WriteTimes> {
         Some(self.0.get(self.find(zxid)?)?.times)
     }
 
@@ -110,48 +110,48 @@ mod tests {
 
     #[test]
     fn a_write_has_its_times_until_its_reply_has_left() {
-        let mut writes = Writes::default();
-        writes.logged(zxid(1, 1), DiskSeq(5), at(1));
-        writes.logged(zxid(1, 2), DiskSeq(7), at(2));
-        writes.durable(DiskSeq(6), at(3));
-        writes.applied(zxid(1, 1), at(4));
+        let mut writes = WriteTracker::default();
+        writes.on_append(zxid(1, 1), DiskSeq(5), at(1));
+        writes.on_append(zxid(1, 2), DiskSeq(7), at(2));
+        writes.on_durable(DiskSeq(6), at(3));
+        writes.on_applied(zxid(1, 1), at(4));
         let first = WriteTimes {
             logged: at(1),
             durable: Some(at(3)),
             applied: Some(at(4)),
         };
-        assert_eq!(writes.of(zxid(1, 1)), Some(first));
+        assert_eq!(writes.get(zxid(1, 1)), Some(first));
         writes.forget_applied();
-        assert_eq!(writes.of(zxid(1, 1)), None);
-        let second = writes.of(zxid(1, 2)).unwrap();
+        assert_eq!(writes.get(zxid(1, 1)), None);
+        let second = writes.get(zxid(1, 2)).unwrap();
         assert_eq!((second.durable, second.applied), (None, None));
-        writes.durable(DiskSeq(7), at(5));
-        writes.durable(DiskSeq(8), at(6));
-        assert_eq!(writes.of(zxid(1, 2)).unwrap().durable, Some(at(5)));
+        writes.on_durable(DiskSeq(7), at(5));
+        writes.on_durable(DiskSeq(8), at(6));
+        assert_eq!(writes.get(zxid(1, 2)).unwrap().durable, Some(at(5)));
     }
 
     #[test]
     fn what_a_new_leader_brings_replaces_what_was_never_applied() {
-        let mut writes = Writes::default();
-        writes.logged(zxid(1, 8), DiskSeq(1), at(1));
-        writes.logged(zxid(1, 9), DiskSeq(2), at(1));
-        writes.logged(zxid(1, 9), DiskSeq(3), at(2));
-        assert_eq!(writes.of(zxid(1, 9)).unwrap().logged, at(2));
-        writes.logged(zxid(2, 1), DiskSeq(4), at(3));
-        writes.applied(zxid(2, 1), at(4));
+        let mut writes = WriteTracker::default();
+        writes.on_append(zxid(1, 8), DiskSeq(1), at(1));
+        writes.on_append(zxid(1, 9), DiskSeq(2), at(1));
+        writes.on_append(zxid(1, 9), DiskSeq(3), at(2));
+        assert_eq!(writes.get(zxid(1, 9)).unwrap().logged, at(2));
+        writes.on_append(zxid(2, 1), DiskSeq(4), at(3));
+        writes.on_applied(zxid(2, 1), at(4));
         writes.forget_applied();
-        assert_eq!(writes.of(zxid(2, 1)).unwrap().applied, Some(at(4)));
+        assert_eq!(writes.get(zxid(2, 1)).unwrap().applied, Some(at(4)));
     }
 
     #[test]
     fn as_much_is_remembered_as_may_be() {
-        let mut writes = Writes::default();
-        let last = u32::try_from(REMEMBERED).unwrap() + 10;
+        let mut writes = WriteTracker::default();
+        let last = u32::try_from(TRACKED_MAX).unwrap() + 10;
         for counter in 1..=last {
-            writes.logged(zxid(1, counter), DiskSeq(u64::from(counter)), at(1));
+            writes.on_append(zxid(1, counter), DiskSeq(u64::from(counter)), at(1));
         }
-        assert_eq!(writes.0.len(), REMEMBERED);
-        assert_eq!(writes.of(zxid(1, 10)), None);
-        assert!(writes.of(zxid(1, last)).is_some());
+        assert_eq!(writes.0.len(), TRACKED_MAX);
+        assert_eq!(writes.get(zxid(1, 10)), None);
+        assert!(writes.get(zxid(1, last)).is_some());
     }
 }

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 
 use super::Request;
-use super::{CarriedWatches, CreateOp, CreateRequest, NO_TTL, PersistentWatches, ReconfigRequest};
+use super::{
+    CreateOp, CreateRequest, NO_TTL, PersistentWatches, ReconfigRequest, SetWatchesRequest,
+};
 use crate::client::opcode::OpCode;
 use crate::client::{multi, multi_read};
 use crate::data::Acl;
@@ -63,7 +65,7 @@ impl Request {
             OpCode::Multi => Self::Multi(multi::decode_request(r)?),
             OpCode::MultiRead => Self::MultiRead(multi_read::decode_request(r)?),
             OpCode::SetWatches | OpCode::SetWatches2 => {
-                Self::SetWatches(CarriedWatches::decode(op == OpCode::SetWatches2, r)?)
+                Self::SetWatches(SetWatchesRequest::decode(op == OpCode::SetWatches2, r)?)
             }
             OpCode::SetAcl => Self::SetAcl {
                 path: r.string()?.unwrap_or_default(),
@@ -78,15 +80,15 @@ impl Request {
             }),
             OpCode::Restore => Self::Restore(TxnBody::decode(r.i32()?, r)?),
             OpCode::CheckWatches => Self::CheckWatches {
-                path: watched(r.string()?),
+                path: watch_path(r.string()?),
                 kind: r.i32()?,
             },
             OpCode::RemoveWatches => Self::RemoveWatches {
-                path: watched(r.string()?),
+                path: watch_path(r.string()?),
                 kind: r.i32()?,
             },
             OpCode::AddWatch => Self::AddWatch {
-                path: watched(r.string()?),
+                path: watch_path(r.string()?),
                 mode: r.i32()?,
             },
             OpCode::GetEphemerals => Self::GetEphemerals {
@@ -186,11 +188,11 @@ impl Request {
 impl CreateRequest {
     pub(crate) fn decode(op: CreateOp, r: &mut Reader) -> Result<Self, DecodeError> {
         let path = r.string_required("path")?;
-        Self::decode_behind_path(path, op, r)
+        Self::decode_after_path(path, op, r)
     }
 
     /// Decodes the remaining fields of a create request after its path has been read.
-    pub(crate) fn decode_behind_path(
+    pub(crate) fn decode_after_path(
         path: String,
         op: CreateOp,
         r: &mut Reader,
@@ -219,19 +221,19 @@ impl CreateRequest {
     }
 }
 
-impl CarriedWatches {
+impl SetWatchesRequest {
     fn decode(with_persistent: bool, r: &mut Reader) -> Result<Self, DecodeError> {
         let relative_zxid = Zxid::from_wire(r.i64()?);
-        let mut cut_short = false;
+        let mut truncated_at_null = false;
         let [data, exist, child] = [
-            paths(r, &mut cut_short)?,
-            paths(r, &mut cut_short)?,
-            paths(r, &mut cut_short)?,
+            decode_one_shot_paths(r, &mut truncated_at_null)?,
+            decode_one_shot_paths(r, &mut truncated_at_null)?,
+            decode_one_shot_paths(r, &mut truncated_at_null)?,
         ];
         let persistent = if with_persistent {
             Some(PersistentWatches {
-                exact: lasting_paths(r, &mut cut_short)?,
-                recursive: lasting_paths(r, &mut cut_short)?,
+                exact: decode_persistent_paths(r, &mut truncated_at_null)?,
+                recursive: decode_persistent_paths(r, &mut truncated_at_null)?,
             })
         } else {
             None
@@ -242,7 +244,7 @@ impl CarriedWatches {
             exist,
             child,
             persistent,
-            cut_short,
+            truncated_at_null,
         })
     }
 
@@ -251,13 +253,13 @@ impl CarriedWatches {
         w.strings(&self.data);
         w.strings(&self.exist);
         let Some(persistent) = &self.persistent else {
-            let null = self.cut_short.then_some(None);
+            let null = self.truncated_at_null.then_some(None);
             let child = self.child.iter().map(|path| Some(path.as_str()));
             return strings_or_nulls(child.chain(null), w);
         };
         w.strings(&self.child);
         w.strings(&persistent.exact);
-        if self.cut_short {
+        if self.truncated_at_null {
             w.i32(-1);
         } else {
             w.strings(&persistent.recursive);
@@ -282,26 +284,32 @@ fn strings_or_nulls<'a>(list: impl Iterator<Item = Option<&'a str>>, w: &mut Wri
 
 /// Decodes one setWatches path list and drops everything from the request's first null onwards, because Apache
 /// registers watches in order until it reaches a null.
-fn paths(r: &mut Reader, cut_short: &mut bool) -> Result<Vec<String>, DecodeError> {
+fn decode_one_shot_paths(
+    r: &mut Reader,
+    truncated_at_null: &mut bool,
+) -> Result<Vec<String>, DecodeError> {
     let list = r.vector(Reader::string)?;
-    let had_null = *cut_short;
-    *cut_short |= list.as_ref().is_none_or(|list| list.contains(&None));
+    let had_null = *truncated_at_null;
+    *truncated_at_null |= list.as_ref().is_none_or(|list| list.contains(&None));
     let counts = list.filter(|_| !had_null).into_iter().flatten();
     Ok(counts.map_while(|path| path).collect())
 }
 
 /// Decodes one list of persistent watches in setWatches2. A null list truncates the request, but null paths are
 /// accepted, because Apache does not inspect these paths.
-fn lasting_paths(r: &mut Reader, cut_short: &mut bool) -> Result<Vec<String>, DecodeError> {
+fn decode_persistent_paths(
+    r: &mut Reader,
+    truncated_at_null: &mut bool,
+) -> Result<Vec<String>, DecodeError> {
     let list = r.vector(Reader::string)?;
-    let had_null = *cut_short;
-    *cut_short |= list.is_none();
+    let had_null = *truncated_at_null;
+    *truncated_at_null |= list.is_none();
     let counts = list.filter(|_| !had_null).into_iter().flatten();
-    Ok(counts.map(watched).collect())
+    Ok(counts.map(watch_path).collect())
 }
 
 /// Maps a null watch path to `"null"`. Apache accepts a watch on null and distinguishes it from one on the empty path.
 /// No znode has the path `null`, so the watch never fires.
-fn watched(path: Option<String>) -> String {
+fn watch_path(path: Option<String>) -> String {
     path.unwrap_or_else(|| "null".to_owned())
 }

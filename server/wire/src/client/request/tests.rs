@@ -1,4 +1,5 @@
 //! Tests the request codec with round trips and captured bytes.
+
 use super::*;
 
 /// One request of each kind.
@@ -12,13 +13,13 @@ fn samples() -> Vec<Request> {
         ttl_ms: NO_TTL,
     };
     let path = || "/vec".to_owned();
-    let carried = CarriedWatches {
+    let carried = SetWatchesRequest {
         relative_zxid: Zxid::from_u64(4),
         data: vec![path()],
         exist: vec![],
         child: vec![path(), path()],
         persistent: None,
-        cut_short: false,
+        truncated_at_null: false,
     };
     vec![
         Request::Create {
@@ -84,16 +85,16 @@ fn samples() -> Vec<Request> {
             ReadOp::GetChildren { path: path() },
         ]),
         Request::SetWatches(carried.clone()),
-        Request::SetWatches(CarriedWatches {
-            cut_short: true,
+        Request::SetWatches(SetWatchesRequest {
+            truncated_at_null: true,
             ..carried.clone()
         }),
-        Request::SetWatches(CarriedWatches {
-            cut_short: true,
+        Request::SetWatches(SetWatchesRequest {
+            truncated_at_null: true,
             persistent: Some(PersistentWatches::default()),
             ..carried.clone()
         }),
-        Request::SetWatches(CarriedWatches {
+        Request::SetWatches(SetWatchesRequest {
             persistent: Some(PersistentWatches {
                 exact: vec![path()],
                 recursive: vec![],

@@ -18,9 +18,9 @@ fn unfenced(mut observed: Observed) -> Observed {
 #[test]
 fn a_recreated_stateful_set_is_stopped_and_reported_after_the_finish() {
     let mut world = moved(&[1, 2, 3], Finish);
-    world.run_to(MigrationState::Finished, &mut Dice::new(1));
+    world.run_to(MigrationState::Finished, &mut SeededRng::new(1));
     assert_eq!(condition(&world.look(), DEGRADED).reason, "AsExpected");
-    (world.set.is_given, world.set.ids) = (false, (1..=3).collect());
+    (world.set.is_authorized, world.set.ids) = (false, (1..=3).collect());
     world.old.insert(1, false);
     let plan = world.look();
     assert_eq!(condition(&plan, DEGRADED).reason, "OldServerRunning");
@@ -32,10 +32,10 @@ fn a_recreated_stateful_set_is_stopped_and_reported_after_the_finish() {
 #[test]
 fn a_stateful_set_that_was_never_given_is_neither_stopped_nor_fenced() {
     let mut world = moved(&[1, 2, 3], Finish);
-    world.run_to(MigrationState::Finished, &mut Dice::new(1));
+    world.run_to(MigrationState::Finished, &mut SeededRng::new(1));
     world.set.ids = (1..=3).collect();
     for (is_given, fenced) in [(false, 0), (true, 3)] {
-        (world.spec().record, world.set.is_given) = (None, is_given);
+        (world.spec().record, world.set.is_authorized) = (None, is_given);
         let plan = world.look();
         assert_eq!(
             (plan.step.is_some(), plan.migration.unwrap().moved.len()),
@@ -54,7 +54,7 @@ fn a_missing_fence_blocks_the_switch_and_not_the_way_back() {
             .contains("add Unfenced to")
     );
     let mut stopped = moved(&[3], Switch);
-    *stopped.new.get_mut(&3).unwrap() = New::default();
+    *stopped.new.get_mut(&3).unwrap() = NewServer::default();
     assert!(matches!(
         planned(&stopped, |o| o).step,
         Some(Step::MoveVote { .. })
@@ -134,6 +134,6 @@ fn a_second_server_with_a_members_id_is_reported_before_and_after_the_finish() {
             observed
         });
         assert_eq!(condition(&plan, DEGRADED).reason, "DuplicateServerId");
-        world.run_to(MigrationState::Finished, &mut Dice::new(1));
+        world.run_to(MigrationState::Finished, &mut SeededRng::new(1));
     }
 }

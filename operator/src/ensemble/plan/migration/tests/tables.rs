@@ -9,7 +9,7 @@ use super::*;
 use crate::ensemble::condition::ConditionStatus;
 use crate::ensemble::plan::START_GRACE_S;
 use crate::ensemble::plan::tests::said;
-use crate::ensemble::validate::windows::UpdateTimes;
+use crate::ensemble::validate::windows::UpdateSchedule;
 use crate::quantity::Size;
 
 const ALL: &[u8] = &[1, 2, 3];
@@ -98,7 +98,12 @@ fn outdated_servers_restart_where_that_costs_no_quorum() {
     for (n, (ids, change, expected)) in cases.into_iter().enumerate() {
         let world = moved(ids, if ids.is_empty() { Follow } else { Switch });
         let restart = planned(&world, change).step.map(|step| {
-            let Step::Restart { server_id, why, .. } = step else {
+            let Step::Restart {
+                server_id,
+                reason: why,
+                ..
+            } = step
+            else {
                 panic!("case {n}: {step:?}");
             };
             format!("{server_id} {}", why.as_str())
@@ -110,7 +115,7 @@ fn outdated_servers_restart_where_that_costs_no_quorum() {
         paused: true,
         ..Default::default()
     };
-    paused.ensemble.updates = UpdateTimes::read(Some(&updates)).unwrap();
+    paused.ensemble.updates = UpdateSchedule::read(Some(&updates)).unwrap();
     assert_eq!(planned(&paused, |o| o.outdated(ALL)).step, None);
 }
 
@@ -234,22 +239,22 @@ fn a_suspended_migration_takes_no_step() {
     world.ensemble.suspend = true;
     let plan = planned(&world, |o| o);
     assert_eq!(reason(&plan, PROGRESSING), "Suspended");
-    assert_eq!((plan.step, plan.look_again), (None, REQUEUE_PROGRESSING));
+    assert_eq!((plan.step, plan.requeue_after), (None, REQUEUE_PROGRESSING));
 }
 
 #[test]
 fn the_operator_looks_again_soon_while_an_id_has_no_voter() {
     let mut world = moved(&[], Follow);
-    assert_eq!(world.look().look_again, REQUEUE_PROGRESSING);
+    assert_eq!(world.look().requeue_after, REQUEUE_PROGRESSING);
     world.want(Switch);
     let plan = world.look();
-    assert_eq!(plan.look_again, REQUEUE_AFTER_STEP);
+    assert_eq!(plan.requeue_after, REQUEUE_AFTER_STEP);
     world.take(&plan.step.unwrap());
     let plan = world.look();
     assert_eq!(said(&plan), "waiting for zookeeper-2 to stop");
-    assert_eq!(plan.look_again, REQUEUE_AFTER_STEP);
+    assert_eq!(plan.requeue_after, REQUEUE_AFTER_STEP);
     world.ensemble.suspend = true;
-    assert_eq!(world.look().look_again, REQUEUE_PROGRESSING);
+    assert_eq!(world.look().requeue_after, REQUEUE_PROGRESSING);
 }
 
 #[test]
@@ -287,7 +292,7 @@ fn a_migration_is_finished_when_a_server_has_left_it_with_new_members() {
 #[test]
 fn the_status_keeps_moved_ids_and_old_services_after_the_end() {
     let mut world = moved(ALL, Finish);
-    world.run_to(MigrationState::Finished, &mut Dice::new(1));
+    world.run_to(MigrationState::Finished, &mut SeededRng::new(1));
     let plan = planned(&world, |mut observed| {
         observed
             .old

@@ -5,7 +5,7 @@ use quorate_crd::{ClientTlsMode, PeerTlsMode};
 
 use super::tables::{moved, planned};
 use super::*;
-use crate::ensemble::certificates::{Certificate, Certificates, Leaf, Seen};
+use crate::ensemble::certificates::{CertificateInfo, Certificates, Leaf, SecretState};
 use crate::ensemble::observe::OldService;
 
 const OLD_PODS: &str = "*.zookeeper-headless.default.svc.cluster.local";
@@ -30,19 +30,19 @@ fn blockers(world: &World, names: &[&str], port: i32) -> Vec<String> {
     };
     let plan = planned(world, |mut observed| {
         let leaf = Leaf {
-            certificate: Certificate {
+            certificate: CertificateInfo {
                 not_before: seconds_ago(100),
                 not_after: seconds_ago(-100_000),
                 names: names.iter().map(|name| (*name).to_owned()).collect(),
             },
-            authorities: 1,
-            trusted: true,
+            ca_count: 1,
+            trusts_current_ca: true,
             trusted_since: None,
-            signed: true,
+            signed_by_current_ca: true,
         };
         observed.certificates = Some(Certificates {
-            authority: Seen::Absent,
-            leaf: Seen::Usable(leaf),
+            authority: SecretState::Absent,
+            leaf: SecretState::Usable(leaf),
             request: None,
             refused: None,
         });

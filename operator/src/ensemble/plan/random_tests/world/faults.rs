@@ -1,12 +1,12 @@
 //! Fault injection for the simulated cluster: process crashes, lost pods, nodes and volumes, and stale volume copies.
 
-use super::super::dice::Dice;
+use super::super::rng::SeededRng;
 use super::super::servers::Disk;
 use super::World;
 
 impl World {
     /// The volumes of so many voters are lost at once that the others are no quorum.
-    pub(in crate::ensemble::plan::random_tests) fn lose_quorum(&mut self, dice: &mut Dice) {
+    pub(in crate::ensemble::plan::random_tests) fn lose_quorum(&mut self, dice: &mut SeededRng) {
         let members = self.servers.members();
         let quorum = u64::try_from(members.quorum()).unwrap();
         // Before that is on record, nobody knows that there were any data.

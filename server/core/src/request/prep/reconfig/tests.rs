@@ -17,7 +17,7 @@ fn joins(joining: Option<&str>, leaving: Option<&str>, expected: Result<usize, E
         new_members: None,
         from_config: -1,
     };
-    let found = changed(&current(), &request).map(|m| m.servers.len());
+    let found = apply_incremental(&current(), &request).map(|m| m.servers.len());
     let found = found.map_err(|refusal| refusal.code);
     assert_eq!(found, expected, "{joining:?} {leaving:?}");
 }
@@ -58,7 +58,7 @@ fn lists_of_those_who_come_and_go() {
 
 #[track_caller]
 fn replaces(text: &str, expected: Result<usize, ErrorCode>) {
-    let found = replacement(text, true).map(|m| m.servers.len());
+    let found = parse_full_membership(text, true).map(|m| m.servers.len());
     let found = found.map_err(|refusal| refusal.code);
     assert_eq!(found, expected, "{text:?}");
 }
@@ -109,7 +109,7 @@ fn the_reason_names_what_is_wrong() {
             new_members: None,
             from_config: -1,
         };
-        let why = changed(&current(), &request).unwrap_err().why;
+        let why = apply_incremental(&current(), &request).unwrap_err().reason;
         assert!(why.contains(expected), "{joining}: {why}");
     }
 }

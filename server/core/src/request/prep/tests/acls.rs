@@ -20,7 +20,7 @@ fn only(id: Id) -> Vec<Acl> {
 
 #[test]
 fn the_first_failing_check_of_set_acl_wins() {
-    let mut b = Bench::new();
+    let mut b = Fixture::new();
     check(&mut b, create("/p", 0), 0);
     let open = || vec![Acl::world(31)];
     check(&mut b, set_acl("p", vec![], 9), -8);
@@ -42,7 +42,7 @@ fn the_first_failing_check_of_set_acl_wins() {
 
 #[test]
 fn a_new_acl_holds_for_the_writes_right_behind_it() {
-    let mut b = Bench::new();
+    let mut b = Fixture::new();
     check(&mut b, create("/p", 0), 0);
     check(&mut b, create("/p/c", 0), 0);
     check(&mut b, set_acl("/p", only(digest("u:h")), -1), 0);
@@ -64,7 +64,7 @@ fn a_new_acl_holds_for_the_writes_right_behind_it() {
 
 #[test]
 fn auth_is_stored_as_the_identities_of_the_moment() {
-    let mut b = Bench::new();
+    let mut b = Fixture::new();
     let mine = || {
         only(Id {
             scheme: Some("auth".into()),

@@ -29,7 +29,7 @@ fn replace(members: &str) -> Write {
 
 #[test]
 fn the_first_failing_check_of_reconfig_wins() {
-    let mut b = Bench::new();
+    let mut b = Fixture::new();
     b.cfg.reconfig.enabled = false;
     check(&mut b, reconfig(Some("rubbish"), None, 5), -123);
     b.cfg.reconfig.enabled = true;
@@ -49,7 +49,7 @@ fn the_first_failing_check_of_reconfig_wins() {
     check(&mut b, reconfig(Some(&line(4)), Some("3"), -1), -102);
     let several = line(4).replace('=', "=10.0.1.4:2888:3888|");
     check(&mut b, reconfig(Some(&several), Some("3"), -1), -8);
-    b.cfg.reconfig.several_addresses = true;
+    b.cfg.reconfig.multi_address = true;
     check(&mut b, reconfig(Some(&several), Some("3"), -1), -102);
     check(&mut b, reconfig(None, None, -1), -102);
     check(&mut b, replace(&[line(1), line(2)].join(",")), -102);
@@ -73,7 +73,7 @@ fn the_first_failing_check_of_reconfig_wins() {
 /// A refusal costs its client a number, and tells those who operate the server the reason.
 #[test]
 fn the_log_has_who_asked_for_other_members_and_why_they_stay() {
-    let mut b = Bench::new();
+    let mut b = Fixture::new();
     b.auth.insert(0, Id::new("digest", "u:h"));
     b.cfg.membership = Some(Membership::parse(&[line(1), line(2)].join("\n")).unwrap());
     for (standalone_enabled, leaving, expected) in [
@@ -92,7 +92,7 @@ fn the_log_has_who_asked_for_other_members_and_why_they_stay() {
         check(&mut b, reconfig(None, Some(leaving), -1), -8);
         let refused = PeerEvent::ReconfigRefused {
             client: "127.0.0.1".to_owned(),
-            why: expected.to_owned(),
+            reason: expected.to_owned(),
         };
         assert_eq!(b.out.take_refused(), Some(refused));
         assert_eq!(b.out.take_refused(), None, "it is reported once");
@@ -101,7 +101,7 @@ fn the_log_has_who_asked_for_other_members_and_why_they_stay() {
 
 #[test]
 fn the_config_node_has_version_minus_one_right_behind_a_reconfig() {
-    let mut b = Bench::new();
+    let mut b = Fixture::new();
     b.cfg.membership = Some(Membership::parse(&[line(1), line(2)].join("\n")).unwrap());
     b.auth = vec![Id::new("super", "")];
     check(&mut b, reconfig(None, None, -1), 0);

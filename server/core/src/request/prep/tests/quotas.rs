@@ -22,8 +22,8 @@ fn set_to(path: &str, data: &'static str, version: i32) -> Write {
 }
 
 /// `/q` with one byte, under a quota with these limits, enforced.
-fn limited(limits: &'static str) -> Bench {
-    let mut b = Bench::new();
+fn limited(limits: &'static str) -> Fixture {
+    let mut b = Fixture::new();
     for write in [
         with_data("/q", "1"),
         with_data("/zookeeper/quota/q", ""),
@@ -33,7 +33,7 @@ fn limited(limits: &'static str) -> Bench {
         check(&mut b, write, 0);
     }
     b.apply();
-    b.cfg.kinds.enforce_quota = true;
+    b.cfg.node_settings.enforce_quota = true;
     b
 }
 
@@ -57,7 +57,7 @@ fn hard_limits_refuse_and_soft_ones_do_not() {
     b.apply();
     check(&mut b, with_data("/q/c", ""), -125);
     check(&mut b, with_data("/elsewhere", "123456"), 0);
-    b.cfg.kinds.enforce_quota = false;
+    b.cfg.node_settings.enforce_quota = false;
     check(&mut b, with_data("/q/c", "123456"), 0);
     b.apply();
 }

@@ -1,16 +1,16 @@
 //! Tests subtree restores through planning, preparation and application.
 
 use super::*;
-use crate::db::{CONFIG_PATH, Effect, RestoreStep};
+use crate::db::{CONFIG_PATH, RestoreEffect, RestoreStep};
 
-fn superuser() -> Bench {
-    let mut b = Bench::new();
+fn superuser() -> Fixture {
+    let mut b = Fixture::new();
     b.auth.push(Id::new("super", ""));
-    b.cfg.kinds.extended_types = true;
+    b.cfg.node_settings.extended_types = true;
     b
 }
 
-fn all(b: &mut Bench, writes: impl IntoIterator<Item = Write>) -> Database {
+fn all(b: &mut Fixture, writes: impl IntoIterator<Item = Write>) -> Database {
     for write in writes {
         check(b, write, 0);
     }
@@ -18,7 +18,11 @@ fn all(b: &mut Bench, writes: impl IntoIterator<Item = Write>) -> Database {
     b.db.clone()
 }
 
-fn plan(b: &Bench, earlier: &Database, path: &str) -> (Vec<(Effect, String)>, Vec<TxnBody>) {
+fn plan(
+    b: &Fixture,
+    earlier: &Database,
+    path: &str,
+) -> (Vec<(RestoreEffect, String)>, Vec<TxnBody>) {
     let (mut named, mut writes) = (Vec::new(), Vec::new());
     let earlier = earlier.only_subtree(path);
     b.db.check_restore(&earlier, path).unwrap();
@@ -37,7 +41,7 @@ fn request(body: TxnBody) -> Write {
     Write::Client(Request::Restore(body))
 }
 
-fn restore(b: &mut Bench, earlier: &Database, path: &str) -> Vec<String> {
+fn restore(b: &mut Fixture, earlier: &Database, path: &str) -> Vec<String> {
     let (named, writes) = plan(b, earlier, path);
     all(b, writes.into_iter().map(request));
     assert_eq!(plan(b, earlier, path).1, [], "nothing is left to do");
@@ -182,7 +186,7 @@ const PATHS: [&str; 8] = [
     "/a", "/a/x", "/a/y", "/a/x/1", "/a/x/2", "/a/y/1", "/ab", "/ab/x",
 ];
 
-fn random_writes(b: &mut Bench, state: &mut u64) -> Database {
+fn random_writes(b: &mut Fixture, state: &mut u64) -> Database {
     let mut next = || {
         *state = state
             .wrapping_mul(6_364_136_223_846_793_005)
@@ -237,8 +241,8 @@ fn random_subtrees_come_back_and_nothing_else_changes() {
             let [then, was, now] = [&earlier, &before, &b.db].map(|db| db.node(path));
             if path.starts_with("/ab") || held.iter().any(|e| e == path || is_below(path, e)) {
                 assert_eq!(
-                    now.map(|n| n.head.digest),
-                    was.map(|n| n.head.digest),
+                    now.map(|n| n.header.digest),
+                    was.map(|n| n.header.digest),
                     "{at}"
                 );
             } else if let Some(then) = then.filter(|n| n.stat().ephemeral_owner == 0) {
@@ -248,7 +252,7 @@ fn random_subtrees_come_back_and_nothing_else_changes() {
                     (then.data(), earlier.acl_of(&then)),
                     "{at}"
                 );
-                let (now, then) = (now.head.stat, then.head.stat);
+                let (now, then) = (now.header.stat, then.header.stat);
                 assert_eq!(
                     (now.version, now.aversion),
                     (then.version, then.aversion),
@@ -256,7 +260,7 @@ fn random_subtrees_come_back_and_nothing_else_changes() {
                 );
                 match was {
                     Some(was) => assert!(
-                        now.cversion >= then.cversion.max(was.head.stat.cversion),
+                        now.cversion >= then.cversion.max(was.header.stat.cversion),
                         "{at}"
                     ),
                     None => assert_eq!(
@@ -287,6 +291,6 @@ fn a_node_with_a_time_to_live_is_not_restored_where_there_are_none() {
         parent_cversion: 1,
         create2: false,
     });
-    b.cfg.kinds.extended_types = false;
+    b.cfg.node_settings.extended_types = false;
     check(&mut b, request(TxnBody::Multi(vec![node])), -6);
 }

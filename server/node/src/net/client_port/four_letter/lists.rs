@@ -17,10 +17,10 @@ use crate::observability::calendar::java_date;
 const GOING_DOWN: &str = "This ZooKeeper instance is not currently serving requests\n";
 
 /// Renders `dump`: sessions, ephemeral nodes and connections.
-pub(super) async fn dump(context: &ServerContext, asker: SocketAddr) -> String {
+pub(super) async fn dump(context: &ServerContext, requester: SocketAddr) -> String {
     let lists = context
         .queries
-        .ask(|peer| (peer.session_report(), peer.ephemeral_report()));
+        .inspect(|peer| (peer.session_report(), peer.ephemeral_report()));
     let Some((sessions, ephemerals)) = lists.await else {
         return GOING_DOWN.into();
     };
@@ -35,7 +35,7 @@ pub(super) async fn dump(context: &ServerContext, asker: SocketAddr) -> String {
             out.push_str(&format!("\t{path}\n"));
         }
     }
-    connections_text(context, asker, &mut out);
+    connections_text(context, requester, &mut out);
     out
 }
 
@@ -62,13 +62,13 @@ fn sessions_text(context: &ServerContext, sessions: &SessionReport, out: &mut St
 }
 
 /// Appends the connections, grouped into 10-second buckets by the time at which they would expire if idle.
-fn connections_text(context: &ServerContext, asker: SocketAddr, out: &mut String) {
+fn connections_text(context: &ServerContext, requester: SocketAddr, out: &mut String) {
     const STEP_MS: u64 = 10_000;
     let now_ms = context.clock.elapsed_ms();
     let end = |silence_ms: u64, since_ms: u64| ((since_ms + silence_ms) / STEP_MS + 1) * STEP_MS;
     let mut buckets: BTreeMap<u64, Vec<(SocketAddr, i64)>> = BTreeMap::new();
     for client in context.clients() {
-        let p = client.stats.picture();
+        let p = client.stats.snapshot();
         let (session, timeout_ms) = p.session.unwrap_or((0, 10_000));
         let silence_ms = u64::try_from(timeout_ms).unwrap_or(0);
         let at = end(
@@ -80,12 +80,12 @@ fn connections_text(context: &ServerContext, asker: SocketAddr, out: &mut String
             .or_default()
             .push((client.address, session));
     }
-    let silence = context.in_force().settings.sessionless_timeout;
+    let silence = context.active_settings().settings.sessionless_timeout;
     let silence_ms = u64::try_from(silence.as_millis()).unwrap_or(0);
     buckets
         .entry(end(silence_ms, now_ms))
         .or_default()
-        .push((asker, 0));
+        .push((requester, 0));
     let count: usize = buckets.values().map(Vec::len).sum();
     out.push_str("Connections dump:\n");
     out.push_str(&format!(
@@ -104,7 +104,7 @@ fn connections_text(context: &ServerContext, asker: SocketAddr, out: &mut String
 
 async fn watches(context: &ServerContext) -> Option<BTreeMap<SessionId, Vec<String>>> {
     // The 10-second timeout is far longer than a responsive core needs for this report.
-    let asked = context.queries.ask(zk_core::Peer::watch_report);
+    let asked = context.queries.inspect(zk_core::Peer::watch_report);
     tokio::time::timeout(Duration::from_secs(10), asked)
         .await
         .ok()
@@ -113,7 +113,7 @@ async fn watches(context: &ServerContext) -> Option<BTreeMap<SessionId, Vec<Stri
 
 /// Renders `wchs`: the numbers of watching connections, watched paths and watches.
 pub(super) async fn watch_summary(context: &ServerContext) -> String {
-    let Some(counts) = context.queries.ask(zk_core::Peer::watch_counts).await else {
+    let Some(counts) = context.queries.inspect(zk_core::Peer::watch_counts).await else {
         return GOING_DOWN.into();
     };
     let [connections, paths, total] = counts;
@@ -163,7 +163,7 @@ pub(crate) fn by_path(
 
 /// Renders `hash`: the recorded data tree digests, one line per zxid.
 pub(super) async fn digests(context: &ServerContext) -> String {
-    let Some(digests) = context.queries.ask(zk_core::Peer::digest_report).await else {
+    let Some(digests) = context.queries.inspect(zk_core::Peer::digest_report).await else {
         return GOING_DOWN.trim_end().into();
     };
     let line = |(zxid, digest): (zk_wire::Zxid, u64)| format!("{:x}: {digest}\n", zxid.as_u64());

@@ -25,7 +25,7 @@ pub(super) async fn conf(context: &ServerContext) -> String {
         s.data_log_dir.join("version-2").display(),
         s.tick_ms,
         context
-            .in_force()
+            .active_settings()
             .settings
             .connections_per_ip_max
             .unwrap_or(0),
@@ -88,13 +88,13 @@ fn size_of_files(dir: &Path) -> u64 {
 
 /// Returns the properties that `envi` reports, with Apache's names and order. Secrets in the values are redacted.
 pub(crate) fn environment() -> Vec<(&'static str, String)> {
-    let lines = surroundings().into_iter();
+    let lines = unredacted_environment().into_iter();
     lines
-        .map(|(name, value)| (name, secrets::shown(name, &value)))
+        .map(|(name, value)| (name, secrets::masked_value(name, &value)))
         .collect()
 }
 
-fn surroundings() -> Vec<(&'static str, String)> {
+fn unredacted_environment() -> Vec<(&'static str, String)> {
     let variable = |name: &str| std::env::var(name).unwrap_or_else(|_| "?".into());
     let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
     let memory = read("/proc/meminfo");

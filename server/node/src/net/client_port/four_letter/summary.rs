@@ -41,13 +41,13 @@ pub(super) fn summary(context: &ServerContext) -> String {
 
 /// Renders one line per client connection, ending with the connection that sent the command. `full` adds the session
 /// details of `cons`.
-pub(super) fn clients(context: &ServerContext, asker: SocketAddr, full: bool) -> String {
+pub(super) fn clients(context: &ServerContext, requester: SocketAddr, full: bool) -> String {
     let mut out: String = context
         .clients()
         .iter()
         .map(|client| client_line(client, full))
         .collect();
-    out.push_str(&format!(" /{asker}[0](queued=0,recved=1,sent=0)\n"));
+    out.push_str(&format!(" /{requester}[0](queued=0,recved=1,sent=0)\n"));
     out
 }
 
@@ -59,7 +59,7 @@ fn client_line(client: &Client, full: bool) -> String {
         client.received.value(),
         client.sent.value()
     );
-    let p = client.stats.picture();
+    let p = client.stats.snapshot();
     if let Some((session, timeout_ms)) = p.session.filter(|_| full) {
         let cxid = if p.last_cxid < 0 {
             String::new()

@@ -1,11 +1,12 @@
 //! Tests the loading of JKS and PKCS#12 key and trust stores, including corrupted stores and wrong passwords.
+
 use std::time::Duration;
 
 use p12_keystore::KeyStoreEntry;
 
 use super::*;
-use crate::config::{ClientAuth, ClientHosts, Offered, TlsVersion};
-use crate::net::tls::Contexts;
+use crate::config::{ClientAuth, ClientHostVerification, TlsProtocols, TlsVersion};
+use crate::net::tls::ReloadableTls;
 
 /// Directory of the fixture stores, written by keytool and OpenSSL. Its `make.sh` regenerates them.
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stores");
@@ -14,7 +15,7 @@ const PASSWORD: &str = "changeit";
 
 fn file(family: &'static str, path: PathBuf, password: &str) -> StoreFile {
     StoreFile {
-        family,
+        setting_prefix: family,
         path,
         kind: None,
         password: Some(StorePassword::Given(Secret(password.into()))),
@@ -33,15 +34,15 @@ fn settings(key_store: StoreFile, trust_store: StoreFile) -> TlsSettings {
         key_store,
         trust_store: Some(trust_store),
         client_auth: ClientAuth::Need,
-        client_hosts: ClientHosts::Unchecked,
-        asked_by: "ssl.clientAuth=need",
-        offered: Offered {
+        client_host_verification: ClientHostVerification::Unchecked,
+        client_auth_setting: "ssl.clientAuth=need",
+        protocols: TlsProtocols {
             versions: vec![TlsVersion::V13],
             cipher_suites: Vec::new(),
         },
         reload: false,
         detection_timeout: Duration::ZERO,
-        dials: true,
+        used_for_outbound: true,
     }
 }
 
@@ -60,18 +61,18 @@ fn stores_of_every_kind_make_a_server() {
     ] {
         for trusted in ["trust.jks", "trust.p12", "openssl-trust.p12", "server.jks"] {
             let settings = settings(store("ssl.keyStore", own), store("ssl.trustStore", trusted));
-            let files = Files::read(&settings).unwrap();
+            let files = StoreContents::read(&settings).unwrap();
             let chain = files.identity().unwrap().chain;
             assert_eq!(chain.len(), certificates, "{own}");
             let (_, authorities) = files.trusted().unwrap().unwrap();
             assert_eq!(authorities, chain.get(1..).unwrap(), "{own}, {trusted}");
-            let (subject, _) = Contexts::open(settings).unwrap().own_certificate();
+            let (subject, _) = ReloadableTls::open(settings).unwrap().own_certificate();
             assert_eq!(subject, r#""CN=server,O=Acme""#, "{own}, {trusted}");
         }
     }
 }
 
-type Open = fn(&[u8], &str) -> Result<(), Fault>;
+type Open = fn(&[u8], &str) -> Result<(), KeyStoreFault>;
 
 const JKS: [Open; 2] = [
     |raw, password| jks::identity(raw, password).map(drop),
@@ -86,73 +87,85 @@ const PKCS12: [Open; 2] = [
 #[test]
 #[expect(clippy::too_many_lines, reason = "one row per fault")]
 fn each_fault_of_a_store_is_distinguished_from_the_others() {
-    let two = || Fault::SeveralKeys(vec!["one".into(), "two".into()]);
-    let key_password = || Fault::KeyPassword(Some("server".into()));
+    let two = || KeyStoreFault::SeveralKeys(vec!["one".into(), "two".into()]);
+    let key_password = || KeyStoreFault::KeyPassword(Some("server".into()));
     for (name, [identity, trusted], password, own, authorities) in [
         ("server.jks", JKS, PASSWORD, None, None),
         (
             "server.jks",
             JKS,
             "wrong",
-            Some(Fault::Password),
-            Some(Fault::Password),
+            Some(KeyStoreFault::Password),
+            Some(KeyStoreFault::Password),
         ),
         (
             "java-17.p12",
             PKCS12,
             "wrong",
-            Some(Fault::Password),
-            Some(Fault::Password),
+            Some(KeyStoreFault::Password),
+            Some(KeyStoreFault::Password),
         ),
         (
             "java-8.p12",
             PKCS12,
             "",
-            Some(Fault::Password),
-            Some(Fault::Password),
+            Some(KeyStoreFault::Password),
+            Some(KeyStoreFault::Password),
         ),
-        ("no-password.p12", PKCS12, "", None, Some(Fault::NoTrusted)),
+        (
+            "no-password.p12",
+            PKCS12,
+            "",
+            None,
+            Some(KeyStoreFault::NoTrusted),
+        ),
         (
             "openssl-3.p12",
             PKCS12,
             PASSWORD,
             None,
-            Some(Fault::NoTrusted),
+            Some(KeyStoreFault::NoTrusted),
         ),
-        ("trust.jks", JKS, PASSWORD, Some(Fault::NoKey), None),
-        ("trust.p12", PKCS12, PASSWORD, Some(Fault::NoKey), None),
+        ("trust.jks", JKS, PASSWORD, Some(KeyStoreFault::NoKey), None),
+        (
+            "trust.p12",
+            PKCS12,
+            PASSWORD,
+            Some(KeyStoreFault::NoKey),
+            None,
+        ),
         (
             "several-keys.jks",
             JKS,
             PASSWORD,
             Some(two()),
-            Some(Fault::NoTrusted),
+            Some(KeyStoreFault::NoTrusted),
         ),
         (
             "several-keys.p12",
             PKCS12,
             PASSWORD,
             Some(two()),
-            Some(Fault::NoTrusted),
+            Some(KeyStoreFault::NoTrusted),
         ),
         (
             "key-password.jks",
             JKS,
             PASSWORD,
             Some(key_password()),
-            Some(Fault::NoTrusted),
+            Some(KeyStoreFault::NoTrusted),
         ),
         (
             "unicode.jks",
             JKS,
             "schlüssel€",
             None,
-            Some(Fault::NoTrusted),
+            Some(KeyStoreFault::NoTrusted),
         ),
     ] {
         let raw = raw(name);
         let mut found = identity(&raw, password).err();
-        if let Some(Fault::SeveralKeys(names)) = &mut found {
+        if let Some(KeyStoreFault::SeveralKeys(names)) = &mut found {
             names.sort();
         }
         assert_eq!(found, own, "{name} with {password:?}");
@@ -183,7 +196,7 @@ fn a_refusal_names_the_store_and_the_setting_but_no_password() {
     ] {
         let own = file("ssl.keyStore", Path::new(STORES).join(name), password);
         let settings = settings(own, store("ssl.trustStore", "trust.jks"));
-        let why = Contexts::open(settings).unwrap_err().to_string();
+        let why = ReloadableTls::open(settings).unwrap_err().to_string();
         assert!(why.contains(part) && why.contains(name), "{why}");
         assert!(!why.contains("hush") && !why.contains(PASSWORD), "{why}");
     }
@@ -220,7 +233,8 @@ fn what_a_store_is_said_to_be_must_be_true() {
     ] {
         let mut own = file("ssl.keyStore", path, PASSWORD);
         own.kind = Some(kind);
-        let files = Files::read(&settings(own, store("ssl.trustStore", "trust.jks"))).unwrap();
+        let files =
+            StoreContents::read(&settings(own, store("ssl.trustStore", "trust.jks"))).unwrap();
         let why = files.identity().unwrap_err().to_string();
         assert!(why.contains(part), "{why}");
     }
@@ -248,15 +262,15 @@ fn a_password_in_a_file_is_read_with_the_store() {
         (b"changeit \n", false),
     ] {
         std::fs::write(password.path(), text).unwrap();
-        let identity = Files::read(&settings).unwrap().identity();
+        let identity = StoreContents::read(&settings).unwrap().identity();
         assert_eq!(identity.is_ok(), opens, "{text:?}");
     }
     std::fs::write(password.path(), vec![b'x'; 5000]).unwrap();
-    let why = Files::read(&settings).err().unwrap().to_string();
+    let why = StoreContents::read(&settings).err().unwrap().to_string();
     assert!(why.contains("longer than 4096 bytes"), "{why}");
 }
 
-type Identify = fn(&[u8], &str) -> Result<Identity, Fault>;
+type Identify = fn(&[u8], &str) -> Result<Identity, KeyStoreFault>;
 
 #[test]
 fn a_damaged_store_is_refused_or_has_what_it_had() {
@@ -294,7 +308,7 @@ fn a_password_that_is_hashed_without_end_is_not_tried() {
         .unwrap()
         .copy_from_slice(&[0x7f, 0xff, 0xff]);
     let why = pkcs12::identity(&raw, PASSWORD).unwrap_err();
-    let Fault::Unreadable(why) = why else {
+    let KeyStoreFault::Unreadable(why) = why else {
         panic!("{why:?}")
     };
     assert!(why.contains("more than a million iterations"), "{why}");

@@ -1,4 +1,5 @@
 //! Tests the fields of audit log lines, their compatibility with Apache ZooKeeper, and the escaping of client input.
+
 use std::net::Ipv6Addr;
 
 use zk_wire::client::CreateRequest;
@@ -7,8 +8,8 @@ use zk_wire::{SessionId, Stat};
 
 use super::*;
 
-fn who() -> Asker {
-    Asker {
+fn who() -> AuditedClient {
+    AuditedClient {
         session: SessionId(0x1ff),
         users: "127.0.0.1,alice".to_owned(),
         ip: "127.0.0.1".to_owned(),
@@ -17,8 +18,8 @@ fn who() -> Asker {
 
 /// The lines of a write, without what they say of who asks.
 fn reported(request: &Request, outcome: Option<TxnOutcome>) -> Vec<String> {
-    let entry = Entry::Core(Audited::Write {
-        who: who(),
+    let entry = Entry::Core(AuditEntry::Write {
+        client: who(),
         op: request.op(),
         body: request.encode(),
         outcome,
@@ -135,16 +136,16 @@ fn a_multi_is_reported_by_its_changes_or_as_one() {
 fn logins_and_what_a_server_does_are_reported() {
     let login = |proven| {
         let (who, scheme) = (who(), Some("digest".to_owned()));
-        Entry::Core(Audited::Login {
-            who,
+        Entry::Core(AuditEntry::Login {
+            client: who,
             scheme,
-            proven,
+            succeeded: proven,
         })
     };
     let of = |entry: &Entry| text(&lines(entry, "zoo")[0]);
     assert_eq!(of(&login(true)), "authenticate scheme=digest success");
     assert_eq!(of(&login(false)), "authenticate scheme=digest failure");
-    let asked = Asked {
+    let request = SessionlessRequest {
         ip: Ipv6Addr::LOCALHOST.into(),
         user: Some("CN=alice".to_owned()),
         operation: AUTHENTICATE,
@@ -152,12 +153,12 @@ fn logins_and_what_a_server_does_are_reported() {
     };
     let outcome = Outcome::Success;
     assert_eq!(
-        of(&Entry::Asked { asked, outcome }),
+        of(&Entry::Sessionless { request, outcome }),
         "user=CN=alice ip=::1 operation=authenticate scheme=x509 success"
     );
     let (session, path) = (SessionId(-1), "/e".to_owned());
     assert_eq!(
-        of(&Entry::Core(Audited::EphemeralGone { session, path })),
+        of(&Entry::Core(AuditEntry::EphemeralDeleted { session, path })),
         "session=0xffffffffffffffff user=zoo \
          operation=ephemeralZNodeDeletionOnSessionCloseOrExpire znode=/e success"
     );
@@ -166,20 +167,20 @@ fn logins_and_what_a_server_does_are_reported() {
 #[test]
 fn what_clients_write_does_not_look_like_lines_of_the_log() {
     assert_eq!(
-        printable("/a\tresult=success\nuser=b"),
+        sanitize("/a\tresult=success\nuser=b"),
         "/a\\tresult=success\\nuser=b"
     );
-    assert_eq!(printable("/grüße\u{7f}"), "/grüße\\u{7f}");
-    let long = printable(&"x".repeat(10_000));
+    assert_eq!(sanitize("/grüße\u{7f}"), "/grüße\\u{7f}");
+    let long = sanitize(&"x".repeat(10_000));
     assert_eq!((long.len(), long.ends_with("x...")), (4099, true));
 }
 
 #[test]
 fn a_write_that_does_not_decode_is_reported_without_its_path() {
     let body = Bytes::from_static(&[0xff; 4]);
-    let lines = of_write(&who(), OpCode::Delete, &body, Some(&TxnOutcome::Failed(-5)));
+    let lines = lines_for_write(&who(), OpCode::Delete, &body, Some(&TxnOutcome::Failed(-5)));
     let lines: Vec<String> = lines.iter().map(text).collect();
     assert_eq!(lines, ["delete failure"]);
     let body = Bytes::from_static(&[0; 4]);
-    assert_eq!(of_write(&who(), OpCode::Check, &body, None), []);
+    assert_eq!(lines_for_write(&who(), OpCode::Check, &body, None), []);
 }

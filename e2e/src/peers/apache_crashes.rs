@@ -1,0 +1,101 @@
+//! Recognizes crashes of Apache servers that are caused by known Apache bugs, from their logs.
+//!
+//! Only crashes proven to be Apache's fault are recognized. Any other crash fails the test.
+
+use std::net::SocketAddr;
+
+/// Apache's log message for a gap between its newest valid snapshot and the transactions that follow.
+const HOLE: &str = "Committed proposal cached out of order";
+
+/// The stack frame that shows that a running learner, not a starting one, found the transaction gap.
+const WHILE_FOLLOWING: &str = "ZKDatabase.fastForwardDataBase";
+
+/// A known Apache bug that crashes a server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ApacheCrash {
+    /// After losing its leader, a learner replays its log while its commit processor is still applying transactions,
+    /// and mistakes the resulting gap for corruption. A restart fixes it.
+    ReadWhileApplied,
+    /// A learner was killed while persisting a snapshot from the leader at this address, after it had logged later
+    /// transactions. The truncated snapshot leaves a gap in its history, so it cannot start until its data is erased.
+    LoggedBeforeSnapshot(SocketAddr),
+}
+
+/// Reads why a server ended: `said` by the process that ended, `before` by it and those before it.
+/// `None` where it is none of the known defects.
+#[must_use]
+pub fn why(said: &str, before: &str) -> Option<ApacheCrash> {
+    let (_, hole) = said.split_once(HOLE)?;
+    if said.contains(WHILE_FOLLOWING) {
+        return Some(ApacheCrash::ReadWhileApplied);
+    }
+    let mut hole = hole.lines().next()?.split("0x").skip(1).map(hex);
+    let (next, last) = (hole.next()??, hole.next()??);
+    let covers = |cut: u64| last < cut && next <= cut.saturating_add(1);
+    if !cut_snapshots(said).any(covers) {
+        return None;
+    }
+    let mut leader = None;
+    let mut snapshot_from = None;
+    for line in before.lines() {
+        if let Some((_, address)) = line.split_once("connected to leader, using address: ") {
+            leader = address.rsplit('/').next()?.trim().parse().ok();
+        } else if line.contains("Getting a snapshot from leader") {
+            snapshot_from = leader;
+        }
+    }
+    snapshot_from.map(ApacheCrash::LoggedBeforeSnapshot)
+}
+
+/// zxids in the names of the snapshots that were not whole.
+fn cut_snapshots(said: &str) -> impl Iterator<Item = u64> {
+    let invalid = said
+        .lines()
+        .filter_map(|line| line.split_once("Invalid snapshot "));
+    invalid.filter_map(|(_, rest)| hex(rest.split_once("snapshot.")?.1))
+}
+
+/// The number that a text begins with.
+fn hex(text: &str) -> Option<u64> {
+    let end = text
+        .find(|c: char| !c.is_ascii_hexdigit())
+        .unwrap_or(text.len());
+    u64::from_str_radix(text.get(..end)?, 16).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const JOINED: &str = "\
+        INFO [Learner] - Successfully connected to leader, using address: /10.0.0.5:2888\n\
+        INFO [Learner] - Getting a snapshot from leader 0x8000017d9\n\
+        INFO [Learner] - Successfully connected to leader, using address: /10.0.0.2:2888\n";
+    const ENDED: &str = "\
+        INFO [SnapStream] - Invalid snapshot /data/version-2/snapshot.8000017d9. len = 8192, byte = 3\n\
+        ERROR [main] - Committed proposal cached out of order: 0x8000017da is not the next proposal \
+        of 0x800000e8f\n";
+
+    #[test]
+    fn a_hole_where_a_cut_snapshot_was_names_the_leader_that_sent_it() {
+        let leader = "10.0.0.5:2888".parse().ok();
+        assert_eq!(
+            why(ENDED, JOINED),
+            leader.map(ApacheCrash::LoggedBeforeSnapshot)
+        );
+    }
+
+    #[test]
+    fn a_hole_that_no_cut_snapshot_explains_is_a_failure() {
+        assert_eq!(why(&ENDED.replace("Invalid", "Reading"), JOINED), None);
+        let earlier = ENDED.replace("snapshot.8000017d9", "snapshot.800000e8f");
+        assert_eq!(why(&earlier, JOINED), None);
+        assert_eq!(why(ENDED, "INFO - nothing of a leader"), None);
+    }
+
+    #[test]
+    fn a_hole_that_a_learner_read_while_it_followed_goes_away() {
+        let said = format!("{ENDED}\tat org.apache.zookeeper.server.{WHILE_FOLLOWING}(x)\n");
+        assert_eq!(why(&said, ""), Some(ApacheCrash::ReadWhileApplied));
+    }
+}

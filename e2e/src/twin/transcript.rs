@@ -1,0 +1,104 @@
+//! The transcript of everything received from one side of the twin test, in a form that can be compared and printed.
+
+use std::collections::BTreeSet;
+
+use super::reply::{self, Field, Value};
+use super::request::{Request, op};
+
+/// One response or event observed on a connection.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TranscriptEntry {
+    /// The connect response.
+    Greeting(Vec<Field>),
+    /// The reply to an operation.
+    Reply(i32, Vec<Field>),
+    /// A watch event.
+    Event(Vec<Field>),
+    /// A frame that matches no request.
+    Stray(Vec<u8>),
+    /// The server closed the connection after these bytes.
+    Closed(Vec<u8>),
+    /// Nothing arrived before the timeout.
+    Silence,
+    /// The last transaction that the server has applied.
+    Applied(Value),
+    /// A plain-text response.
+    Text(Vec<u8>),
+    /// The awaited state change has occurred.
+    Reached,
+}
+
+impl TranscriptEntry {
+    /// The transaction that it tells of, counted from where the script began.
+    #[must_use]
+    pub fn zxid(&self) -> Option<i64> {
+        let value = match self {
+            Self::Applied(value) => value,
+            Self::Reply(_, fields) => fields.get(1).map(|(_, value)| value)?,
+            Self::Event(fields) => fields.first().map(|(_, value)| value)?,
+            Self::Greeting(_)
+            | Self::Stray(_)
+            | Self::Closed(_)
+            | Self::Silence
+            | Self::Text(_)
+            | Self::Reached => return None,
+        };
+        if let Value::Zxid(zxid) = value {
+            Some(*zxid)
+        } else {
+            None
+        }
+    }
+}
+
+/// A sequence of transcript entries, each with its connection number.
+pub type Transcript = Vec<(u8, TranscriptEntry)>;
+
+/// The nodes of a closed session go in no certain order: its events are sorted. Those of any other
+/// transaction are in order, and its number is in the reply to its request.
+pub(super) fn sort_closes(out: &mut Transcript) {
+    let first = |item: &TranscriptEntry| {
+        let TranscriptEntry::Event(fields) = item else {
+            return None;
+        };
+        fields.first().map(|(_, zxid)| zxid.clone())
+    };
+    let written = |(_, item): &(u8, TranscriptEntry)| {
+        let TranscriptEntry::Reply(op, fields) = item else {
+            return None;
+        };
+        let writes = *op != op::CLOSE && !Request::new(*op, Vec::new()).only_reads();
+        let zxid = fields.get(1).filter(|_| writes);
+        zxid.map(|(_, zxid)| zxid.clone())
+    };
+    let writes: BTreeSet<Value> = out.iter().filter_map(written).collect();
+    for run in
+        out.chunk_by_mut(|a, b| a.0 == b.0 && first(&a.1).is_some() && first(&a.1) == first(&b.1))
+    {
+        let of = run.first().and_then(|(_, item)| first(item));
+        if of.is_some_and(|of| matches!(of, Value::Zxid(_)) && !writes.contains(&of)) {
+            run.sort();
+        }
+    }
+}
+
+/// Prints what was heard, one line each.
+#[must_use]
+pub fn print(heard: &(u8, TranscriptEntry)) -> String {
+    let (conn, item) = heard;
+    let text = match item {
+        TranscriptEntry::Greeting(fields) => format!("greeting {}", reply::print(fields)),
+        TranscriptEntry::Reply(op, fields) => {
+            let name = super::text::name(*op).unwrap_or("unknown");
+            format!("reply to {name} {}", reply::print(fields))
+        }
+        TranscriptEntry::Event(fields) => format!("event {}", reply::print(fields)),
+        TranscriptEntry::Stray(bytes) => format!("stray b\"{}\"", bytes.escape_ascii()),
+        TranscriptEntry::Closed(rest) => format!("closed, after b\"{}\"", rest.escape_ascii()),
+        TranscriptEntry::Silence => "silence".to_owned(),
+        TranscriptEntry::Applied(zxid) => format!("applied {zxid}"),
+        TranscriptEntry::Text(text) => format!("text \"{}\"", text.escape_ascii()),
+        TranscriptEntry::Reached => "reached".to_owned(),
+    };
+    format!("{conn}: {text}")
+}

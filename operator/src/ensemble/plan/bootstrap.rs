@@ -1,0 +1,143 @@
+//! Bootstraps a new ensemble. An empty server has no vote until the operator confirms that it cannot have lost data,
+//! which happens only once in an ensemble's life.
+
+use super::{Quorum, Step, TargetServer, migration};
+use crate::ensemble::observe::Observed;
+use crate::ensemble::validate::ValidatedEnsemble;
+use crate::members::{MemberReport, ReportedHistory};
+
+/// The progress of an ensemble's bootstrap.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum BootstrapState {
+    /// The bootstrap is complete. From now on, an empty volume means lost data.
+    Complete,
+    /// The bootstrap is waiting, for the given reason.
+    Waiting(String),
+    /// The plan contains the step that bootstraps the servers.
+    InProgress,
+}
+
+/// Plans the bootstrap step, which allows the empty initial voters to vote. All initial voters must answer, and none
+/// may have data that could be lost.
+pub(super) fn plan(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    quorum: &Quorum,
+) -> (BootstrapState, Option<Step>) {
+    if ensemble.formation.complete || quorum.leader.is_some() {
+        return (BootstrapState::Complete, None);
+    }
+    match servers_to_bootstrap(ensemble, observed) {
+        Ok(empty) if empty.is_empty() => {
+            let why = "waiting for the first election".to_owned();
+            (BootstrapState::Waiting(why), None)
+        }
+        Ok(empty) => {
+            let form = Step::Bootstrap {
+                servers: empty,
+                restored: ensemble.restore_source.is_some(),
+            };
+            (BootstrapState::InProgress, Some(form))
+        }
+        Err(why) => (BootstrapState::Waiting(why), None),
+    }
+}
+
+/// Returns a copy of `ensemble` whose bootstrap is marked complete if a leader exists or, in a migration, if the
+/// migration has finished. The pod template then drops the parts that only the bootstrap needs.
+pub(super) fn with_observed_completion(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+) -> ValidatedEnsemble {
+    let mut ensemble = ensemble.clone();
+    ensemble.formation.complete |= match ensemble.migration {
+        Some(_) => migration::is_finished(observed),
+        None => Quorum::read(&ensemble, observed).leader.is_some(),
+    };
+    ensemble
+}
+
+fn servers_to_bootstrap(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+) -> Result<Vec<TargetServer>, String> {
+    let mut empty = Vec::new();
+    for id in ensemble.initial_membership().voters {
+        let pod = ensemble.pod_of(id);
+        let answer = observed.voters.get(&id).filter(|voter| !voter.terminating);
+        let answer = answer.and_then(|voter| Some((voter.report.as_ref()?, voter.ip?)));
+        let Some((report, ip)) = answer else {
+            return Err(match ensemble.restore_source {
+                Some(_) => format!("waiting until {pod} has restored the backup"),
+                None => format!("waiting for {pod} to answer"),
+            });
+        };
+        if ensemble.restore_source.is_some() && has_data(ensemble, observed, report)? {
+            continue;
+        }
+        match report.history {
+            _ if !report.is_blank() => {
+                return Err(format!(
+                    "{pod} has old data on its volume, so the ensemble cannot be bootstrapped with empty \
+                     servers"
+                ));
+            }
+            ReportedHistory::Damaged => return Err(format!("the volume of {pod} is damaged")),
+            // An earlier reconcile has already bootstrapped this server.
+            ReportedHistory::Whole => {}
+            ReportedHistory::Lost => empty.push(TargetServer {
+                server_id: id,
+                pod,
+                ip,
+                instance_id: report.instance_id.clone(),
+            }),
+        }
+    }
+    Ok(empty)
+}
+
+/// For an ensemble that starts from a backup: whether the first server already has data, either restored or left on its
+/// volume. `Ok(false)` means that it may adopt the restored backup. Fails if other volumes may hold newer data, or if
+/// nothing was restored.
+fn has_data(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    report: &MemberReport,
+) -> Result<bool, String> {
+    let pod = ensemble.pod_of(report.server_id);
+    if !report.is_blank() && report.history != ReportedHistory::Damaged {
+        return Ok(true);
+    }
+    let others = observed.volumes.iter();
+    let others = others.filter(|(id, _)| **id != report.server_id);
+    let claims: Vec<&str> = others.map(|(_, volume)| volume.claim.as_str()).collect();
+    if !claims.is_empty() {
+        return Err(format!(
+            "the volumes {} of an earlier ensemble of this name may have newer data than the backup, and {pod} has \
+             none; delete these claims to begin with the backup",
+            claims.join(", ")
+        ));
+    }
+    if report.restored.is_none() {
+        return Err(format!(
+            "{pod} has neither data nor a restored backup; delete this pod to restore again"
+        ));
+    }
+    Ok(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::{healthy, valid_from_backup};
+
+    #[test]
+    fn damaged_data_does_not_take_the_place_of_a_backup() {
+        let ensemble = valid_from_backup(1);
+        let observed = healthy(&ensemble, 1);
+        let mut report = observed.voters[&1].report.clone().unwrap();
+        assert_eq!(has_data(&ensemble, &observed, &report), Ok(true));
+        report.history = ReportedHistory::Damaged;
+        assert!(has_data(&ensemble, &observed, &report).is_err());
+    }
+}

@@ -1,0 +1,113 @@
+//! Detects that a quorum of voters has lost its data.
+//!
+//! A server with an empty or damaged volume has no vote until a leader has synchronized it. If the remaining voters are
+//! fewer than a quorum, no leader can ever be elected.
+
+use k8s_openapi::jiff::Timestamp;
+
+use super::conditions::ConditionInputs;
+use super::quorum::report_of;
+use super::{Quorum, seconds_since};
+use crate::ensemble::membership::Membership;
+use crate::ensemble::observe::Observed;
+use crate::ensemble::validate::ValidatedEnsemble;
+use crate::members::ReportedHistory;
+
+/// Minimum age in seconds of the pods without data before a data loss is reported. An election may still be finishing,
+/// since a follower has ten ticks to join its leader.
+const ELECTION_GRACE_S: i64 = 30;
+
+/// The voter ids, grouped by the state of their data.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct VotersByData {
+    /// Voters whose volume is empty or damaged.
+    pub(super) without_data: Vec<u8>,
+    /// Voters that have every transaction they ever acknowledged.
+    pub(super) with_data: Vec<u8>,
+    /// Voters that did not answer, so that the state of their data is unknown.
+    pub(super) unreachable: Vec<u8>,
+    /// A voter that serves clients. This proves that a leader exists, even if the operator cannot reach the leader.
+    pub(super) serving: Option<u8>,
+}
+
+impl VotersByData {
+    /// Groups the voters of `members` by the history state that they report.
+    pub(super) fn classify(observed: &Observed, members: &Membership) -> Self {
+        let mut found = Self::default();
+        for id in &members.voters {
+            match report_of(observed, *id) {
+                Some(report) if report.serving => found.serving = Some(*id),
+                Some(report) if report.history == ReportedHistory::Whole => {
+                    found.with_data.push(*id)
+                }
+                Some(_) => found.without_data.push(*id),
+                None => found.unreachable.push(*id),
+            }
+        }
+        found
+    }
+}
+
+/// Returns the grouped voters if too few of them have data to elect a leader; `None` while an election can still
+/// succeed.
+pub(super) fn detect(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    quorum: &Quorum,
+    now: Timestamp,
+) -> Option<VotersByData> {
+    if !ensemble.formation.complete || quorum.leader.is_some() {
+        return None;
+    }
+    let voters = VotersByData::classify(observed, &quorum.members);
+    let created = |id: &u8| observed.voters.get(id).and_then(|pod| pod.created);
+    let old = |id: &u8| created(id).is_some_and(|then| seconds_since(then, now) > ELECTION_GRACE_S);
+    let may_vote = voters.with_data.len() + voters.unreachable.len();
+    let is_lost = voters.serving.is_none() && may_vote < quorum.members.quorum();
+    (is_lost && voters.without_data.iter().all(old)).then_some(voters)
+}
+
+/// Returns the pod names of the servers `ids`, separated by commas.
+pub(super) fn pod_names<'a>(
+    ensemble: &ValidatedEnsemble,
+    ids: impl IntoIterator<Item = &'a u8>,
+) -> String {
+    let pods: Vec<String> = ids.into_iter().map(|id| ensemble.pod_of(*id)).collect();
+    pods.join(", ")
+}
+
+impl ConditionInputs<'_> {
+    /// If a quorum of voters has lost its data, returns the message that explains the loss and the user's options.
+    pub(super) fn data_lost(&self) -> Option<String> {
+        let lost = detect(self.ensemble, self.observed, self.quorum, self.now)?;
+        let pods = |ids: &[u8]| pod_names(self.ensemble, ids);
+        let with = match lost.with_data.as_slice() {
+            [] => "no server has data".to_owned(),
+            [one] => format!("only {} has data", pods(&[*one])),
+            several => format!("only {} have data", pods(several)),
+        };
+        let silent = match lost.unreachable.as_slice() {
+            [] => String::new(),
+            silent => format!(", and {} does not answer", pods(silent)),
+        };
+        let (needed, all) = (
+            self.quorum.members.quorum(),
+            self.quorum.members.voters.len(),
+        );
+        let (name, namespace) = (&self.ensemble.name, &self.ensemble.namespace);
+        let remedy = match lost.with_data.as_slice() {
+            [] => "restore a backup, or delete the ensemble with its volumes to start without data"
+                .to_owned(),
+            _ => format!(
+                "to continue with the data that is left, run kubectl quorate recover {name} -n {namespace}, or \
+                 restore a backup"
+            ),
+        };
+        Some(format!(
+            "the data of a quorum is lost: the volumes of {} are empty or damaged, and {with}{silent}. \
+             {needed} of {all} voters need data to elect a leader, so the ensemble cannot recover by itself. \
+             Do not delete any volume; {remedy}: see the runbook ZkQuorumLost",
+            pods(&lost.without_data)
+        ))
+    }
+}

@@ -1,0 +1,133 @@
+//! Admission control and field ownership of the fake API server. Rejections are worded like those of a real API server.
+
+use serde_json::{Value, json};
+
+use super::store::Store;
+use crate::calls::ApiCall;
+
+/// Checks an API request before it is executed, and returns a `Status` object if the request is rejected.
+pub(super) type AdmissionRule = fn(&ApiCall, &Value) -> Option<Value>;
+
+/// A manual edit, which makes `manager` the owner of the field at `pointer`.
+#[derive(Clone)]
+struct Edit {
+    resource: String,
+    name: String,
+    pointer: String,
+    manager: String,
+}
+
+/// The admission rules and field ownership that can make the fake API server reject a request.
+#[derive(Clone, Default)]
+pub(super) struct AdmissionControl {
+    /// The rule that selects the requests to reject.
+    pub(super) refuses: Option<AdmissionRule>,
+    edits: Vec<Edit>,
+    /// Whether the StatefulSet controller fails to create pods because its own requests are rejected.
+    pub(super) keeps_pods_away: bool,
+    /// Whether the StatefulSet controller is backing off after failures: it creates no pods until a StatefulSet is
+    /// patched.
+    pub(super) backs_off: bool,
+    /// Whether the chart's admission policy for migrations is missing.
+    pub(super) lacks_fence: bool,
+    /// The pods that were submitted as dry runs.
+    pub(super) tried: Vec<Value>,
+}
+
+/// The answer of an API server that refuses something, with the fields that are wrong and why.
+pub(super) fn refusal(code: u16, reason: &str, message: &str, causes: &[[&str; 2]]) -> Value {
+    let causes: Vec<Value> = causes
+        .iter()
+        .map(|[field, why]| json!({"reason": reason, "message": why, "field": field}))
+        .collect();
+    json!({
+        "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure", "message": message,
+        "reason": reason, "code": code, "details": {"name": "made-up", "causes": causes},
+    })
+}
+
+impl AdmissionControl {
+    /// Somebody changes a field by hand, and owns it from then on.
+    pub(super) fn edit(
+        &mut self,
+        store: &mut Store,
+        (resource, name): (&str, &str),
+        (pointer, value): (&str, &Value),
+        manager: &str,
+    ) {
+        store.change(resource, name, |object| {
+            *object.pointer_mut(pointer).unwrap() = value.clone();
+        });
+        self.edits.push(Edit {
+            resource: resource.to_owned(),
+            name: name.to_owned(),
+            pointer: pointer.to_owned(),
+            manager: manager.to_owned(),
+        });
+    }
+
+    /// What becomes of a request that nobody else has to answer; `None` where it goes on its way.
+    pub(super) fn judge(
+        &mut self,
+        store: &Store,
+        target: &ApiCall,
+        query: &str,
+        body: &Value,
+    ) -> Option<Result<Value, Value>> {
+        if let Some(refusal) = self.refuses.and_then(|law| law(target, body)) {
+            return Some(Err(refusal));
+        }
+        if target.verb == "create" && target.resource == "pods" {
+            assert!(query.contains("dryRun=All"), "a pod is made: {query}");
+            let name = body["metadata"]["name"].as_str().unwrap_or_default();
+            if name.starts_with(super::old_ensemble::OLD) && !self.lacks_fence {
+                return Some(Err(refusal(
+                    403,
+                    "Forbidden",
+                    crate::ensemble::observe::FENCE_REFUSAL,
+                    &[],
+                )));
+            }
+            self.tried.push(body.clone());
+            return Some(Ok(body.clone()));
+        }
+        self.contested(store, target, query, body).map(Err)
+    }
+
+    /// An apply that would take fields from others, unless it is forced: then they have them no more.
+    fn contested(
+        &mut self,
+        store: &Store,
+        target: &ApiCall,
+        query: &str,
+        body: &Value,
+    ) -> Option<Value> {
+        let name = target.name.as_deref()?;
+        let (mine, others) = std::mem::take(&mut self.edits)
+            .into_iter()
+            .partition::<Vec<_>, _>(|edit| {
+                target.verb == "apply" && edit.resource == target.resource && edit.name == name
+            });
+        self.edits = others;
+        let there = store.get(&target.resource, name)?;
+        let differs = |edit: &&Edit| there.pointer(&edit.pointer) != body.pointer(&edit.pointer);
+        let causes: Vec<Value> = mine
+            .iter()
+            .filter(differs)
+            .map(|edit| {
+                json!({
+                    "reason": "FieldManagerConflict",
+                    "message": format!("conflict with \"{}\" using apps/v1", edit.manager),
+                    "field": edit.pointer.replace('/', "."),
+                })
+            })
+            .collect();
+        if causes.is_empty() || query.contains("force=true") {
+            return None;
+        }
+        self.edits.extend(mine);
+        let mut answer = refusal(409, "Conflict", "Apply failed with 1 conflict", &[]);
+        answer["details"]["causes"] = json!(causes);
+        Some(answer)
+    }
+}

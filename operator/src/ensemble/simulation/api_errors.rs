@@ -1,0 +1,38 @@
+//! Tests that each operation completes although the API server randomly returns errors, drops connections and has
+//! outages.
+
+use super::World;
+use super::api_faults::ApiFaults;
+use super::scenario::{OPERATIONS, outcome, tell};
+
+/// Number of seeds per operation. `QUORATE_SEED` selects a single seed instead.
+const SEEDS: u64 = 4;
+
+/// Percentage of API requests that fail.
+const PERCENT: u64 = 4;
+
+fn seeds() -> Vec<u64> {
+    let asked = std::env::var("QUORATE_SEED").ok();
+    asked.map_or((1..=SEEDS).collect(), |text| {
+        vec![text.parse().expect("QUORATE_SEED is a number")]
+    })
+}
+
+#[tokio::test]
+async fn every_operation_outlives_an_api_server_that_returns_errors() {
+    for operation in &OPERATIONS {
+        let start = operation.prepare().await;
+        let world = World::new(start.clone());
+        tell(&world, |_| Vec::new()).await.unwrap();
+        let expected = outcome(&world);
+        for seed in seeds() {
+            let world = World::new(start.clone());
+            world.cluster().answers = Some(ApiFaults::new(seed, PERCENT));
+            let reported = tell(&world, |_| Vec::new()).await;
+            let reported =
+                reported.map_err(|why| format!("{}, seed {seed}: {why}", operation.name));
+            assert_eq!(reported.err(), None);
+            assert_eq!(outcome(&world), expected, "{}, seed {seed}", operation.name);
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! Tests rotation of the operator's key. Wherever the operator crashes, servers accept either its old or its new
+//! password. Servers that reload settings are not restarted, and no key, password or digest appears in logs, events or
+//! the status.
+
+use std::collections::BTreeSet;
+use std::fmt::{Debug, Write as _};
+use std::sync::{Arc, Mutex};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::json;
+use tracing::field::{Field, Visit};
+use tracing::level_filters::LevelFilter;
+use tracing::span::{Attributes, Id, Record};
+use tracing::{Dispatch, Event, Metadata, Subscriber};
+
+use super::api::client;
+use super::cluster::Cluster;
+use super::members::STRANGER;
+use super::scenario::{OPERATIONS, lease_runs_out, tell};
+use super::store::{target, text};
+use super::{NAMESPACE, World};
+use crate::failpoints::{Action, FailpointRule, Failpoints};
+use crate::key;
+use crate::members::{Credential, KEY_LEN, RootKey};
+
+/// Name of the Secret that holds the operator's key.
+const SECRET: &str = "quorate-operator-key";
+
+/// An ensemble of one voter at rest, which is to get two more: that needs logins.
+async fn prepare() -> Cluster {
+    let operation = OPERATIONS.iter().find(|o| o.name == "scaling");
+    let mut cluster = operation.unwrap().prepare().await;
+    cluster.wishes.truncate(1);
+    cluster
+}
+
+/// What a person does, as the pages say: a new key, and the one before beside it.
+fn rotate(cluster: &mut Cluster, key: u8) {
+    cluster.store.change("secrets", SECRET, |secret| {
+        secret["data"]["previous"] = secret["data"]["key"].take();
+        secret["data"]["key"] = json!(STANDARD.encode([key; KEY_LEN]));
+    });
+}
+
+/// The credential that follows from the first byte of a key.
+fn credential(cluster: &Cluster, key: u8) -> Credential {
+    let key = RootKey::from_bytes(&[key; KEY_LEN]).unwrap();
+    key.credential(text(cluster.ensemble(), "/metadata/uid"))
+}
+
+fn uids(cluster: &Cluster) -> BTreeSet<String> {
+    cluster.pods.values().map(|pod| pod.uid.clone()).collect()
+}
+
+fn strangers(cluster: &Cluster) -> usize {
+    let scenario = cluster.witness.scenario.iter();
+    scenario.filter(|line| line.contains(STRANGER)).count()
+}
+
+/// Whether each server has exactly the new digest.
+fn has_taken(cluster: &Cluster, key: u8) -> bool {
+    let credential = credential(cluster, key);
+    let ids: Vec<u8> = cluster.pods.values().map(|pod| pod.server_id).collect();
+    ids.iter().all(|id| cluster.knows(*id, &credential))
+}
+
+#[tokio::test]
+async fn a_new_key_comes_wherever_an_operator_ends_and_restarts_nobody() {
+    let mut start = prepare().await;
+    rotate(&mut start, 1);
+    let before = uids(&start);
+    let world = World::new(start.clone());
+    let reached = tell(&world, |_| Vec::new()).await.unwrap();
+    for (site, often) in reached {
+        let world = World::new(start.clone());
+        let switches = |number| {
+            let nth = if number == 1 { 1 } else { often / 2 + 1 };
+            let action = Action::Unwind;
+            let ends = number <= 2;
+            ends.then_some(FailpointRule { site, nth, action })
+                .into_iter()
+                .collect()
+        };
+        let reported = tell(&world, switches).await;
+        assert_eq!(reported.err(), None, "{site}");
+        let cluster = world.cluster();
+        assert!(has_taken(&cluster, 1), "{site}");
+        assert!(uids(&cluster).is_superset(&before), "{site}: restarted");
+        assert_eq!(
+            strangers(&cluster),
+            0,
+            "{site}: {:?}",
+            cluster.witness.scenario
+        );
+    }
+}
+
+#[tokio::test]
+async fn servers_that_take_digests_at_a_start_only_are_restarted_for_them() {
+    let mut cluster = prepare().await;
+    cluster.take_settings = false;
+    let world = World::new(cluster);
+    tell(&world, |_| Vec::new()).await.unwrap();
+    lease_runs_out(&world);
+    let before = uids(&world.cluster());
+    rotate(&mut world.cluster(), 1);
+    tell(&world, |_| Vec::new()).await.unwrap();
+    let cluster = world.cluster();
+    assert!(has_taken(&cluster, 1) && uids(&cluster).is_disjoint(&before));
+    assert_eq!(strangers(&cluster), 0);
+}
+
+#[tokio::test]
+async fn a_key_that_is_lost_is_replaced_and_the_servers_come_to_know_the_new_one() {
+    let mut cluster = prepare().await;
+    let before = uids(&cluster);
+    let secret = target("delete", "secrets", SECRET);
+    cluster.store.delete(&secret, &json!({})).unwrap();
+    let world = World::new(cluster);
+    tell(&world, |_| Vec::new()).await.unwrap();
+    assert!(uids(&world.cluster()).is_superset(&before));
+}
+
+#[tokio::test]
+async fn an_operator_that_works_keeps_its_key_beside_the_one_that_it_makes() {
+    let world = World::new(Cluster::new(1, 1));
+    let client = client(&world, "operator", &Failpoints::default());
+    let key = key::ensure(&client, NAMESPACE, SECRET).await.unwrap();
+    let [old] = <[_; 1]>::try_from(key.credential("a").passwords_and_digests()).unwrap();
+    let secret = target("delete", "secrets", SECRET);
+    let deleted = world.cluster().store.delete(&secret, &json!({}));
+    assert!(deleted.is_ok());
+    key.reload(&client).await;
+    let known = key.credential("a").passwords_and_digests();
+    assert!(known.len() == 2 && known[0] != old && known[1] == old);
+    // The next operator has both from the Secret.
+    let next = key::ensure(&client, NAMESPACE, SECRET).await.unwrap();
+    assert_eq!(next.credential("a").passwords_and_digests(), known);
+    // What is no key changes nothing for one that works, and keeps the next one from starting.
+    let spoil = |secret: &mut serde_json::Value| secret["data"]["key"] = json!("YWJj");
+    world.cluster().store.change("secrets", SECRET, spoil);
+    key.reload(&client).await;
+    assert_eq!(key.credential("a").passwords_and_digests(), known);
+    let refused = key::ensure(&client, NAMESPACE, SECRET).await.unwrap_err();
+    assert!(refused.to_string().contains("in its field \"key\""));
+}
+
+/// A tracing subscriber that collects all log output at or above a severity level into a string.
+#[derive(Clone)]
+struct LogRecorder(Arc<Mutex<String>>, LevelFilter);
+
+impl Visit for LogRecorder {
+    fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
+        writeln!(self.0.lock().unwrap(), "{field}={value:?}").unwrap();
+    }
+}
+
+impl Subscriber for LogRecorder {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        *metadata.level() <= self.1
+    }
+
+    fn max_level_hint(&self) -> Option<LevelFilter> {
+        Some(self.1)
+    }
+
+    fn new_span(&self, span: &Attributes<'_>) -> Id {
+        span.record(&mut self.clone());
+        Id::from_u64(1)
+    }
+
+    fn record(&self, _: &Id, values: &Record<'_>) {
+        values.record(&mut self.clone());
+    }
+
+    fn record_follows_from(&self, _: &Id, _: &Id) {}
+
+    fn event(&self, event: &Event<'_>) {
+        event.record(&mut self.clone());
+    }
+
+    fn enter(&self, _: &Id) {}
+
+    fn exit(&self, _: &Id) {}
+}
+
+#[tokio::test]
+async fn no_key_password_or_digest_is_in_the_log_an_event_or_the_status() {
+    // While a process has only one subscriber, the first thread that reaches a log statement decides for all
+    // threads whether it is enabled, and other tests have no subscriber. With two, both are asked.
+    let _second = Dispatch::new(LogRecorder(Arc::default(), LevelFilter::OFF));
+    let recorder = LogRecorder(Arc::default(), LevelFilter::DEBUG);
+    let recording = tracing::subscriber::set_default(recorder.clone());
+    let statement = || tracing::info!("reached by another thread first");
+    std::thread::spawn(statement).join().unwrap();
+    statement();
+    assert!(recorder.0.lock().unwrap().contains("another thread"));
+    let mut cluster = prepare().await;
+    rotate(&mut cluster, 1);
+    let world = World::new(cluster);
+    tell(&world, |_| Vec::new()).await.unwrap();
+    lease_runs_out(&world);
+    // An operator that nobody knows is refused, and that is reported.
+    rotate(&mut world.cluster(), 2);
+    rotate(&mut world.cluster(), 3);
+    world
+        .cluster()
+        .wishes
+        .push_back(|spec| spec["voters"]["replicas"] = json!(1));
+    tell(&world, |_| Vec::new()).await.unwrap();
+    drop(recording);
+    let cluster = world.cluster();
+    let log = recorder.0.lock().unwrap().clone();
+    assert!(log.contains("condition changed"), "{log}");
+    let status = cluster.ensemble()["status"].to_string();
+    let events = cluster.witness.scenario.join("\n");
+    assert!(
+        events.contains("event: making demo-voter-1 a voter"),
+        "{events}"
+    );
+    for key in [1, 2, 3] {
+        let known = credential(&cluster, key).passwords_and_digests().concat();
+        let secrets = known.into_iter().chain([STANDARD.encode([key; KEY_LEN])]);
+        for secret in secrets {
+            let (_, secret) = secret.split_once(':').unwrap_or(("", &secret));
+            for shown in [&log, &events, &status] {
+                assert!(!shown.contains(secret), "{secret} in {shown}");
+            }
+        }
+    }
+}

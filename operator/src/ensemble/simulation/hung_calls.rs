@@ -1,0 +1,70 @@
+//! Tests overlapping operators: a call of the first hangs until its Lease has expired and a second has taken over, and
+//! then returns.
+
+use std::sync::Arc;
+
+use super::World;
+use super::process::{ProcessExit, live};
+use super::scenario::{OPERATIONS, Operation, lease_runs_out, outcome, tell};
+use crate::failpoints::{Action, Barrier, FailpointRule, Failpoints, Site, When};
+
+/// Number of reconciles that the second operator runs while the first hangs.
+const MEANWHILE: u32 = 3;
+
+/// Maximum number of reconciles of the first operator.
+const MAX: u32 = 600;
+
+/// A call that only the holder of the Lease may make. On the way it is not asked whether it still is:
+/// that it does not arrive late, the time that it may take sees to.
+fn is_disruptive(call: &str) -> bool {
+    call.starts_with("delete-") || call == "form-server"
+}
+
+/// Hangs at this failpoint, and comes back when another operator works.
+async fn hang(world: &World, site: Site, nth: u32) {
+    let barrier = Arc::new(Barrier::default());
+    let action = Action::Hang(barrier.clone());
+    let failpoints = Failpoints::new(vec![FailpointRule { site, nth, action }]);
+    let first = live(world, "first", &failpoints, MAX);
+    tokio::pin!(first);
+    tokio::select! {
+        end = &mut first => panic!("it does not hang: {end:?}"),
+        () = barrier.reached.notified() => {}
+    }
+    lease_runs_out(world);
+    let second = live(world, "second", &Failpoints::default(), MEANWHILE).await;
+    assert!(
+        matches!(second, ProcessExit::Exhausted | ProcessExit::Converged),
+        "{second:?}"
+    );
+    barrier.open.notify_one();
+    let end = first.await;
+    assert!(
+        matches!(end, ProcessExit::LostLease | ProcessExit::Converged),
+        "{end:?}"
+    );
+    lease_runs_out(world);
+}
+
+async fn operators_take_turns(operation: &Operation) {
+    let start = operation.prepare().await;
+    let world = World::new(start.clone());
+    let reached = tell(&world, |_| Vec::new()).await.unwrap();
+    let expected = outcome(&world);
+    let may_hang = |site: &Site| site.when == When::After || !is_disruptive(site.call);
+    for (site, often) in reached.into_iter().filter(|(site, _)| may_hang(site)) {
+        let world = World::new(start.clone());
+        hang(&world, site, often / 2 + 1).await;
+        let reported = tell(&world, |_| Vec::new()).await;
+        let reported = reported.map_err(|why| format!("{} at {site}: {why}", operation.name));
+        assert_eq!(reported.err(), None);
+        assert_eq!(outcome(&world), expected, "{} at {site}", operation.name);
+    }
+}
+
+#[tokio::test]
+async fn an_operator_that_hung_does_nothing_disruptive_any_more() {
+    for operation in &OPERATIONS {
+        operators_take_turns(operation).await;
+    }
+}

@@ -1,0 +1,95 @@
+//! Checks safety invariants from the fake cluster's state and the calls that it receives, independently of the
+//! operator's logic.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use crate::ensemble::membership::VOTER_ID_MAX;
+
+/// Records the events of a simulation and its first invariant violation.
+#[derive(Clone, Debug, Default)]
+pub(super) struct InvariantChecker {
+    /// Event log for debugging a failed test.
+    pub(super) scenario: Vec<String>,
+    pub(super) wrong: Option<String>,
+    /// Servers that were deleted while they were serving and that are not back yet.
+    away: BTreeSet<u8>,
+    /// The largest desired observer count since `away` was last empty.
+    observers: usize,
+    /// Whether the last written status had a completed bootstrap. Like `version`, this must never go back.
+    formed: bool,
+    version: u64,
+    /// For each server that received a bootstrap request, the instance id that the request named.
+    reported: BTreeMap<u8, String>,
+}
+
+impl InvariantChecker {
+    pub(super) fn tell(&mut self, what: String) {
+        self.scenario.push(what);
+    }
+
+    pub(super) fn violation(&mut self, what: String) {
+        self.scenario.push(format!("WRONG: {what}"));
+        self.wrong.get_or_insert(what);
+    }
+
+    /// Something that only the holder of the Lease may do.
+    pub(super) fn disruptive(&mut self, caller: &str, holder: &str, what: &str) {
+        self.tell(format!("{caller} {what}"));
+        if caller != holder {
+            self.violation(format!("{caller} {what}, and the Lease is with {holder:?}"));
+        }
+    }
+
+    /// A server that takes part is taken away, with so many observers wanted.
+    pub(super) fn takes_away(&mut self, id: u8, observers: usize) {
+        self.away.insert(id);
+        self.observers = self.observers.max(observers);
+        let (voters, others) = self
+            .away
+            .iter()
+            .partition::<Vec<u8>, _>(|id| **id <= VOTER_ID_MAX);
+        if voters.len() > 1 {
+            self.violation(format!("the voters {voters:?} are away at once"));
+        }
+        if others.len() > (self.observers / 4).max(1) {
+            self.violation(format!("the observers {others:?} are away at once"));
+        }
+    }
+
+    /// Whoever is back, or is not wanted any more, is not away.
+    pub(super) fn looks(&mut self, is_back: impl Fn(u8) -> bool) {
+        self.away.retain(|id| !is_back(*id));
+        if self.away.is_empty() {
+            self.observers = 0;
+        }
+    }
+
+    /// A server is informed that its ensemble begins.
+    pub(super) fn reported(&mut self, id: u8, instance_id: &str, began: bool) {
+        if began {
+            self.violation(format!(
+                "server {id} is asked to begin, and the ensemble has begun"
+            ));
+        }
+        if self.reported.insert(id, instance_id.to_owned()).as_deref() == Some(instance_id) {
+            self.violation(format!("server {id} is asked to begin twice"));
+        }
+    }
+
+    /// The status is written.
+    pub(super) fn status(&mut self, status: &Value) {
+        let formed = status.pointer("/formation/complete") == Some(&Value::Bool(true));
+        let version = status
+            .pointer("/membership/version")
+            .and_then(Value::as_str);
+        let version = version.and_then(|text| u64::from_str_radix(text, 16).ok());
+        let version = version.unwrap_or(0);
+        if (self.formed && !formed) || version < self.version {
+            self.violation(format!("the record goes back to {status}"));
+        }
+        self.formed = formed;
+        self.version = version;
+    }
+}

@@ -1,0 +1,178 @@
+//! Tests the dry run of pod templates: the operator deletes no working pod if the API server would reject its
+//! replacement.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::World;
+use super::admission::{AdmissionControl, AdmissionRule, refusal};
+use super::cluster::Cluster;
+use super::process::{ProcessExit, live};
+use super::rejected_objects::condition;
+use super::scenario::{OPERATIONS, lease_runs_out, tell};
+use crate::calls::ApiCall;
+use crate::failpoints::Failpoints;
+
+/// Number of reconciles within which a rolling restart would have deleted its first pod.
+const RECONCILES: u32 = 15;
+
+fn tries(target: &ApiCall) -> bool {
+    target.verb == "create" && target.resource == "pods"
+}
+
+fn invalid(target: &ApiCall, _: &Value) -> Option<Value> {
+    let why = "Invalid value: \"Equals\": supported values: \"Equal\", \"Exists\"";
+    let cause = ["spec.tolerations[0].operator", why];
+    tries(target).then(|| refusal(422, "Invalid", "Pod is invalid", &[cause]))
+}
+
+fn not_permitted(target: &ApiCall, _: &Value) -> Option<Value> {
+    let message = "pods is forbidden: User \"system:serviceaccount:a:b\" cannot create resource \"pods\" in API \
+                   group \"\" in the namespace \"default\"";
+    tries(target).then(|| refusal(403, "Forbidden", message, &[]))
+}
+
+fn no_dry_run(target: &ApiCall, _: &Value) -> Option<Value> {
+    let message = "admission webhook \"x.corp.example\" does not support dry run";
+    tries(target).then(|| refusal(400, "BadRequest", message, &[]))
+}
+
+/// The pod that goes makes room for the one that comes.
+fn full_quota(target: &ApiCall, _: &Value) -> Option<Value> {
+    let message = "pods \"demo\" is forbidden: exceeded quota: q, requested: pods=1, used: pods=3, limited: pods=3";
+    tries(target).then(|| refusal(403, "Forbidden", message, &[]))
+}
+
+fn shrunk_quota(target: &ApiCall, _: &Value) -> Option<Value> {
+    let message = "pods \"demo\" is forbidden: exceeded quota: q, requested: pods=1, used: pods=3, limited: pods=1";
+    tries(target).then(|| refusal(403, "Forbidden", message, &[]))
+}
+
+fn uids(world: &World) -> BTreeSet<String> {
+    let cluster = world.cluster();
+    cluster.pods.values().map(|pod| pod.uid.clone()).collect()
+}
+
+/// Changes the template of an ensemble at rest where tried pods meet this law; how many pods were restarted.
+async fn restarted(world: &World, law: AdmissionRule) -> usize {
+    let before = uids(world);
+    world.cluster().laws.refuses = Some(law);
+    let end = live(world, "operator", &Failpoints::default(), RECONCILES).await;
+    assert!(
+        matches!(end, ProcessExit::Exhausted | ProcessExit::Converged),
+        "{end:?}"
+    );
+    lease_runs_out(world);
+    before.difference(&uids(world)).count()
+}
+
+/// An ensemble at rest whose template is to change.
+async fn changed() -> World {
+    let world = World::new(OPERATIONS[1].prepare().await);
+    let mut cluster = world.cluster();
+    let wish = cluster.wishes.pop_front().unwrap();
+    cluster.store.change("zkensembles", super::NAME, |object| {
+        wish(&mut object["spec"])
+    });
+    drop(cluster);
+    world
+}
+
+#[tokio::test]
+async fn no_pod_is_deleted_that_could_not_come_back() {
+    for (law, reason) in [
+        (invalid as AdmissionRule, "ObjectInvalid"),
+        (shrunk_quota, "QuotaExceeded"),
+    ] {
+        let world = changed().await;
+        assert_eq!(restarted(&world, law).await, 0, "{reason}");
+        let [status, found, message] = condition(&world, "Degraded");
+        assert_eq!(
+            [status.as_str(), found.as_str()],
+            ["True", reason],
+            "{message}"
+        );
+        assert!(message.contains("Pod demo-voter-"), "{message}");
+        assert_eq!(condition(&world, "QuorumAvailable")[0], "True");
+        world.cluster().laws.refuses = None;
+        tell(&world, |_| Vec::new()).await.unwrap();
+        assert_eq!(condition(&world, "Degraded")[0], "False");
+    }
+}
+
+#[tokio::test]
+async fn where_pods_cannot_be_tried_restarts_go_on() {
+    for law in [not_permitted as AdmissionRule, no_dry_run, full_quota] {
+        let world = changed().await;
+        assert!(restarted(&world, law).await > 0);
+        tell(&world, |_| Vec::new()).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_tried_pod_is_what_the_controller_makes_but_for_its_name() {
+    let world = changed().await;
+    tell(&world, |_| Vec::new()).await.unwrap();
+    let cluster = world.cluster();
+    let tried = cluster.laws.tried.first().expect("a pod was tried");
+    let set = cluster.store.get("statefulsets", "demo-voter").unwrap();
+    let spec = &tried["spec"];
+    assert_eq!(
+        spec["containers"],
+        set["spec"]["template"]["spec"]["containers"]
+    );
+    assert_eq!(spec["subdomain"], "demo-peers");
+    let pod = spec["hostname"].as_str().unwrap();
+    assert!(cluster.pods.contains_key(pod), "{pod}");
+    assert!(
+        !cluster
+            .pods
+            .contains_key(tried["metadata"]["name"].as_str().unwrap())
+    );
+    let volumes = spec["volumes"].as_array().unwrap();
+    let data = volumes
+        .iter()
+        .find(|volume| volume["name"] == "data")
+        .unwrap();
+    let claim = json!({"claimName": format!("data-{pod}")});
+    assert_eq!(data["persistentVolumeClaim"], claim);
+    assert_eq!(
+        tried["metadata"]["ownerReferences"][0]["kind"],
+        "StatefulSet"
+    );
+}
+
+#[tokio::test]
+async fn a_new_ensemble_says_why_it_has_no_pods() {
+    let world = World::new(Cluster::new(1, 1));
+    world.cluster().laws.keeps_pods_away = true;
+    assert_eq!(restarted(&world, invalid).await, 0);
+    let [status, reason, message] = condition(&world, "Degraded");
+    assert_eq!(
+        [status.as_str(), reason.as_str()],
+        ["True", "ObjectInvalid"]
+    );
+    assert!(message.contains("Pod demo-voter-0"), "{message}");
+    assert!(
+        message.contains("correct voters.template.tolerations"),
+        "{message}"
+    );
+    // Nothing is in the way of the pod itself.
+    assert_eq!(restarted(&world, no_dry_run).await, 0);
+    let [_, reason, message] = condition(&world, "Degraded");
+    assert_eq!(reason, "VolumeClaimMissing", "{message}");
+    assert!(message.contains("data-demo-voter-0"), "{message}");
+    world.cluster().laws = AdmissionControl::default();
+    tell(&world, |_| Vec::new()).await.unwrap();
+    assert_eq!(condition(&world, "Degraded")[0], "False");
+}
+
+#[tokio::test]
+async fn pods_come_although_their_controller_backs_off() {
+    let world = World::new(Cluster::new(1, 3));
+    world.cluster().laws.backs_off = true;
+    tell(&world, |_| Vec::new()).await.unwrap();
+    assert_eq!(uids(&world).len(), 3);
+    assert_eq!(condition(&world, "Ready")[0], "True");
+}

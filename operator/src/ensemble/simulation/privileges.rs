@@ -1,0 +1,137 @@
+//! Tests that the permission to create a `ZkEnsemble` does not escalate privileges: it gives no access to Secrets that
+//! are not meant for servers, or to certificates that the administrator's rules forbid.
+
+use serde_json::{Value, json};
+
+use super::cluster::Cluster;
+use super::issuer::sign;
+use super::process::{ProcessExit, live};
+use super::scenario::{lease_runs_out, tell};
+use super::store::{target, text};
+use super::{NAME, World, clock};
+use crate::ensemble::validate::issuing::IssuingRules;
+use crate::failpoints::Failpoints;
+
+/// Number of reconciles after which an ensemble with a refused spec has settled.
+const RECONCILES: u32 = 12;
+
+/// A new ensemble of one voter with this TLS.
+fn wishes(tls: Value) -> World {
+    let mut cluster = Cluster::new(1, 1);
+    let ask = |object: &mut Value| object["spec"]["tls"] = tls;
+    cluster.store.change("zkensembles", NAME, ask);
+    World::new(cluster)
+}
+
+/// Somebody keeps a Secret with a certificate and its key, and more.
+fn keep(world: &World, name: &str, metadata: &Value) {
+    let names = ["demo-client", "*.demo-peers.default.svc.cluster.local"];
+    let mut secret = sign(name, &json!(names));
+    for (field, value) in metadata.as_object().into_iter().flatten() {
+        secret["metadata"][field] = value.clone();
+    }
+    secret["data"]["password"] = json!("c2VjcmV0");
+    let target = target("create", "secrets", name);
+    let created = world.cluster().store.create(&target, secret, clock());
+    created.unwrap();
+}
+
+/// What is said of the certificates after an operator has done what it can.
+async fn said(world: &World) -> String {
+    let end = live(world, "operator", &Failpoints::default(), RECONCILES).await;
+    assert!(
+        matches!(end, ProcessExit::Exhausted | ProcessExit::Converged),
+        "{end:?}"
+    );
+    lease_runs_out(world);
+    let cluster = world.cluster();
+    let conditions = cluster.ensemble()["status"]["conditions"].as_array();
+    let mut conditions = conditions.into_iter().flatten();
+    let found = conditions.find(|condition| condition["type"] == "CertificatesValid");
+    let found = found.unwrap();
+    assert_eq!(found["status"], "False");
+    format!("{}: {}", text(found, "/reason"), text(found, "/message"))
+}
+
+#[tokio::test]
+async fn secrets_of_the_operator_come_into_no_pod() {
+    let owner = json!({"ownerReferences": [{
+        "apiVersion": "quorate.dev/v1alpha1", "kind": "ZkEnsemble", "name": "other", "uid": "x",
+    }]});
+    let request = json!({"annotations": {"cert-manager.io/certificate-name": "other-tls-issued"}});
+    for (name, metadata) in [("other-ca", &owner), ("other-tls-issued", &request)] {
+        let world = wishes(json!({"client": {"mode": "Allow"}, "secretName": name}));
+        keep(&world, name, metadata);
+        let mut asked = owner.clone();
+        asked["name"] = json!("other-tls-issued");
+        let target = target("create", "certificates", "other-tls-issued");
+        let asked =
+            json!({"metadata": asked, "spec": {"secretName": "another", "dnsNames": ["a"]}});
+        let created = world.cluster().store.create(&target, asked, clock());
+        created.unwrap();
+        let said = said(&world).await;
+        assert!(said.starts_with("SecretRefused: "), "{said}");
+        assert!(said.contains("belongs to ensemble other"), "{said}");
+        let cluster = world.cluster();
+        assert_eq!(cluster.store.all("statefulsets").count(), 0);
+        assert!(cluster.pods.is_empty());
+    }
+}
+
+#[tokio::test]
+async fn of_a_secret_pods_get_what_servers_read_and_nothing_else() {
+    let world = wishes(json!({"client": {"mode": "Allow"}, "secretName": "given"}));
+    keep(&world, "given", &Value::Null);
+    tell(&world, |_| Vec::new()).await.unwrap();
+    let cluster = world.cluster();
+    let set = cluster.store.all("statefulsets").next().unwrap();
+    let volumes = set.pointer("/spec/template/spec/volumes").unwrap();
+    let mut volumes = volumes.as_array().unwrap().iter();
+    let tls = volumes.find(|volume| volume["name"] == "tls").unwrap();
+    let items = tls["secret"]["items"].as_array().unwrap();
+    let keys: Vec<&str> = items.iter().map(|item| text(item, "/key")).collect();
+    assert_eq!(keys, ["tls.crt", "tls.key"]);
+}
+
+#[tokio::test]
+async fn issuers_are_asked_for_what_administrators_allow() {
+    let issuer = |kind: &str| json!({"client": {"mode": "Allow"}, "issuerRef": {"name": "corp", "kind": kind}});
+    let world = wishes(issuer("ClusterIssuer"));
+    world.cluster().rules = IssuingRules {
+        issuers: vec!["Issuer/*".parse().unwrap()],
+        host_names: vec!["*.shop.example.com".parse().unwrap()],
+    };
+    let refused = said(&world).await;
+    let why = "IssuerNotAllowed: tls.issuerRef names ClusterIssuer/corp";
+    assert!(refused.starts_with(why), "{refused}");
+    let wish = |change: &dyn Fn(&mut Value)| {
+        let mut cluster = world.cluster();
+        let change = |object: &mut Value| change(&mut object["spec"]);
+        cluster.store.change("zkensembles", NAME, change);
+    };
+    let listener = |name: &str| json!([{"name": "edge", "type": "ClusterIP", "hostNames": [name]}]);
+    wish(&|spec| {
+        spec["tls"] = issuer("Issuer");
+        spec["listeners"] = listener("bank.example.com");
+    });
+    let refused = said(&world).await;
+    let why = "HostNameNotAllowed: listeners.hostNames has bank.example.com";
+    assert!(refused.starts_with(why), "{refused}");
+    assert_eq!(world.cluster().store.all("certificates").count(), 0);
+    wish(&|spec| spec["listeners"] = listener("zk.shop.example.com"));
+    tell(&world, |_| Vec::new()).await.unwrap();
+    // Another name that nobody may have is not asked for, and the servers keep what they have.
+    let names = |world: &World| {
+        let cluster = world.cluster();
+        let request = cluster.store.all("certificates").next().unwrap();
+        request["spec"]["dnsNames"].to_string()
+    };
+    let before = names(&world);
+    assert!(before.contains("zk.shop.example.com"), "{before}");
+    lease_runs_out(&world);
+    wish(&|spec| spec["listeners"] = listener("bank.example.com"));
+    let refused = said(&world).await;
+    assert!(refused.starts_with(why), "{refused}");
+    assert_eq!(names(&world), before);
+    assert_eq!(world.cluster().pods.len(), 1);
+}

@@ -1,0 +1,180 @@
+//! Tests objects that the API server rejects. The status still reports the observed state, and names the object, the
+//! cause and the remedy until the cause is gone.
+
+use serde_json::{Value, json};
+
+use super::admission::{AdmissionRule, refusal};
+use super::cluster::Cluster;
+use super::process::{ProcessExit, live};
+use super::scenario::{OPERATIONS, lease_runs_out, tell};
+use super::store::text;
+use super::{NAME, World};
+use crate::calls::ApiCall;
+use crate::failpoints::Failpoints;
+
+/// Number of reconciles, 3 s apart, within which the status must report a rejection.
+const SOON: u32 = 5;
+
+fn is(target: &ApiCall, verb: &str, resource: &str) -> bool {
+    target.verb == verb && target.resource == resource
+}
+
+/// Newer API servers look into the templates of StatefulSets.
+fn bad_label(target: &ApiCall, body: &Value) -> Option<Value> {
+    let label = body.pointer("/spec/template/metadata/labels/team")?;
+    let bad = is(target, "apply", "statefulsets") && label == "infra/core";
+    let why =
+        "Invalid value: \"infra/core\": a valid label must consist of alphanumeric characters";
+    let message =
+        format!("StatefulSet.apps \"demo-voter\" is invalid: spec.template.labels: {why}");
+    bad.then(|| refusal(422, "Invalid", &message, &[["spec.template.labels", why]]))
+}
+
+fn exhausted_quota(target: &ApiCall, body: &Value) -> Option<Value> {
+    let wanted = target.resource == "services" && text(body, "/metadata/name") == "demo-client";
+    let message = "services \"demo-client\" is forbidden: exceeded quota: small, requested: services=1, used: \
+                   services=1, limited: services=1";
+    (wanted && target.verb == "apply").then(|| refusal(403, "Forbidden", message, &[]))
+}
+
+fn forbidden_secret(target: &ApiCall, body: &Value) -> Option<Value> {
+    let message = "secrets \"demo-ca\" is forbidden: exceeded quota: small, requested: secrets=1, used: \
+                   secrets=1, limited: secrets=1";
+    let made = is(target, "create", "secrets") && text(body, "/metadata/name") == "demo-ca";
+    made.then(|| refusal(403, "Forbidden", message, &[]))
+}
+
+fn absent_webhook(target: &ApiCall, _: &Value) -> Option<Value> {
+    let message = "Internal error occurred: failed calling webhook \"check.corp.example\": connection refused";
+    is(target, "apply", "configmaps").then(|| refusal(500, "InternalError", message, &[]))
+}
+
+/// Lets an operator do what it can.
+async fn work(world: &World, law: Option<AdmissionRule>) {
+    world.cluster().laws.refuses = law;
+    let end = live(world, "operator", &Failpoints::default(), SOON).await;
+    assert!(
+        matches!(end, ProcessExit::Exhausted | ProcessExit::Converged),
+        "{end:?}"
+    );
+    lease_runs_out(world);
+}
+
+/// The status, reason and message of a condition.
+pub(super) fn condition(world: &World, kind: &str) -> [String; 3] {
+    let cluster = world.cluster();
+    let status = &cluster.ensemble()["status"];
+    let conditions = status["conditions"].as_array().into_iter().flatten();
+    let found = conditions.into_iter().find(|c| c["type"] == kind);
+    let found = found.unwrap_or_else(|| panic!("no {kind} in {status:#}"));
+    ["/status", "/reason", "/message"].map(|field| text(found, field).to_owned())
+}
+
+/// What was reported in events.
+pub(super) fn events(world: &World, about: &str) -> usize {
+    let cluster = world.cluster();
+    let scenario = cluster.witness.scenario.iter();
+    let events = scenario.filter(|line| line.starts_with("event: "));
+    events.filter(|line| line.contains(about)).count()
+}
+
+fn wish(world: &World, change: impl FnOnce(&mut Value)) {
+    let mut cluster = world.cluster();
+    let change = |object: &mut Value| change(&mut object["spec"]);
+    cluster.store.change("zkensembles", NAME, change);
+}
+
+fn label(spec: &mut Value) {
+    spec["voters"]["template"] = json!({"labels": {"team": "infra/core"}});
+}
+
+#[tokio::test]
+async fn a_new_ensemble_says_which_object_is_refused_until_it_is_taken() {
+    let world = World::new(Cluster::new(1, 1));
+    wish(&world, label);
+    work(&world, Some(bad_label)).await;
+    let [status, reason, message] = condition(&world, "Degraded");
+    assert_eq!(
+        [status.as_str(), reason.as_str()],
+        ["True", "ObjectInvalid"]
+    );
+    for word in [
+        "StatefulSet demo-voter",
+        "infra/core",
+        "correct voters.template.labels",
+    ] {
+        assert!(message.contains(word), "{message}");
+    }
+    let [ready, reason, _] = condition(&world, "Ready");
+    assert_eq!(
+        [ready.as_str(), reason.as_str()],
+        ["False", "ObjectInvalid"]
+    );
+    assert_eq!(condition(&world, "Progressing")[0], "False");
+    assert!(events(&world, "infra/core") > 0);
+    wish(&world, |spec| spec["voters"]["template"] = Value::Null);
+    tell(&world, |_| Vec::new()).await.unwrap();
+    assert_eq!(condition(&world, "Degraded")[0], "False");
+    assert_eq!(condition(&world, "Ready")[0], "True");
+}
+
+#[tokio::test]
+async fn what_is_observed_is_said_whatever_is_refused() {
+    let world = World::new(OPERATIONS[1].prepare().await);
+    world.cluster().wishes.clear();
+    assert_eq!(condition(&world, "QuorumAvailable")[0], "True");
+    wish(&world, label);
+    let scale = |object: &mut Value| object["spec"]["replicas"] = json!(0);
+    world
+        .cluster()
+        .store
+        .change("statefulsets", "demo-voter", scale);
+    lease_runs_out(&world);
+    assert!(world.cluster().pods.is_empty());
+    work(&world, Some(bad_label)).await;
+    let summary = world.cluster().ensemble()["status"]["voters"]["summary"].clone();
+    assert_eq!(summary, "0/3");
+    assert_eq!(condition(&world, "QuorumAvailable")[0], "False");
+    assert_eq!(condition(&world, "Degraded")[1], "ObjectInvalid");
+}
+
+#[tokio::test]
+async fn a_refused_service_keeps_no_server_from_its_work() {
+    let world = World::new(Cluster::new(1, 1));
+    for _ in 0..4 {
+        work(&world, Some(exhausted_quota)).await;
+    }
+    assert_eq!(condition(&world, "QuorumAvailable")[0], "True");
+    let [status, reason, message] = condition(&world, "Degraded");
+    assert_eq!(
+        [status.as_str(), reason.as_str()],
+        ["True", "QuotaExceeded"]
+    );
+    assert!(message.contains("Service demo-client"), "{message}");
+    assert!(message.contains("ResourceQuota small"), "{message}");
+    assert_eq!(condition(&world, "Ready")[1], "QuotaExceeded");
+    world.cluster().laws.refuses = None;
+    tell(&world, |_| Vec::new()).await.unwrap();
+    assert_eq!(condition(&world, "Degraded")[0], "False");
+}
+
+#[tokio::test]
+async fn refused_certificates_and_absent_webhooks_are_reported() {
+    let world = World::new(Cluster::new(1, 1));
+    wish(&world, |spec| {
+        spec["tls"] = json!({"client": {"mode": "Allow"}})
+    });
+    work(&world, Some(forbidden_secret)).await;
+    let [_, reason, message] = condition(&world, "Degraded");
+    assert_eq!(reason, "QuotaExceeded", "{message}");
+    assert!(message.contains("Secret demo-ca"), "{message}");
+    wish(&world, |spec| spec["tls"] = Value::Null);
+    work(&world, Some(absent_webhook)).await;
+    let [_, reason, message] = condition(&world, "Degraded");
+    assert_eq!(reason, "WebhookUnavailable", "{message}");
+    assert!(message.contains("check.corp.example"), "{message}");
+    // No pod starts before its settings are there.
+    assert_eq!(world.cluster().store.all("statefulsets").count(), 0);
+    world.cluster().laws.refuses = None;
+    tell(&world, |_| Vec::new()).await.unwrap();
+}

@@ -1,0 +1,288 @@
+//! Defines the simulated operations, and runs each with successive operator processes until the ensemble converges.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::cluster::{Cluster, SpecEdit};
+use super::process::{ProcessExit, live};
+use super::store::text;
+use super::{NAME, World};
+use crate::failpoints::{FailpointRule, Failpoints, Site};
+use crate::fixtures::{backup, from_backup};
+
+/// Maximum number of reconciles within which one process must make the ensemble converge.
+const RECONCILES_MAX: u32 = 600;
+
+/// Maximum number of operator processes in one scenario.
+const PROCESSES_MAX: u32 = 60;
+
+/// A test scenario: an initial ensemble and a sequence of spec edits.
+#[derive(Clone, Copy)]
+pub(super) struct Operation {
+    pub(super) name: &'static str,
+    /// Initial number of voters.
+    replicas: i32,
+    /// Whether the ensemble is already bootstrapped and idle when the scenario starts.
+    formed: bool,
+    /// Whether the ensemble is bootstrapped from a backup.
+    restored: bool,
+    wishes: &'static [SpecEdit],
+}
+
+fn voters(spec: &mut Value, replicas: i32) {
+    spec["voters"]["replicas"] = json!(replicas);
+}
+
+fn observers(spec: &mut Value, replicas: i32, zones: &[&str]) {
+    let zones: Vec<Value> = zones.iter().map(|zone| json!({"name": zone})).collect();
+    spec["observers"] = json!({"replicas": replicas, "zones": zones});
+}
+
+/// The scenarios that the simulation tests run.
+pub(super) const OPERATIONS: [Operation; 9] = [
+    Operation {
+        name: "formation",
+        replicas: 3,
+        formed: false,
+        restored: false,
+        wishes: &[],
+    },
+    Operation {
+        name: "restart",
+        replicas: 3,
+        formed: true,
+        restored: false,
+        wishes: &[|spec| spec["config"] = json!({"tickTime": "3000"})],
+    },
+    Operation {
+        name: "scaling",
+        replicas: 1,
+        formed: true,
+        restored: false,
+        wishes: &[
+            |spec| voters(spec, 3),
+            |spec| voters(spec, 5),
+            |spec| voters(spec, 3),
+            |spec| voters(spec, 1),
+        ],
+    },
+    Operation {
+        name: "observers",
+        replicas: 3,
+        formed: true,
+        restored: false,
+        wishes: &[
+            |spec| observers(spec, 4, &["a", "b"]),
+            |spec| spec["config"] = json!({"tickTime": "3000"}),
+            |spec| observers(spec, 3, &["b"]),
+            |spec| spec["observers"] = Value::Null,
+        ],
+    },
+    Operation {
+        name: "volumes",
+        replicas: 3,
+        formed: true,
+        restored: false,
+        wishes: &[
+            |spec| spec["voters"]["storage"]["size"] = json!("2Gi"),
+            |spec| spec["networkPolicy"] = json!({}),
+            |spec| spec["networkPolicy"] = Value::Null,
+            |spec| spec["listeners"] = json!([{"name": "edge", "type": "ClusterIP"}]),
+            |spec| spec["listeners"] = json!([]),
+        ],
+    },
+    Operation {
+        name: "certificates",
+        replicas: 1,
+        formed: true,
+        restored: false,
+        // The name of another zone needs another certificate.
+        wishes: &[
+            |spec| spec["tls"] = json!({"client": {"mode": "Allow"}}),
+            |spec| observers(spec, 1, &["a"]),
+            |spec| spec["tls"]["issuerRef"] = json!({"name": "corp"}),
+            |spec| observers(spec, 1, &["b"]),
+        ],
+    },
+    Operation {
+        name: "backup",
+        replicas: 1,
+        formed: true,
+        restored: false,
+        wishes: &[
+            |spec| spec["backup"] = json!(backup()),
+            |spec| spec["config"] = json!({"tickTime": "3000"}),
+            |spec| spec["voters"]["storage"]["size"] = json!("2Gi"),
+            |spec| spec["backup"] = Value::Null,
+        ],
+    },
+    Operation {
+        name: "restoration",
+        replicas: 3,
+        formed: false,
+        restored: true,
+        wishes: &[|spec| voters(spec, 1)],
+    },
+    Operation {
+        name: "settings",
+        replicas: 3,
+        formed: true,
+        restored: false,
+        wishes: &[
+            |spec| observers(spec, 1, &["a"]),
+            |spec| spec["config"] = json!({"maxClientCnxns": "100"}),
+            |spec| spec["config"] = json!({"4lw.commands.whitelist": "*"}),
+        ],
+    },
+];
+
+impl Operation {
+    /// The cluster at its beginning.
+    pub(super) async fn prepare(&self) -> Cluster {
+        let mut cluster = Cluster::new(1, self.replicas);
+        if self.restored {
+            let begins = |object: &mut Value| {
+                object["spec"]["bootstrap"] = json!({"fromBackup": from_backup()});
+            };
+            cluster.store.change("zkensembles", NAME, begins);
+        }
+        let world = World::new(cluster);
+        if self.formed {
+            let undisturbed = tell(&world, |_| Vec::new()).await;
+            undisturbed.unwrap();
+            lease_runs_out(&world);
+        }
+        let mut cluster = world.cluster().clone();
+        cluster.wishes = self.wishes.iter().copied().collect();
+        cluster
+    }
+}
+
+/// The Lease runs out, and the cluster goes on meanwhile.
+pub(super) fn lease_runs_out(world: &World) {
+    for _ in 0..6 {
+        world.pass(3);
+    }
+    let mut cluster = world.cluster();
+    let name = cluster.store.all("leases").next().map(name_of);
+    if let Some(name) = name {
+        let nobody = |lease: &mut Value| lease["spec"]["holderIdentity"] = json!("");
+        cluster.store.change("leases", &name, nobody);
+    }
+}
+
+fn name_of(object: &Value) -> String {
+    text(object, "/metadata/name").to_owned()
+}
+
+/// The number of times that each failpoint was reached, summed over all processes of a scenario.
+pub(super) type FailpointCounts = BTreeMap<Site, u32>;
+
+/// Runs operators one after the other until all wishes are true; `switches` tells which failpoints each
+/// of them has, by its number from 1 on.
+pub(super) async fn tell(
+    world: &World,
+    mut switches: impl FnMut(u32) -> Vec<FailpointRule>,
+) -> Result<FailpointCounts, String> {
+    let mut reached = FailpointCounts::new();
+    let mut reported = Err("too many operators end");
+    for number in 1..=PROCESSES_MAX {
+        let failpoints = Failpoints::new(switches(number));
+        let end = live(
+            world,
+            &format!("operator-{number}"),
+            &failpoints,
+            RECONCILES_MAX,
+        )
+        .await;
+        for (site, count) in failpoints.reached() {
+            *reached.entry(site).or_default() += count;
+        }
+        match end {
+            ProcessExit::Converged => reported = Ok(()),
+            ProcessExit::Exhausted => reported = Err("it does not come to rest"),
+            ProcessExit::Killed | ProcessExit::LostLease | ProcessExit::Failed(_) => {
+                lease_runs_out(world);
+                continue;
+            }
+        }
+        break;
+    }
+    let cluster = world.cluster();
+    let wrong = cluster.witness.wrong.clone();
+    match reported
+        .map_err(str::to_owned)
+        .and(wrong.map_or(Ok(()), Err))
+    {
+        Ok(()) => Ok(reached),
+        Err(why) => {
+            let status = &cluster.ensemble()["status"];
+            let scenario = cluster.witness.scenario.join("\n");
+            Err(format!("{why}:\n{scenario}\n{status:#}"))
+        }
+    }
+}
+
+/// What is left at the end that must not depend on how it came to be.
+pub(super) fn outcome(world: &World) -> Value {
+    let cluster = world.cluster();
+    let everything = cluster.store.everything().iter();
+    let kept = everything.filter(|((kind, _), _)| kind != "leases" && kind != "secrets");
+    let objects: Vec<Value> = kept.map(|(_, object)| lasting(object)).collect();
+    json!(objects)
+}
+
+/// An object without what tells when and by whom it was written, and which server leads.
+fn lasting(object: &Value) -> Value {
+    let mut object = object.clone();
+    for field in [
+        "uid",
+        "creationTimestamp",
+        "resourceVersion",
+        "generation",
+        "ownerReferences",
+    ] {
+        object["metadata"][field] = Value::Null;
+    }
+    if object["kind"] == "ZkEnsemble" {
+        object["status"] = lasting_status(&object["status"]);
+        return object;
+    }
+    object["status"] = Value::Null;
+    // They follow from the key, which is random.
+    for annotations in [
+        "/metadata/annotations",
+        "/spec/template/metadata/annotations",
+    ] {
+        if let Some(Value::Object(annotations)) = object.pointer_mut(annotations) {
+            let by_chance = ["fingerprint", "settings-revision", "/members"];
+            annotations.retain(|key, _| !by_chance.iter().any(|end| key.ends_with(end)));
+        }
+    }
+    if let Some(Value::String(file)) = object.pointer_mut("/data/zoo.cfg") {
+        let by_chance = [
+            "quorate.members.version=",
+            "quorate.operatorDigest=",
+            "quorate.settings.revision=",
+        ];
+        let lines = file
+            .lines()
+            .filter(|line| !by_chance.iter().any(|key| line.starts_with(key)));
+        *file = lines.collect::<Vec<_>>().join("\n");
+    }
+    object
+}
+
+fn lasting_status(status: &Value) -> Value {
+    let conditions = status["conditions"].as_array().into_iter().flatten();
+    let conditions: Vec<Value> = conditions
+        .map(|c| json!([c["type"], c["status"], c["reason"]]))
+        .collect();
+    json!({
+        "conditions": conditions,
+        "formation": status["formation"],
+        "voters": status["membership"]["voters"],
+        "counts": [status["voters"], status["observers"]],
+    })
+}

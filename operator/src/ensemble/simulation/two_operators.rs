@@ -1,0 +1,94 @@
+//! Tests two independent operators, each with its own Lease, that watch the same namespace.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::members::FakeMembers;
+use super::process::{context, leadership_in};
+use super::rejected_objects::{condition, events};
+use super::scenario::OPERATIONS;
+use super::{NAME, NAMESPACE, World};
+use crate::ensemble::{Context, reconcile};
+use crate::failpoints::{FailpointMembers, Failpoints};
+use crate::key;
+
+/// Number of reconcile rounds, 3 s apart, that make up 150 s of virtual time.
+const ROUNDS: u32 = 50;
+
+pub(super) type Operator = Context<FailpointMembers<FakeMembers>>;
+
+/// An operator with a Lease and a key of its own.
+pub(super) async fn operator(world: &World, name: &str, image: &str) -> Operator {
+    let failpoints = Failpoints::default();
+    let leadership = leadership_in(world, name, name, &failpoints);
+    leadership.acquire().await;
+    let client = super::api::client(world, name, &failpoints);
+    let key = key::ensure(&client, NAMESPACE, &format!("{name}-key")).await;
+    let mut context = context(
+        world,
+        name,
+        &failpoints,
+        Arc::clone(&leadership),
+        key.unwrap(),
+    );
+    context.defaults.server_image = image.to_owned();
+    context
+}
+
+/// Lets these operators work side by side.
+pub(super) async fn work(world: &World, operators: &[&Operator], rounds: u32) {
+    for _ in 0..rounds {
+        for operator in operators {
+            // Who is overtaken by another one tries again.
+            drop(reconcile(operator, NAMESPACE, NAME).await);
+            operator.leadership.acquire().await;
+        }
+        world.pass(3);
+    }
+}
+
+fn generation(world: &World) -> i64 {
+    let cluster = world.cluster();
+    let set: &Value = cluster.store.get("statefulsets", "demo-voter").unwrap();
+    set["metadata"]["generation"].as_i64().unwrap()
+}
+
+pub(super) fn uids(world: &World) -> BTreeSet<String> {
+    let cluster = world.cluster();
+    cluster.pods.values().map(|pod| pod.uid.clone()).collect()
+}
+
+#[tokio::test]
+async fn one_of_two_operators_keeps_away() {
+    let world = World::new(OPERATIONS[0].prepare().await);
+    let first = operator(&world, "a-first", "registry.example/quorate:1").await;
+    work(&world, &[&first], ROUNDS).await;
+    assert_eq!(condition(&world, "Ready")[0], "True");
+    let (before, pods) = (generation(&world), uids(&world));
+    let second = operator(&world, "b-second", "registry.example/quorate:2").await;
+    work(&world, &[&first, &second], ROUNDS * 4).await;
+    assert_eq!(generation(&world), before);
+    assert_eq!(uids(&world), pods);
+    assert!(events(&world, "default/a-first") > 0);
+    assert_eq!(world.cluster().witness.wrong, None);
+}
+
+#[tokio::test]
+async fn an_operator_under_another_name_takes_over_and_restarts_nobody() {
+    let world = World::new(OPERATIONS[0].prepare().await);
+    let image = "registry.example/quorate:1";
+    let first = operator(&world, "a-first", image).await;
+    work(&world, &[&first], ROUNDS).await;
+    let pods = uids(&world);
+    drop(first);
+    world.cluster().store.remove("leases", "a-first");
+    let second = operator(&world, "b-second", image).await;
+    work(&world, &[&second], ROUNDS).await;
+    let mark = world.cluster().ensemble()["status"]["operator"]["lease"].clone();
+    assert_eq!(mark, "default/b-second");
+    assert_eq!(uids(&world), pods);
+    assert_eq!(condition(&world, "Ready")[0], "True");
+    assert_eq!(world.cluster().witness.wrong, None);
+}

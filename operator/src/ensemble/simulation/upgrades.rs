@@ -1,0 +1,82 @@
+//! Tests operator upgrades: servers are restarted only if their image changes, and only one ensemble at a time.
+
+use serde_json::json;
+
+use super::rejected_objects::condition;
+use super::scenario::OPERATIONS;
+use super::two_operators::{operator, uids, work};
+use super::{NAME, World, clock};
+use crate::ensemble::plan::{RestartReason, Step};
+use crate::ensemble::validate::ValidatedEnsemble;
+use crate::fixtures::valid;
+
+const BEFORE: &str = "registry.example/quorate:1";
+const AFTER: &str = "registry.example/quorate:2";
+
+/// Number of reconcile rounds that is enough for a rolling restart of three voters.
+const ROUNDS: u32 = 60;
+
+/// An ensemble at rest that an operator with the earlier image has made.
+async fn made() -> World {
+    let world = World::new(OPERATIONS[0].prepare().await);
+    let first = operator(&world, "quorate-operator", BEFORE).await;
+    work(&world, &[&first], ROUNDS).await;
+    assert_eq!(condition(&world, "Ready")[0], "True");
+    world
+}
+
+#[tokio::test]
+async fn an_upgrade_restarts_nobody_whose_image_stays() {
+    let world = made().await;
+    let before = uids(&world);
+    let same = operator(&world, "quorate-operator", BEFORE).await;
+    work(&world, &[&same], ROUNDS).await;
+    assert_eq!(uids(&world), before);
+    // An image that the spec names is the same with any operator.
+    let name = |object: &mut serde_json::Value| object["spec"]["image"] = json!(BEFORE);
+    world.cluster().store.change("zkensembles", NAME, name);
+    let other = operator(&world, "quorate-operator", AFTER).await;
+    work(&world, &[&other], ROUNDS).await;
+    assert_eq!(uids(&world), before);
+    assert_eq!(world.cluster().witness.wrong, None);
+}
+
+#[tokio::test]
+async fn an_upgrade_restarts_one_ensemble_at_a_time() {
+    let world = made().await;
+    let before = uids(&world);
+    let other = operator(&world, "quorate-operator", AFTER).await;
+    let another = ValidatedEnsemble {
+        name: "other".to_owned(),
+        ..valid(3)
+    };
+    let step = Step::Restart {
+        server_id: 1,
+        pod: "other-voter-0".to_owned(),
+        uid: "uid".to_owned(),
+        reason: RestartReason::OutdatedFollower,
+        changes: Vec::new(),
+    };
+    other
+        .rollout_gate
+        .observe(&another, another.generation, false);
+    other
+        .rollout_gate
+        .try_acquire(&another, &step, clock())
+        .unwrap();
+    work(&world, &[&other], ROUNDS).await;
+    assert_eq!(uids(&world), before);
+    let [status, reason, message] = condition(&world, "Progressing");
+    assert_eq!(
+        [status.as_str(), reason.as_str()],
+        ["True", "WaitingForTurn"]
+    );
+    assert!(message.contains("default/other"), "{message}");
+    other
+        .rollout_gate
+        .observe(&another, another.generation, true);
+    work(&world, &[&other], ROUNDS).await;
+    assert!(before.is_disjoint(&uids(&world)));
+    assert_eq!(condition(&world, "Ready")[0], "True");
+    assert_eq!(world.cluster().witness.wrong, None);
+}

@@ -1,0 +1,142 @@
+//! Decides whether a server may take over a backup when its log does not continue that backup. Does no I/O.
+//!
+//! A server of the same ensemble resumes the backup after a gap. It is recognized by its ensemble id, the backup's last
+//! state, or a known znode; a backup that was never forked and knows no znode cannot tell ensembles apart this way, and
+//! assumes the same one. A restored ensemble forks the backup, but only with `--after-restore` or on the original's
+//! host and directory, because a copy made for a restore drill has the same data. Any other server is refused, unless
+//! it has `--after-restore` and no conflicting ensemble id.
+
+use std::collections::{BTreeSet, HashSet};
+
+use zk_wire::{Epoch, Zxid};
+
+use crate::catalog::Catalog;
+use crate::format::{AgentLocation, Continuity, NodeFingerprint};
+
+/// The maximum number of znode fingerprints recorded for a snapshot.
+const FINGERPRINTS_MAX: usize = 32;
+
+/// A server that is at least this many epochs ahead of the backup is considered restored. A restore skips
+/// [`Epoch::RECOVERY_GAP`] epochs, but the original ensemble may have used some of them since.
+const RESTORE_EPOCHS_MIN: u32 = Epoch::RECOVERY_GAP / 2;
+
+/// Takes a uniform (bottom-k) sample of a state's znode fingerprints, and notes whether any znode is known to the
+/// backup.
+#[derive(Debug, Default)]
+pub(crate) struct NodeSample {
+    known: HashSet<NodeFingerprint>,
+    has_known: bool,
+    /// The fingerprints with the lowest hashes so far, each with its hash.
+    lowest: BTreeSet<(u64, NodeFingerprint)>,
+}
+
+impl NodeSample {
+    pub(crate) fn looking_for(known: HashSet<NodeFingerprint>) -> Self {
+        Self {
+            known,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn add(&mut self, mark: NodeFingerprint) {
+        self.has_known |= self.known.contains(&mark);
+        // Fibonacci hashing spreads consecutive zxids evenly over the hash range.
+        let hash = (mark.czxid.unsigned_abs()).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        if self.lowest.len() < FINGERPRINTS_MAX
+            || self.lowest.last().is_some_and(|last| hash < last.0)
+        {
+            self.lowest.insert((hash, mark));
+        }
+        if self.lowest.len() > FINGERPRINTS_MAX {
+            self.lowest.pop_last();
+        }
+    }
+
+    pub(crate) fn fingerprints(&self) -> Vec<NodeFingerprint> {
+        self.lowest.iter().map(|(_, mark)| *mark).collect()
+    }
+}
+
+/// A server whose agent wants to write to a backup.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Candidate<'a> {
+    pub(crate) location: &'a AgentLocation,
+    pub(crate) committed: Zxid,
+    pub(crate) after_restore: bool,
+}
+
+/// The reason why a server may not continue a backup.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ContinuationRefusal {
+    /// The server and the backup have different ensemble ids.
+    #[error("it is of {known:?}, and this server belongs to {own:?}")]
+    OtherId {
+        /// The ensemble id recorded in the backup.
+        known: String,
+        /// The server's ensemble id.
+        own: String,
+    },
+    /// The server has a different transaction or tree digest at the backup's last zxid.
+    #[error("this server has another transaction {0}")]
+    Diverged(Zxid),
+    /// The server was restored, runs at a different location than the original, and lacks `--after-restore`.
+    #[error("this server was restored; if it replaces the original, add --after-restore")]
+    Restored,
+    /// The server is a restored copy that has run alongside the original ensemble. Holds the path of the marker file.
+    #[error(
+        "this server is a copy that has run beside the original; if it replaces that, delete {0}"
+    )]
+    Copy(String),
+    /// The server has neither the backup's last transaction nor any znode that the backup knows.
+    #[error(
+        "this server has neither its last transaction nor one of its known nodes; if it is the same ensemble, add \
+         --after-restore"
+    )]
+    Unrelated,
+}
+
+impl Candidate<'_> {
+    fn is_restored(&self, catalog: &Catalog) -> bool {
+        let epoch = self.committed.epoch().0;
+        (catalog.end())
+            .is_some_and(|end| epoch.saturating_sub(end.zxid.epoch().0) >= RESTORE_EPOCHS_MIN)
+    }
+
+    /// Returns true if the server's and the backup's ensemble ids are both known and equal. Different ids are an error,
+    /// except for a restored server with `--after-restore`.
+    pub(crate) fn check_id(&self, catalog: &Catalog) -> Result<bool, ContinuationRefusal> {
+        match (&catalog.ensemble_id, &self.location.ensemble) {
+            (Some(known), Some(own)) if known == own => Ok(true),
+            (Some(known), Some(own)) if !(self.after_restore && self.is_restored(catalog)) => {
+                let (known, own) = (known.clone(), own.clone());
+                Err(ContinuationRefusal::OtherId { known, own })
+            }
+            _ => Ok(false),
+        }
+    }
+
+    /// Decides whether the server's next snapshot resumes the backup after a gap or forks it, or refuses the server.
+    /// `is_anchored` is true if the server has the backup's last state.
+    pub(crate) fn decide_continuity(
+        &self,
+        catalog: &Catalog,
+        is_anchored: bool,
+        sample: &NodeSample,
+    ) -> Result<Continuity, ContinuationRefusal> {
+        let has_same_id = self.check_id(catalog)?;
+        if self.is_restored(catalog) {
+            let writer = catalog.writer.as_ref();
+            let is_in_place = writer.is_some_and(|writer| writer.place.is_same(self.location));
+            let may_fork = self.after_restore || is_in_place;
+            return may_fork
+                .then_some(Continuity::Fork)
+                .ok_or(ContinuationRefusal::Restored);
+        }
+        let is_fork = (catalog.newest_snapshot()).is_some_and(|s| s.history.parent.is_some());
+        let has_no_nodes = sample.known.is_empty() && !is_fork;
+        if has_same_id || is_anchored || sample.has_known || has_no_nodes {
+            return Ok(Continuity::Gap);
+        }
+        (self.after_restore.then_some(Continuity::Fork)).ok_or(ContinuationRefusal::Unrelated)
+    }
+}

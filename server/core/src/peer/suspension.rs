@@ -1,0 +1,106 @@
+//! Suspends client connections when a role ends, and resumes them when the next leader is established. The state of
+//! each suspended connection is kept in `request::clients`.
+
+use super::{Peer, Role};
+use crate::io::{ClientFrame, ConnId, Outputs};
+use crate::request::clients::{HandshakeRetry, ReleasedRequests};
+use crate::time::Now;
+use crate::zab::leader::RoleOver;
+
+impl Peer {
+    /// Suspends the client connections at the end of a role. Local sessions end instead, as in Apache ZooKeeper.
+    pub(super) fn suspend_clients(&mut self, now: Now, out: &mut Outputs) {
+        let local = &mut self.local;
+        local.resuming.due = false;
+        for released in std::mem::take(&mut local.resuming.released) {
+            local.clients.put_back(released.conn, released.frames);
+        }
+        let sessions = &local.local_sessions;
+        let drop_watches = local.cfg.bugs.drop_watches();
+        let ends = |session| sessions.contains(session);
+        local.clients.suspend(ends, drop_watches, now.mono, out);
+        local.forget_local_sessions();
+    }
+
+    /// Queues a frame that arrived on a suspended connection.
+    pub(super) fn queue_suspended_frame(
+        &mut self,
+        conn: ConnId,
+        frame: ClientFrame,
+        out: &mut Outputs,
+    ) {
+        let local = &mut self.local;
+        let early = local.cfg.bugs.held_reads_too_early();
+        if early
+            && matches!(&frame, ClientFrame::Request { request, .. } if !request.op().is_write())
+        {
+            local.clients.answer_too_early(&local.db, conn, frame, out);
+            return;
+        }
+        local
+            .clients
+            .queue_while_suspended(&local.db, conn, frame, out);
+    }
+
+    /// Resumes the suspended connections if a leader was established during this input.
+    pub(super) fn resume_clients(&mut self, now: Now, out: &mut Outputs) {
+        if !std::mem::take(&mut self.local.resuming.due) {
+            return;
+        }
+        let local = &mut self.local;
+        let guarantees = local.resume_guarantees(now.mono);
+        let (unsettled, released) = local.clients.resume(&local.db, guarantees, out);
+        for each in &released {
+            if let Some((session, timeout_ms)) = self.local.clients.session_of(each.conn) {
+                self.touch(session, timeout_ms, now);
+            }
+        }
+        self.local.resuming.released.extend(released);
+        for (returning, how) in unsettled {
+            let (session, timeout_ms) = (returning.session, returning.timeout_ms);
+            let outcome = match (how, &mut self.role) {
+                (HandshakeRetry::Create, _) => self.create_session(session, timeout_ms, now, out),
+                (HandshakeRetry::Revalidate, Role::Learner(learner)) => {
+                    learner.reopen_session(returning, &mut self.local, out);
+                    Ok(())
+                }
+                (HandshakeRetry::Revalidate, Role::Leading(leading)) => {
+                    leading.reopen_session(returning, &mut self.local, now, out);
+                    Ok(())
+                }
+                (HandshakeRetry::Revalidate, Role::Draining | Role::Looking(_)) => Ok(()),
+            };
+            if let Err(RoleOver(why)) = outcome {
+                self.end_role(&why, true, now, out);
+                return;
+            }
+        }
+    }
+
+    /// Handles the requests that have stopped waiting: for each connection first the resubmitted ones, then the queued
+    /// frames.
+    pub(super) fn handle_released(&mut self, now: Now, out: &mut Outputs) {
+        while let Some(mut released) = self.local.resuming.released.pop() {
+            if let Err(RoleOver(why)) = self.handle_requests(&mut released, now, out) {
+                self.local.resuming.released.push(released);
+                self.end_role(&why, true, now, out);
+                return;
+            }
+        }
+    }
+
+    fn handle_requests(
+        &mut self,
+        released: &mut ReleasedRequests,
+        now: Now,
+        out: &mut Outputs,
+    ) -> Result<(), RoleOver> {
+        while let Some(submission) = released.submissions.pop_front() {
+            self.submit(submission, now, out)?;
+        }
+        while let Some(frame) = released.frames.pop_front() {
+            self.route_frame(released.conn, frame, now, out)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,201 @@
+//! Tests the detection and repair of digest mismatches: servers with the same last zxid but different data, for example
+//! because their files were modified or copied.
+
+use bytes::Bytes;
+use zk_core::HistoryState;
+use zk_wire::client::{ConnectResponse, Request};
+
+use crate::cluster::{ClientEvent, Cluster};
+use crate::helpers::{create, exists, three};
+
+const RIGHT: &[u8] = b"as it was written";
+const WRONG: &[u8] = b"as nobody knows i";
+
+fn set(data: &'static [u8]) -> Request {
+    Request::SetData {
+        path: "/a".into(),
+        data: Some(Bytes::from_static(data)),
+        version: -1,
+    }
+}
+
+/// Does one thing as a client of `sid`.
+fn ask(c: &mut Cluster, sid: i64, request: Request) -> Vec<ClientEvent> {
+    let (conn, _) = c.connect(sid, None);
+    c.take(conn);
+    c.send(sid, conn, 1, request);
+    let got = c.take(conn);
+    c.leave(sid, conn);
+    got
+}
+
+/// What `sid` has at the path.
+fn data(c: &mut Cluster, sid: i64) -> Vec<u8> {
+    let read = Request::GetData {
+        path: "/a".into(),
+        watch: false,
+    };
+    match ask(c, sid, read).as_slice() {
+        [ClientEvent::Frame(frame)] => frame.to_vec(),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn has(frame: &[u8], data: &[u8]) -> bool {
+    frame.windows(data.len()).any(|part| part == data)
+}
+
+/// Three members, of which one has other data than was written, and nobody knows it; and a session that is so young
+/// that its end is no write yet.
+fn with_wrong_data(wrong: i64) -> (Cluster, ConnectResponse) {
+    let mut c = three();
+    c.may_differ = true;
+    ask(&mut c, 3, create("/a", 0));
+    ask(&mut c, 3, set(RIGHT));
+    c.kill(wrong);
+    c.run(1500);
+    let other = if wrong == 1 { 2 } else { 1 };
+    let (conn, session) = c.connect(other, None);
+    c.leave(other, conn);
+    c.change_log(wrong, RIGHT, WRONG);
+    c.sessions.read_only_mode = true;
+    c.start(wrong);
+    c.run(1500);
+    assert!(c.status(wrong).serving);
+    assert_ne!(c.status(wrong).digest, c.status(other).digest);
+    (c, session)
+}
+
+fn said(c: &Cluster, what: &str) -> bool {
+    c.trace.iter().any(|line| line.contains(what))
+}
+
+#[test]
+fn a_follower_that_differs_takes_the_state_of_its_leader() {
+    let (mut c, session) = with_wrong_data(1);
+    assert_eq!(c.leader(), Some(3));
+    let (conn, _) = c.connect(1, Some(&session));
+    c.send(1, conn, 1, exists("/a", false));
+    assert_eq!(c.headers(conn), [(1, 0)]);
+    ask(&mut c, 3, create("/b", 0));
+    assert!(
+        matches!(c.take(conn).last(), Some(ClientEvent::Closed(_))),
+        "who has read from it does not go on"
+    );
+    assert!(said(&c, "1: Outvoted { sid: Sid(1) }") && said(&c, "3: Outvoted { sid: Sid(1) }"));
+    c.run(3000);
+    assert!(said(&c, "3 says SNAP"));
+    assert!(has(&data(&mut c, 1), RIGHT));
+    let status = c.status(1);
+    assert!(status.serving && status.has_vote && status.history == HistoryState::Whole);
+    assert_eq!(c.leader(), Some(3), "nobody else notices");
+    assert_eq!(status.digest, c.status(3).digest);
+}
+
+#[test]
+fn a_leader_that_differs_transfers_the_leadership_first() {
+    let (mut c, _) = with_wrong_data(3);
+    let leader = c.leader().unwrap();
+    c.transfer(leader, Some(3));
+    c.run(500);
+    assert_eq!(c.leader(), Some(3));
+    ask(&mut c, 1, create("/b", 0));
+    c.run(3000);
+    assert!(said(&c, "3: Outvoted { sid: Sid(3) }") && said(&c, "3: Transferred"));
+    assert_ne!(c.leader(), Some(3));
+    for sid in [1, 2, 3] {
+        assert!(has(&data(&mut c, sid), RIGHT), "{sid}");
+        assert!(c.status(sid).has_vote && c.status(sid).serving);
+    }
+}
+
+#[test]
+fn without_a_quorum_that_agrees_everybody_goes_on_and_it_is_said() {
+    let (mut c, _) = with_wrong_data(1);
+    c.kill(2);
+    ask(&mut c, 3, create("/b", 0));
+    c.run(3000);
+    assert!(said(&c, "3: NoDigestQuorum") && !said(&c, "Outvoted"));
+    assert!(c.status(1).serving && c.status(3).serving);
+    // The third decides when it is back.
+    c.start(2);
+    c.run(3000);
+    ask(&mut c, 3, create("/c", 0));
+    c.run(3000);
+    assert!(said(&c, "3: Outvoted { sid: Sid(1) }"));
+    assert!(has(&data(&mut c, 1), RIGHT));
+}
+
+#[test]
+fn a_server_that_gave_up_its_data_shows_it_to_nobody() {
+    let (mut c, session) = with_wrong_data(1);
+    // It is informed, and cut off before a leader has sent anything.
+    let (conn, _) = c.connect(3, Some(&session));
+    c.send_until(3, conn, (1, create("/b", 0)), "1: Outvoted");
+    c.cut_off(3);
+    c.cut_off(2);
+    c.run(10_000);
+    assert!(!c.status(1).serving && !c.status(1).has_vote);
+    c.wants_read_only = true;
+    c.connect(1, None);
+    assert!(!c.status(1).read_only);
+    c.wants_read_only = false;
+    c.back(2);
+    c.back(3);
+    c.run(10_000);
+    assert!(ask(&mut c, 1, exists("/b", false)).len() == 1 && has(&data(&mut c, 1), RIGHT));
+}
+
+#[test]
+fn a_server_that_is_killed_before_it_has_the_new_state_does_not_go_back_to_its_own() {
+    for wrong in [1, 3] {
+        let (mut c, session) = with_wrong_data(wrong);
+        let leader = c.leader().unwrap();
+        if leader != 3 {
+            c.transfer(leader, Some(3));
+            c.run(500);
+        }
+        assert_eq!(c.leader(), Some(3));
+        let writer = 2;
+        let (conn, _) = c.connect(writer, Some(&session));
+        c.send_until(
+            writer,
+            conn,
+            (1, create("/b", 0)),
+            &format!("{wrong}: Outvoted"),
+        );
+        c.kill(wrong);
+        let others = [1, 2, 3].into_iter().filter(|sid| *sid != wrong);
+        for other in others.clone() {
+            c.cut_off(other);
+        }
+        c.start(wrong);
+        c.run(5000);
+        assert!(!c.status(wrong).serving && !c.status(wrong).has_vote);
+        for other in others {
+            c.back(other);
+        }
+        c.run(10_000);
+        // Nobody has written anything since.
+        assert_eq!(c.status(wrong).digest, c.status(2).digest);
+        assert!(c.status(wrong).has_vote && c.status(wrong).serving);
+        assert!(has(&data(&mut c, wrong), RIGHT), "{wrong}");
+    }
+}
+
+#[test]
+fn a_follower_says_again_that_it_differs_after_sync_limit() {
+    for (pause_ms, expected) in [(1999, 1), (2000, 2)] {
+        let (mut c, _) = with_wrong_data(1);
+        c.kill(2);
+        c.trace.clear();
+        let (conn, _) = c.connect(3, None);
+        c.run(pause_ms);
+        c.send(3, conn, 1, create("/b", 0));
+        let told = c
+            .trace
+            .iter()
+            .filter(|s| s.contains("1 says Comparison(Differs"));
+        assert_eq!(told.count(), expected, "{:#?}", c.trace);
+    }
+}

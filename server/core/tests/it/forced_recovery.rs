@@ -1,0 +1,111 @@
+//! Tests recovery from the loss of a quorum: an administrator forces a membership in which one surviving server is the
+//! only voter.
+
+use zk_core::Input;
+use zk_wire::client::Request;
+use zk_wire::client::request::ReconfigRequest;
+
+use crate::cluster::Cluster;
+use crate::helpers::{create, exists, three};
+
+/// A duration that is long enough for several elections.
+const LONG_MS: u64 = 10_000;
+
+/// A forced membership of only server 3. Its version has epoch 1 plus the recovery gap of 0x10000.
+const FORCED: &str = "server.3=c:2888:3888\nversion=1000100000000";
+
+#[track_caller]
+fn ask(c: &mut Cluster, sid: i64, request: Request) -> i32 {
+    let (conn, _) = c.connect(sid, None);
+    c.send(sid, conn, 1, request);
+    c.run(100);
+    let answers = c.headers(conn);
+    answers.first().expect("an answer").1
+}
+
+/// The third has `/tail`, which nobody else got; the others went on in epoch 2 with `/b`, and are away.
+fn parted() -> Cluster {
+    let mut c = three();
+    assert_eq!(ask(&mut c, 1, create("/a", 0)), 0);
+    let (conn, _) = c.connect(3, None);
+    c.pause(1);
+    c.pause(2);
+    c.send(3, conn, 1, create("/tail", 0));
+    c.power_fails(&[3]);
+    for sid in [1, 2] {
+        c.resume(sid, |waiting| {
+            waiting.retain(|input| matches!(input, Input::LinkClosed { .. }));
+        });
+    }
+    c.run(LONG_MS);
+    assert_eq!((c.leader(), c.status(2).epoch.0), (Some(2), 2));
+    assert_eq!(ask(&mut c, 1, create("/b", 0)), 0);
+    c.power_fails(&[1, 2]);
+    c
+}
+
+#[test]
+fn forced_members_go_on_with_the_history_of_the_survivor() {
+    let mut c = parted();
+    c.auth.skip_acl = true;
+    c.set_file(FORCED);
+    c.start(3);
+    c.run(LONG_MS);
+    assert_eq!(c.leader(), Some(3));
+    assert!(c.status(3).epoch.0 > 0x1_0001, "later than the config");
+    assert_eq!(ask(&mut c, 3, create("/c", 0)), 0);
+
+    // Those that were away have more, and no vote: what they have beyond the survivor is given up.
+    for sid in [1, 2] {
+        c.start(sid);
+    }
+    c.run(LONG_MS);
+    assert_eq!(c.leader(), Some(3));
+    for sid in [1, 2, 3] {
+        assert!(c.status(sid).serving, "server {sid}");
+        assert_eq!(c.status(sid).digest, c.status(3).digest, "server {sid}");
+        let found = ["/a", "/tail", "/b", "/c"].map(|path| ask(&mut c, sid, exists(path, false)));
+        assert_eq!(found, [0, 0, -101, 0], "server {sid}");
+    }
+
+    // The members can be changed again, and everybody starts again with what came of it.
+    for line in ["server.1=a:2888:3888;2181", "server.2=b:2888:3888;2181"] {
+        let change = ReconfigRequest {
+            joining: Some(line.to_owned()),
+            leaving: None,
+            new_members: None,
+            from_config: -1,
+        };
+        assert_eq!(ask(&mut c, 3, Request::Reconfig(change)), 0);
+    }
+    c.power_fails(&[1, 2, 3]);
+    for sid in [1, 2] {
+        c.start(sid);
+    }
+    c.run(LONG_MS);
+    assert!(c.leader().is_some(), "two of three");
+    assert_eq!(ask(&mut c, 1, exists("/c", false)), 0);
+}
+
+#[test]
+fn who_was_left_behind_and_looks_takes_the_forced_members_from_the_leader() {
+    let mut c = parted();
+    let before = c.disk(1);
+    c.start(1);
+    c.run(LONG_MS);
+    assert_eq!(c.leader(), None);
+    c.set_file(FORCED);
+    c.start(3);
+    c.run(LONG_MS);
+    assert_eq!(c.leader(), Some(3));
+    assert!(c.status(1).serving && !c.status(1).has_vote);
+    assert_eq!(c.status(1).digest, c.status(3).digest);
+    // Even with its old volume and without the list it cannot win with what it has more.
+    c.power_fails(&[1]);
+    c.put_disk(1, before);
+    c.set_file("server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888");
+    c.start(1);
+    c.run(LONG_MS);
+    assert_eq!(c.leader(), Some(3));
+    assert_eq!(ask(&mut c, 1, exists("/b", false)), -101);
+}

@@ -1,0 +1,522 @@
+//! Tests a leader against scripted learners that are slow, misconfigured, from an older release, or have a conflicting
+//! history.
+
+use zk_core::{DiskOp, Input, LinkId};
+use zk_wire::client::Request;
+use zk_wire::client::request::ReconfigRequest;
+use zk_wire::election::ServerState;
+use zk_wire::quorum::{ComparisonPacket, LearnerInfo, Packet, TransferPacket};
+use zk_wire::{Epoch, SessionId, Sid, Zxid};
+
+use crate::helpers::{THREE, create};
+use crate::scripted::{
+    INIT_LIMIT, SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, info, no_change, older, z,
+};
+
+const SYNC_MS: u64 = SYNC_LIMIT * TICK_MS;
+
+pub(crate) fn sync() -> Request {
+    Request::Sync {
+        path: Some("/".to_owned()),
+    }
+}
+
+/// The third of three leads the others.
+pub(crate) fn three() -> (ScriptedServer, [LinkId; 2]) {
+    let mut s = Setup::new(3, THREE).start();
+    let links = s.leads(&[info(1), info(2)]);
+    (s, links.try_into().unwrap())
+}
+
+/// The third of three leads these followers, and has proposed that a server joins or leaves.
+pub(crate) fn proposes(
+    followers: &[LearnerInfo],
+    joining: Option<&str>,
+    leaving: Option<&str>,
+) -> (ScriptedServer, Vec<LinkId>) {
+    let line = |sid| format!("server.{sid}=h{sid}:2888:3888;2181\n");
+    let mut setup = Setup::new(3, &(1..=3).map(line).collect::<String>());
+    setup.config.auth.skip_acl = true;
+    let mut s = setup.start();
+    let links = s.leads(followers);
+    let client = s.client();
+    s.ack(&links);
+    let change = ReconfigRequest {
+        joining: joining.map(str::to_owned),
+        leaving: leaving.map(str::to_owned),
+        from_config: -1,
+        ..ReconfigRequest::default()
+    };
+    s.asks(client, 1, Request::Reconfig(change));
+    (s, links)
+}
+
+pub(crate) fn proposals(said: &[Packet]) -> Vec<Zxid> {
+    let zxid = |packet: &Packet| {
+        if let Packet::Proposal { zxid, .. } = packet {
+            Some(*zxid)
+        } else {
+            None
+        }
+    };
+    said.iter().filter_map(zxid).collect()
+}
+
+#[test]
+fn a_voter_with_a_newer_history_is_not_led_and_does_not_count() {
+    let mut s = Setup::new(3, THREE).start();
+    s.all_agree();
+    let links = s.joined(&[info(1)], z(1, 9));
+    assert!(s.has_closed(links[0]));
+    let said = s.said_to(links[0]);
+    assert_eq!(
+        said,
+        [Packet::LeaderInfo(Epoch(1))],
+        "what it has more may be committed"
+    );
+}
+
+#[test]
+fn learners_that_cannot_belong_to_this_ensemble_are_not_served() {
+    let mut s = Setup::new(3, &format!("{THREE}\nversion=5")).start();
+    s.leads(&[info(1), info(2)]);
+    let strange = [
+        info(3),
+        LearnerInfo {
+            config_version: 6,
+            ..info(7)
+        },
+        LearnerInfo {
+            accepted_epoch: Epoch(u32::MAX / 2),
+            ..info(7)
+        },
+    ];
+    for info in strange {
+        let link = s.connects();
+        s.hears(link, Packet::FollowerInfo(info.clone()));
+        assert!(s.has_closed(link), "{info:?}");
+    }
+    for config_version in [4, 5] {
+        let link = s.connects();
+        let info = LearnerInfo {
+            config_version,
+            ..info(7)
+        };
+        s.hears(link, Packet::FollowerInfo(info));
+        assert_eq!(s.said_to(link), [Packet::LeaderInfo(Epoch(1))]);
+    }
+}
+
+#[test]
+fn who_does_not_go_on_with_its_handshake_has_init_limit_and_sync_limit_together() {
+    let (mut s, serving) = three();
+    let mute = s.connects();
+    let stuck = s.connects();
+    s.hears(stuck, Packet::FollowerInfo(info(7)));
+    s.run((INIT_LIMIT + SYNC_LIMIT) * TICK_MS - 1);
+    assert_eq!(s.closed, []);
+    s.run(TICK_MS);
+    assert!(s.has_closed(mute) && s.has_closed(stuck));
+    assert!(!serving.iter().any(|link| s.has_closed(*link)));
+}
+
+#[test]
+fn learners_are_pinged_twice_in_a_tick_however_often_the_leader_looks_at_the_time() {
+    let (mut s, [one, _]) = three();
+    s.run(TICK_MS);
+    s.said_to(one);
+    for _ in 0..40 {
+        s.now_ms += TICK_MS / 20;
+        s.give(Input::Tick);
+    }
+    assert_eq!(s.pings(one), 4);
+}
+
+#[test]
+fn a_learner_that_only_just_connects_does_not_count_for_the_quorum() {
+    let mut s = Setup::new(3, THREE).start();
+    let links = s.leads(&[info(2)]);
+    let client = s.client();
+    s.ack(&links);
+    s.answers(client);
+    s.mute.extend(links);
+    // It may have followed another leader until now.
+    let link = s.connects();
+    s.hears(link, Packet::FollowerInfo(info(1)));
+    s.asks(client, 1, sync());
+    assert_eq!(s.answers(client), []);
+}
+
+/// What is committed, over two epochs; the next is the third.
+const LOG: [(u32, u32); 7] = [(1, 1), (1, 2), (1, 3), (1, 4), (1, 5), (2, 1), (2, 2)];
+
+fn zxids(of: &[(u32, u32)]) -> Vec<Zxid> {
+    of.iter()
+        .map(|(epoch, counter)| z(*epoch, *counter))
+        .collect()
+}
+
+/// A learner comes whose last is `last`, while the leader has the last `in_memory` of [`LOG`] in memory, and its disk
+/// gives `on_disk` if it is asked. Checks how the learner is synchronized, and by which transactions.
+#[track_caller]
+fn in_sync(
+    in_memory: usize,
+    last: (u32, u32),
+    on_disk: Option<&[(u32, u32)]>,
+    how: &str,
+    by: &[(u32, u32)],
+) {
+    let mut setup = Setup::new(3, THREE);
+    setup.config.history.len = in_memory;
+    setup.log = zxids(&LOG);
+    let mut s = setup.start();
+    s.leads(&[info(2)]);
+    let link = s.joined(&[info(1)], z(last.0, last.1))[0];
+    if let Some(on_disk) = on_disk {
+        let Some(DiskOp::ReadLog { after, .. }) = s.asked_of_disk() else {
+            panic!("the log is not read");
+        };
+        assert_eq!(*after, z(last.0, last.1));
+        assert_eq!(s.said_to(link), [Packet::LeaderInfo(Epoch(3))], "it waits");
+        let last = z(last.0, last.1);
+        let has = zxids(&LOG).into_iter().filter(|zxid| *zxid <= last);
+        let common = has.max().unwrap();
+        let entries = zxids(on_disk).into_iter().map(no_change).collect();
+        s.disk_answers(|seq| Input::LogRead {
+            seq,
+            link,
+            found: Some((common, entries)),
+        });
+    }
+    assert!(s.asked_of_disk().is_none());
+    let said = s.said_to(link);
+    assert_eq!(proposals(&said), zxids(by));
+    assert!(matches!(said.last(), Some(Packet::NewLeader { .. })));
+    let synchronized =
+        format!("Synchronized {{ sid: Sid(1), sync: Synchronization {{ how: {how:?},");
+    assert_eq!(s.reported(&synchronized), 1, "{:?}", s.events);
+}
+
+#[test]
+fn what_memory_has_no_more_comes_from_the_log_without_a_gap() {
+    let behind = &LOG[2..];
+    in_sync(3, (1, 2), Some(behind), "DIFF from the log", behind);
+    in_sync(2, (1, 2), Some(behind), "DIFF from the log", behind);
+    // Memory went on since the log was read: in an epoch, and to the second of the next one.
+    in_sync(3, (1, 2), Some(&[(1, 3)]), "SNAP", &[]);
+    in_sync(1, (1, 2), Some(&LOG[2..5]), "SNAP", &[]);
+    in_sync(3, (1, 2), Some(&[]), "SNAP", &[]);
+}
+
+#[test]
+fn the_log_is_read_only_for_who_can_go_on_with_it() {
+    in_sync(3, (2, 1), None, "DIFF", &[(2, 2)]);
+    // It asks for a snapshot; and it has what nobody knows.
+    in_sync(3, (0, 0), None, "SNAP", &[]);
+    in_sync(3, (1, 9), None, "TRUNC", &[(2, 1), (2, 2)]);
+    in_sync(2, (1, 9), Some(&LOG[5..]), "TRUNC", &[(2, 1), (2, 2)]);
+    in_sync(1, (1, 9), Some(&LOG[5..]), "TRUNC", &[(2, 1), (2, 2)]);
+}
+
+/// Something that a follower is asked about transferring the leadership.
+fn transfers(s: &mut ScriptedServer, link: LinkId) -> Vec<TransferPacket> {
+    let step = |packet| {
+        if let Packet::Transfer(step) = packet {
+            Some(step)
+        } else {
+            None
+        }
+    };
+    s.said_to(link).into_iter().filter_map(step).collect()
+}
+
+fn passes_on(s: &mut ScriptedServer, to: i64) {
+    s.give(Input::Transfer {
+        to: Some(Sid(to)),
+        timeout_ms: TICK_MS,
+        cause: zk_core::ElectionCause::Transfer,
+    });
+}
+
+#[test]
+fn the_leadership_is_offered_to_who_has_everything_and_requests_wait_for_its_answer() {
+    let (mut s, [one, two]) = three();
+    let client = s.client();
+    s.ack(&[one, two]);
+    s.asks(client, 1, create("/a", 0));
+    s.ack(&[one]);
+    assert_eq!(s.answers(client), [(1, 0)], "committed");
+    passes_on(&mut s, 2);
+    assert_eq!(transfers(&mut s, two), [], "it does not have that yet");
+    s.asks(client, 2, sync());
+    assert_eq!(s.answers(client), [(2, 0)], "nothing waits");
+    s.said_to(one);
+    s.asks(client, 3, create("/b", 0));
+    s.asks(client, 4, sync());
+    assert_eq!(proposals(&s.said_to(one)), []);
+    s.ack(&[two]);
+    let last = s.peer.status().zxid_logged;
+    assert_eq!(transfers(&mut s, two), [TransferPacket::Offer(last)]);
+    for answer in [TransferPacket::Refused, TransferPacket::Accepted] {
+        s.hears(one, Packet::Transfer(answer));
+        assert_eq!(
+            s.reported("TransferFailed") + s.reported("Transferred"),
+            0,
+            "nobody asked it"
+        );
+    }
+    assert_eq!(s.answers(client), []);
+    s.hears(two, Packet::Transfer(TransferPacket::Refused));
+    assert_eq!(s.reported("TransferFailed"), 1);
+    s.ack(&[one]);
+    assert_eq!(s.answers(client), [(3, 0), (4, 0)], "it leads on");
+}
+
+#[test]
+fn the_leadership_is_not_offered_while_something_is_not_committed() {
+    let five = format!("{THREE}\nserver.4=d:2888:3888\nserver.5=e:2888:3888");
+    let mut s = Setup::new(3, &five).start();
+    let links = s.leads(&[info(1), info(2), info(4)]);
+    s.client();
+    s.ack(&links[1..2]);
+    passes_on(&mut s, 2);
+    assert_eq!(transfers(&mut s, links[1]), [], "two of five have it");
+    s.ack(&links[2..]);
+    assert_eq!(transfers(&mut s, links[1]).len(), 1);
+}
+
+#[test]
+fn the_leadership_can_be_transferred_before_anything_is_written() {
+    let (mut s, [one, two]) = three();
+    passes_on(&mut s, 2);
+    assert_eq!(transfers(&mut s, two), [TransferPacket::Offer(Zxid::ZERO)]);
+    s.hears(two, Packet::Transfer(TransferPacket::Accepted));
+    assert_eq!(transfers(&mut s, one), [TransferPacket::Follow(Sid(2))]);
+    assert_eq!(s.dialed.last().map(|(_, leader)| *leader), Some(Sid(2)));
+}
+
+/// The leadership is about to go to server 2, which does not have everything.
+fn passing_on() -> (ScriptedServer, [LinkId; 2]) {
+    let (mut s, [one, two]) = three();
+    s.client();
+    s.ack(&[one]);
+    passes_on(&mut s, 2);
+    (s, [one, two])
+}
+
+#[test]
+fn a_successor_that_takes_too_long_or_is_gone_gets_no_lead() {
+    let (mut s, _) = passing_on();
+    s.run(TICK_MS - 1);
+    assert_eq!(s.reported("TransferFailed"), 0);
+    s.run(1);
+    assert_eq!(
+        s.reported("TransferFailed { reason: \"it takes too long\" }"),
+        1
+    );
+    assert!(s.peer.status().serving);
+
+    let (mut s, [_, two]) = passing_on();
+    s.breaks(two);
+    assert_eq!(
+        s.reported("TransferFailed { reason: \"the chosen server disconnected\" }"),
+        1
+    );
+    assert!(s.peer.status().serving);
+}
+
+#[test]
+fn not_more_than_20_000_requests_wait_for_a_successor() {
+    let (mut s, [one, _]) = passing_on();
+    let request = zk_wire::quorum::ForwardedRequest {
+        session: SessionId(99),
+        xid: zk_wire::Xid(1),
+        op: zk_wire::client::OpCode::Delete.to_wire(),
+        body: bytes::Bytes::new(),
+        auth: Vec::new(),
+    };
+    for _ in 0..20_000 {
+        s.hears(one, Packet::Request(request.clone()));
+    }
+    s.give(Input::Tick);
+    assert_eq!(s.reported("TransferFailed"), 0);
+    s.hears(one, Packet::Request(request));
+    s.give(Input::Tick);
+    assert_eq!(
+        s.reported("TransferFailed { reason: \"too many requests are waiting for it\" }"),
+        1
+    );
+}
+
+/// Where those who can follow at once are no quorum, an election is held that names the successor.
+#[test]
+fn the_leadership_is_not_offered_where_a_quorum_knows_nothing_of_that() {
+    let five = format!("{THREE}\nserver.4=d:2888:3888\nserver.5=e:2888:3888");
+    let mut s = Setup::new(3, &five).start();
+    let links = s.leads(&[older(1), info(2), older(4)]);
+    s.votes.clear();
+    passes_on(&mut s, 2);
+    for link in links {
+        assert_eq!(transfers(&mut s, link), []);
+    }
+    assert_eq!(s.peer.status().state, ServerState::Looking);
+    assert_eq!(s.votes.last().and_then(|n| n.vote.leader), Some(Sid(2)));
+}
+
+#[test]
+fn only_who_understands_it_learns_whom_to_follow() {
+    let observed = format!("{THREE}\nserver.4=d:2888:3888:observer");
+    let mut s = Setup::new(3, &observed).start();
+    let links = s.leads(&[older(1), info(2)]);
+    let observer = s.connects();
+    s.hears(observer, Packet::ObserverInfo(info(4)));
+    s.has(observer, Zxid::ZERO);
+    s.serve(&[observer]);
+    let connecting = s.connects();
+    s.hears(connecting, Packet::ObserverInfo(info(5)));
+    passes_on(&mut s, 2);
+    s.hears(links[1], Packet::Transfer(TransferPacket::Accepted));
+    assert_eq!(
+        transfers(&mut s, observer),
+        [TransferPacket::Follow(Sid(2))]
+    );
+    assert_eq!(
+        transfers(&mut s, links[1]),
+        [TransferPacket::Offer(Zxid::ZERO)]
+    );
+    for link in [links[0], connecting] {
+        assert_eq!(transfers(&mut s, link), []);
+    }
+}
+
+#[test]
+fn who_is_about_to_stop_may_do_so_when_another_has_the_history() {
+    let mut s = Setup::new(3, THREE).start();
+    let one = s.leads(&[info(1)])[0];
+    let two = s.joined(&[info(2)], Zxid::ZERO)[0];
+    s.hears(one, Packet::Transfer(TransferPacket::Leaves));
+    assert_eq!(transfers(&mut s, one), [], "the other one is not level yet");
+    s.serve(&[two]);
+    assert_eq!(transfers(&mut s, one), [TransferPacket::MayLeave]);
+    s.hears(one, Packet::Transfer(TransferPacket::Leaves));
+    assert_eq!(transfers(&mut s, one), [], "it knows");
+    assert_eq!(transfers(&mut s, two), [], "it did not ask");
+}
+
+#[test]
+fn a_leader_that_is_removed_serves_nobody_and_waits_for_its_followers_no_longer_than_sync_limit() {
+    let (mut s, links) = proposes(&[info(1), older(2)], None, Some("3"));
+    for link in &links {
+        s.said_to(*link);
+    }
+    s.ack(&links);
+    let zxid = s.peer.status().zxid_applied;
+    let leader = Sid(1);
+    let activate = Packet::CommitAndActivate { zxid, leader };
+    for link in &links {
+        assert_eq!(s.said_to(*link), std::slice::from_ref(&activate));
+    }
+
+    let returns = Packet::Revalidate {
+        session: SessionId(1),
+        timeout_ms: 6000,
+    };
+    s.hears(links[1], returns);
+    assert_eq!(s.said_to(links[1]), [], "the next leader is to be asked");
+    s.run(SYNC_MS - 1);
+    assert_eq!(s.peer.status().state, ServerState::Leading);
+    s.run(1);
+    assert_ne!(s.peer.status().state, ServerState::Leading);
+}
+
+#[test]
+fn a_server_hears_that_a_session_acts_through_another_one() {
+    let (mut s, [one, two]) = three();
+    let session = SessionId(0x77);
+    let begins = zk_wire::quorum::ForwardedRequest {
+        session,
+        xid: zk_wire::Xid(0),
+        op: zk_wire::client::OpCode::CreateSession.to_wire(),
+        body: bytes::Bytes::copy_from_slice(&6000_i32.to_be_bytes()),
+        auth: Vec::new(),
+    };
+    s.hears(one, Packet::Request(begins));
+    s.ack(&[one, two]);
+    let returns = Packet::Revalidate {
+        session,
+        timeout_ms: 6000,
+    };
+    let valid = [Packet::Revalidated {
+        session,
+        valid: true,
+    }];
+    s.said_to(one);
+    s.said_to(two);
+    s.hears(one, returns.clone());
+    assert_eq!(s.said_to(one), valid, "it stays");
+    s.said_to(two);
+    s.hears(two, returns);
+    assert_eq!(s.said_to(two), valid);
+    assert_eq!(
+        s.said_to(one),
+        [Packet::Transfer(TransferPacket::Moved(session))]
+    );
+}
+
+#[test]
+fn everybody_who_can_tell_is_asked_once_in_sync_limit_whose_data_is_right() {
+    let mut s = Setup::new(3, THREE).start();
+    let links = s.leads(&[info(1), older(2)]);
+    let differs = Packet::Comparison(ComparisonPacket::Differs);
+    let ask = [Packet::Comparison(ComparisonPacket::Ask)];
+    s.said_to(links[0]);
+    s.said_to(links[1]);
+    s.hears(links[0], differs.clone());
+    assert_eq!(s.said_to(links[0]), ask);
+    s.hears(links[0], differs.clone());
+    assert_eq!(s.said_to(links[0]), [], "that is under way");
+    assert_eq!(s.said_to(links[1]), [], "it would not understand");
+    s.run(SYNC_MS - 1);
+    assert_eq!(s.reported("NoDigestQuorum"), 0, "there may be answers yet");
+    s.run(SYNC_MS);
+    assert_eq!(s.reported("NoDigestQuorum"), 1);
+    s.hears(links[0], differs.clone());
+    s.said_to(links[0]);
+    s.now_ms += SYNC_MS;
+    s.hears(links[0], differs);
+    assert_eq!(s.said_to(links[0]), ask);
+}
+
+/// It is sent nothing before that is committed, and cannot have it.
+#[test]
+fn what_an_observer_acknowledges_counts_for_nothing_even_while_it_gets_a_vote() {
+    let line = |sid| format!("server.{sid}=h{sid}:2888:3888;2181\n");
+    let voters = (1..=3).map(line).collect::<String>();
+    let observer = line(4).replace(';', ":observer;");
+    let mut setup = Setup::new(3, &format!("{voters}{observer}"));
+    setup.config.auth.skip_acl = true;
+    let mut s = setup.start();
+    let links = s.leads(&[info(1), info(2)]);
+    let four = s.connects();
+    s.hears(four, Packet::ObserverInfo(info(4)));
+    s.has(four, Zxid::ZERO);
+    s.serve(&[four]);
+    let client = s.client();
+    s.ack(&links);
+    let promotes = ReconfigRequest {
+        joining: Some(line(4)),
+        from_config: -1,
+        ..ReconfigRequest::default()
+    };
+    s.asks(client, 1, Request::Reconfig(promotes));
+    let (proposed, committed) = (z(1, 2), z(1, 1));
+    s.ack(&links[..1]);
+    s.hears(four, Packet::Ack(proposed));
+    assert_eq!(
+        s.peer.status().zxid_committed,
+        committed,
+        "two of four have it"
+    );
+    s.ack(&links);
+    assert_eq!(s.peer.status().zxid_committed, proposed);
+}

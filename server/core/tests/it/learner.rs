@@ -1,0 +1,360 @@
+//! Tests a learner against rare packet sequences from a scripted leader, and in the role of an observer master.
+
+use bytes::Bytes;
+use zk_core::{DiskOp, HistoryState, Input, LinkId};
+use zk_wire::election::{ServerState, WireVote};
+use zk_wire::membership::Membership;
+use zk_wire::quorum::{Heartbeat, Packet};
+use zk_wire::txn::TxnBody;
+use zk_wire::{Epoch, Round, Sid, Zxid};
+
+use crate::cluster::Cluster;
+use crate::helpers::THREE;
+use crate::scripted::{
+    INIT_LIMIT, SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, entry, info, no_change, z,
+};
+
+/// A server that learns from the third, which has begun this epoch and has not said yet how it synchronizes it.
+pub(crate) fn learns(setup: Setup, epoch: u32) -> (ScriptedServer, LinkId) {
+    let mut s = setup.start();
+    s.all_follow(3);
+    let link = connects(&mut s);
+    says(&mut s, link, [Packet::LeaderInfo(Epoch(epoch))]);
+    (s, link)
+}
+
+/// The connection to the third that the server asked for last is there.
+#[track_caller]
+fn connects(s: &mut ScriptedServer) -> LinkId {
+    let (link, leader) = *s.dialed.last().unwrap();
+    assert_eq!(leader, Sid(3));
+    s.give(Input::LeaderConnected { link });
+    link
+}
+
+pub(crate) fn says(
+    s: &mut ScriptedServer,
+    link: LinkId,
+    packets: impl IntoIterator<Item = Packet>,
+) {
+    for packet in packets {
+        s.give(Input::LeaderPacket { link, packet });
+    }
+}
+
+pub(crate) fn new_leader(epoch: u32) -> Packet {
+    Packet::NewLeader {
+        zxid: z(epoch, 0),
+        config: None,
+    }
+}
+
+/// The transaction of a reconfiguration that adds an observer.
+pub(crate) fn reconfig(zxid: Zxid) -> Bytes {
+    let text = format!("{THREE}\nserver.4=d:2888:3888:observer\nserver.5=e:2888:3888:observer");
+    let mut next = Membership::parse(&text).unwrap();
+    next.version = zxid.to_wire();
+    let body = TxnBody::SetData {
+        path: "/zookeeper/config".into(),
+        data: Some(next.to_text().into()),
+        version: 1,
+        reconfig: true,
+    };
+    entry(zxid, body).raw
+}
+
+/// It serves with everything up to `applied`, and with the config of `version`.
+#[track_caller]
+fn has_config_of(s: &ScriptedServer, version: Zxid, applied: Zxid) {
+    let status = s.peer.status();
+    let configs = status.configs.unwrap();
+    let in_force = (configs.committed.version, configs.proposed);
+    assert_eq!(in_force, (version.to_wire(), None));
+    assert_eq!((status.zxid_applied, status.serving), (applied, true));
+}
+
+#[test]
+fn what_is_committed_between_newleader_and_uptodate_is_in_force_with_uptodate() {
+    let (first, second) = (z(1, 1), z(1, 2));
+    let leader = Sid(3);
+    let (mut s, link) = learns(Setup::new(1, THREE), 1);
+    let proposal = |zxid, txn| Packet::Proposal { zxid, txn };
+    let live = [
+        Packet::Diff(Zxid::ZERO),
+        new_leader(1),
+        proposal(first, no_change(first).raw),
+        Packet::Commit(first),
+        proposal(second, reconfig(second)),
+        Packet::CommitAndActivate {
+            zxid: second,
+            leader,
+        },
+        Packet::UpToDate,
+    ];
+    says(&mut s, link, live);
+    has_config_of(&s, second, second);
+
+    let observed = format!("{THREE}\nserver.4=d:2888:3888:observer");
+    let (mut s, link) = learns(Setup::new(4, &observed), 1);
+    let live = [
+        Packet::Diff(Zxid::ZERO),
+        new_leader(1),
+        Packet::InformAndActivate {
+            zxid: first,
+            leader,
+            txn: reconfig(first),
+        },
+        Packet::Inform {
+            zxid: second,
+            txn: no_change(second).raw,
+        },
+        Packet::UpToDate,
+    ];
+    says(&mut s, link, live);
+    has_config_of(&s, first, second);
+}
+
+#[test]
+fn a_reconfiguration_in_the_history_says_whom_to_follow_without_an_election() {
+    let zxid = z(1, 1);
+    let (mut s, link) = learns(Setup::new(1, THREE), 1);
+    let history = [
+        Packet::Diff(zxid),
+        Packet::Proposal {
+            zxid,
+            txn: reconfig(zxid),
+        },
+        Packet::CommitAndActivate {
+            zxid,
+            leader: Sid(2),
+        },
+        new_leader(1),
+    ];
+    says(&mut s, link, history);
+    assert_eq!(s.dialed.len(), 1);
+    says(&mut s, link, [Packet::UpToDate]);
+    assert_eq!(s.dialed.last().map(|(_, leader)| *leader), Some(Sid(2)));
+    assert_eq!(s.reported("Phase { state: Looking"), 1, "at its start");
+}
+
+/// A server whose log has more than its leader wants it to keep, and whose disk has begun to cut it.
+fn cuts() -> (ScriptedServer, LinkId) {
+    let mut setup = Setup::new(1, THREE);
+    setup.log = vec![z(1, 1), z(1, 2)];
+    let (mut s, link) = learns(setup, 2);
+    says(&mut s, link, [Packet::Trunc(z(1, 1))]);
+    assert!(matches!(s.asked_of_disk(), Some(DiskOp::Truncate { to }) if *to == z(1, 1)));
+    (s, link)
+}
+
+#[test]
+fn a_server_that_cannot_cut_its_log_asks_for_a_snapshot() {
+    let (mut s, _) = cuts();
+    s.disk_answers(|seq| Input::TruncateImpossible { seq });
+    assert_eq!(s.peer.status().state, ServerState::Looking);
+    s.all_follow(3);
+    let link = connects(&mut s);
+    says(&mut s, link, [Packet::LeaderInfo(Epoch(3))]);
+    let asks = Packet::AckEpoch {
+        last_zxid: Zxid::ZERO,
+        current_epoch: Some(Epoch(1)),
+    };
+    assert_eq!(s.said_to(link).last(), Some(&asks));
+}
+
+#[test]
+fn a_bad_packet_that_waited_for_a_truncation_leads_to_an_election() {
+    let (mut s, link) = cuts();
+    says(&mut s, link, [Packet::Commit(z(9, 9)), Packet::UpToDate]);
+    s.votes.clear();
+    let recovery = Box::new(zk_core::RecoveryBuilder::new().finish(Epoch(2), Epoch(1)));
+    s.disk_answers(|seq| Input::Truncated { seq, recovery });
+    assert!(s.has_closed(link) && !s.votes.is_empty());
+}
+
+#[test]
+fn a_cut_that_fails_for_a_leader_that_is_gone_does_not_cost_the_next_one() {
+    let (mut s, link) = cuts();
+    s.give(Input::LinkClosed { link });
+    let vote = WireVote {
+        leader: Some(Sid(3)),
+        zxid: Some(z(1, 9)),
+        epoch: Some(Epoch(1)),
+    };
+    for from in [2, 3] {
+        s.votes(Sid(from), ServerState::Looking, vote, Round(2));
+    }
+    s.disk_answers(|seq| Input::TruncateImpossible { seq });
+    assert_eq!(s.dialed.len(), 2);
+    assert_eq!(s.peer.status().state, ServerState::Following);
+}
+
+/// An empty disk looks like a lost one; what is written down is that it is rightly empty.
+#[test]
+fn who_lost_its_history_and_is_in_sync_with_a_leader_that_has_none_writes_that_down_first() {
+    for (history_state, writes) in [(HistoryState::Lost, true), (HistoryState::Whole, false)] {
+        let mut setup = Setup::new(1, THREE);
+        setup.history_state = history_state;
+        let (mut s, link) = learns(setup, 1);
+        says(&mut s, link, [Packet::Diff(Zxid::ZERO), new_leader(1)]);
+        let written = |op: &DiskOp| matches!(op, DiskOp::InstallSnapshot(_));
+        let begun = |op: &DiskOp| matches!(op, DiskOp::CurrentEpoch(Epoch(1)));
+        let epoch = s.done.iter().position(begun).unwrap();
+        assert_eq!(s.done[..epoch].iter().any(written), writes);
+        assert_eq!(s.said_to(link).last(), Some(&Packet::Ack(z(1, 0))));
+        assert_eq!(s.peer.status().history, HistoryState::Whole);
+    }
+}
+
+/// A follower that serves.
+pub(crate) fn serves(setup: Setup) -> (ScriptedServer, LinkId) {
+    let (mut s, link) = learns(setup, 1);
+    says(
+        &mut s,
+        link,
+        [Packet::Diff(Zxid::ZERO), new_leader(1), Packet::UpToDate],
+    );
+    assert!(s.peer.status().serving);
+    s.said_to(link);
+    (s, link)
+}
+
+#[test]
+fn a_leader_that_may_not_know_of_leaving_is_not_informed() {
+    let (mut s, link) = serves(Setup::new(1, THREE));
+    s.give(Input::Leave);
+    assert_eq!(s.said_to(link), []);
+}
+
+#[test]
+fn an_observer_that_stops_in_its_handshake_or_errs_loses_its_connection_to_a_follower() {
+    let mut setup = Setup::new(1, THREE);
+    setup.config.observer_masters = true;
+    let (mut s, link) = serves(setup);
+    let [mute, stuck, errs] = [(); 3].map(|()| s.connects());
+    s.hears(stuck, Packet::ObserverInfo(info(4)));
+    s.hears(errs, Packet::Ack(z(1, 0)));
+    assert!(s.has_closed(errs));
+    assert_eq!(s.closed.len(), 1);
+    let half_ticks = 2 * (INIT_LIMIT + SYNC_LIMIT);
+    for half_tick in 1..=half_ticks {
+        s.run(TICK_MS / 2);
+        says(&mut s, link, [Packet::Ping { zxid: z(1, 0) }]);
+        let closed = [mute, stuck].map(|link| s.has_closed(link));
+        assert_eq!(
+            closed,
+            [half_tick == half_ticks; 2],
+            "after {half_tick} half ticks"
+        );
+    }
+}
+
+#[test]
+fn followers_that_serve_observers_do_not_wait_for_the_vote_of_a_leader_that_died() {
+    let mut c = Cluster::new(THREE);
+    c.observer_masters = true;
+    for sid in [1, 2, 3] {
+        c.start(sid);
+    }
+    c.run(3000);
+    assert_eq!(c.leader(), Some(3));
+    c.kill(3);
+    c.run(100);
+    assert_eq!(c.leader(), Some(2));
+}
+
+/// An observer with a client whose session has begun.
+pub(crate) fn with_client(setup: Setup) -> (ScriptedServer, LinkId, zk_core::ConnId) {
+    let (mut s, link) = serves(setup);
+    let client = s.client();
+    let Some(Packet::Request(begins)) = s.said_to(link).pop() else {
+        panic!("the leader is asked for a session");
+    };
+    let zxid = z(1, 1);
+    let mut txn = entry(zxid, TxnBody::CreateSession { timeout_ms: 20_000 }).txn;
+    txn.header.session = begins.session;
+    let txn = txn.encode();
+    says(&mut s, link, [Packet::Inform { zxid, txn }]);
+    s.answers(client);
+    (s, link, client)
+}
+
+/// A pending reconfiguration may need the vote of the observer before any master can serve.
+#[test]
+fn an_observer_that_reaches_no_master_connects_to_the_leader() {
+    let mut c = Cluster::new(&format!("{THREE}\nserver.4=d:2888:3888:observer"));
+    (1..=3).for_each(|sid| c.start(sid));
+    c.observer_masters = true;
+    c.start(4);
+    c.run(3000);
+    assert!(c.status(4).serving);
+}
+
+#[test]
+fn one_acknowledgement_per_flush_goes_only_to_a_leader_with_heartbeats() {
+    for (has_heartbeats, counters) in [(false, vec![1, 2, 3]), (true, vec![3])] {
+        let (mut s, link) = learns(Setup::new(1, THREE), 1);
+        says(
+            &mut s,
+            link,
+            [Packet::Diff(Zxid::ZERO), new_leader(1), Packet::UpToDate],
+        );
+        let beat = Heartbeat {
+            stamp: 1,
+            interval_ms: 200,
+            timeout_ms: 2000,
+        };
+        says(
+            &mut s,
+            link,
+            has_heartbeats.then_some(Packet::Heartbeat(beat)),
+        );
+        s.said_to(link);
+
+        s.give_at_once([1, 2, 3].map(|counter| {
+            let (zxid, txn) = (z(1, counter), no_change(z(1, counter)).raw);
+            let packet = Packet::Proposal { zxid, txn };
+            Input::LeaderPacket { link, packet }
+        }));
+        let acks: Vec<_> = counters.iter().map(|n| Packet::Ack(z(1, *n))).collect();
+        assert_eq!(s.said_to(link), acks);
+    }
+}
+
+#[test]
+fn a_link_that_closes_before_the_leaders_first_packet_is_redialed() {
+    let mut s = Setup::new(1, THREE).start();
+    s.all_follow(3);
+    let first = connects(&mut s);
+    s.breaks(first);
+    s.run(10);
+    let second = connects(&mut s);
+    assert_ne!(second, first);
+    assert!(matches!(s.said_to(second)[..], [Packet::FollowerInfo(_)]));
+
+    // A leader that has answered is lost with its link.
+    says(&mut s, second, [Packet::LeaderInfo(Epoch(1))]);
+    s.breaks(second);
+    assert_eq!(s.peer.status().state, ServerState::Looking);
+}
+
+#[test]
+fn redials_end_when_the_port_refuses_or_never_answers() {
+    let mut s = Setup::new(1, THREE).start();
+    s.all_follow(3);
+    let link = connects(&mut s);
+    s.breaks(link);
+    s.run(10);
+    s.breaks(s.dialed.last().unwrap().0);
+    assert_eq!(s.peer.status().state, ServerState::Looking);
+
+    let mut s = Setup::new(1, THREE).start();
+    s.all_follow(3);
+    for _ in 0..8 {
+        assert_eq!(s.peer.status().state, ServerState::Following);
+        let link = connects(&mut s);
+        s.breaks(link);
+        s.run(320);
+    }
+    assert_eq!(s.peer.status().state, ServerState::Looking);
+}

@@ -1,0 +1,164 @@
+//! Regression tests for bugs that the simulator found, with each fault injected at the exact step that triggers the
+//! bug.
+
+use zk_core::{Bugs, HistoryState, Input};
+use zk_wire::Sid;
+use zk_wire::election::ServerState;
+use zk_wire::quorum::Packet;
+
+use crate::cluster::Cluster;
+use crate::helpers::{THREE, create, exists};
+
+/// A duration that is long enough for several elections.
+const LONG_MS: u64 = 10_000;
+
+/// Whether a learner is about to hear of a new epoch.
+fn announces(c: &Cluster, epoch: u32) -> bool {
+    let Some((_, Input::LeaderPacket { packet, .. })) = c.next() else {
+        return false;
+    };
+    matches!(packet, Packet::LeaderInfo(new) if new.0 == epoch)
+}
+
+/// The last but one of `voters` tries to lead twice. Each time the power fails when its promise is on its disk and
+/// nobody has heard of it, and then the others establish a lower epoch without it.
+#[track_caller]
+fn a_promise_of_one(voters: i64) {
+    let line = |sid| format!("server.{sid}=h{sid}:2888:3888\n");
+    let mut c = Cluster::new(&(1..=voters).map(line).collect::<String>());
+    let all: Vec<i64> = (1..=voters).collect();
+    let (last, one) = (voters, voters - 1);
+    let without = |gone: i64| all.iter().copied().filter(move |sid| *sid != gone);
+    for sid in &all {
+        c.start(*sid);
+    }
+    c.run(LONG_MS);
+    assert_eq!((c.leader(), c.status(one).epoch.0), (Some(last), 1));
+    c.power_fails(&all);
+    for epoch in [2, 3] {
+        for sid in without(last) {
+            c.start(sid);
+        }
+        c.run_until(|c| announces(c, epoch));
+        c.power_fails(&without(last).collect::<Vec<_>>());
+        assert_eq!(c.promised(one).0, epoch);
+    }
+    for sid in without(one) {
+        assert_eq!(c.promised(sid).0, 1, "server {sid} heard of nothing");
+        c.start(sid);
+    }
+    c.run(LONG_MS);
+    assert_eq!((c.leader(), c.status(last).epoch.0), (Some(last), 2));
+    let (conn, _) = c.connect(last, None);
+    c.send(last, conn, 1, create("/a", 0));
+    assert_eq!(c.headers(conn), [(1, 0)]);
+
+    c.boot(one);
+    c.run_slowly(200);
+    let trace = c.trace.join("\n");
+    let refused = format!("{one} closes: the leader's epoch 2 is older than the accepted epoch 3");
+    assert!(trace.contains(&refused), "{trace}");
+    assert!(!c.status(one).serving);
+    c.run_slowly(LONG_MS);
+    for sid in &all {
+        let status = c.status(*sid);
+        assert!(status.serving && status.epoch.0 > 3, "{sid}: {status:?}");
+    }
+    let (conn, _) = c.connect(one, None);
+    c.send(one, conn, 1, exists("/a", false));
+    c.send(one, conn, 2, create("/b", 0));
+    assert_eq!(c.headers(conn), [(1, 0), (2, 0)]);
+}
+
+#[test]
+fn a_voter_that_promised_an_epoch_nobody_established_gets_its_vote_back() {
+    a_promise_of_one(3);
+}
+
+#[test]
+fn a_voter_of_five_that_promised_an_epoch_nobody_established_gets_its_vote_back() {
+    a_promise_of_one(5);
+}
+
+/// Whether server 3 is about to hear from `from` that it leads.
+fn learns_that_it_leads(c: &Cluster, from: i64) -> bool {
+    let Some((
+        3,
+        Input::Notification {
+            from: who,
+            notification,
+        },
+    )) = c.next()
+    else {
+        return false;
+    };
+    (*who, notification.state, notification.vote.leader)
+        == (Sid(from), ServerState::Following, Some(Sid(3)))
+}
+
+/// Servers 2 and 3 have `/a`, and 1 has nothing yet. All elect 3, whose disk is lost at that moment; it is back while
+/// the others still look for it, and then 2 is gone, too.
+fn elected_and_emptied(bugs: Bugs) -> Cluster {
+    let mut c = Cluster::new(THREE);
+    c.autocreate = false;
+    c.bugs = bugs;
+    for sid in [1, 2, 3] {
+        c.start(sid);
+        c.form(sid);
+        if sid == 1 {
+            c.kill(1);
+        }
+    }
+    c.run(LONG_MS);
+    assert_eq!(c.leader(), Some(3));
+    let (conn, _) = c.connect(2, None);
+    c.send(2, conn, 1, create("/a", 0));
+    assert_eq!(c.headers(conn), [(1, 0)]);
+    c.power_fails(&[2, 3]);
+
+    for sid in [1, 2] {
+        c.start(sid);
+    }
+    c.boot(3);
+    c.power_fails(&[3]);
+    for sid in [1, 2] {
+        let status = c.status(sid);
+        let follows = (status.state, status.leader);
+        assert_eq!(follows, (ServerState::Following, Some(Sid(3))), "{sid}");
+    }
+    c.wipe(3);
+    c.boot(3);
+    assert_eq!(c.status(3).history, HistoryState::Lost);
+    for from in [1, 2] {
+        c.run_until(|c| learns_that_it_leads(c, from));
+    }
+    c.power_fails(&[2]);
+    c.run(LONG_MS);
+    c
+}
+
+#[test]
+fn a_server_that_lost_its_history_when_it_was_elected_is_not_led_to_lead() {
+    let mut c = elected_and_emptied(Bugs::default());
+    assert_eq!(c.leader(), None, "neither 1 nor 3 has what was written");
+    c.start(2);
+    c.run(LONG_MS);
+    assert_eq!(
+        (c.leader(), c.status(3).history),
+        (Some(2), HistoryState::Whole)
+    );
+    let (conn, _) = c.connect(3, None);
+    c.send(3, conn, 1, exists("/a", false));
+    assert_eq!(c.headers(conn), [(1, 0)]);
+}
+
+/// What the scenario is about: with the mistake, what was acknowledged is lost.
+#[cfg(feature = "bugs")]
+#[test]
+fn a_server_that_lost_its_history_and_leads_loses_what_was_acknowledged() {
+    let mut c = elected_and_emptied(Bugs::named("lost_history_leads").unwrap());
+    assert_eq!(c.leader(), Some(3));
+    let (conn, _) = c.connect(1, None);
+    c.send(1, conn, 1, exists("/a", false));
+    assert_eq!(c.headers(conn), [(1, -101)]);
+}

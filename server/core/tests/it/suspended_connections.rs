@@ -1,0 +1,490 @@
+//! Tests client connections that are suspended and resumed during an election or a leadership transfer.
+
+use zk_core::ConnId;
+use zk_wire::client::{ConnectResponse, Request};
+
+use crate::cluster::{ClientEvent, Cluster, NO_SESSION};
+use crate::helpers::{THREE, create, exists};
+use crate::syncs::five;
+
+const UNKNOWABLE: ClientEvent = ClientEvent::Closed(
+    "it is unknown whether its last requests were carried out before the leader changed",
+);
+const LOST: ClientEvent = ClientEvent::Closed("this server lost its leader");
+pub(crate) const MOVED: ClientEvent =
+    ClientEvent::Closed("its session may have moved to another server during the leader change");
+
+/// Three members that elected the third, and a client of each.
+fn three() -> (Cluster, [ConnId; 3]) {
+    let mut c = Cluster::new(THREE);
+    for sid in [1, 2, 3] {
+        c.start(sid);
+    }
+    c.run(3000);
+    assert_eq!(c.leader(), Some(3));
+    let conns = [1, 2, 3].map(|sid| c.connect(sid, None).0);
+    (c, conns)
+}
+
+#[test]
+fn a_client_stays_connected_while_its_server_looks_for_a_leader() {
+    let (mut c, [one, ..]) = three();
+    c.send(1, one, 1, exists("/w", true));
+    assert_eq!(c.headers(one), [(1, -101)]);
+    c.cut_off(2);
+    c.kill(3);
+    c.send(1, one, -2, Request::Ping);
+    assert_eq!(c.headers(one), [(-2, 0)], "pings are answered");
+    c.send(1, one, 2, create("/w", 0));
+    c.send(1, one, 3, exists("/w", false));
+    assert_eq!(c.take(one), [], "the rest is held");
+    c.back(2);
+    c.run(2900);
+    assert_eq!(c.headers(one), [(-1, 0), (2, 0), (3, 0)]);
+    assert_eq!(c.status(1).connections, 1);
+}
+
+#[test]
+fn a_session_is_not_refused_before_a_quorum_has_confirmed_the_leader() {
+    for sid in [1, 5] {
+        let mut c = five(&[]);
+        let (old, session) = c.connect(sid, None);
+        c.send(sid, old, 1, Request::CloseSession);
+        (2..=4).for_each(|sid| c.pause(sid));
+        let (new, answer) = c.connect(sid, Some(&session));
+        assert_eq!(answer.read_only, None, "{sid} has answered");
+        c.resume(2, |_| {});
+        let refusal = ClientEvent::Frame(ConnectResponse::refusal(Some(false)).encode());
+        assert_eq!(
+            c.take(new),
+            [refusal, ClientEvent::Closed("the session has expired")]
+        );
+    }
+}
+
+#[test]
+fn a_write_that_the_dead_leader_never_saw_is_asked_again() {
+    // The second leads then.
+    for sid in [1, 2] {
+        let (mut c, _) = three();
+        let (conn, _) = c.connect(sid, None);
+        let asks = format!("{sid} says REQUEST");
+        c.send_until(sid, conn, (1, create("/a", 0)), &asks);
+        c.kill(3);
+        c.run(2000);
+        assert_eq!(c.leader(), Some(2));
+        assert_eq!(c.full_headers(conn), [(1, 0x2_0000_0001, 0)], "of {sid}");
+    }
+}
+
+#[test]
+fn a_write_that_came_to_be_is_answered_from_the_history() {
+    let (mut c, [one, ..]) = three();
+    c.send(1, one, 1, exists("/a", true));
+    c.take(one);
+    c.cut_off(2);
+    let before = c.status(1).zxid_applied.as_u64();
+    c.send_until(1, one, (2, create("/a", 0)), "1 says Ack");
+    assert_eq!(c.status(1).zxid_applied.as_u64(), before);
+    c.kill(3);
+    assert_eq!(c.take(one), [], "nobody can know yet that it is committed");
+    c.back(2);
+    c.run(2900);
+    assert_eq!(
+        c.full_headers(one),
+        [(-1, before + 1, 0), (2, before + 1, 0)]
+    );
+}
+
+#[test]
+fn the_requests_of_clients_that_left_make_room_for_others() {
+    let mut c = Cluster::new(THREE);
+    c.hold.requests_max = 2;
+    for sid in [1, 2, 3] {
+        c.start(sid);
+    }
+    c.run(3000);
+    let [first, second] = [(); 2].map(|()| c.connect(1, None).0);
+    c.kill(2);
+    c.kill(3);
+    for xid in [1, 2] {
+        c.send(1, first, xid, exists("/w", false));
+    }
+    c.leave(1, first);
+    for xid in [1, 2] {
+        c.send(1, second, xid, exists("/w", false));
+    }
+    assert_eq!(c.take(second), [], "two are held, as many as may be");
+    c.send(1, second, 3, exists("/w", false));
+    let closed = ClientEvent::Closed(
+        "too many requests were waiting for a leader (quorate.hold.requestsMax)",
+    );
+    assert_eq!(c.take(second), [closed]);
+}
+
+#[test]
+fn a_client_is_not_held_for_longer_than_half_of_its_time() {
+    let (mut c, [one, ..]) = three();
+    for sid in [2, 3] {
+        c.kill(sid);
+    }
+    c.run(2900);
+    assert_eq!(c.take(one), []);
+    c.run(200);
+    let closed = ClientEvent::Closed("there was no leader for too long (quorate.hold.timeMaxMs)");
+    assert_eq!(c.take(one), [closed]);
+}
+
+#[test]
+fn a_client_is_held_as_long_as_the_settings_say_by_a_server_that_stood_still_too() {
+    for stands_still in [false, true] {
+        let mut c = Cluster::new(THREE);
+        c.hold.time_max_ms = 1500;
+        (1..=3).for_each(|sid| c.start(sid));
+        c.run(3000);
+        let (conn, _) = c.connect(1, None);
+        (2..=3).for_each(|sid| c.kill(sid));
+        if stands_still {
+            c.stall(2000);
+        } else {
+            c.run(1499);
+        }
+        assert_eq!(c.take(conn), []);
+        c.run(1);
+        let closed =
+            ClientEvent::Closed("there was no leader for too long (quorate.hold.timeMaxMs)");
+        assert_eq!(c.take(conn), [closed]);
+    }
+}
+
+#[test]
+fn where_nobody_is_held_connections_end_with_the_leader_and_sessions_live_on() {
+    let mut c = Cluster::new(THREE);
+    c.hold.time_max_ms = 0;
+    (1..=3).for_each(|sid| c.start(sid));
+    c.run(3000);
+    let (conn, session) = c.connect(1, None);
+    c.kill(3);
+    assert_eq!(c.take(conn), [LOST]);
+    assert_eq!(c.status(1).connections, 0);
+    c.run(2000);
+    assert_eq!(c.connect(1, Some(&session)).1.session, session.session);
+}
+
+/// Server 1 loses the connection to its leader, and nothing reaches it until it is resumed.
+pub(crate) fn part(c: &mut Cluster) {
+    let before = c.trace.len();
+    c.link_breaks(1);
+    c.run_until(|c| {
+        let mut since = c.trace[before..].iter();
+        since.any(|line| line.starts_with("1 is Looking"))
+    });
+    c.pause(1);
+}
+
+#[test]
+fn nobody_can_tell_what_came_of_a_write_when_the_same_leader_goes_on() {
+    let (mut c, [reads, ..]) = three();
+    let (writes, _) = c.connect(1, None);
+    c.send_until(1, writes, (1, create("/once-", 2)), "1 says REQUEST");
+    part(&mut c);
+    c.resume(1, |_| {});
+    c.run(2000);
+    assert_eq!(c.take(writes), [UNKNOWABLE]);
+    c.send(1, reads, 1, exists("/", false));
+    assert_eq!(c.headers(reads), [(1, 0)], "the others go on");
+}
+
+#[test]
+fn what_is_left_of_a_client_that_went_elsewhere_meanwhile_does_nothing() {
+    let (mut c, _) = three();
+    let [(closes, first), (silent, second)] = [(); 2].map(|()| c.connect(1, None));
+    part(&mut c);
+    let [(one, _), (two, _)] = [first, second].map(|session| c.connect(2, Some(&session)));
+    c.send(2, two, 1, create("/a", 0));
+    c.send(1, closes, 1, Request::CloseSession);
+    c.resume(1, |_| {});
+    c.run(2000);
+    assert_eq!(c.take(closes), [UNKNOWABLE]);
+    assert_eq!(c.take(silent), [UNKNOWABLE], "it wrote elsewhere");
+    c.send(2, one, 1, create("/b", 0));
+    assert_eq!([one, two].map(|conn| c.headers(conn)), [[(1, 0)]; 2]);
+}
+
+#[test]
+fn who_may_have_missed_events_has_to_come_back_for_them() {
+    let mut c = crate::helpers::three();
+    // The second begins with a snapshot, so that its log does not tell the first what happened.
+    c.kill(2);
+    let [watches, writes] = [1, 3].map(|sid| c.connect(sid, None).0);
+    let write = |c: &mut Cluster, name: &str| {
+        for xid in 1..=600 {
+            c.send(3, writes, xid, create(&format!("/{name}{xid}"), 0));
+        }
+    };
+    write(&mut c, "a");
+    c.start(2);
+    c.run(1000);
+    c.send(1, watches, 1, exists("/b1", true));
+    assert_eq!(c.headers(watches), [(1, -101)]);
+    part(&mut c);
+    c.transfer(3, Some(2));
+    write(&mut c, "b");
+    c.resume(1, |_| {});
+    c.run(2000);
+    let trace = c.trace.join("\n");
+    assert!(trace.contains("2 says SNAP") && c.status(1).serving);
+    assert_eq!(c.take(watches), [UNKNOWABLE]);
+}
+
+/// Leaders that do not take part in leadership transfers, as Apache's, do not say whose session left.
+#[test]
+fn who_went_to_another_server_is_not_held_for_the_next_leader() {
+    for is_notified in [true, false] {
+        let mut c = Cluster::new(THREE);
+        c.transfer = is_notified;
+        (1..=3).for_each(|sid| c.start(sid));
+        c.run(3000);
+        let (old, session) = c.connect(1, None);
+        let (new, _) = c.connect(2, Some(&session));
+        if !is_notified {
+            c.send(2, new, 1, create("/a", 0));
+            assert_eq!(c.headers(new), [(1, 0)]);
+        }
+        assert_eq!(c.take(old), []);
+        c.kill(3);
+        assert_eq!(c.take(old), [LOST], "reported: {is_notified}");
+        c.run(2000);
+        c.send(2, new, 2, create("/b", 0));
+        assert_eq!(c.headers(new), [(2, 0)]);
+    }
+}
+
+#[test]
+fn a_server_learns_which_sessions_moved_while_it_was_away() {
+    let (mut c, [stays, ..]) = three();
+    let (old, session) = c.connect(1, None);
+    part(&mut c);
+    let (new, _) = c.connect(2, Some(&session));
+    c.resume(1, |_| {});
+    c.run(2000);
+    assert!(c.status(1).serving);
+    assert_eq!(c.take(old), [MOVED]);
+    assert_eq!([stays, new].map(|conn| c.take(conn)), [[], []]);
+}
+
+#[test]
+fn a_server_learns_that_a_session_moved_which_has_not_written_under_this_leader() {
+    let (mut c, [stays, ..]) = three();
+    let (old, session) = c.connect(1, None);
+    c.transfer(3, Some(2));
+    c.run(100);
+    let (new, _) = c.connect(3, Some(&session));
+    c.transfer(2, Some(3));
+    c.run(100);
+    assert_eq!(c.take(old), [LOST]);
+    assert_eq!([stays, new].map(|conn| c.take(conn)), [[], []]);
+}
+
+#[test]
+fn who_came_back_while_its_write_was_under_way_is_held_like_others() {
+    let (mut c, _) = three();
+    let (first, session) = c.connect(1, None);
+    c.send_until(1, first, (1, create("/a", 0)), "1 says REQUEST");
+    let (second, _) = c.connect(1, Some(&session));
+    c.kill(3);
+    c.send(1, second, 1, exists("/a", false));
+    c.run(2000);
+    assert_eq!(c.headers(second), [(1, 0)]);
+}
+
+/// The session is known to a quorum only when its leader should have heard of one again.
+#[test]
+fn what_a_client_sends_ahead_of_its_session_waits_for_the_next_leader() {
+    let line = |sid| format!("server.{sid}=h{sid}:2888:3888\n");
+    let mut c = Cluster::new(&(1..=5).map(line).collect::<String>());
+    (1..=5).for_each(|sid| c.start(sid));
+    c.run(3000);
+    assert_eq!(c.leader(), Some(5));
+    (2..=4).for_each(|sid| c.pause(sid));
+    let (conn, _) = c.connect(5, None);
+    let path = Some("/".to_owned());
+    c.send_all(
+        5,
+        conn,
+        [(1, Request::Sync { path }), (2, exists("/a", false))],
+    );
+    // Whom the leader asks whether they still follow does not answer.
+    c.pause(1);
+    c.stall(3000);
+    c.resume(2, |_| {});
+    c.run(3000);
+    assert!(!c.status(5).serving, "it leads no more");
+    let [ClientEvent::Frame(welcome)] = &c.take(conn)[..] else {
+        panic!("not one answer")
+    };
+    let session = ConnectResponse::decode(welcome.clone()).unwrap().session;
+    assert_ne!(session, NO_SESSION);
+    for sid in [1, 3, 4] {
+        c.resume(sid, |_| {});
+    }
+    c.run(2000);
+    assert_eq!(c.headers(conn), [(1, 0), (2, -101)]);
+}
+
+#[test]
+fn a_ping_during_a_long_election_is_answered_when_the_lease_is_renewed() {
+    let (mut c, [pings, ..]) = three();
+    let silent = c.connect(1, None).0;
+    c.cut_off(2);
+    c.kill(3);
+    c.run(1300);
+    c.send(1, pings, -2, Request::Ping);
+    c.send(1, pings, 1, create("/a", 0));
+    assert_eq!(c.headers(pings), []);
+    c.back(2);
+    c.run(1600);
+    assert_eq!(c.headers(pings), [(-2, 0), (1, 0)]);
+    assert_eq!(c.take(silent), []);
+}
+
+#[test]
+fn a_write_that_only_its_leader_had_is_made_once_under_the_next_and_no_client_leaves() {
+    let (mut c, [.., writes]) = three();
+    let looks = c.connect(3, None).0;
+    c.kill(1);
+    c.kill(2);
+    // Alone, the leader goes on for a while, and what it logs is cut in the end.
+    c.send(3, writes, 1, create("/once-", 2));
+    assert_eq!(c.take(writes), []);
+    c.cut_off(3);
+    c.start(1);
+    c.start(2);
+    c.run(1500);
+    assert_eq!(c.leader(), Some(2));
+    c.back(3);
+    c.run(1000);
+    let trace = c.trace.join("\n");
+    assert!(trace.contains("Trunc"), "{trace}");
+    assert_eq!(c.headers(writes), [(1, 0)], "{trace}");
+    for (xid, path, err) in [(2, "/once-0000000000", 0), (3, "/once-0000000001", -101)] {
+        c.send(3, looks, xid, exists(path, false));
+        assert_eq!(c.headers(looks), [(xid, err)], "{path}");
+    }
+}
+
+#[test]
+fn the_leadership_is_transferred_without_an_election() {
+    let (mut c, conns) = three();
+    c.trace.clear();
+    c.transfer(3, None);
+    assert_eq!(c.leader(), Some(2), "{}", c.trace.join("\n"));
+    for (sid, conn) in (1..).zip(conns) {
+        c.send(sid, conn, 1, create(&format!("/n{sid}"), 0));
+        assert_eq!(c.headers(conn), [(1, 0)]);
+    }
+    c.transfer(2, Some(1));
+    assert_eq!(c.leader(), Some(1));
+    assert!(c.trace.iter().all(|s| !s.contains("Looking")));
+    assert_eq!(c.status(3).epoch.0, 3);
+    c.transfer(2, Some(3));
+    let refused = "TransferRefused { reason: \"this server is not the leader\" }";
+    assert!(c.trace.iter().any(|s| s.contains(refused)));
+}
+
+#[test]
+fn the_leadership_is_transferred_before_the_first_write_of_an_epoch_to_one_with_a_snapshot() {
+    let (mut c, [.., three]) = three();
+    c.send(3, three, 1, create("/a", 0));
+    c.kill(1);
+    c.wipe(1);
+    c.transfer(3, Some(2));
+    c.start(1);
+    c.run(200);
+    assert!(c.status(1).serving, "{}", c.trace.join("\n"));
+    let status = c.status(2);
+    assert_eq!((status.zxid_logged.epoch().0, status.epoch.0), (1, 2));
+    c.transfer(2, Some(1));
+    assert_eq!(c.leader(), Some(1), "{}", c.trace.join("\n"));
+    c.run(200);
+    let (conn, _) = c.connect(3, None);
+    c.send(3, conn, 1, create("/b", 0));
+    assert_eq!(c.headers(conn), [(1, 0)]);
+}
+
+#[test]
+fn a_leader_that_transferred_the_leadership_is_let_go_when_a_quorum_follows_without_it() {
+    let (mut c, _) = three();
+    c.kill(1);
+    c.transfer(3, None);
+    assert_eq!(c.leader(), Some(2));
+    c.ask_to_leave(3);
+    let may_leave = |c: &Cluster| c.trace.iter().any(|s| s.contains("3: MayLeave"));
+    assert!(!may_leave(&c), "server 2 alone is no quorum");
+    c.start(1);
+    c.run(3000);
+    assert!(may_leave(&c), "{}", c.trace.join("\n"));
+}
+
+#[test]
+fn a_lead_that_nobody_can_take_is_kept() {
+    let (mut c, [.., three]) = three();
+    c.kill(1);
+    c.transfer(3, Some(1));
+    assert_eq!(c.leader(), Some(3));
+    let refused = "server 1 is not a voter in sync with the leader";
+    assert!(c.trace.iter().any(|s| s.contains(refused)));
+    c.send(3, three, 1, create("/a", 0));
+    assert_eq!(c.headers(three), [(1, 0)]);
+}
+
+#[test]
+fn suspended_requests_outlast_several_epochs() {
+    let mut c = Cluster::new("server.1=a:2888:3888");
+    c.roll_over_at = 4;
+    c.start(1);
+    c.run(3000);
+    let (conn, _) = c.connect(1, None);
+    let writes = (1..=20).map(|xid| (xid, create(&format!("/n{xid}"), 0)));
+    c.send_all(1, conn, writes.collect::<Vec<_>>());
+    c.run(3000);
+    let all: Vec<_> = (1..=20).map(|xid| (xid, 0)).collect();
+    assert_eq!(c.headers(conn), all);
+    assert!(c.status(1).epoch.0 > 3);
+}
+
+/// Three members whose epochs end after so many zxids.
+fn with_epochs_of(zxids: u32) -> Cluster {
+    let mut c = Cluster::new(THREE);
+    c.roll_over_at = zxids;
+    for sid in [1, 2, 3] {
+        c.start(sid);
+    }
+    c.run(3000);
+    c
+}
+
+#[test]
+fn a_new_epoch_begins_in_place_when_the_zxids_of_one_are_used_up() {
+    let mut c = with_epochs_of(8);
+    c.trace.clear();
+    let (conn, _) = c.connect(1, None);
+    for xid in 1..=20 {
+        c.send(1, conn, xid, create(&format!("/n{xid}"), 0));
+        assert_eq!(c.headers(conn), [(xid, 0)]);
+    }
+    let status = c.status(1);
+    assert_eq!((status.epoch.0, status.leader.map(|s| s.0)), (3, Some(3)));
+    assert!(c.trace.iter().all(|s| !s.contains("Looking")));
+}
+
+/// One acknowledgement commits the session and ends the epoch.
+#[test]
+fn a_request_behind_the_connect_outlives_the_epoch_that_its_session_used_up() {
+    let mut c = with_epochs_of(2);
+    c.connect(1, None);
+    let conn = c.begin_to_connect(3, None);
+    c.send(3, conn, 1, create("/a", 0));
+    c.run(1000);
+    assert_eq!(c.full_headers(conn)[1..], [(1, 0x2_0000_0001, 0)]);
+}

@@ -1,0 +1,157 @@
+//! `POST /v1/form`: the operator or an administrator asserts that this server's empty data directory never held data.
+//! The server then gets its vote, so that an ensemble can bootstrap although `db.autocreate` is off.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+use zk_core::{Input, Peer};
+use zk_storage::restored;
+
+use super::failure::{failure, reject_stale_instance};
+use crate::context::ServerContext;
+
+/// Maximum time to wait until the permission to bootstrap is durable on disk.
+const DURABLE_MAX: Duration = Duration::from_secs(10);
+
+/// Query parameters of `POST /v1/form`.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct BootstrapParams {
+    ensemble_id: Option<String>,
+    #[serde(rename = "life")]
+    instance_id: Option<String>,
+    #[serde(default)]
+    restored: bool,
+}
+
+/// The success response of `POST /v1/form`: the server may now vote.
+#[derive(Debug, Serialize)]
+struct BootstrapResponse {
+    formed: bool,
+}
+
+/// Handles `POST /v1/form`: lets this server vote with its empty data directory, or with a staged restored state.
+pub(super) async fn post(
+    State(context): State<Arc<ServerContext>>,
+    Query(asked): Query<BootstrapParams>,
+) -> Response {
+    let (instance_id, wants_restored) = (asked.instance_id, asked.restored);
+    let Some(asked) = asked.ensemble_id else {
+        let why =
+            "the ensemble is missing: add ?ensembleId= with the quorate.ensembleId of zoo.cfg";
+        return failure(StatusCode::BAD_REQUEST, why);
+    };
+    // A caller that manages a different ensemble cannot know whether this data directory ever held data.
+    if let Some(why) = ensemble_mismatch(context.settings.ensemble_id.as_deref(), &asked) {
+        return failure(StatusCode::CONFLICT, why);
+    }
+    // The caller's check that the directory is new is valid only for the process instance whose status it read.
+    if let Some(refusal) = reject_stale_instance(&context, instance_id.as_deref()) {
+        return refusal;
+    }
+    match (wants_restored, context.restored()) {
+        (true, Some(_)) => return adopt_restored(&context).await,
+        (true, None) => {
+            let why =
+                "there is no restored state in the directory restored of this server's dataDir";
+            return failure(StatusCode::CONFLICT, why);
+        }
+        (false, Some(zxid)) => {
+            let why = format!(
+                "a restored state with zxid {zxid} waits; add restored=true to begin with it, or remove the directory \
+                 restored in dataDir and restart this server to begin with nothing"
+            );
+            return failure(StatusCode::CONFLICT, why);
+        }
+        (false, None) => {}
+    }
+    let mut outcomes = context.bootstrap_result.subscribe();
+    outcomes.mark_unchanged();
+    if !context.queries.send_input(Input::Bootstrap).await {
+        return failure(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the server is shutting down",
+        );
+    }
+    match timeout(DURABLE_MAX, outcomes.changed()).await {
+        Ok(Ok(())) => {}
+        Ok(Err(_)) => {
+            return failure(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "the server is shutting down",
+            );
+        }
+        Err(_) => {
+            let why = "the disk did not answer in time, so it is unknown whether the server may bootstrap the \
+                 ensemble; send the request again";
+            return failure(StatusCode::GATEWAY_TIMEOUT, why);
+        }
+    }
+    let outcome = outcomes.borrow().clone();
+    match outcome {
+        Some(Err(why)) => failure(StatusCode::CONFLICT, why),
+        Some(Ok(())) | None => {
+            (StatusCode::OK, Json(BootstrapResponse { formed: true })).into_response()
+        }
+    }
+}
+
+/// Durably adopts the staged restored state as this server's data, and restarts the process to load it.
+async fn adopt_restored(context: &Arc<ServerContext>) -> Response {
+    let stops = || {
+        let why = "the server is shutting down";
+        failure(StatusCode::SERVICE_UNAVAILABLE, why)
+    };
+    let Some(why_not) = context.queries.inspect(Peer::restore_refusal).await else {
+        return stops();
+    };
+    if let Some(why) = why_not {
+        return failure(StatusCode::CONFLICT, why);
+    }
+    let dir = context.settings.data_dir.clone();
+    match tokio::task::spawn_blocking(move || restored::commit(&dir)).await {
+        Err(_) => return stops(),
+        Ok(Err(e)) => return failure(StatusCode::INTERNAL_SERVER_ERROR, e.to_string()),
+        Ok(Ok(())) => {}
+    }
+    context.set_restored(None);
+    context.restart_soon();
+    (StatusCode::OK, Json(BootstrapResponse { formed: true })).into_response()
+}
+
+/// Returns an error message unless this server's ensemble id is set and equals the requested id.
+fn ensemble_mismatch(own: Option<&str>, requested: &str) -> Option<String> {
+    match own {
+        None => Some(format!(
+            "this server has no quorate.ensembleId, and the request is for ensemble {requested:?}; set \
+             quorate.ensembleId in zoo.cfg"
+        )),
+        Some(own) if own != requested => Some(format!(
+            "this server belongs to ensemble {own:?}, and the request is for ensemble {requested:?}"
+        )),
+        Some(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_ensembles_are_named() {
+        assert_eq!(ensemble_mismatch(Some("a"), "a"), None);
+        let why = ensemble_mismatch(Some("a"), "b").unwrap();
+        assert!(why.contains("\"a\"") && why.contains("\"b\""), "{why}");
+        assert!(
+            ensemble_mismatch(None, "b")
+                .unwrap()
+                .contains("quorate.ensembleId")
+        );
+    }
+}

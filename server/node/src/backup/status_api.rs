@@ -1,0 +1,222 @@
+//! The backup agent's HTTP port: status, metrics, liveness, and on-demand uploads.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use jiff::Timestamp;
+use quorate_admin::BackupPage;
+use quorate_backup::Archive;
+use tokio::net::TcpListener;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+use tracing::error;
+
+/// The agent's status and counters, shared with the HTTP handlers.
+#[derive(Debug)]
+pub(super) struct AgentState(Mutex<AgentStatus>);
+
+#[derive(Debug)]
+struct AgentStatus {
+    page: BackupPage,
+    /// The age of the recovery point at the instant `since`. Without a recovery point, the age counts from the agent's
+    /// start.
+    age: Duration,
+    since: Instant,
+    /// The number of missing or damaged objects; `None` until the backup's metadata has been read.
+    lost_objects: Option<u64>,
+    passes: u64,
+    failed_passes: u64,
+}
+
+/// A request to upload everything that is committed now. The agent signals the channel when the pass has ended.
+pub(super) type UploadRequest = oneshot::Sender<()>;
+
+impl AgentState {
+    pub(super) fn new(url: &str) -> Self {
+        Self(Mutex::new(AgentStatus {
+            page: BackupPage {
+                url: url.to_owned(),
+                ..BackupPage::default()
+            },
+            age: Duration::ZERO,
+            since: Instant::now(),
+            lost_objects: None,
+            passes: 0,
+            failed_passes: 0,
+        }))
+    }
+
+    /// Updates the published status from the backup's catalog.
+    pub(super) fn update(&self, archive: &Archive) {
+        let (catalog, state) = (archive.catalog(), &mut *lock(&self.0));
+        let (point, snapshot) = (catalog.recovery_point(), catalog.newest_snapshot());
+        let page = &mut state.page;
+        if let Some((at, _)) = point.filter(|(at, _)| page.archived_at != Some(*at)) {
+            // Read the wall clock once per recovery point; after that, its age grows by the monotonic clock.
+            state.age = Timestamp::now().duration_since(at).unsigned_abs();
+            state.since = Instant::now();
+        }
+        page.archived_at = point.map(|(at, _)| at);
+        page.archived_zxid = point.map(|(_, zxid)| zxid.to_string());
+        page.snapshot_zxid = snapshot.map(|s| s.piece.first_zxid.to_string());
+        page.snapshot_at = snapshot.map(|s| s.uploaded);
+        page.proven_zxid = catalog.last_read_back().map(|proof| proof.zxid.to_string());
+        page.proven_at = catalog.last_read_back().map(|proof| proof.at);
+        state.lost_objects = Some(archive.lost_objects() as u64);
+    }
+
+    /// Counts a pass and publishes its error, if any. Returns true if the published error changed.
+    pub(super) fn count_pass(&self, error: Option<String>) -> bool {
+        let mut state = lock(&self.0);
+        state.passes += 1;
+        state.failed_passes += u64::from(error.is_some());
+        std::mem::replace(&mut state.page.error, error) != state.page.error
+    }
+
+    pub(super) fn set_error(&self, error: Option<String>) {
+        lock(&self.0).page.error = error;
+    }
+
+    pub(super) fn page(&self) -> BackupPage {
+        let state = lock(&self.0);
+        BackupPage {
+            behind_seconds: (state.age + state.since.elapsed()).as_secs(),
+            // Hide the recovery point until a pass has succeeded. The operator treats it as a sign of health, and until
+            // then it may even belong to another ensemble's backup.
+            archived_at: (state.page.archived_at).filter(|_| state.passes > state.failed_passes),
+            ..state.page.clone()
+        }
+    }
+
+    /// Renders the metrics in the Prometheus text format. A metric whose value is not known yet has no sample.
+    fn metrics(&self) -> String {
+        let (page, state) = (self.page(), lock(&self.0));
+        let if_read = |value: u64| state.lost_objects.map(|_| value);
+        let second = |at: Option<Timestamp>| {
+            if_read(at.map_or(0, |at| at.as_second().max(0).unsigned_abs()))
+        };
+        let all = [
+            (
+                "zk_backup_behind_seconds",
+                "gauge",
+                "Age of the newest state in the backup",
+                if_read(page.behind_seconds),
+            ),
+            (
+                "zk_backup_snapshot_timestamp_seconds",
+                "gauge",
+                "Time of the newest snapshot in the backup",
+                second(page.snapshot_at),
+            ),
+            (
+                "zk_backup_proven_timestamp_seconds",
+                "gauge",
+                "Time when the backup was last read back and found right",
+                second(page.proven_at),
+            ),
+            (
+                "zk_backup_failing",
+                "gauge",
+                "1 unless the last attempt to bring the backup up to date succeeded",
+                Some(u64::from(page.error.is_some() || state.passes == 0)),
+            ),
+            (
+                "zk_backup_lost_objects",
+                "gauge",
+                "Objects of the backup that are missing or damaged",
+                state.lost_objects,
+            ),
+            (
+                "zk_backup_uploads_total",
+                "counter",
+                "Attempts to bring the backup up to date",
+                Some(state.passes),
+            ),
+            (
+                "zk_backup_uploads_failed_total",
+                "counter",
+                "Attempts that failed",
+                Some(state.failed_passes),
+            ),
+        ];
+        let text = |(name, kind, help, value): (_, _, _, Option<u64>)| {
+            let sample = value.map_or(String::new(), |value| format!("{name} {value}\n"));
+            format!("# HELP {name} {help}\n# TYPE {name} {kind}\n{sample}")
+        };
+        all.map(text).concat()
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[derive(Clone)]
+struct HandlerState {
+    agent: Arc<AgentState>,
+    requests: mpsc::Sender<UploadRequest>,
+}
+
+/// Serves `/livez`, `/metrics` and `/v1/backup` until the process exits.
+pub(super) async fn serve(
+    listener: TcpListener,
+    reported: Arc<AgentState>,
+    requests: mpsc::Sender<UploadRequest>,
+) {
+    let app = Router::new()
+        .route("/livez", get(|| async { "ok" }))
+        .route("/metrics", get(metrics))
+        .route("/v1/backup", get(show).post(upload))
+        .with_state(HandlerState {
+            agent: reported,
+            requests,
+        });
+    if let Err(e) = axum::serve(listener, app).await {
+        error!("the HTTP port of the agent: {e}");
+    }
+}
+
+async fn metrics(State(shared): State<HandlerState>) -> Response {
+    let kind = "text/plain; version=0.0.4; charset=utf-8";
+    ([(header::CONTENT_TYPE, kind)], shared.agent.metrics()).into_response()
+}
+
+async fn show(State(shared): State<HandlerState>) -> Json<BackupPage> {
+    Json(shared.agent.page())
+}
+
+async fn upload(State(shared): State<HandlerState>) -> Response {
+    let (done, wait) = oneshot::channel();
+    if shared.requests.send(done).await.is_err() || wait.await.is_err() {
+        return (StatusCode::SERVICE_UNAVAILABLE, "the agent is stopping").into_response();
+    }
+    Json(shared.agent.page()).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_agent_reports_no_health_before_its_first_pass() {
+        let reported = AgentState::new("file:///b");
+        let text = reported.metrics();
+        assert!(text.contains("\nzk_backup_failing 1\n"), "{text}");
+        assert!(!text.contains("\nzk_backup_behind_seconds"), "{text}");
+        assert!(reported.count_pass(Some("away".into())));
+        assert!(!reported.count_pass(Some("away".into())));
+        assert!(reported.count_pass(None));
+        let text = reported.metrics();
+        for line in [
+            "zk_backup_failing 0\n",
+            "zk_backup_uploads_failed_total 2\n",
+        ] {
+            assert!(text.contains(line), "{text}");
+        }
+    }
+}

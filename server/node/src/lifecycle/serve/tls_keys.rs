@@ -1,0 +1,22 @@
+//! Loads the TLS keys and certificates of a listener.
+
+use std::sync::Arc;
+
+use super::ServeError;
+use crate::config::TlsSettings;
+use crate::context::ServerContext;
+use crate::net::tls::{self, Listener, ReloadableTls};
+
+/// Loads the TLS keys and certificates, and spawns a task that reloads them on change if reloading is enabled.
+pub(super) fn open_tls(
+    context: &Arc<ServerContext>,
+    keys: &TlsSettings,
+    listener: Listener,
+) -> Result<Arc<ReloadableTls>, ServeError> {
+    let contexts = Arc::new(ReloadableTls::open(keys.clone())?);
+    contexts.publish_validity(listener.validity(&context.metrics));
+    if keys.reload {
+        tokio::spawn(tls::watch(contexts.clone(), context.clone(), listener));
+    }
+    Ok(contexts)
+}

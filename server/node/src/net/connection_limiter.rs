@@ -1,0 +1,346 @@
+//! Limits the number of connections on a port that have not identified themselves yet.
+//!
+//! A new connection holds one of a fixed number of slots until it identifies itself; on the admin port, for its whole
+//! lifetime. When all slots are taken or file descriptors run low, the IP address with the most slots has its
+//! longest-idle connection evicted. A host that opens many connections therefore evicts its own, while clients, probes
+//! and servers that send their first message promptly still get in.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Notify;
+
+use crate::net::descriptors::{ConnectionClass, DescriptorLimit};
+use crate::net::listen::accept;
+use crate::observability::metrics::{LabelledCounter, Limit};
+use crate::observability::repeated::RateLimitedLog;
+
+/// Maximum number of client connections that have not sent a connect request yet, about 64 MiB of memory. Even in a
+/// reconnect storm, clients send that request faster than new connections are accepted.
+const CLIENTS_MAX: usize = 4096;
+
+/// Limits the unidentified connections on one port, or on all client ports together, by evicting idle ones.
+#[derive(Debug)]
+pub struct ConnectionLimiter {
+    /// The port's name in log messages.
+    pub name: &'static str,
+    /// Rate-limited logger for connections that the port refuses.
+    pub refused: RateLimitedLog,
+    limit: Limit,
+    reached: Arc<LabelledCounter<Limit>>,
+    class: ConnectionClass,
+    slots_max: usize,
+    began: Instant,
+    pending: Mutex<PendingConnections>,
+    accept_errors: RateLimitedLog,
+    evictions: RateLimitedLog,
+    descriptor_shortages: RateLimitedLog,
+}
+
+/// The connections that hold a slot, indexed by IP address and then by sequence number.
+#[derive(Debug, Default)]
+struct PendingConnections {
+    last_number: u64,
+    len: usize,
+    by_ip: HashMap<IpAddr, BTreeMap<u64, Arc<PendingConnection>>>,
+}
+
+#[derive(Debug)]
+struct PendingConnection {
+    ip: IpAddr,
+    /// Time of the connection's last I/O, in milliseconds since the limiter was created.
+    last_active_ms: AtomicU64,
+    /// Notified when the connection is evicted.
+    evicted: Notify,
+    /// Notified when the connection has closed.
+    closed: Notify,
+}
+
+/// A connection's slot in a `ConnectionLimiter`, freed on drop. Drop it only after the socket is closed.
+#[derive(Debug)]
+pub struct ConnectionSlot {
+    limiter: Arc<ConnectionLimiter>,
+    number: u64,
+    connection: Arc<PendingConnection>,
+}
+
+impl PendingConnections {
+    fn insert(&mut self, ip: IpAddr, now_ms: u64) -> (u64, Arc<PendingConnection>) {
+        let connection = Arc::new(PendingConnection {
+            ip,
+            last_active_ms: AtomicU64::new(now_ms),
+            evicted: Notify::new(),
+            closed: Notify::new(),
+        });
+        self.last_number += 1;
+        self.len += 1;
+        let same = self.by_ip.entry(ip).or_default();
+        same.insert(self.last_number, connection.clone());
+        (self.last_number, connection)
+    }
+
+    /// Removes a connection and frees its slot. Returns `None` if it was already evicted or released.
+    fn remove(&mut self, ip: IpAddr, number: u64) -> Option<Arc<PendingConnection>> {
+        let same = self.by_ip.get_mut(&ip)?;
+        let connection = same.remove(&number)?;
+        self.len -= 1;
+        if same.is_empty() {
+            self.by_ip.remove(&ip);
+        }
+        Some(connection)
+    }
+
+    /// Evicts the longest-idle connection of the IP address with the most slots, counting the incoming connection from
+    /// `new_client`. Returns `None` if no connection holds a slot.
+    fn evict(&mut self, new_client: IpAddr) -> Option<Arc<PendingConnection>> {
+        let addresses = self.by_ip.iter().filter_map(|(ip, same)| {
+            let heard = same
+                .iter()
+                .map(|(number, guest)| (guest.last_active_ms.load(Relaxed), *number));
+            let slots = same.len() + usize::from(*ip == new_client);
+            Some((slots, Reverse(heard.min()?), *ip))
+        });
+        let (_, Reverse((_, number)), ip) = addresses.max()?;
+        let connection = self.remove(ip, number)?;
+        connection.evicted.notify_one();
+        Some(connection)
+    }
+}
+
+impl ConnectionLimiter {
+    /// Creates the limiter for a non-client port. Each time the slots are exhausted, `limit` is counted in `reached`.
+    #[must_use]
+    pub fn new(
+        name: &'static str,
+        limit: Limit,
+        reached: Arc<LabelledCounter<Limit>>,
+    ) -> Arc<Self> {
+        let slots_max = DescriptorLimit::of_process().slots_per_port();
+        Self::with_slots(name, limit, reached, ConnectionClass::Other, slots_max)
+    }
+
+    /// Creates the limiter that all client listeners share.
+    #[must_use]
+    pub fn for_clients(reached: Arc<LabelledCounter<Limit>>) -> Arc<Self> {
+        let limit = Limit::Connections;
+        Self::with_slots(
+            "client port",
+            limit,
+            reached,
+            ConnectionClass::Client,
+            CLIENTS_MAX,
+        )
+    }
+
+    fn with_slots(
+        name: &'static str,
+        limit: Limit,
+        reached: Arc<LabelledCounter<Limit>>,
+        class: ConnectionClass,
+        slots_max: usize,
+    ) -> Arc<Self> {
+        let lines = |what: &str| RateLimitedLog::new(format!("{name}: {what}"));
+        Arc::new(Self {
+            name,
+            refused: lines("connections refused"),
+            limit,
+            reached,
+            class,
+            slots_max,
+            began: Instant::now(),
+            pending: Mutex::default(),
+            accept_errors: lines("accepting"),
+            evictions: lines("idle connections closed to make room for others"),
+            descriptor_shortages: lines("connections closed because file descriptors ran out"),
+        })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, PendingConnections> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn now_ms(&self) -> u64 {
+        u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// Counts in the metrics that this port's connection limit was reached.
+    pub fn count_limit(&self) {
+        self.reached.count(self.limit);
+    }
+
+    /// Accepts the next connection without acquiring a slot for it.
+    pub async fn accept(&self, listener: &TcpListener) -> (TcpStream, SocketAddr) {
+        accept(listener, self.name, &self.accept_errors).await
+    }
+
+    /// Accepts connections until one acquires a slot, and returns that connection.
+    pub async fn accept_with_slot(
+        self: &Arc<Self>,
+        listener: &TcpListener,
+    ) -> (TcpStream, SocketAddr, ConnectionSlot) {
+        loop {
+            let (stream, address) = self.accept(listener).await;
+            let ip = address.ip().to_canonical();
+            if let Some((stream, slot)) = self.acquire_slot(stream, ip).await {
+                return (stream, address, slot);
+            }
+        }
+    }
+
+    /// Acquires a slot for a new connection, evicting another if necessary. Returns `None`, and closes the new
+    /// connection, if too few file descriptors are left.
+    ///
+    /// Waits until the evicted connection has closed. Otherwise, connections that arrive faster than others close would
+    /// exhaust the file descriptors.
+    pub async fn acquire_slot(
+        self: &Arc<Self>,
+        mut stream: TcpStream,
+        ip: IpAddr,
+    ) -> Option<(TcpStream, ConnectionSlot)> {
+        let is_short = !self.has_descriptors_for(&stream);
+        let (lost, entered) = {
+            let mut pending = self.lock();
+            let is_full = pending.len >= self.slots_max;
+            let lost = (is_short || is_full).then(|| pending.evict(ip)).flatten();
+            let may_enter = !is_short || lost.is_some();
+            (lost, may_enter.then(|| pending.insert(ip, self.now_ms())))
+        };
+        if let Some(guest) = &lost {
+            guest.closed.notified().await;
+        }
+        self.report_pressure(is_short, lost.map(|guest| guest.ip), ip);
+        let (number, connection) = entered?;
+        let slot = ConnectionSlot {
+            limiter: self.clone(),
+            number,
+            connection,
+        };
+        if is_short {
+            stream = move_to_lowest_fd(stream)
+                .ok()
+                .filter(|stream| self.has_descriptors_for(stream))?;
+        }
+        Some((stream, slot))
+    }
+
+    fn has_descriptors_for(&self, stream: &TcpStream) -> bool {
+        DescriptorLimit::of_process().allows(self.class, stream)
+    }
+
+    /// Counts and logs a shortage of file descriptors (`is_short`), or the eviction of a connection from `evicted` in
+    /// favor of `new_client`.
+    fn report_pressure(&self, is_short: bool, evicted: Option<IpAddr>, new_client: IpAddr) {
+        let name = self.name;
+        if is_short {
+            self.reached.count(Limit::Descriptors);
+            let closed = evicted.unwrap_or(new_client);
+            let line = format_args!(
+                "{name}: file descriptors are running out; closed a connection from {closed}; raise the limit \
+                 of open files (ulimit -n)"
+            );
+            self.descriptor_shortages.warn(Some(closed), line);
+        } else if let Some(lost) = evicted {
+            self.count_limit();
+            let line = format_args!(
+                "{name}: too many connections; closed the one from {lost}, which was idle for longest"
+            );
+            self.evictions.warn(Some(lost), line);
+        }
+    }
+}
+
+/// Moves the socket to the lowest free file descriptor. If it kept a high number, the next connection would get the low
+/// one and wrongly appear to leave enough descriptors free.
+fn move_to_lowest_fd(stream: TcpStream) -> std::io::Result<TcpStream> {
+    let high = stream.into_std()?;
+    TcpStream::from_std(high.try_clone()?)
+}
+
+impl ConnectionSlot {
+    /// Records I/O on the connection, which resets its idle time.
+    pub fn record_activity(&self) {
+        self.connection
+            .last_active_ms
+            .store(self.limiter.now_ms(), Relaxed);
+    }
+
+    /// Releases the slot once the remote side has identified itself. Returns false if the connection was already
+    /// evicted.
+    #[must_use]
+    pub fn release(&self) -> bool {
+        let left = self.limiter.lock().remove(self.connection.ip, self.number);
+        left.is_some()
+    }
+
+    /// Runs `work` to completion, or returns `None` if the connection is evicted first. A connection that has released
+    /// its slot cannot be evicted.
+    pub async fn until_evicted<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            done = work => Some(done),
+            () = self.connection.evicted.notified() => None,
+        }
+    }
+}
+
+impl Drop for ConnectionSlot {
+    fn drop(&mut self) {
+        self.limiter.lock().remove(self.connection.ip, self.number);
+        self.connection.closed.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ip(last: u8) -> IpAddr {
+        IpAddr::from([10, 0, 0, last])
+    }
+
+    #[test]
+    fn who_has_most_places_loses_the_one_that_was_silent_for_longest() {
+        let mut guests = PendingConnections::default();
+        assert!(guests.evict(ip(1)).is_none());
+        let (probe, _) = guests.insert(ip(2), 0);
+        let many: Vec<_> = (1..=6).map(|at_ms| guests.insert(ip(1), at_ms)).collect();
+        many[0].1.last_active_ms.store(10, Relaxed);
+        // New connections arrive from two other addresses and from the busy address itself.
+        for new_client in [3, 1, 4] {
+            let loses = guests.evict(ip(new_client)).unwrap();
+            assert_eq!(loses.ip, ip(1));
+            guests.insert(ip(new_client), 20);
+        }
+        assert_eq!(guests.len, 7);
+        assert!(guests.remove(ip(2), probe).is_some());
+        assert!(guests.remove(ip(1), many[1].0).is_none());
+        let spoke = guests.remove(ip(1), many[0].0);
+        assert!(spoke.is_some(), "it said something");
+        assert_eq!(guests.len, 5);
+    }
+
+    #[tokio::test]
+    async fn a_place_that_is_lost_ends_the_work_and_one_that_is_given_back_does_not() {
+        let door = ConnectionLimiter::new("tests", Limit::PeerConnections, Arc::default());
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let _clients = [(); 2].map(|()| std::net::TcpStream::connect(address).unwrap());
+        let (_first, _, known) = door.accept_with_slot(&listener).await;
+        let (_second, _, silent) = door.accept_with_slot(&listener).await;
+        assert!(known.release());
+        let lost = door.lock().evict(ip(1)).unwrap();
+        assert!(door.lock().evict(ip(1)).is_none());
+        assert_eq!(
+            silent.until_evicted(std::future::pending::<()>()).await,
+            None
+        );
+        assert!(!silent.release());
+        drop(silent);
+        lost.closed.notified().await;
+        assert_eq!(known.until_evicted(async { 7 }).await, Some(7));
+    }
+}

@@ -1,0 +1,594 @@
+//! Tests that each Apache-compatible metric changes when the event that it counts occurs, unless it is listed as not
+//! applicable to Quorate.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use quorate_server::observability::metrics::INACTIVE_METRICS;
+use rustix::process::Signal;
+use zk_wire::client::Request;
+
+use crate::ensemble::{configs, leader_of};
+use crate::metrics::MetricsScrape;
+use crate::process::{Server, TIMEOUT, ask, free_ports, metric, wait_for, word, write_config};
+use crate::raw_client::Client;
+
+/// Metrics that change under a normal workload with server restarts.
+const AT_WORK: &[&str] = &[
+    "approximate_data_size",
+    "avg_latency",
+    "bytes_received_count",
+    "close_session_prep_time",
+    "commit_commit_proc_req_queued",
+    "commit_count",
+    "commit_process_time",
+    "commit_propagation_latency",
+    "connection_request_count",
+    "connection_revalidate_count",
+    "dbinittime",
+    "diff_count",
+    "election_time",
+    "ephemerals_count",
+    "follower_sync_time",
+    "fsynctime",
+    "global_sessions",
+    "inflight_diff_count",
+    "inflight_snap_count",
+    "last_client_response_size",
+    "last_proposal_size",
+    "leader_unavailable_time",
+    "leader_uptime",
+    "learner_commit_received_count",
+    "learner_proposal_received_count",
+    "learner_request_processor_queue_size",
+    "learners",
+    "local_sessions",
+    "local_write_committed_time_ms",
+    "looking_count",
+    "max_client_response_size",
+    "max_file_descriptor_count",
+    "max_proposal_size",
+    "min_client_response_size",
+    "min_proposal_size",
+    "node_changed_watch_count",
+    "node_children_watch_count",
+    "node_created_watch_count",
+    "node_deleted_watch_count",
+    "non_mtls_local_conn_count",
+    "num_alive_connections",
+    "observer_sync_time",
+    "om_commit_process_time_ms",
+    "open_file_descriptor_count",
+    "outstanding_changes_queued",
+    "outstanding_changes_removed",
+    "packets_received",
+    "packets_sent",
+    "pending_session_queue_size",
+    "prep_process_time",
+    "prep_processor_queue_size",
+    "prep_processor_queue_time_ms",
+    "prep_processor_request_queued",
+    "propagation_latency",
+    "proposal_ack_creation_latency",
+    "proposal_count",
+    "proposal_latency",
+    "proposal_process_time",
+    "quorum_ack_latency",
+    "quorum_size",
+    "quota_bytes_limit_per_namespace",
+    "quota_bytes_usage_per_namespace",
+    "quota_count_limit_per_namespace",
+    "quota_count_usage_per_namespace",
+    "quota_exceeded_error_per_namespace",
+    "read_commit_proc_issued",
+    "read_commit_proc_req_queued",
+    "read_commitproc_time_ms",
+    "read_final_proc_time_ms",
+    "read_per_namespace",
+    "readlatency",
+    "reads_after_write_in_session_queue",
+    "reads_issued_from_session_queue",
+    "request_commit_queued",
+    "requests_in_session_queue",
+    "response_bytes",
+    "revalidate_count",
+    "server_write_committed_time_ms",
+    "session_queues_drained",
+    "snap_count",
+    "snapshottime",
+    "socket_closing_time",
+    "startup_snap_load_time",
+    "startup_txns_load_time",
+    "startup_txns_loaded",
+    "sync_process_time",
+    "sync_processor_batch_size",
+    "sync_processor_queue_and_flush_time_ms",
+    "sync_processor_queue_flush_time_ms",
+    "sync_processor_queue_size",
+    "sync_processor_queue_time_ms",
+    "sync_processor_request_queued",
+    "synced_followers",
+    "synced_non_voting_followers",
+    "synced_observers",
+    "unavailable_time",
+    "updatelatency",
+    "uptime",
+    "watch_bytes",
+    "watch_count",
+    "write_batch_time_in_commit_processor",
+    "write_commit_proc_issued",
+    "write_commit_proc_req_queued",
+    "write_commitproc_time_ms",
+    "write_final_proc_time_ms",
+    "write_per_namespace",
+    "znode_count",
+];
+
+/// Moved while a leader hears nothing from its followers.
+const IN_SILENCE: &[&str] = &[
+    "max_latency",
+    "min_latency",
+    "outstanding_requests",
+    "pending_syncs",
+];
+
+/// Moved by clients of a server alone.
+const ALONE: &[&str] = &[
+    "connection_drop_count",
+    "connection_drop_probability",
+    "connection_token_deficit",
+    "ensemble_auth_fail",
+    "ensemble_auth_skip",
+    "ensemble_auth_success",
+    "snapshot_rate_limited_count",
+    "stale_sessions_expired",
+];
+
+/// Moved by requests that wait for too long.
+const STALE: &[&str] = &[
+    "request_throttle_queue_time_ms",
+    "stale_replies",
+    "stale_requests",
+    "stale_requests_dropped",
+];
+
+/// Moved in other tests, which name them.
+const ELSEWHERE: &[(&str, &str, &str)] = &[
+    (
+        "restore_error_count",
+        "tests/it/restores.rs",
+        "a_damaged_snapshot_or_a_node_that_does_not_fit_changes_nothing",
+    ),
+    (
+        "restore_rate_limited_count",
+        "tests/it/restores.rs",
+        "an_uploaded_snapshot_replaces_the_tree_and_survives_a_restart",
+    ),
+    (
+        "restore_time",
+        "tests/it/restores.rs",
+        "an_uploaded_snapshot_replaces_the_tree_and_survives_a_restart",
+    ),
+    (
+        "auth_failed_count",
+        "tests/it/tls.rs",
+        "who_is_refused_and_why_is_in_the_log",
+    ),
+    (
+        "connection_rejected",
+        "tests/it/limits.rs",
+        "connections_per_address_and_in_all",
+    ),
+    (
+        "digest_mismatches_count",
+        "src/observability/metrics.rs",
+        "what_the_core_tells_is_counted",
+    ),
+    (
+        "insecure_admin_count",
+        "tests/it/https.rs",
+        "one_port_speaks_both",
+    ),
+    (
+        "large_requests_rejected",
+        "tests/it/limits.rs",
+        "large_requests_have_a_sum",
+    ),
+    (
+        "non_mtls_remote_conn_count",
+        "src/observability/metrics.rs",
+        "plain_connections_are_distinguished",
+    ),
+    (
+        "outstanding_tls_handshake",
+        "tests/it/tls.rs",
+        "handshakes_are_bounded_in_number_and_time",
+    ),
+    (
+        "request_throttle_wait_count",
+        "tests/it/limits.rs",
+        "requests_wait_at_the_throttle_and_late_ones_are_answered_so",
+    ),
+    (
+        "sessionless_connections_expired",
+        "tests/it/limits.rs",
+        "who_asks_for_no_session_must_go",
+    ),
+    (
+        "snapshot_error_count",
+        "src/admin/commands/snapshot.rs",
+        "what_cannot_be_made_is_counted",
+    ),
+    (
+        "throttled_ops",
+        "tests/it/limits.rs",
+        "requests_wait_at_the_throttle_and_late_ones_are_answered_so",
+    ),
+    (
+        "tls_handshake_exceeded",
+        "tests/it/tls.rs",
+        "handshakes_are_bounded_in_number_and_time",
+    ),
+    (
+        "unsuccessful_handshake",
+        "tests/it/tls.rs",
+        "who_is_refused_and_why_is_in_the_log",
+    ),
+];
+
+/// Metrics of Apache's that a server shows with something in them.
+fn moved(server: &Server) -> BTreeSet<String> {
+    let shown = MetricsScrape::by(server);
+    let has = |name: &str, is_summary: bool| {
+        let wanted = if is_summary {
+            format!("{name}_count")
+        } else {
+            name.to_owned()
+        };
+        let of = shown.samples.iter();
+        let mut of = of.filter(|(key, _)| key.split('{').next() == Some(wanted.as_str()));
+        of.any(|(_, value)| *value > 0.0)
+    };
+    let types = shown.types.iter();
+    let moved = types.filter(|(name, kind)| has(name, *kind == "summary"));
+    moved.map(|(name, _)| name.clone()).collect()
+}
+
+/// The names of the metrics that have changed so far.
+#[derive(Default)]
+struct ChangedMetrics(BTreeSet<String>);
+
+impl ChangedMetrics {
+    /// Waits until some of these servers have moved all that is `expected`, be it one after the other.
+    #[track_caller]
+    fn all(&mut self, servers: &[&Server], expected: &[&'static str]) {
+        let end = Instant::now() + TIMEOUT;
+        loop {
+            self.0
+                .extend(servers.iter().flat_map(|server| moved(server)));
+            let missing: Vec<_> = expected
+                .iter()
+                .filter(|name| !self.0.contains(**name))
+                .collect();
+            if missing.is_empty() {
+                return;
+            }
+            assert!(Instant::now() < end, "nothing moves {missing:?}");
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    }
+}
+
+fn set(path: &str) -> Request {
+    Request::SetData {
+        path: path.into(),
+        data: Some(Bytes::from_static(b"value")),
+        version: -1,
+    }
+}
+
+fn get(path: &str, watch: bool) -> Request {
+    Request::GetData {
+        path: path.into(),
+        watch,
+    }
+}
+
+fn done(client: &mut Client, request: &Request) {
+    assert_eq!(client.call(request).unwrap().error, 0, "{request:?}");
+}
+
+/// Three voters and an observer, and one that is in no other's list; each with `lines`.
+fn five(dir: &Path, lines: &str) -> Vec<PathBuf> {
+    let ports: [u16; 20] = free_ports();
+    let rows: Vec<&[u16]> = ports.chunks_exact(4).collect();
+    let mut members = String::new();
+    let mut all = Vec::new();
+    for (n, row) in (1..).zip(&rows) {
+        let role = if n == 4 { ":observer" } else { "" };
+        writeln!(members, "server.{n}=127.0.0.1:{}:{}{role}", row[2], row[3]).unwrap();
+        if n == 4 {
+            all = vec![members.clone(); 4];
+        }
+    }
+    all.push(members);
+    let configs = (1..).zip(all.iter().zip(&rows)).map(|(n, (members, row))| {
+        let home = dir.join(format!("s{n}"));
+        let own = if n == 4 { "peerType=observer\n" } else { "" };
+        let config = write_config(&home, row[0], row[1], &format!("{members}{own}{lines}"));
+        std::fs::write(home.join("data/myid"), format!("{n}\n")).unwrap();
+        config
+    });
+    configs.collect()
+}
+
+/// Watches of each kind, and what they wait for.
+fn watch_and_change(client: &mut Client) {
+    let exists = |path: &str| Request::Exists {
+        path: path.into(),
+        watch: true,
+    };
+    client.call(&exists("/w")).unwrap();
+    assert_eq!(client.create("/w", b"v", 0).unwrap().error, 0);
+    done(client, &get("/w", true));
+    done(client, &set("/w"));
+    let children = Request::GetChildren {
+        path: "/w".into(),
+        watch: true,
+    };
+    done(client, &children);
+    assert_eq!(client.create("/w/c", b"v", 0).unwrap().error, 0);
+    done(client, &exists("/w/c"));
+    let delete = Request::Delete {
+        path: "/w/c".into(),
+        version: -1,
+    };
+    done(client, &delete);
+}
+
+/// A namespace with a quota that is used up.
+fn use_up_a_quota(client: &mut Client) {
+    assert_eq!(client.create("/q", b"full", 0).unwrap().error, 0);
+    let limits = b"count=1,bytes=9=;byteHardLimit=9;countHardLimit=1";
+    let quota = "/zookeeper/quota/q";
+    assert_eq!(client.create(quota, b"", 0).unwrap().error, 0);
+    for (name, data) in [("limits", &limits[..]), ("stats", b"count=1,bytes=4")] {
+        let path = format!("{quota}/zookeeper_{name}");
+        assert_eq!(client.create(&path, data, 0).unwrap().error, 0);
+    }
+    assert_ne!(client.create("/q/more", b"", 0).unwrap().error, 0);
+}
+
+#[test]
+fn servers_at_work_move_most_of_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let [observers] = free_ports();
+    let configs = five(
+        dir.path(),
+        &format!(
+            "observerMasterPort={observers}\nsnapCount=20\nsnapshotSizeFactor=-1\nenforceQuota=true\n\
+             localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=true\n"
+        ),
+    );
+    let mut servers: Vec<Server> = configs[..4].iter().map(|c| Server::start(c)).collect();
+    for server in &mut servers {
+        server.wait_serving();
+    }
+    let leads = leader_of(&servers[..3]);
+    let [one, other] = [(leads + 1) % 3, (leads + 2) % 3];
+    let mut client = Client::connect(&servers[one].client, None).unwrap();
+    // An ephemeral makes its session known to all.
+    assert_eq!(client.create("/e", b"v", 1).unwrap().error, 0);
+    watch_and_change(&mut client);
+    use_up_a_quota(&mut client);
+    for _ in 0..30 {
+        client.send(&set("/w")).unwrap();
+        client.send(&get("/w", false)).unwrap();
+    }
+    for _ in 0..60 {
+        client.read().unwrap();
+    }
+    // Nothing comes to fire this watch.
+    done(&mut client, &get("/e", true));
+    // One that only its server knows, and one that comes back elsewhere and ends there.
+    let _local = Client::connect(&servers[leads].client, None).unwrap();
+    let mut second = Client::connect(&servers[one].client, None).unwrap();
+    assert_eq!(second.create("/e2", b"v", 1).unwrap().error, 0);
+    let mut again = Client::connect(&servers[other].client, Some(&second.session)).unwrap();
+    done(&mut again, &Request::CloseSession);
+    let mut new_client = Server::start(&configs[4]);
+    new_client.wait_serving();
+    // A follower goes and comes back, while the others write.
+    let mut seen = ChangedMetrics::default();
+    seen.0.extend(servers.iter().flat_map(moved));
+    servers.remove(other).kill();
+    servers.insert(other, Server::start(&configs[other]));
+    servers[other].wait_serving();
+    done(&mut client, &set("/w"));
+    let mut every: Vec<&Server> = servers.iter().collect();
+    every.push(&new_client);
+    seen.all(&every, AT_WORK);
+}
+
+/// An ensemble that lets two requests of clients pass at a time; the leader comes first. Sessions are noticed to be
+/// over some time after their time-out, for ticks are long.
+fn throttled(dir: &Path, lines: &str) -> Vec<Server> {
+    let lines = format!(
+        "request_throttle_max_requests=2\nrequest_stale_latency_check=true\n\
+         minSessionTimeout=1000\nmaxSessionTimeout=1000\nquorate.heartbeat.timeoutMs=20000\n{lines}"
+    );
+    let start = |config: &PathBuf| {
+        let text = std::fs::read_to_string(config).unwrap();
+        let text = text.replace("tickTime=500\n", "tickTime=3000\n");
+        std::fs::write(config, text + &lines).unwrap();
+        Server::start(config)
+    };
+    let mut servers: Vec<Server> = configs(dir).iter().map(start).collect();
+    for server in &mut servers {
+        server.wait_serving();
+    }
+    let leads = leader_of(&servers);
+    servers.swap(0, leads);
+    servers
+}
+
+fn signal_followers(servers: &[Server], signal: Signal) {
+    for server in &servers[1..] {
+        server.signal(signal);
+    }
+}
+
+/// Two requests wait for silent followers, and behind them one for longer than its session's time-out. That is
+/// done again until it moves `expected`: the session may be over before.
+fn wait_in_silence(servers: &[Server], expected: &str) -> ChangedMetrics {
+    let leader = &servers[0];
+    // Not for long: the leader must not lose the silent ones.
+    let comes = |name: &str, at_least: u64| {
+        let end = Instant::now() + Duration::from_secs(3);
+        while Instant::now() < end {
+            if metric(leader, name) >= at_least {
+                return true;
+            }
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        false
+    };
+    let mut seen = ChangedMetrics::default();
+    let end = Instant::now() + TIMEOUT;
+    while !seen.0.contains(expected) {
+        assert!(Instant::now() < end, "nothing moves {expected}");
+        let mut first = Client::connect(&leader.client, None).unwrap();
+        first.create("/a", b"v", 0).unwrap();
+        let mut last = Client::connect(&leader.client, None).unwrap();
+        let waited = metric(leader, "request_throttle_wait_count");
+        signal_followers(servers, Signal::STOP);
+        let sync = Request::Sync {
+            path: Some("/a".to_owned()),
+        };
+        let asked = first.send(&set("/a")).is_ok()
+            && comes("outstanding_requests", 1)
+            && first.send(&sync).is_ok()
+            && comes("pending_syncs", 1)
+            && last.send(&set("/a")).is_ok()
+            && comes("request_throttle_wait_count", waited + 1);
+        seen.0.extend(moved(leader));
+        std::thread::sleep(Duration::from_millis(1100));
+        signal_followers(servers, Signal::CONT);
+        if asked {
+            // An answer, or the end of the connection.
+            drop((first.read(), last.read()));
+        }
+        seen.0.extend(moved(leader));
+    }
+    seen
+}
+
+#[test]
+fn requests_that_wait_for_too_long() {
+    let dir = tempfile::tempdir().unwrap();
+    let servers = throttled(dir.path(), "request_throttle_drop_stale=false\n");
+    let mut seen = wait_in_silence(&servers, "stale_requests");
+    seen.all(&[&servers[0]], &["request_throttle_queue_time_ms"]);
+    // From here on, nothing is answered at once.
+    let mut client = Client::connect(&servers[0].client, None).unwrap();
+    signal_followers(&servers, Signal::STOP);
+    word(&servers[0].client, "srst");
+    client.send(&set("/a")).unwrap();
+    std::thread::sleep(Duration::from_millis(20));
+    signal_followers(&servers, Signal::CONT);
+    client.read().unwrap();
+    seen.all(&[&servers[0]], IN_SILENCE);
+}
+
+#[test]
+fn requests_that_are_dropped_and_answers_that_nobody_hears() {
+    let dir = tempfile::tempdir().unwrap();
+    let servers = throttled(dir.path(), "");
+    let mut seen = wait_in_silence(&servers, "stale_requests_dropped");
+    let mut client = Client::connect(&servers[0].client, None).unwrap();
+    signal_followers(&servers, Signal::STOP);
+    client.send(&set("/a")).unwrap();
+    wait_for("a write under way", || {
+        (metric(&servers[0], "outstanding_requests") > 0).then_some(())
+    });
+    drop(client);
+    seen.all(&[&servers[0]], &["stale_replies"]);
+    signal_followers(&servers, Signal::CONT);
+}
+
+#[test]
+fn clients_of_a_server_alone() {
+    let dir = tempfile::tempdir().unwrap();
+    let lines = "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=\n\
+                 authProvider.1=org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider\n\
+                 ensembleAuthName=orders\nadmin.rateLimiterIntervalInMS=1000000000\n\
+                 maxSessionTimeout=1000\n";
+    let server = Server::alone(&dir.path().join("a"), lines);
+    for (name, is_heard) in [("orders", true), ("", true), ("invoices", false)] {
+        let mut client = Client::connect(&server.client, None).unwrap();
+        let auth = Request::Auth {
+            scheme: Some("ensemble".into()),
+            auth: Some(Bytes::from_static(name.as_bytes())),
+        };
+        assert_eq!(client.call(&auth).is_ok(), is_heard, "{name:?}");
+    }
+    for status in ["200", "429"] {
+        let who = "Authorization: digest super:pw";
+        let answer = ask(
+            &server.admin,
+            "GET",
+            "/commands/snapshot?streaming=false",
+            who,
+        );
+        assert!(
+            answer.starts_with(&format!("HTTP/1.1 {status}")),
+            "{answer}"
+        );
+    }
+    let tokens = "connection_throttle_tokens=1\nconnection_throttle_fill_time=3600000\n\
+                  connection_throttle_freeze_time=1\nconnection_throttle_drop_increase=0.5\n";
+    let slow = Server::alone(&dir.path().join("b"), tokens);
+    let mut seen = ChangedMetrics::default();
+    wait_for("a chance to be dropped", || {
+        // Most are refused, which is what moves it.
+        drop(Client::connect(&slow.client, None));
+        seen.0.extend(moved(&slow));
+        seen.0.contains("connection_drop_probability").then_some(())
+    });
+    seen.all(&[&server, &slow], ALONE);
+}
+
+#[test]
+fn none_is_left_out() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut servers: Vec<Server> = configs(dir.path())
+        .iter()
+        .map(|c| Server::start(c))
+        .collect();
+    for server in &mut servers {
+        server.wait_serving();
+    }
+    let shown = MetricsScrape::by(&servers[leader_of(&servers)]);
+    let names = shown.types.keys().map(String::as_str);
+    let served: BTreeSet<&str> = names.filter(|name| !name.starts_with("zk_")).collect();
+    let lists = [AT_WORK, IN_SILENCE, ALONE, STALE].concat();
+    let without = INACTIVE_METRICS.iter().map(|idle| idle.name);
+    let elsewhere = ELSEWHERE.iter().map(|(name, ..)| *name);
+    let all: Vec<&str> = lists.into_iter().chain(without).chain(elsewhere).collect();
+    let reported: BTreeSet<&str> = all.iter().copied().collect();
+    assert_eq!(reported.len(), all.len(), "one is reported twice");
+    assert_eq!(served, reported);
+    for (name, file, test) in ELSEWHERE {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
+        let text = std::fs::read_to_string(&file).unwrap();
+        let (_, body) = text.split_once(&format!("fn {test}()")).unwrap();
+        let (body, _) = body.split_once("\n}").unwrap();
+        assert!(
+            body.contains(&format!("\"{name}\"")),
+            "{test} does not ask for {name}"
+        );
+    }
+}

@@ -1,0 +1,509 @@
+//! Executes the core's outputs on the simulated network and disk, and reports them to the invariant checkers and the
+//! trace.
+
+use bytes::Bytes;
+use zk_core::status::{PeerEvent, Phase};
+use zk_core::{ConnId, DiskOp, LinkId, Output, Outputs};
+use zk_wire::client::{ConnectResponse, ReplyHeader};
+use zk_wire::election::ServerState;
+use zk_wire::jute::Reader;
+use zk_wire::quorum::Packet;
+use zk_wire::{SessionId, Zxid};
+
+use crate::context::Context;
+use crate::invariants::{CheckResult, Violation, ensure, protocol_errors};
+use crate::leader_stream::signature;
+use crate::net::{End, StreamId};
+use crate::server::Process;
+use crate::sockets::{Dial, SocketState};
+use crate::world::Event;
+
+/// Maximum time for which a learner retries connecting to a server that is not (yet) leading, like the real server's
+/// retry limit.
+const DIAL_MAX_MS: u64 = 1_000;
+
+/// Number of leading bytes of each frame or packet that are included in the trace hash.
+const TRACED_BYTES: usize = 64;
+
+fn head(bytes: &[u8]) -> &[u8] {
+    bytes.get(..TRACED_BYTES).unwrap_or(bytes)
+}
+
+impl Process {
+    #[expect(clippy::too_many_lines, reason = "one arm per kind")]
+    pub(crate) fn execute_outputs(
+        &mut self,
+        cx: &mut Context,
+        sid: u8,
+        incarnation: u64,
+        outputs: Outputs,
+    ) -> CheckResult {
+        for output in outputs {
+            match output {
+                Output::Disk { seq, op } => {
+                    self.on_disk_op_issued(cx, sid, &op)?;
+                    self.disk.push(seq, op);
+                }
+                Output::Notify { to, notification } => {
+                    cx.checks.on_notification(sid, &notification)?;
+                    let message = notification.encode();
+                    let to = u8::try_from(to.0).unwrap_or(0);
+                    trace(cx, "notify", sid, &message, || {
+                        format!("to {to}: {notification:?}")
+                    });
+                    cx.net
+                        .queue_election_message(&mut cx.q, &mut cx.dice, sid, to, message);
+                }
+                Output::QuorumPort { open } => {
+                    trace(cx, "port", sid, &[u8::from(open)], || {
+                        format!("open {open}")
+                    });
+                    if open {
+                        cx.checks.on_leading(sid)?;
+                        cx.open_quorum_ports.insert(sid);
+                        if cx.params.disk_faults && cx.disk_dice.percent(6) {
+                            let soon = cx.disk_dice.between(500, 20_000);
+                            cx.q.after(soon, Event::DiskFaultOf { sid });
+                        }
+                    } else {
+                        cx.open_quorum_ports.remove(&sid);
+                    }
+                }
+                Output::ObserverPort { open } => {
+                    trace(cx, "masters", sid, &[u8::from(open)], || {
+                        format!("open {open}")
+                    });
+                    if open {
+                        cx.observer_masters.insert(sid);
+                    } else {
+                        cx.observer_masters.remove(&sid);
+                    }
+                }
+                Output::DialLeader {
+                    link,
+                    leader,
+                    via_master,
+                    timeout_ms,
+                } => {
+                    self.sockets.dialing.insert(link);
+                    let dial = Dial {
+                        sid,
+                        incarnation,
+                        link,
+                        leader,
+                        via_master,
+                        until: cx.q.now() + timeout_ms.min(DIAL_MAX_MS) * 1_000,
+                    };
+                    let pause = cx.dice.between(100, 3_000);
+                    cx.q.after(pause, Event::Dial(dial));
+                }
+                Output::ToLink { link, packet } => self.send_packet(cx, sid, link, &packet)?,
+                Output::SnapshotToLink { link, state } => {
+                    let zxid = state.last_applied();
+                    let bytes = Packet::Snap(zxid).encode().to_vec();
+                    trace(cx, "snap", sid, head(&bytes), || {
+                        format!("over {link:?}: {zxid}")
+                    });
+                    self.send_or_queue(cx, link, bytes);
+                    let pieces = self.snapshots.freeze(&state);
+                    self.snapshots.send(link, pieces);
+                    self.send_or_queue(cx, link, signature().to_vec());
+                    self.send_snapshot_chunk(cx, sid, incarnation, link);
+                }
+                Output::CloseLink { link, reason: why } => {
+                    trace(cx, "unlink", sid, &link.0.to_le_bytes(), || {
+                        format!("{link:?}: {why}")
+                    });
+                    protocol_errors::check_close_reason(sid, &why)?;
+                    self.close_link(cx, link);
+                }
+                Output::ToClient { conn, frame } => self.send_frame(cx, sid, conn, &frame),
+                Output::CloseClient { conn, reason: why } => {
+                    trace(cx, "unclient", sid, &conn.0.to_le_bytes(), || {
+                        format!("{conn:?}: {why}")
+                    });
+                    if let Some(stream) = self.sockets.conns.remove(&conn) {
+                        self.sockets.streams.remove(&stream);
+                        cx.net.close(&mut cx.q, &mut cx.dice, stream, End::Acceptor);
+                    }
+                }
+                Output::Configs(configs) => {
+                    let version = configs.committed.version.to_le_bytes();
+                    trace(cx, "configs", sid, &version, || format!("{configs:?}"));
+                }
+                Output::Read(read) => {
+                    self.reads.push_back(read);
+                    let us = cx.dice.log_uniform(100, 50_000);
+                    cx.q.after(us, Event::LargeReadDone { sid, incarnation });
+                }
+                Output::Discard(old) => drop(old),
+                Output::Event(event) => self.on_peer_event(cx, sid, event)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Traces a disk operation when the core requests it, and updates the checkers' view of the server's log.
+    fn on_disk_op_issued(&mut self, cx: &mut Context, sid: u8, op: &DiskOp) -> CheckResult {
+        match op {
+            DiskOp::Append { zxid, raw } => {
+                trace(cx, "append", sid, head(raw), || format!("{zxid}"));
+                cx.checks.appended(sid, *zxid, raw)
+            }
+            DiskOp::InstallSnapshot(state) => {
+                let zxid = state.last_applied();
+                trace(cx, "install", sid, &zxid.as_u64().to_le_bytes(), || {
+                    format!("{zxid}")
+                });
+                cx.checks.history.set_log_end(sid, zxid);
+                Ok(())
+            }
+            DiskOp::AcceptedEpoch(epoch) | DiskOp::CurrentEpoch(epoch) => {
+                trace(cx, "epoch", sid, &epoch.0.to_le_bytes(), || {
+                    format!("{op:?}")
+                });
+                Ok(())
+            }
+            DiskOp::MarkOutvoted => {
+                trace(cx, "distrust", sid, &[], || "what is on disk".into());
+                Ok(())
+            }
+            DiskOp::Initialize => {
+                trace(cx, "initialize", sid, &[], || "to the disk".into());
+                Ok(())
+            }
+            DiskOp::Truncate { to } => {
+                trace(cx, "truncate", sid, &to.as_u64().to_le_bytes(), || {
+                    format!("to {to}")
+                });
+                Ok(())
+            }
+            DiskOp::ReadLog { after, .. } => {
+                trace(cx, "read log", sid, &after.as_u64().to_le_bytes(), || {
+                    format!("behind {after}")
+                });
+                Ok(())
+            }
+            DiskOp::Config(configs) => {
+                let version = configs.committed.version.to_le_bytes();
+                trace(cx, "config", sid, &version, || "to the disk".into());
+                Ok(())
+            }
+            DiskOp::SaveSnapshot(state) => {
+                let zxid = state.last_applied();
+                trace(cx, "save", sid, &zxid.as_u64().to_le_bytes(), || {
+                    format!("snapshot at {zxid}")
+                });
+                Ok(())
+            }
+        }
+    }
+
+    fn send_packet(
+        &mut self,
+        cx: &mut Context,
+        sid: u8,
+        link: LinkId,
+        packet: &Packet,
+    ) -> CheckResult {
+        let bytes = packet.encode();
+        trace(cx, "packet", sid, head(&bytes), || {
+            format!("over {link:?}: {packet:?}")
+        });
+        // An observer master relays NEWLEADER to its observers, which is not a claim to leadership.
+        let repeats = cx.observer_masters.contains(&sid);
+        if let Packet::NewLeader { zxid, .. } = packet
+            && !repeats
+        {
+            let epoch = zxid.epoch();
+            cx.checks.leadership.on_new_leader_sent(epoch, sid)?;
+            cx.checks.history.epoch_begins(epoch, sid);
+        }
+        let stream = self.sockets.links.get(&link).copied();
+        cx.checks.on_packet_sent(sid, packet)?;
+        // Check only regular ping replies. Probe replies and lease renewals carry no transaction zxid.
+        if let (Packet::PingReply { touched, zxid }, Some(stream)) = (packet, stream)
+            && zxid.to_wire() > 0
+            && matches!(
+                self.sockets.streams.get(&stream),
+                Some(SocketState::Leader { .. })
+            )
+        {
+            self.check_ping_reply(cx, sid, touched)?;
+        }
+        self.send_or_queue(cx, link, bytes.to_vec());
+        Ok(())
+    }
+
+    /// Checks that a learner's ping reply reports every open session that was active since the previous reply.
+    fn check_ping_reply(
+        &mut self,
+        cx: &Context,
+        sid: u8,
+        touched: &[(SessionId, i32)],
+    ) -> CheckResult {
+        for session in std::mem::take(&mut self.sockets.touched_sessions) {
+            let reported = touched.iter().any(|(id, _)| *id == session);
+            let alive = cx.checks.oracle.sessions().contains_key(&session)
+                && !cx.checks.is_close_proposed(session);
+            ensure(reported || !alive, "session expiry", || {
+                format!("server {sid} heard of {session} and does not tell its leader")
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Sends the next chunk of a snapshot or, once the snapshot is finished, the bytes queued behind it.
+    pub(crate) fn send_snapshot_chunk(
+        &mut self,
+        cx: &mut Context,
+        sid: u8,
+        incarnation: u64,
+        link: LinkId,
+    ) {
+        let (pieces, has_more) = self.snapshots.next(link);
+        for bytes in pieces {
+            self.send_now(cx, link, bytes);
+        }
+        if has_more {
+            let pause = cx.dice.between(10, 1_000);
+            let next = Event::SnapshotChunk {
+                sid,
+                incarnation,
+                link,
+            };
+            cx.q.after(pause, next);
+        }
+    }
+
+    /// Sends `bytes` on a quorum link, or queues them if a snapshot is still being sent on that link.
+    fn send_or_queue(&mut self, cx: &mut Context, link: LinkId, bytes: Vec<u8>) {
+        if let Some(bytes) = self.snapshots.queue(link, bytes) {
+            self.send_now(cx, link, bytes);
+        }
+    }
+
+    /// Writes `bytes` to the link's stream. One write in twenty is split in two, to exercise partial reads.
+    fn send_now(&mut self, cx: &mut Context, link: LinkId, bytes: Vec<u8>) {
+        let Some(stream) = self.sockets.links.get(&link).copied() else {
+            return;
+        };
+        let end = match self.sockets.streams.get(&stream) {
+            Some(SocketState::Leader { .. }) => End::Dialer,
+            _ => End::Acceptor,
+        };
+        let mut bytes = Bytes::from(bytes);
+        if bytes.len() > 1 && cx.dice.percent(5) {
+            let cut = 1 + cx.dice.below(bytes.len() - 1);
+            let first = bytes.split_to(cut);
+            cx.net.send(&mut cx.q, &mut cx.dice, stream, end, first);
+        }
+        cx.net.send(&mut cx.q, &mut cx.dice, stream, end, bytes);
+    }
+
+    fn close_link(&mut self, cx: &mut Context, link: LinkId) {
+        self.sockets.dialing.remove(&link);
+        self.snapshots.closed(link);
+        let Some(stream) = self.sockets.links.remove(&link) else {
+            return;
+        };
+        let end = match self.sockets.streams.remove(&stream) {
+            Some(SocketState::Leader { .. }) => End::Dialer,
+            _ => End::Acceptor,
+        };
+        cx.net.close(&mut cx.q, &mut cx.dice, stream, end);
+    }
+
+    fn send_frame(&mut self, cx: &mut Context, sid: u8, conn: ConnId, frame: &Bytes) {
+        trace(cx, "reply", sid, head(frame), || {
+            format!("to {conn:?}: {} bytes", frame.len())
+        });
+        let Some(stream) = self.sockets.conns.get(&conn).copied() else {
+            return;
+        };
+        self.note_session(cx, sid, stream, frame);
+        if cx.blackout_armed && is_write_ack(cx, frame) {
+            cx.blackout_armed = false;
+            let pause = cx.dice.between(0, 3_000);
+            cx.q.after(pause, Event::Blackout);
+        }
+        // Prepend a simulator-only header for the client-side checks: whether this server serves in the newest epoch,
+        // and the send time.
+        let mut bytes = vec![u8::from(cx.checks.is_current(sid))];
+        bytes.extend_from_slice(&cx.q.now().to_le_bytes());
+        bytes.extend_from_slice(frame);
+        let bytes = Bytes::from(bytes);
+        cx.net
+            .send(&mut cx.q, &mut cx.dice, stream, End::Acceptor, bytes);
+    }
+
+    /// Records the session id and timeout if `frame` is a successful connect response.
+    fn note_session(&mut self, cx: &mut Context, sid: u8, stream: StreamId, frame: &Bytes) {
+        if let Some(SocketState::Client { session, .. }) = self.sockets.streams.get_mut(&stream)
+            && session.is_none()
+            && let Ok(response) = ConnectResponse::decode(frame.clone())
+            && response.timeout_ms > 0
+        {
+            *session = Some(response.session);
+            let timeout_ms = u64::try_from(response.timeout_ms).unwrap_or(0);
+            cx.checks
+                .local
+                .on_connect_response(response.session, timeout_ms);
+            // Backdate the touch: a connect response can wait for a lease, and so be sent up to a fifth of the timeout
+            // after the session was touched.
+            let touched_ms = cx.clock_ms(sid).saturating_sub(timeout_ms / 5);
+            cx.checks.expiry.touch(sid, response.session, touched_ms);
+        }
+    }
+
+    #[expect(clippy::too_many_lines, reason = "one arm per kind")]
+    fn on_peer_event(&mut self, cx: &mut Context, sid: u8, event: PeerEvent) -> CheckResult {
+        let text = format!("{event:?}");
+        trace(cx, "event", sid, text.as_bytes(), || text.clone());
+        let now_ms = cx.clock_ms(sid);
+        match event {
+            PeerEvent::Phase { state, phase, .. } => {
+                let status = self.peer.status();
+                if phase == Phase::Broadcast {
+                    cx.checks.serving.insert(sid, status.epoch);
+                } else {
+                    cx.checks.serving.remove(&sid);
+                }
+                match (state, phase) {
+                    (ServerState::Leading, Phase::Broadcast) => {
+                        cx.checks.on_broadcast_start(status.epoch, sid, now_ms)?;
+                        cx.checks.failover.on_leading(sid, cx.q.now())?;
+                    }
+                    (ServerState::Following, Phase::Broadcast) => {
+                        cx.checks.committed(status.zxid_applied)?;
+                    }
+                    (ServerState::Looking, _) | (_, Phase::Discovery) => {
+                        let applied = status.zxid_applied;
+                        cx.checks.total_order.starts_at(sid, applied);
+                    }
+                    _ => {}
+                }
+                Ok(())
+            }
+            PeerEvent::RoleLost { reason: why, .. } => {
+                protocol_errors::check_close_reason(sid, &why)?;
+                cx.checks.failover.on_role_lost(sid, &why, cx.q.now())?;
+                cx.checks.serving.remove(&sid);
+                self.sockets.touched_sessions.clear();
+                Ok(())
+            }
+            PeerEvent::Applied { zxid, digest, .. } => cx.checks.applied(sid, zxid, digest),
+            PeerEvent::SessionExpired { session } => cx.checks.on_expiry(sid, session, now_ms),
+            PeerEvent::DigestMismatch {
+                zxid,
+                expected,
+                found,
+            } => Err(Violation {
+                invariant: "agreement",
+                detail: format!(
+                    "server {sid} finds digest {found:#x} at {zxid}, its leader {expected:#x}"
+                ),
+            }),
+            PeerEvent::Outvoted { .. } | PeerEvent::ForeignHistory
+                if cx.checks.replaced_disks.contains(&sid) =>
+            {
+                Ok(())
+            }
+            // The rejected server reports the duplicate id too, and that report is the one checked.
+            PeerEvent::DuplicateRefused { .. } => Ok(()),
+            PeerEvent::DuplicateId { .. } if cx.server_id(sid) != sid => Ok(()),
+            PeerEvent::Outvoted { .. }
+            | PeerEvent::NoDigestQuorum { .. }
+            | PeerEvent::ForeignHistory
+            | PeerEvent::DuplicateId { .. } => Err(Violation {
+                invariant: "agreement",
+                detail: format!("server {sid} says {text}"),
+            }),
+            PeerEvent::Synchronized { sync, .. } => {
+                let kinds = ["DIFF", "TRUNC", "SNAP", "DIFF from the log"];
+                let counts = cx.checks.counts.syncs.iter_mut();
+                for (kind, count) in kinds.into_iter().zip(counts) {
+                    *count += u64::from(kind == sync.method);
+                }
+                Ok(())
+            }
+            PeerEvent::LocalSessionExpired { session } => {
+                cx.checks.on_local_expiry(sid, session, now_ms)
+            }
+            PeerEvent::MayLeave => {
+                cx.may_leave.insert(sid);
+                Ok(())
+            }
+            PeerEvent::ConnectionResumed {
+                resubmitted: again,
+                queued: held,
+                ..
+            } => {
+                let counts = &mut cx.checks.counts;
+                counts.connections_resumed += 1;
+                counts.requests_resubmitted += again;
+                counts.requests_suspended += held;
+                Ok(())
+            }
+            PeerEvent::HoldEnded { .. } => {
+                cx.checks.counts.suspended_closed += 1;
+                Ok(())
+            }
+            PeerEvent::Transferred { to } => {
+                let to = u8::try_from(to.0).unwrap_or(0);
+                cx.checks.on_transfer(sid, to, self.peer.status().epoch)
+            }
+            PeerEvent::ConfigActivated { version, members } => {
+                let checks = &mut cx.checks;
+                checks
+                    .configs
+                    .activated(sid, version, members, &checks.history)
+            }
+            PeerEvent::Elected { .. }
+            | PeerEvent::ElectionInProgress { .. }
+            | PeerEvent::SyncsInProgress { .. }
+            | PeerEvent::WatchesFired { .. }
+            | PeerEvent::Read { .. }
+            | PeerEvent::Wrote { .. }
+            | PeerEvent::NamespaceDeleted { .. }
+            | PeerEvent::QuotaExceeded { .. }
+            | PeerEvent::ChangesProposed { .. }
+            | PeerEvent::ChangesApplied { .. }
+            | PeerEvent::EnsembleNameChecked { .. }
+            | PeerEvent::ReconfigRefused { .. }
+            | PeerEvent::LimitReached { .. }
+            | PeerEvent::RequestRefused { .. }
+            | PeerEvent::DiskTooSlow { .. }
+            | PeerEvent::Abstains
+            | PeerEvent::Audited(_)
+            | PeerEvent::ReadOnly { .. }
+            | PeerEvent::Bootstrapped
+            | PeerEvent::StartsRestored
+            | PeerEvent::BootstrapRefused { .. }
+            | PeerEvent::TransferFailed { .. }
+            | PeerEvent::TransferRefused { .. } => Ok(()),
+        }
+    }
+}
+
+/// Whether `frame` looks like a successful reply to the most recently committed write.
+fn is_write_ack(cx: &Context, frame: &Bytes) -> bool {
+    let header = ReplyHeader::decode(&mut Reader::unlimited(frame.clone()));
+    header.is_ok_and(|h| {
+        h.xid.0 > 0
+            && h.err == 0
+            && h.zxid > 0
+            && Zxid::from_wire(h.zxid) == cx.checks.history.last_committed()
+    })
+}
+
+fn trace(
+    cx: &mut Context,
+    what: &'static str,
+    sid: u8,
+    payload: &[u8],
+    text: impl FnOnce() -> String,
+) {
+    let now = cx.q.now();
+    cx.trace.record(now, what, u64::from(sid), payload, text);
+}

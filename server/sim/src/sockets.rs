@@ -1,0 +1,386 @@
+//! The simulated sockets of a server process: maps network streams to the core's connection ids, and decodes incoming
+//! data into inputs for the core.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
+
+use bytes::{Bytes, BytesMut};
+use zk_core::{ClientFrame, ConnId, Input, LinkId, NONCE_LEN, Output};
+use zk_wire::client::ConnectRequest;
+use zk_wire::quorum::{Packet, PacketSource as Side};
+use zk_wire::{SessionId, Sid, Zxid};
+
+use crate::context::Context;
+use crate::gray_failures::Port;
+use crate::invariants::{CheckResult, Violation};
+use crate::leader_stream::{FIELD_LEN_MAX, LeaderMessage, LeaderStreamDecoder};
+use crate::net::{End, Host, Segment, StreamId};
+use crate::queue::Us;
+use crate::search::Arrival;
+use crate::server::Server;
+use crate::world::Event;
+
+/// The kind of connection that a stream carries for a server process, with its decoding state.
+#[derive(Debug)]
+pub(crate) enum SocketState {
+    /// A client connection. `session` is set once the connect request has been answered.
+    Client {
+        conn: ConnId,
+        connect_received: bool,
+        session: Option<SessionId>,
+    },
+    /// An incoming connection from a learner.
+    Learner { link: LinkId, buf: BytesMut },
+    /// An outgoing connection to the leader or an observer master.
+    Leader {
+        link: LinkId,
+        decoder: LeaderStreamDecoder,
+    },
+}
+
+/// The open connections of a server process.
+#[derive(Debug, Default)]
+pub(crate) struct Sockets {
+    pub streams: BTreeMap<StreamId, SocketState>,
+    pub conns: BTreeMap<ConnId, StreamId>,
+    pub links: BTreeMap<LinkId, StreamId>,
+    /// Streams on which data was dropped. They deliver no further data.
+    pub broken: BTreeSet<StreamId>,
+    /// Links to a leader for which a connection attempt is in progress.
+    pub dialing: BTreeSet<LinkId>,
+    /// Sessions whose clients have been active since this server last answered a ping from the leader.
+    pub touched_sessions: BTreeSet<SessionId>,
+    next_conn: u64,
+    next_link: u64,
+}
+
+fn decode_violation(what: &str, why: &impl std::fmt::Display) -> Violation {
+    Violation {
+        invariant: "wire",
+        detail: format!("{what} does not decode: {why}"),
+    }
+}
+
+/// A learner's attempt to connect to its leader, which is retried until `until`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Dial {
+    pub sid: u8,
+    pub incarnation: u64,
+    pub link: LinkId,
+    pub leader: Sid,
+    pub via_master: bool,
+    pub until: Us,
+}
+
+impl Server {
+    /// Registers an incoming connection from a client or learner, or closes it if the process is down.
+    pub(crate) fn accepted(
+        &mut self,
+        cx: &mut Context,
+        stream: StreamId,
+        from: Host,
+    ) -> CheckResult {
+        let Some(process) = &mut self.process else {
+            cx.net.close(&mut cx.q, &mut cx.dice, stream, End::Acceptor);
+            return Ok(());
+        };
+        let ports = &mut process.sockets;
+        match from {
+            Host::Client(_) => {
+                ports.next_conn += 1;
+                let conn = ConnId(ports.next_conn);
+                ports.conns.insert(conn, stream);
+                let client = SocketState::Client {
+                    conn,
+                    connect_received: false,
+                    session: None,
+                };
+                ports.streams.insert(stream, client);
+                Ok(())
+            }
+            Host::Server(_) => {
+                ports.next_link += 2;
+                let link = LinkId(ports.next_link);
+                ports.links.insert(link, stream);
+                let buf = BytesMut::new();
+                ports
+                    .streams
+                    .insert(stream, SocketState::Learner { link, buf });
+                self.run(cx, |peer, now, out| {
+                    peer.handle(now, Input::LearnerConnected { link }, out);
+                })
+            }
+        }
+    }
+
+    /// Tries to connect to the leader or an observer master. On failure, schedules a retry or, after the deadline,
+    /// reports the link as closed.
+    pub(crate) fn dial(&mut self, cx: &mut Context, dial: Dial) -> CheckResult {
+        let Some(process) = &mut self.process else {
+            return Ok(());
+        };
+        let link = dial.link;
+        if !process.sockets.dialing.contains(&link) {
+            return Ok(());
+        }
+        let (leader, is_open) = if dial.via_master {
+            let masters: Vec<u8> = cx.observer_masters.iter().copied().collect();
+            let master = cx.dice.pick(&masters);
+            (master.unwrap_or(0), master.is_some())
+        } else {
+            let leader = u8::try_from(dial.leader.0).unwrap_or(0);
+            (leader, cx.open_quorum_ports.contains(&leader))
+        };
+        let (me, target) = (Host::Server(self.sid), Host::Server(leader));
+        if is_open && cx.net.reachable(me, target) {
+            process.sockets.dialing.remove(&link);
+            let stream = cx.net.connect(me, target);
+            cx.accept(leader, stream, me);
+            let delay = cx.net.delay(&mut cx.dice);
+            let (sid, incarnation) = (dial.sid, dial.incarnation);
+            cx.q.after(
+                delay,
+                Event::Dialed {
+                    sid,
+                    incarnation,
+                    link,
+                    stream,
+                },
+            );
+            process.sockets.links.insert(link, stream);
+            let decoder = LeaderStreamDecoder::new();
+            process
+                .sockets
+                .streams
+                .insert(stream, SocketState::Leader { link, decoder });
+            return Ok(());
+        }
+        if cx.q.now() >= dial.until {
+            process.sockets.dialing.remove(&link);
+            return self.run(cx, |peer, now, out| {
+                peer.handle(now, Input::LinkClosed { link }, out);
+            });
+        }
+        let pause = cx.dice.between(5_000, 40_000);
+        cx.q.after(pause, Event::Dial(dial));
+        Ok(())
+    }
+
+    /// Notifies the core that the connection to the leader is established, unless the link was closed in the meantime.
+    pub(crate) fn dialed(
+        &mut self,
+        cx: &mut Context,
+        link: LinkId,
+        stream: StreamId,
+    ) -> CheckResult {
+        let ours = self
+            .process
+            .as_ref()
+            .is_some_and(|process| process.sockets.links.get(&link) == Some(&stream));
+        self.run(cx, |peer, now, out| {
+            if ours {
+                peer.handle(now, Input::LeaderConnected { link }, out);
+            }
+        })
+    }
+
+    /// Handles data or a close arriving on `stream`.
+    pub(crate) fn arrive(
+        &mut self,
+        cx: &mut Context,
+        stream: StreamId,
+        segment: Segment,
+    ) -> CheckResult {
+        match segment {
+            Segment::Data(_) if self.drops_data(cx, stream) => Ok(()),
+            Segment::Data(bytes) => self.bytes(cx, stream, bytes),
+            Segment::Fin => self.on_close(cx, stream),
+        }
+    }
+
+    /// Whether a one-way port fault drops the data arriving on `stream`. After one drop, the stream never recovers.
+    fn drops_data(&mut self, cx: &mut Context, stream: StreamId) -> bool {
+        let Some(ports) = self.process.as_mut().map(|process| &mut process.sockets) else {
+            return false;
+        };
+        let sender = match ports.streams.get(&stream) {
+            Some(SocketState::Learner { .. }) => cx.net.host(stream, End::Dialer),
+            Some(SocketState::Leader { .. }) => cx.net.host(stream, End::Acceptor),
+            Some(SocketState::Client { .. }) | None => return false,
+        };
+        if matches!(sender, Some(Host::Server(from)) if cx.drops_traffic(Port::Quorum, from, self.sid))
+        {
+            ports.broken.insert(stream);
+        }
+        ports.broken.contains(&stream)
+    }
+
+    fn on_close(&mut self, cx: &mut Context, stream: StreamId) -> CheckResult {
+        let Some(process) = &mut self.process else {
+            return Ok(());
+        };
+        let ports = &mut process.sockets;
+        let (input, end) = match ports.streams.remove(&stream) {
+            Some(SocketState::Client {
+                conn,
+                connect_received: greeted,
+                ..
+            }) => {
+                ports.conns.remove(&conn);
+                (
+                    greeted.then_some(Input::ClientClosed { conn }),
+                    End::Acceptor,
+                )
+            }
+            Some(SocketState::Learner { link, .. }) => {
+                ports.links.remove(&link);
+                (Some(Input::LinkClosed { link }), End::Acceptor)
+            }
+            Some(SocketState::Leader { link, .. }) => {
+                ports.links.remove(&link);
+                (Some(Input::LinkClosed { link }), End::Dialer)
+            }
+            None => return Ok(()),
+        };
+        cx.net.close(&mut cx.q, &mut cx.dice, stream, end);
+        match input {
+            Some(input) => self.run(cx, |peer, now, out| peer.handle(now, input, out)),
+            None => Ok(()),
+        }
+    }
+
+    fn bytes(&mut self, cx: &mut Context, stream: StreamId, bytes: Bytes) -> CheckResult {
+        let (sid, now_ms) = (self.sid, cx.clock_ms(self.sid));
+        let serving = cx.checks.serving.contains_key(&sid);
+        let Some(process) = &mut self.process else {
+            return Ok(());
+        };
+        let ports = &mut process.sockets;
+        let input = match ports.streams.get_mut(&stream) {
+            Some(SocketState::Client {
+                conn,
+                connect_received: greeted,
+                ..
+            }) if !*greeted => {
+                *greeted = true;
+                let request =
+                    ConnectRequest::decode(bytes).map_err(|e| decode_violation("a connect", &e))?;
+                let (conn, ip) = (*conn, "10.0.0.1".to_owned());
+                let mut nonce = [0; NONCE_LEN];
+                nonce[..8].copy_from_slice(&conn.0.to_le_bytes());
+                Input::ClientConnect {
+                    conn,
+                    ip,
+                    identities: Vec::new(),
+                    nonce,
+                    request,
+                }
+            }
+            Some(SocketState::Client { conn, session, .. }) => {
+                if let Some(session) = *session {
+                    cx.checks.expiry.touch(sid, session, now_ms);
+                    if serving {
+                        ports.touched_sessions.insert(session);
+                    }
+                }
+                let frame = ClientFrame::decode(bytes, FIELD_LEN_MAX)
+                    .map_err(|e| decode_violation("a client frame", &e))?;
+                let conn = *conn;
+                self.record_coverage(cx, stream, Arrival::from_client(&frame));
+                return self.run(cx, |peer, now, out| {
+                    match peer.read_shared(now.mono, conn, &frame) {
+                        Some(read) => out.push(Output::ToClient {
+                            conn,
+                            frame: read.reply,
+                        }),
+                        None => peer.handle(now, Input::ClientFrame { conn, frame }, out),
+                    }
+                });
+            }
+            Some(SocketState::Learner { buf, .. }) => {
+                buf.extend_from_slice(&bytes);
+                return self.learner_packets(cx, stream);
+            }
+            Some(SocketState::Leader {
+                decoder: intake, ..
+            }) => {
+                intake.feed(&bytes);
+                return self.leader_packets(cx, stream);
+            }
+            None => return Ok(()),
+        };
+        self.run(cx, |peer, now, out| peer.handle(now, input, out))
+    }
+
+    fn learner_packets(&mut self, cx: &mut Context, stream: StreamId) -> CheckResult {
+        loop {
+            // Look the stream up on every iteration, because the core may have closed the link while handling the
+            // previous packet.
+            let Some(process) = &mut self.process else {
+                return Ok(());
+            };
+            let attached = process.sockets.streams.get_mut(&stream);
+            let Some(SocketState::Learner { link, buf }) = attached else {
+                return Ok(());
+            };
+            let link = *link;
+            let packet = Packet::take(buf, Side::Learner, FIELD_LEN_MAX)
+                .map_err(|e| decode_violation("a learner's packet", &e))?;
+            let Some(packet) = packet else {
+                return Ok(());
+            };
+            let now_ms = cx.clock_ms(self.sid);
+            // Skip ping replies with zxid 0: lease renewals use them, and may extend a session by less than its full
+            // timeout.
+            if let Packet::PingReply { touched, zxid } = &packet
+                && *zxid != Zxid::ZERO
+            {
+                for (session, _) in touched {
+                    cx.checks.expiry.touch(self.sid, *session, now_ms);
+                }
+            }
+            self.record_coverage(cx, stream, Arrival::Learner(discriminant(&packet)));
+            self.run(cx, |peer, now, out| {
+                peer.handle(now, Input::LearnerPacket { link, packet }, out);
+            })?;
+        }
+    }
+
+    fn leader_packets(&mut self, cx: &mut Context, stream: StreamId) -> CheckResult {
+        loop {
+            let Some(process) = &mut self.process else {
+                return Ok(());
+            };
+            let attached = process.sockets.streams.get_mut(&stream);
+            let Some(SocketState::Leader {
+                link,
+                decoder: intake,
+            }) = attached
+            else {
+                return Ok(());
+            };
+            let link = *link;
+            let incoming = intake
+                .next()
+                .map_err(|e| decode_violation("what a leader sends", &e))?;
+            let input = match incoming {
+                None => return Ok(()),
+                Some(LeaderMessage::Packet(packet)) => {
+                    self.record_coverage(cx, stream, Arrival::Leader(discriminant(&packet)));
+                    Input::LeaderPacket { link, packet }
+                }
+                Some(LeaderMessage::Snapshot { zxid, database }) => {
+                    cx.checks.total_order.starts_at(self.sid, zxid);
+                    let digest = database.digest();
+                    cx.checks.history.check_digest(self.sid, zxid, digest)?;
+                    Input::LeaderSnapshot {
+                        link,
+                        zxid,
+                        database,
+                    }
+                }
+            };
+            self.run(cx, |peer, now, out| peer.handle(now, input, out))?;
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Tests that a read error is reported as an I/O error, is not treated as corruption, and changes nothing on disk.
+
+use zk_wire::Zxid;
+
+use super::damage::disk;
+use super::mem_fs::MemFs;
+use super::{History, config, log, start, z};
+use crate::{Storage, StorageConfig, StorageError};
+
+/// Lets each read fail in turn: what is done must say so, and change nothing.
+#[track_caller]
+fn each_read_fails<T>(
+    prepare: impl Fn() -> (MemFs, T),
+    act: impl Fn(&MemFs, T) -> Result<(), StorageError>,
+) {
+    for n in 0.. {
+        let (fs, with) = prepare();
+        let before = fs.all();
+        fs.fail_read_after(n);
+        let result = act(&fs, with);
+        if !fs.failed_a_read() {
+            assert!(n > 0 && result.is_ok(), "{n}: {result:?}");
+            return;
+        }
+        let said = matches!(&result, Err(StorageError::Io { op: "read", .. }));
+        assert!(said, "read {n}: {result:?}");
+        assert!(fs.all() == before, "read {n} changed the disk");
+    }
+}
+
+fn alone() -> StorageConfig {
+    StorageConfig {
+        sole_voter: true,
+        ..config()
+    }
+}
+
+fn with_epochs() -> MemFs {
+    let fs = disk();
+    for name in ["acceptedEpoch", "currentEpoch"] {
+        fs.put(&format!("/data/version-2/{name}"), b"1");
+    }
+    fs
+}
+
+#[test]
+fn a_start_is_refused() {
+    for config in [config(), alone()] {
+        each_read_fails(
+            || (with_epochs(), ()),
+            |fs, ()| start(fs, config.clone()).map(drop),
+        );
+    }
+}
+
+#[test]
+fn a_server_that_votes_alone_takes_only_damage_lightly() {
+    let damaged = || {
+        let fs = with_epochs();
+        fs.put("/data/version-2/currentEpoch", b"x");
+        (fs, ())
+    };
+    each_read_fails(damaged, |fs, ()| start(fs, alone()).map(drop));
+}
+
+#[test]
+fn a_cut_is_not_answered_by_a_wish_for_a_snapshot() {
+    let started = || {
+        let fs = with_epochs();
+        let (storage, ..) = start(&fs, config()).unwrap();
+        (fs, storage)
+    };
+    // To where it ends anyway: nothing changes.
+    each_read_fails(started, |_, mut storage| {
+        storage.truncate_log(z(1, 6)).map(drop)
+    });
+}
+
+#[test]
+fn a_learner_gets_no_snapshot_for_it() {
+    let started = || {
+        let fs = MemFs::default();
+        let config = StorageConfig {
+            diff_factor: Some(9.0),
+            ..config()
+        };
+        let (mut storage, ..) = start(&fs, config).unwrap();
+        log(&mut storage, &[z(1, 1), z(1, 2)]);
+        (fs, storage)
+    };
+    each_read_fails(started, |_, mut storage| {
+        let found = storage.log_after(z(1, 1))?;
+        assert_eq!(found.map(|(_, behind)| behind.len()), Some(1));
+        Ok(())
+    });
+}
+
+#[test]
+fn promises_are_not_taken_for_lost() {
+    let refused = || {
+        let fs = with_epochs();
+        fs.put("/data/version-2/log.100000004", b"rotten");
+        let mut storage = Storage::open(fs.clone(), config()).unwrap();
+        storage.recover(&mut History::default()).unwrap_err();
+        (fs, storage)
+    };
+    each_read_fails(refused, |_, mut storage| {
+        let found = storage.continue_without_data()?;
+        assert_eq!(found.last_zxid, Zxid::ZERO);
+        Ok(())
+    });
+}
