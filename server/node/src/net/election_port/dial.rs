@@ -11,8 +11,8 @@ use zk_wire::membership::HostPort;
 use super::ElectionPort;
 use super::link;
 use super::peer_link::PeerLink;
-use crate::net::connect;
 use crate::net::tls::PeerStream;
+use crate::net::{connect, nonce};
 
 /// Initial delay between dial attempts. Doubles after each failure, up to [`BACKOFF_MAX`].
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
@@ -20,9 +20,11 @@ const BACKOFF_MIN: Duration = Duration::from_millis(50);
 /// Maximum delay between dial attempts, and so roughly the longest time until a restarted peer is reached.
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
+/// Maximum random addition to each delay, so that servers that lost the same peer do not retry in lockstep.
+const JITTER_MAX: Duration = Duration::from_millis(32);
+
 pub(super) async fn run(port: Arc<ElectionPort>, peer_link: Arc<PeerLink>) {
     let mut pause = BACKOFF_MIN;
-    let mut failures = 0_u64;
     while !peer_link.end_dial() {
         match attempt(&port, &peer_link).await {
             Ok(Some(stream)) => {
@@ -35,8 +37,7 @@ pub(super) async fn run(port: Arc<ElectionPort>, peer_link: Arc<PeerLink>) {
             Ok(None) => pause = BACKOFF_MAX,
             Err(why) => debug!("election port of server {}: {why}", peer_link.sid),
         }
-        failures += 1;
-        let rest = pause + jitter(port.sid.0.unsigned_abs(), failures);
+        let rest = pause + JITTER_MAX.mul_f64(nonce::fraction());
         pause = (pause * 2).min(BACKOFF_MAX);
         tokio::select! {
             () = sleep(rest) => {}
@@ -44,12 +45,6 @@ pub(super) async fn run(port: Arc<ElectionPort>, peer_link: Arc<PeerLink>) {
             () = peer_link.interrupt_backoff.notified() => pause = BACKOFF_MIN,
         }
     }
-}
-
-/// Returns up to 31 ms of jitter, so that servers that lost the same peer do not retry in lockstep.
-fn jitter(sid: u64, failures: u64) -> Duration {
-    let mixed = (sid.wrapping_mul(0x9e37_79b9).wrapping_add(failures)).wrapping_mul(0x85eb_ca6b);
-    Duration::from_millis(mixed >> 8 & 0x1f)
 }
 
 /// Tries each of the peer's addresses once. Returns `Ok(None)` if the peer was reached but has the larger id, so that
