@@ -21,7 +21,7 @@ pub use agent::RunArguments;
 pub use history::HistoryArguments;
 pub use restore::RestoreArguments;
 
-use crate::lifecycle::shutdown::{self, exit_code};
+use crate::shutdown::{self, exit_code};
 use quorate_cli::terminal::{self, Shape};
 
 /// The subcommands of `quorate backup`.

@@ -23,6 +23,7 @@ use zk_wire::Zxid;
 
 pub use open::{OpenError, RecoveredDir, lock, read};
 pub use progress::LoadProgress;
+pub use restored::StagedRestore;
 pub use worker::spawn;
 
 /// A completion report from the storage thread to the driver.

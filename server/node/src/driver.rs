@@ -9,10 +9,13 @@
 //! schedules expensive requests and applies backpressure from the disk.
 
 mod keepalive;
+mod links;
+mod peer_ports;
 mod pending_flush;
-pub mod query;
-pub mod router;
+mod recorder;
+mod router;
 mod shared;
+mod subscribers;
 mod turn;
 
 use std::collections::VecDeque;
@@ -24,15 +27,17 @@ use tokio::task::{JoinHandle, spawn_blocking, yield_now};
 use tokio::time::sleep_until;
 use zk_core::Peer;
 
-use crate::context::ServerContext;
+use crate::clock::Clock;
+use crate::core_handle::Query;
 use crate::disk::DiskQueue;
-use crate::driver::query::Query;
-use crate::driver::router::Router;
 use crate::net::client_port::ClientMessage;
 use crate::net::messages::PeerMessage;
 
 pub use keepalive::Keepalive;
+pub use peer_ports::PeerPorts;
+pub use router::Router;
 pub use shared::SharedCore;
+pub use subscribers::Subscribers;
 use turn::Core;
 
 /// Capacity of each of the core's two input channels (clients and peers). Senders wait while a channel is full.
@@ -47,10 +52,6 @@ const TURN_MAX: usize = 512;
 pub struct Driver {
     /// The lock that holds the core while the driver runs.
     pub core: Arc<SharedCore>,
-    /// The process-wide context, to which the driver publishes the core's status.
-    pub context: Arc<ServerContext>,
-    /// The disk queue, from which the driver takes completion reports.
-    pub disk: Arc<DiskQueue>,
     /// Messages from client connections.
     pub clients: mpsc::Receiver<ClientMessage>,
     /// Messages from other servers of the ensemble.
@@ -65,13 +66,12 @@ impl Driver {
     /// Spawns the driver task. It ends when `stop` becomes true; by then all of the core's disk operations are queued.
     #[must_use]
     pub fn spawn(self, peer: Peer, router: Router) -> JoinHandle<()> {
-        let core = Core::new(peer, router, self.context.clone(), self.disk.clone());
-        self.core.put(core);
-        tokio::spawn(self.run())
+        let (clock, disk) = (router.context.clock, router.disk.clone());
+        self.core.put(Core::new(peer, router));
+        tokio::spawn(self.run(clock, disk))
     }
 
-    async fn run(mut self) {
-        let clock = self.context.clock;
+    async fn run(mut self, clock: Clock, disk: Arc<DiskQueue>) {
         let mut clients = VecDeque::with_capacity(TURN_MAX);
         let mut peers = VecDeque::with_capacity(TURN_MAX);
         let mut stop = pin!(async move { drop(self.stop.wait_for(|stop| *stop).await) });
@@ -90,13 +90,13 @@ impl Driver {
             tokio::select! {
                 () = &mut stop => break,
                 () = std::future::ready(()), if has_work => {}
-                () = self.disk.wait_for_reports() => {}
+                () = disk.wait_for_reports() => {}
                 Some(message) = self.peers.recv(), if !has_work => peers.push_back(message),
                 Some(message) = self.clients.recv(), if !has_work => {
                     clients.push_back(message);
                     // Writes must wait for the busy disk anyway, so let other ready connections add their requests to
                     // this turn.
-                    if self.disk.is_busy() {
+                    if disk.is_busy() {
                         yield_now().await;
                     }
                 }

@@ -12,9 +12,9 @@ use quorate_server::config::PodIdentity;
 use quorate_server::container::{self, Container};
 use quorate_server::inspect;
 use quorate_server::inspect::Inspect;
-use quorate_server::lifecycle::shutdown::exit_code;
 use quorate_server::lifecycle::{dev, serve};
 use quorate_server::observability::{log_targets, version};
+use quorate_server::shutdown::exit_code;
 use quorate_server::status;
 use quorate_telemetry::{Levels, Log, LogFormat, Targets};
 

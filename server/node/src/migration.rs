@@ -14,11 +14,10 @@ use serde::Deserialize;
 use thiserror::Error;
 use tokio::time::{sleep, timeout};
 use tracing::info;
-use zk_core::{Peer, Status};
+use zk_core::{Configs, Peer, Status};
 use zk_wire::client::{MultiOp, Request};
 
-use crate::config::Migration;
-use crate::context::ServerContext;
+use crate::config::{Migration, Settings};
 use crate::net::client_port::{CallError, ClientPort, Superuser};
 
 /// Timeout of the barrier write. A request that takes longer may come from an operator that has since been replaced.
@@ -84,16 +83,26 @@ impl Default for MigrationRequests {
 }
 
 /// Returns the configured migration, unless the committed config shows that it is complete.
-fn active_migration<'a>(context: &'a ServerContext, status: &Status) -> Option<&'a Migration> {
+fn active_migration<'a>(settings: &'a Settings, status: &Status) -> Option<&'a Migration> {
     let members = &status.configs.as_ref()?.committed;
-    let migration = context.settings.migration.as_ref();
+    let migration = settings.migration.as_ref();
     migration.filter(|migration| !migration.is_complete(members))
 }
 
+/// Whether this server has no vote although `configs` show that its migration is complete. Such a server lost its disk
+/// near the end of the migration. It is now a regular member, but recognizes that only at startup.
+pub(crate) fn needs_restart(settings: &Settings, configs: &Configs) -> bool {
+    let migration = settings.migration.as_ref();
+    migration.is_some_and(|m| !m.votes && m.is_complete(&configs.committed))
+}
+
 /// Builds the migration section of `/v1/status`; `None` if no migration is in progress.
-pub(crate) fn page(context: &ServerContext, status: &Status) -> Option<MigrationPage> {
-    let migration = active_migration(context, status)?;
-    let requests = &context.migration;
+pub(crate) fn page(
+    settings: &Settings,
+    requests: &MigrationRequests,
+    status: &Status,
+) -> Option<MigrationPage> {
+    let migration = active_migration(settings, status)?;
     let released = requests.released.load(Ordering::SeqCst);
     let restarts = requests.restarts.load(Ordering::SeqCst);
     let restarting = restarts.then(|| RESTARTING.to_owned());
@@ -126,14 +135,14 @@ fn vote_blocker(migration: &Migration, status: &Status) -> Option<String> {
 /// restart.
 pub(crate) async fn execute_action(
     port: &Arc<ClientPort>,
+    requests: &MigrationRequests,
     action: Action,
     generation: i64,
 ) -> Result<bool, MigrationActionError> {
-    let context = &port.context;
-    let requests = &context.migration;
     let mut highest = requests.generation.lock().await;
-    let status = &context.published().status;
-    let migration = active_migration(context, status).ok_or(MigrationActionError::NoMigration)?;
+    let status = &port.core.published().status;
+    let migration = active_migration(&port.context.settings, status)
+        .ok_or(MigrationActionError::NoMigration)?;
     if generation < *highest {
         return Err(MigrationActionError::Outdated(*highest));
     }
@@ -177,7 +186,7 @@ pub(crate) async fn execute_action(
 /// Commits a no-op write through this server, and waits until it is durable on the local disk. Returns the status after
 /// that write.
 async fn barrier(port: &Arc<ClientPort>) -> Result<Status, CallError> {
-    let queries = &port.context.queries;
+    let queries = &port.core.queries;
     let stops = || CallError::Closed("the server is shutting down".to_owned());
     let pass = async {
         let mut session = Superuser::connect(port).await?;

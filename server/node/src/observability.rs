@@ -2,11 +2,13 @@
 
 pub mod audit;
 pub mod calendar;
+pub(crate) mod election;
 pub mod events;
 pub(crate) mod flow;
 pub mod history;
 pub mod log_targets;
 pub mod metrics;
+pub mod published;
 pub mod repeated;
 pub(crate) mod telemetry;
 pub mod traces;

@@ -19,7 +19,7 @@ use zk_core::Database;
 use zk_wire::client::{ErrorCode, Request};
 
 pub(crate) use self::summary::Summary;
-use crate::lifecycle::memory;
+use crate::memory;
 use crate::net::client_port::{CallError, ClientPort, Superuser};
 
 /// The maximum number of attempts of a restore. It is planned again after a leader change or a conflicting client
@@ -168,7 +168,7 @@ impl Restore {
             .await?;
         let present = self
             .port
-            .context
+            .core
             .queries
             .inspect(|peer| peer.database().clone());
         let stops = || CallError::Closed("the server is shutting down".into());

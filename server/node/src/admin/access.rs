@@ -16,6 +16,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use zk_wire::Id;
 
 use super::failure::RequestRejection;
+use super::state::AdminContext;
 use super::token;
 use crate::config::PageLogin;
 use crate::context::ServerContext;
@@ -127,7 +128,7 @@ pub(super) struct Identities(pub(super) Vec<Id>);
 /// Checks a request against an access policy. Rejects it with 401 if the login is missing or malformed, and with 403 if
 /// the login lacks the privilege.
 pub(super) async fn authorize(
-    context: &ServerContext,
+    admin: &AdminContext,
     policy: AccessPolicy,
     from: SocketAddr,
     headers: &HeaderMap,
@@ -135,29 +136,29 @@ pub(super) async fn authorize(
     const SUPER: &str = "Not authorized: log in as the superuser";
     const NAMED: &str = "Not authorized: log in as the superuser, or as a user whom the ACL of / grants all \
                          permissions";
-    let admin = context.settings.admin.as_ref();
-    let trusts_loopback = admin.is_some_and(|admin| admin.trusts_loopback);
-    let here = trusts_loopback && is_direct_loopback(from, headers)
-        || token::is_presented(headers, &context.admin_token);
+    let settings = admin.context.settings.admin.as_ref();
+    let trusts_loopback = settings.is_some_and(|settings| settings.trusts_loopback);
+    let is_local = trusts_loopback && is_direct_loopback(from, headers)
+        || token::is_presented(headers, &admin.token);
     // If loopback is untrusted (the server expects proxies), even resetting statistics requires a credential.
     let is_open = trusts_loopback || policy != AccessPolicy::RESET_STATS;
-    let login = admin
+    let login = settings
         .filter(|_| is_open)
-        .map_or(PageLogin::Required, |admin| admin.page_login);
-    if policy.anonymous.allows(here, login) {
+        .map_or(PageLogin::Required, |settings| settings.page_login);
+    if policy.anonymous.allows(is_local, login) {
         return Ok(Identities(Vec::new()));
     }
-    let identities = identities(context, headers)?;
+    let identities = identities(&admin.context, headers)?;
     let is_super = |id: &Id| id.scheme.as_deref() == Some("super");
-    if policy.authenticated.allows(here, login) || identities.iter().any(is_super) {
+    if policy.authenticated.allows(is_local, login) || identities.iter().any(is_super) {
         return Ok(Identities(identities));
     }
-    if !policy.root_admin.allows(here, login) {
+    if !policy.root_admin.allows(is_local, login) {
         return Err(RequestRejection::new(StatusCode::FORBIDDEN, SUPER));
     }
     let asked = identities.clone();
     let question = move |peer: &zk_core::Peer| peer.is_root_admin(&asked);
-    match context.queries.inspect(question).await {
+    match admin.core.queries.inspect(question).await {
         Some(true) => Ok(Identities(identities)),
         Some(false) => Err(RequestRejection::new(StatusCode::FORBIDDEN, NAMED)),
         None => {

@@ -14,7 +14,7 @@ use zk_core::{Input, Peer};
 use zk_storage::restored;
 
 use super::failure::{failure, reject_stale_instance};
-use crate::context::ServerContext;
+use super::state::AdminContext;
 
 /// Maximum time to wait until the permission to bootstrap is durable on disk.
 const DURABLE_MAX: Duration = Duration::from_secs(10);
@@ -38,7 +38,7 @@ struct BootstrapResponse {
 
 /// Handles `POST /v1/form`: lets this server vote with its empty data directory, or with a staged restored state.
 pub(super) async fn post(
-    State(context): State<Arc<ServerContext>>,
+    State(admin): State<Arc<AdminContext>>,
     Query(asked): Query<BootstrapParams>,
 ) -> Response {
     let (instance_id, wants_restored) = (asked.instance_id, asked.restored);
@@ -48,15 +48,15 @@ pub(super) async fn post(
         return failure(StatusCode::BAD_REQUEST, why);
     };
     // A caller that manages a different ensemble cannot know whether this data directory ever held data.
-    if let Some(why) = ensemble_mismatch(context.settings.ensemble_id.as_deref(), &asked) {
+    if let Some(why) = ensemble_mismatch(admin.context.settings.ensemble_id.as_deref(), &asked) {
         return failure(StatusCode::CONFLICT, why);
     }
     // The caller's check that the directory is new is valid only for the process instance whose status it read.
-    if let Some(refusal) = reject_stale_instance(&context, instance_id.as_deref()) {
+    if let Some(refusal) = reject_stale_instance(&admin, instance_id.as_deref()) {
         return refusal;
     }
-    match (wants_restored, context.restored()) {
-        (true, Some(_)) => return adopt_restored(&context).await,
+    match (wants_restored, admin.staged_restore.zxid()) {
+        (true, Some(_)) => return adopt_restored(&admin).await,
         (true, None) => {
             let why =
                 "there is no restored state in the directory restored of this server's dataDir";
@@ -71,9 +71,9 @@ pub(super) async fn post(
         }
         (false, None) => {}
     }
-    let mut outcomes = context.bootstrap_result.subscribe();
+    let mut outcomes = admin.core.bootstrap_result.subscribe();
     outcomes.mark_unchanged();
-    if !context.queries.send_input(Input::Bootstrap).await {
+    if !admin.core.queries.send_input(Input::Bootstrap).await {
         return failure(
             StatusCode::SERVICE_UNAVAILABLE,
             "the server is shutting down",
@@ -103,25 +103,25 @@ pub(super) async fn post(
 }
 
 /// Durably adopts the staged restored state as this server's data, and restarts the process to load it.
-async fn adopt_restored(context: &Arc<ServerContext>) -> Response {
+async fn adopt_restored(admin: &AdminContext) -> Response {
     let stops = || {
         let why = "the server is shutting down";
         failure(StatusCode::SERVICE_UNAVAILABLE, why)
     };
-    let Some(why_not) = context.queries.inspect(Peer::restore_refusal).await else {
+    let Some(why_not) = admin.core.queries.inspect(Peer::restore_refusal).await else {
         return stops();
     };
     if let Some(why) = why_not {
         return failure(StatusCode::CONFLICT, why);
     }
-    let dir = context.settings.data_dir.clone();
+    let dir = admin.context.settings.data_dir.clone();
     match tokio::task::spawn_blocking(move || restored::commit(&dir)).await {
         Err(_) => return stops(),
         Ok(Err(e)) => return failure(StatusCode::INTERNAL_SERVER_ERROR, e.to_string()),
         Ok(Ok(())) => {}
     }
-    context.set_restored(None);
-    context.restart_soon();
+    admin.staged_restore.replace(None);
+    admin.restart.request_soon();
     (StatusCode::OK, Json(BootstrapResponse { formed: true })).into_response()
 }
 

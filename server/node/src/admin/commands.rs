@@ -21,9 +21,7 @@ use axum::routing::{MethodRouter, get, post};
 
 use self::snapshot::{IntervalLimiter, SnapshotLimits};
 use super::json::Json;
-use super::routes;
-use crate::context::ServerContext;
-use crate::net::client_port::NOT_SERVING;
+use crate::net::client_port::{ClientPort, NOT_SERVING};
 use crate::restore::Restorer;
 
 /// Commands that also work while the server is not serving clients.
@@ -39,16 +37,19 @@ const AVAILABLE_WHEN_NOT_SERVING: [&str; 6] = [
 /// State shared by the `/commands/*` handlers.
 #[derive(Debug, Clone)]
 pub(super) struct CommandState {
-    context: Arc<ServerContext>,
+    port: Arc<ClientPort>,
+    /// The HTML page that lists all commands.
+    index: Arc<str>,
     snapshots: Arc<SnapshotLimits>,
     restorer: Restorer,
     restores: Arc<IntervalLimiter>,
 }
 
 impl CommandState {
-    pub(super) fn new(restorer: Restorer) -> Self {
+    pub(super) fn new(restorer: Restorer, index: String) -> Self {
         Self {
-            context: restorer.port.context.clone(),
+            port: restorer.port.clone(),
+            index: index.into(),
             snapshots: Arc::default(),
             restorer,
             restores: Arc::default(),
@@ -78,13 +79,14 @@ pub(super) fn handler(
 }
 
 async fn index(State(shared): State<CommandState>) -> Html<String> {
-    let admin = shared.context.settings.admin.as_ref();
-    Html(index_html(admin.map_or("", |admin| &admin.command_url)))
+    Html(shared.index.to_string())
 }
 
-fn index_html(url: &str) -> String {
-    let line = |name: &str| format!("<a href=\"{url}/{name}\">{name}</a>\n<br/>\n");
-    routes::commands().map(line).collect()
+/// Renders the index page, which links to each of the commands `names` below the path `url`.
+pub(super) fn index_html<'a>(url: &str, names: impl Iterator<Item = &'a str>) -> String {
+    names
+        .map(|name| format!("<a href=\"{url}/{name}\">{name}</a>\n<br/>\n"))
+        .collect()
 }
 
 async fn unknown(Path(asked): Path<String>) -> Response {
@@ -121,17 +123,23 @@ async fn command(
     alias: &str,
     arguments: &HashMap<String, String>,
 ) -> Response {
-    let context = &shared.context;
-    context.refresh().await;
-    let published = context.published();
+    let port = &shared.port;
+    port.core.refresh().await;
+    let published = port.core.published();
     let serving = published.status.serving || published.status.read_only;
     if !AVAILABLE_WHEN_NOT_SERVING.contains(&name) && !serving {
         return error_response(StatusCode::OK, alias, NOT_SERVING);
     }
     if name == "snapshot" {
-        return snapshot::take(context, &shared.snapshots, arguments).await;
+        return snapshot::take(
+            &port.context,
+            &port.core.queries,
+            &shared.snapshots,
+            arguments,
+        )
+        .await;
     }
-    match execute(context, name, arguments).await {
+    match execute(port, name, arguments).await {
         Some(members) => json_response(StatusCode::OK, members, name, None),
         None => error_response(StatusCode::OK, name, NOT_SERVING),
     }
@@ -139,48 +147,49 @@ async fn command(
 
 /// Runs a command and returns the fields of its response, or `None` if the core has stopped.
 async fn execute(
-    context: &ServerContext,
+    port: &ClientPort,
     name: &str,
     arguments: &HashMap<String, String>,
 ) -> Option<ResponseFields> {
+    let (context, published) = (&port.context, port.core.published());
     Some(match name {
         "configuration" => server::configuration(context),
         "connection_stat_reset" => {
-            context.reset_connections();
+            port.clients.reset_stats();
             ResponseFields::new()
         }
-        "connections" => connections::all(context),
+        "connections" => connections::all(&port.clients),
         "dirs" => server::dirs(context).await,
-        "dump" => lists::dump(context).await?,
+        "dump" => lists::dump(port).await?,
         "environment" => server::environment(),
-        "get_trace_mask" => server::trace_mask(context),
-        "hash" => lists::digests(context).await?,
+        "get_trace_mask" => server::trace_mask(port),
+        "hash" => lists::digests(&port.core.queries).await?,
         "initial_configuration" => server::initial_configuration(context),
         "is_read_only" => {
-            let read_only = context.published().status.read_only;
+            let read_only = published.status.read_only;
             vec![("read_only".into(), Json::Bool(read_only))]
         }
         "last_snapshot" => server::last_snapshot(context),
-        "leader" => members::leader(context),
-        "monitor" => server::metrics(context),
-        "observers" => members::observers(context),
-        "server_stats" => server::stats(context).await,
-        "set_trace_mask" => server::set_trace_mask(context, arguments),
+        "leader" => members::leader(&published),
+        "monitor" => server::metrics(&port.scrape()),
+        "observers" => members::observers(&published),
+        "server_stats" => server::stats(port).await,
+        "set_trace_mask" => server::set_trace_mask(port, arguments),
         "stat_reset" => {
             context.reset_server();
             ResponseFields::new()
         }
         "stats" => {
-            let mut members = server::stats(context).await;
-            members.extend(connections::brief(context));
+            let mut members = server::stats(port).await;
+            members.extend(connections::brief(&port.clients));
             members
         }
         "system_properties" => server::system_properties(context),
-        "voting_view" => members::voting_view(context),
-        "watch_summary" => lists::watch_summary(context).await?,
-        "watches" => lists::watches(context).await?,
-        "watches_by_path" => lists::watches_by_path(context).await?,
-        "zabstate" => members::zab_state(context),
+        "voting_view" => members::voting_view(&published),
+        "watch_summary" => lists::watch_summary(&port.core.queries).await?,
+        "watches" => lists::watches(&port.core.queries).await?,
+        "watches_by_path" => lists::watches_by_path(&port.core.queries).await?,
+        "zabstate" => members::zab_state(&published),
         // `ruok` and `observer_connection_stat_reset` return no fields of their own.
         _ => ResponseFields::new(),
     })
@@ -192,7 +201,7 @@ mod tests {
 
     #[test]
     fn commands_are_listed_below_their_path() {
-        let text = index_html("/commands");
+        let text = index_html("/commands", crate::admin::routes::commands());
         let first = "<a href=\"/commands/configuration\">configuration</a>\n<br/>\n";
         assert!(text.starts_with(first), "{text}");
         assert_eq!(text.matches("<br/>").count(), 28);

@@ -13,8 +13,8 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header}
 use zk_wire::membership::ServerSpec;
 
 use super::failure::RequestRejection;
+use super::state::AdminContext;
 use crate::config::Settings;
-use crate::context::ServerContext;
 
 /// Domain suffixes that cannot be registered on the public internet, and are therefore safe from DNS rebinding.
 const PRIVATE_SUFFIXES: [&str; 7] = [
@@ -81,7 +81,7 @@ impl KnownHosts {
 
 /// Rejects cross-site requests, unknown `Host` names, and POSTs with the content type of a browser form.
 pub(super) fn check(
-    context: &ServerContext,
+    admin: &AdminContext,
     names: &KnownHosts,
     policy: HostPolicy,
     request: &Parts,
@@ -97,7 +97,7 @@ pub(super) fn check(
     }
     if policy != HostPolicy::AnyHost {
         check_host(headers, |name| {
-            names.accepts(name) || is_member_host(context, name)
+            names.accepts(name) || is_member_host(admin, name)
         })?;
     }
     if request.method == Method::POST {
@@ -159,10 +159,11 @@ fn host_name(host: &str) -> Option<String> {
 }
 
 /// Whether `name` is a host in the ensemble's config, or a DNS name in the same Kubernetes cluster as such a host.
-fn is_member_host(context: &ServerContext, name: &str) -> bool {
-    let settings = &context.settings;
-    let in_force = context.ensemble().map(|(_, members)| members);
-    let lists = in_force.iter().chain([&settings.loaded_membership]);
+fn is_member_host(admin: &AdminContext, name: &str) -> bool {
+    let settings = &admin.context.settings;
+    let published = admin.core.published();
+    let active = published.ensemble().map(|(_, members)| members);
+    let lists = active.into_iter().chain([&settings.loaded_membership]);
     let lines = lists.flat_map(|members| members.servers.values());
     lines
         .chain(&settings.joining)

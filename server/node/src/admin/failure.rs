@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
-use crate::context::ServerContext;
+use super::state::AdminContext;
 
 /// The JSON body of an error response.
 #[derive(Debug, Serialize)]
@@ -24,11 +24,11 @@ pub(super) fn failure(status: StatusCode, error: impl Into<String>) -> Response 
 /// Returns a 409 response if the request names an instance id other than this process's, which means that the server
 /// has restarted since the caller read its status.
 pub(super) fn reject_stale_instance(
-    context: &ServerContext,
+    admin: &AdminContext,
     instance_id: Option<&str>,
 ) -> Option<Response> {
     let why = "this server has restarted since its status was read; read the status again";
-    let is_other = instance_id.is_some_and(|instance_id| instance_id != context.instance_id);
+    let is_other = instance_id.is_some_and(|instance_id| instance_id != admin.instance_id);
     is_other.then(|| failure(StatusCode::CONFLICT, why))
 }
 
@@ -41,10 +41,9 @@ pub(super) struct RequestRejection {
 
 impl RequestRejection {
     pub(super) fn new(status: StatusCode, reason: impl Into<Cow<'static, str>>) -> Self {
-        let why = reason.into();
         Self {
             status,
-            reason: why,
+            reason: reason.into(),
         }
     }
 }

@@ -13,8 +13,8 @@ use super::access::{self, Identities};
 use super::audit;
 use super::cross_site::{self, KnownHosts};
 use super::failure::RequestRejection;
-use super::router::AdminRoute;
-use crate::context::ServerContext;
+use super::route::AdminRoute;
+use super::state::AdminContext;
 
 /// The `Content-Security-Policy` header. It allows only the same-origin resources that the web UI needs.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
@@ -23,19 +23,15 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 /// Middleware state for the access checks of one admin route.
 #[derive(Debug, Clone)]
 pub(super) struct Guard {
-    context: Arc<ServerContext>,
+    admin: Arc<AdminContext>,
     names: Arc<KnownHosts>,
     route: AdminRoute,
 }
 
 impl Guard {
-    pub(super) fn new(
-        context: Arc<ServerContext>,
-        names: Arc<KnownHosts>,
-        route: AdminRoute,
-    ) -> Self {
+    pub(super) fn new(admin: Arc<AdminContext>, names: Arc<KnownHosts>, route: AdminRoute) -> Self {
         Self {
-            context,
+            admin,
             names,
             route,
         }
@@ -47,19 +43,20 @@ impl Guard {
         request: &Parts,
     ) -> Result<Identities, RequestRejection> {
         let Self {
-            context,
+            admin,
             names,
-            route: way,
+            route,
         } = self;
-        cross_site::check(context, names, way.host_policy, request)?;
-        if let Some(why) = context
+        cross_site::check(admin, names, route.host_policy, request)?;
+        if let Some(why) = admin
+            .core
             .load_progress
             .unavailable_reason()
-            .filter(|_| !way.available_while_loading)
+            .filter(|_| !route.available_while_loading)
         {
             return Err(RequestRejection::new(StatusCode::SERVICE_UNAVAILABLE, why));
         }
-        access::authorize(context, way.access, from, &request.headers).await
+        access::authorize(admin, route.access, from, &request.headers).await
     }
 }
 
@@ -80,7 +77,7 @@ pub(super) async fn enforce(
         }
         Err(refusal) => guard.route.rejection_response(refusal),
     };
-    let audit = &guard.context.telemetry.audit;
+    let audit = &guard.admin.context.telemetry.audit;
     audit::record(
         audit,
         from,

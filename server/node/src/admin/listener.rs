@@ -57,43 +57,36 @@ struct HttpPort {
 }
 
 /// Serves the admin port until the task is cancelled.
-///
-/// # Errors
-/// Never fails: accept errors are logged and retried.
+/// Accept errors are logged and retried.
 pub(super) async fn serve(
-    context: &Arc<ServerContext>,
+    context: &ServerContext,
     listener: TcpListener,
     app: Router,
-) -> std::io::Result<()> {
+    https: Option<Arc<ReloadableTls>>,
+) {
     let admin = context.settings.admin.as_ref();
     let mut port = HttpPort::new("admin port", context, app);
-    port.https = context.admin_tls.get().cloned();
+    port.https = https;
     if admin.is_some_and(|admin| admin.https.forced) {
         port.plain = Router::new().fallback(async || (StatusCode::BAD_REQUEST, HTTPS_ONLY));
     }
-    accept_all(port, listener).await
+    accept_all(port, listener).await;
 }
 
 /// Serves the metrics provider's port over plain HTTP until the task is cancelled.
-///
-/// # Errors
-/// Never fails: accept errors are logged and retried.
-pub(super) async fn serve_metrics(
-    context: &Arc<ServerContext>,
-    listener: TcpListener,
-    app: Router,
-) -> std::io::Result<()> {
-    accept_all(HttpPort::new("metrics port", context, app), listener).await
+/// Accept errors are logged and retried.
+pub(super) async fn serve_metrics(context: &ServerContext, listener: TcpListener, app: Router) {
+    accept_all(HttpPort::new("metrics port", context, app), listener).await;
 }
 
-async fn accept_all(port: HttpPort, listener: TcpListener) -> std::io::Result<()> {
+async fn accept_all(port: HttpPort, listener: TcpListener) {
     let port = Arc::new(port);
     loop {
-        let (stream, address, place) = port.limiter.accept_with_slot(&listener).await;
-        let (port, place) = (port.clone(), Arc::new(place));
+        let (stream, address, slot) = port.limiter.accept_with_slot(&listener).await;
+        let (port, slot) = (port.clone(), Arc::new(slot));
         tokio::spawn(async move {
-            let served = port.serve_connection(stream, address, &place);
-            match place.until_evicted(served).await {
+            let served = port.serve_connection(stream, address, &slot);
+            match slot.until_evicted(served).await {
                 Some(Ok(())) => {}
                 Some(Err(why)) => debug!("{}: {address}: {why}", port.limiter.name),
                 None => debug!(

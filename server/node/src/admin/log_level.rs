@@ -44,11 +44,11 @@ pub(super) async fn get(State(context): State<Arc<ServerContext>>) -> Response {
 }
 
 fn page(context: &ServerContext) -> Response {
-    let in_force = context.telemetry.log.active_levels();
+    let active = context.telemetry.log.active_levels();
     let page = LogLevelResponse {
-        level: in_force.levels,
-        source: in_force.source.name(),
-        seconds_left: in_force.remaining.map(|left| left.as_secs()),
+        level: active.levels,
+        source: active.source.name(),
+        seconds_left: active.remaining.map(|left| left.as_secs()),
     };
     (StatusCode::OK, Json(page)).into_response()
 }

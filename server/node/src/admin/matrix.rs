@@ -2,6 +2,7 @@
 //! with the route's declared policy.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -20,18 +21,19 @@ use zk_wire::data::perms;
 use zk_wire::{Acl, Id};
 
 use super::cross_site::HostPolicy;
-use super::router::{self, AdminRoute};
 use super::routes::ROUTES;
+use super::{AdminContext, AdminRoute, router};
 use crate::clock::Clock;
 use crate::config::{JvmFlags, PageLogin, Settings};
 use crate::context::ServerContext;
+use crate::core_handle::CoreHandle;
 use crate::disk::{self, DiskQueue};
-use crate::driver::query::QuerySender;
-use crate::driver::{self, Driver, QUEUE_LEN};
-use crate::lifecycle::peer_config::peer_config;
+use crate::driver::{Driver, QUEUE_LEN, SharedCore, Subscribers};
+use crate::lifecycle::peer_config::{empty_status, peer_config};
 use crate::net::client_port::{self, ClientPort, ListenerMode};
 use crate::net::messages::PeerMessage;
 use crate::observability::telemetry::Telemetry;
+use crate::shutdown::RestartSignal;
 use zk_client::{Client, ConnectString, CreateMode, Options};
 
 /// Timeout of every wait in these tests. Only a failing test reaches it.
@@ -63,52 +65,54 @@ impl Server {
         let dir = tempfile::tempdir().unwrap();
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let client = listener.local_addr().unwrap();
-        let file = dir.path().join("zoo.cfg");
-        let text = format!(
-            "dataDir={}\nclientPort={}\npreAllocSize=64\nadmin.rateLimiterIntervalInMS=0\n\
-             DigestAuthenticationProvider.superDigest={}\n{lines}",
-            dir.path().join("data").display(),
-            client.port(),
-            id(SUPER).id.unwrap(),
-        );
-        std::fs::write(&file, text).unwrap();
-        let settings = Settings::load(&file, None, &JvmFlags::default()).unwrap();
+        let settings = load_settings(dir.path(), client.port(), lines);
         let clock = Clock::start();
         let storage = disk::lock(&settings).unwrap();
         let runtime = Handle::current();
         let telemetry =
             Telemetry::start(&settings, None, Log::detached(), clock, &runtime).unwrap();
-        let (queries, asked) = QuerySender::channel();
-        let context = Arc::new(ServerContext::new(clock, settings, queries, telemetry));
+        let (core, queries) = CoreHandle::new(clock, empty_status(clock, &settings));
+        let context = Arc::new(ServerContext::new(clock, settings, telemetry));
         let settings = &context.settings;
-        let opened = disk::read(storage, settings, clock, &context.load_progress).unwrap();
+        let opened = disk::read(storage, settings, clock, &core.load_progress).unwrap();
         let peer = Peer::new(peer_config(clock, settings), opened.recovery, clock.now());
-        context.finish_loading(peer.status());
+        core.finish_loading(peer.status());
         let (to_core, clients) = mpsc::channel(QUEUE_LEN);
         let (peers_to_core, peers) = mpsc::channel(QUEUE_LEN);
         let (stop, stopped) = watch::channel(false);
         let queue = Arc::new(DiskQueue::default());
-        let port = Arc::new(ClientPort::new(context.clone(), to_core));
-        let core = port.core.clone();
-        let storage = disk::spawn(opened.storage, queue.clone(), context.clone(), core.clone());
-        let router =
-            driver::router::Router::new(context.clone(), queue.clone(), None, Arc::default());
-        let driver = Driver {
+        let shared = Arc::new(SharedCore::default());
+        let port = Arc::new(ClientPort::new(
+            context.clone(),
+            core.clone(),
+            shared.clone(),
+            to_core,
+        ));
+        let admin = AdminContext::new(
+            port.clone(),
+            Arc::default(),
+            Arc::default(),
+            RestartSignal::default(),
+        );
+        let (staged, reports) = (admin.staged_restore.clone(), shared.disk_report_handler());
+        let storage = disk::spawn(opened.storage, queue.clone(), context, staged, reports);
+        let subscribers = Subscribers {
             core,
-            context,
-            disk: queue.clone(),
+            peer_failures: admin.peer_failures.clone(),
+            restart: admin.restart.clone(),
+        };
+        let router =
+            crate::driver::Router::new(&port, queue.clone(), None, Arc::default(), subscribers);
+        let driver = Driver {
+            core: shared,
             clients,
             peers,
-            queries: asked,
+            queries,
             stop: stopped,
         };
-        tokio::spawn(client_port::run(
-            port.clone(),
-            listener,
-            ListenerMode::Plain,
-        ));
+        tokio::spawn(client_port::run(port, listener, ListenerMode::Plain));
         let server = Self {
-            app: router::admin_router(port),
+            app: router::admin_router(&Arc::new(admin)),
             client,
             stop,
             queue,
@@ -184,13 +188,27 @@ impl Server {
     }
 }
 
+/// Writes a `zoo.cfg` with a superuser and the extra `lines`, and loads it.
+fn load_settings(dir: &Path, client_port: u16, lines: &str) -> Settings {
+    let file = dir.join("zoo.cfg");
+    let text = format!(
+        "dataDir={}\nclientPort={}\npreAllocSize=64\nadmin.rateLimiterIntervalInMS=0\n\
+         DigestAuthenticationProvider.superDigest={}\n{lines}",
+        dir.join("data").display(),
+        client_port,
+        id(SUPER).id.unwrap(),
+    );
+    std::fs::write(&file, text).unwrap();
+    Settings::load(&file, None, &JvmFlags::default()).unwrap()
+}
+
 fn id(login: &str) -> Id {
     Id::new("digest", &DigestAlgorithm::Sha1.identity(login.as_bytes()))
 }
 
 /// Returns a concrete request path for a route, with its path parameters filled in.
-fn path(way: &AdminRoute) -> String {
-    let path = way.path().replace("{file}", "page.css");
+fn path(route: &AdminRoute) -> String {
+    let path = route.path().replace("{file}", "page.css");
     path.replace("{command}", "nosuch")
 }
 
@@ -202,9 +220,9 @@ fn was_admitted(status: StatusCode) -> bool {
 async fn check_access_matrix(login: PageLogin, lines: &str) {
     let server = Server::start(lines).await;
     server.set_up_acls().await;
-    for way in ROUTES {
+    for route in ROUTES {
         for (from, here) in [(LOCAL, true), (REMOTE, false)] {
-            let (path, who) = (path(way), way.access);
+            let (path, who) = (path(route), route.access);
             let holds = |may: super::Grant| may.allows(here, login);
             for (header, expected, refusal) in [
                 (None, holds(who.anonymous), 401),
@@ -217,9 +235,9 @@ async fn check_access_matrix(login: PageLogin, lines: &str) {
                 (Some("digest super:pw"), true, 0),
             ] {
                 let headers: Vec<_> = header.map(|h| ("authorization", h)).into_iter().collect();
-                let status = server.request(from, way.method, &path, &headers).await;
+                let status = server.request(from, route.method, &path, &headers).await;
                 let as_listed = was_admitted(status) == expected && (expected || status == refusal);
-                assert!(as_listed, "{way:?} {login:?} {from} {header:?}: {status}");
+                assert!(as_listed, "{route:?} {login:?} {from} {header:?}: {status}");
             }
         }
     }
@@ -257,12 +275,12 @@ async fn nodes_are_shown_as_their_acls_say() {
 async fn pages_of_other_sites_get_nothing_and_do_nothing() {
     let server = Server::start("quorate.admin.hosts=zk.example.com\n").await;
     let login = (header::AUTHORIZATION.as_str(), "digest super:pw");
-    for way in ROUTES {
-        let path = path(way);
+    for route in ROUTES {
+        let path = path(route);
         let ask = async |lines: &[(&str, &str)]| {
             let lines: Vec<_> = lines.iter().copied().chain([login]).collect();
             server
-                .request(LOCAL, way.method, &path, &lines)
+                .request(LOCAL, route.method, &path, &lines)
                 .await
                 .as_u16()
         };
@@ -272,7 +290,7 @@ async fn pages_of_other_sites_get_nothing_and_do_nothing() {
             ("sec-fetch-site", "same-site"),
         ] {
             let status = ask(&[("host", "localhost:8080"), foreign]).await;
-            assert_eq!(status, 403, "{way:?} {foreign:?}");
+            assert_eq!(status, 403, "{route:?} {foreign:?}");
         }
         // Following a link from another site is allowed only for the entry routes of the web UI.
         let link = [
@@ -282,18 +300,18 @@ async fn pages_of_other_sites_get_nothing_and_do_nothing() {
         let status = ask(&link).await;
         assert_eq!(
             status != 403,
-            way.host_policy == HostPolicy::Linkable,
-            "{way:?}: {status}"
+            route.host_policy == HostPolicy::Linkable,
+            "{route:?}: {status}"
         );
         let status = ask(&[("host", "evil.example:8080")]).await;
         assert_eq!(
             status != 421,
-            way.host_policy == HostPolicy::AnyHost,
-            "{way:?}: {status}"
+            route.host_policy == HostPolicy::AnyHost,
+            "{route:?}: {status}"
         );
-        assert_ne!(ask(&[("host", "zk.example.com")]).await, 421, "{way:?}");
+        assert_ne!(ask(&[("host", "zk.example.com")]).await, 421, "{route:?}");
         let status = ask(&[("content-type", "text/plain")]).await;
-        assert_eq!(status == 415, way.method == "POST", "{way:?}: {status}");
+        assert_eq!(status == 415, route.method == "POST", "{route:?}: {status}");
     }
     server.stop().await;
 }

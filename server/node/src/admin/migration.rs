@@ -9,8 +9,8 @@ use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
 
 use super::failure::{failure, reject_stale_instance};
+use super::state::AdminContext;
 use crate::migration::{self, Action, MigrationActionError};
-use crate::net::client_port::ClientPort;
 
 /// Query parameters of `POST /v1/migration`.
 #[derive(Debug, Deserialize)]
@@ -30,18 +30,20 @@ struct MigrationResponse {
 
 /// Handles `POST /v1/migration`, and schedules a restart if the action changed this server's vote.
 pub(super) async fn post(
-    State(port): State<Arc<ClientPort>>,
+    State(admin): State<Arc<AdminContext>>,
     Query(asked): Query<MigrationParams>,
 ) -> Response {
-    if let Some(refusal) = reject_stale_instance(&port.context, asked.instance_id.as_deref()) {
+    if let Some(refusal) = reject_stale_instance(&admin, asked.instance_id.as_deref()) {
         return refusal;
     }
     // Spawn a task, so that a client disconnect cannot cancel the action between the disk write and the restart.
     let done = tokio::spawn(async move {
         let generation = i64::from(asked.generation);
-        let restarts = migration::execute_action(&port, asked.action, generation).await?;
+        let restarts =
+            migration::execute_action(&admin.port, &admin.migration, asked.action, generation)
+                .await?;
         if restarts {
-            port.context.restart_soon();
+            admin.restart.request_soon();
         }
         Ok(MigrationResponse { restarts })
     });

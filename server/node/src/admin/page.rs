@@ -18,9 +18,8 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 
 use self::overview::OverviewCache;
+use super::state::AdminContext;
 use crate::config::PageLogin;
-use crate::context::ServerContext;
-use crate::net::client_port::ClientPort;
 
 pub(super) use overview::get as overview;
 pub(super) use stream::get as stream;
@@ -53,7 +52,7 @@ const FILES: [(&str, &str, &str); 8] = [
 /// State shared by the handlers of the web UI.
 #[derive(Debug)]
 pub(super) struct UiState {
-    clients: Arc<ClientPort>,
+    admin: Arc<AdminContext>,
     login: PageLogin,
     overviews: OverviewCache,
     stream_permits: stream::StreamPermits,
@@ -61,19 +60,15 @@ pub(super) struct UiState {
 }
 
 impl UiState {
-    pub(super) fn new(clients: Arc<ClientPort>) -> Self {
-        let admin = clients.context.settings.admin.as_ref();
+    pub(super) fn new(admin: Arc<AdminContext>) -> Self {
+        let settings = admin.context.settings.admin.as_ref();
         Self {
-            login: admin.map_or(PageLogin::Required, |admin| admin.page_login),
-            clients,
+            login: settings.map_or(PageLogin::Required, |settings| settings.page_login),
+            admin,
             overviews: OverviewCache::default(),
             stream_permits: stream::permits(),
             znode_permits: znodes::permits(),
         }
-    }
-
-    fn context(&self) -> &Arc<ServerContext> {
-        &self.clients.context
     }
 }
 

@@ -60,15 +60,19 @@ pub(super) async fn post(
         Ok(change) => change,
         Err(why) => return failure(StatusCode::BAD_REQUEST, why),
     };
-    port.context.refresh().await;
-    if !port.context.published().status.serving {
+    port.core.refresh().await;
+    if !port.core.published().status.serving {
         let why = "this server has no leader; the members were not changed";
         return failure(StatusCode::SERVICE_UNAVAILABLE, why);
     }
     match change_members(&port, change).await {
         Ok(config) => success_response(&config),
         Err(InProcessError::Code(code)) => {
-            let version = port.context.ensemble().map_or(0, |(_, m)| m.version);
+            let version = port
+                .core
+                .published()
+                .ensemble()
+                .map_or(0, |(_, m)| m.version);
             failure(StatusCode::CONFLICT, explain_error(code, version))
         }
         Err(e @ InProcessError::NotSent(_)) => {

@@ -1,218 +1,38 @@
-//! Defines an admin route, and builds the axum router from the route table. Every route is wrapped in the same
-//! access-control middleware.
+//! Builds the axum router from the route table. Every route is wrapped in the same access-control middleware.
 
 use std::sync::Arc;
 
-use axum::response::Response;
 use axum::routing::{MethodRouter, get};
 use axum::{Router, middleware};
 
-use super::access::AccessPolicy;
-use super::cross_site::{HostPolicy, KnownHosts};
-use super::failure::{RequestRejection, failure};
+use super::cross_site::KnownHosts;
 use super::guard::{self, Guard};
-use super::routes::{METRICS, ROUTES};
-use super::{commands, page};
-use crate::context::ServerContext;
-use crate::net::client_port::ClientPort;
+use super::route::{COMMANDS, HandlerState};
+use super::routes::{self, METRICS, ROUTES};
+use super::state::AdminContext;
+use super::{commands, page, probes};
 use crate::restore::Restorer;
 
-/// The default path prefix of Apache's commands (`admin.commandURL`).
-const COMMANDS: &str = "/commands";
-
-/// One route of the admin port: its method, path, access policy and handler.
-#[derive(Debug, Clone, Copy)]
-pub struct AdminRoute {
-    /// The HTTP method, `GET` or `POST`.
-    pub method: &'static str,
-    /// The URL path. For an Apache command, it is relative to `admin.commandURL`.
-    path: &'static str,
-    /// The classes of caller that may use the route.
-    pub access: AccessPolicy,
-    /// The description of the route in docs/security.md.
-    pub description: &'static str,
-    /// The operation name in the audit log; `None` if the route is not audited.
-    pub(super) audit_operation: Option<&'static str>,
-    /// The `Host` and cross-site checks that apply to the route.
-    pub(super) host_policy: HostPolicy,
-    /// Whether the route is available while the server is still loading its data directory.
-    pub(super) available_while_loading: bool,
-    handler: RouteHandler,
-}
-
-/// The kind of handler behind an admin route.
-#[derive(Debug, Clone, Copy)]
-enum RouteHandler {
-    /// A Quorate endpoint, with the function that builds its handler.
-    Native(fn(&AdminState) -> MethodRouter),
-    /// One of Apache's admin commands, with the paths of its aliases.
-    Command(&'static [&'static str]),
-}
-
-/// The state from which the handlers of all admin routes are built.
-#[derive(Debug)]
-pub(super) struct AdminState {
-    pub(super) clients: Arc<ClientPort>,
-    pub(super) page: Arc<page::UiState>,
-    pub(super) restorer: Restorer,
-    commands: commands::CommandState,
-}
-
-impl AdminState {
-    pub(super) fn context(&self) -> Arc<ServerContext> {
-        self.clients.context.clone()
-    }
-}
-
-impl AdminRoute {
-    pub(super) const fn get(
-        path: &'static str,
-        access: AccessPolicy,
-        description: &'static str,
-        handler: fn(&AdminState) -> MethodRouter,
-    ) -> Self {
-        Self {
-            method: "GET",
-            path,
-            access,
-            description,
-            audit_operation: None,
-            host_policy: HostPolicy::KnownHost,
-            available_while_loading: false,
-            handler: RouteHandler::Native(handler),
-        }
-    }
-
-    pub(super) const fn post(
-        path: &'static str,
-        access: AccessPolicy,
-        audit_operation: &'static str,
-        description: &'static str,
-        handler: fn(&AdminState) -> MethodRouter,
-    ) -> Self {
-        Self {
-            method: "POST",
-            audit_operation: Some(audit_operation),
-            ..Self::get(path, access, description, handler)
-        }
-    }
-
-    pub(super) const fn command(
-        path: &'static str,
-        aliases: &'static [&'static str],
-        access: AccessPolicy,
-        description: &'static str,
-    ) -> Self {
-        Self {
-            method: "GET",
-            path,
-            access,
-            description,
-            audit_operation: None,
-            host_policy: HostPolicy::KnownHost,
-            available_while_loading: false,
-            handler: RouteHandler::Command(aliases),
-        }
-    }
-
-    pub(super) const fn with_post_method(self) -> Self {
-        Self {
-            method: "POST",
-            ..self
-        }
-    }
-
-    pub(super) const fn with_host_policy(self, called: HostPolicy) -> Self {
-        Self {
-            host_policy: called,
-            ..self
-        }
-    }
-
-    pub(super) const fn available_while_loading(self) -> Self {
-        Self {
-            available_while_loading: true,
-            ..self
-        }
-    }
-
-    pub(super) const fn audited_as(self, operation: &'static str) -> Self {
-        Self {
-            audit_operation: Some(operation),
-            ..self
-        }
-    }
-
-    /// Returns the full URL path, assuming the default `admin.commandURL` for Apache's commands.
-    #[must_use]
-    pub fn path(&self) -> String {
-        let url = match self.handler {
-            RouteHandler::Native(_) => "",
-            RouteHandler::Command(_) => COMMANDS,
-        };
-        format!("{url}{}", self.path)
-    }
-
-    /// Returns the route's path and alias paths, each with its handler. `url` is the path prefix of Apache's commands.
-    fn handlers(&self, shared: &AdminState, url: &str) -> Vec<(String, MethodRouter)> {
-        match self.handler {
-            RouteHandler::Native(answer) => vec![(self.path.to_owned(), answer(shared))],
-            RouteHandler::Command(others) => {
-                let paths = std::iter::once(&self.path).chain(others);
-                let name = strip_slash(self.path);
-                let open = |path: &&'static str| {
-                    let answer = commands::handler(&shared.commands, name, strip_slash(path));
-                    (format!("{url}{path}"), answer)
-                };
-                paths.map(open).collect()
-            }
-        }
-    }
-
-    /// Returns the name of the Apache command, or `None` if the route is a Quorate endpoint.
-    pub(super) fn command_name(&self) -> Option<&'static str> {
-        matches!(self.handler, RouteHandler::Command(_)).then(|| strip_slash(self.path))
-    }
-
-    /// Builds the response to a rejected request, in Apache's format for a command and in Quorate's format otherwise.
-    pub(super) fn rejection_response(
-        &self,
-        RequestRejection {
-            status,
-            reason: why,
-        }: RequestRejection,
-    ) -> Response {
-        match self.handler {
-            RouteHandler::Native(_) => failure(status, why),
-            RouteHandler::Command(_) => {
-                commands::error_response(status, strip_slash(self.path), &why)
-            }
-        }
-    }
-}
-
-/// Strips the leading slash from a path.
-fn strip_slash(path: &'static str) -> &'static str {
-    path.strip_prefix('/').unwrap_or(path)
-}
-
 /// Builds the router of the admin port from the route table.
-pub(super) fn admin_router(clients: Arc<ClientPort>) -> Router {
-    let context = clients.context.clone();
-    let admin = context.settings.admin.as_ref();
-    let url = admin.map_or(COMMANDS, |admin| &admin.command_url);
-    let names = Arc::new(KnownHosts::new(&context.settings));
-    let restorer = Restorer::new(clients.clone());
-    let shared = AdminState {
-        page: Arc::new(page::UiState::new(clients.clone())),
-        commands: commands::CommandState::new(restorer.clone()),
+pub(super) fn admin_router(admin: &Arc<AdminContext>) -> Router {
+    let settings = &admin.context.settings;
+    let url = settings
+        .admin
+        .as_ref()
+        .map_or(COMMANDS, |port| &port.command_url);
+    let names = Arc::new(KnownHosts::new(settings));
+    let restorer = Restorer::new(admin.port.clone());
+    let index = commands::index_html(url, routes::commands());
+    let shared = HandlerState {
+        admin: admin.clone(),
+        page: Arc::new(page::UiState::new(admin.clone())),
+        commands: commands::CommandState::new(restorer.clone(), index),
         restorer,
-        clients,
     };
     let mut app = Router::new();
-    for way in ROUTES {
-        for (path, answer) in way.handlers(&shared, url) {
-            let guard = Guard::new(context.clone(), names.clone(), *way);
+    for route in ROUTES {
+        for (path, answer) in route.handlers(&shared, url) {
+            let guard = Guard::new(admin.clone(), names.clone(), *route);
             app = app.route(&path, guarded(answer, guard));
         }
     }
@@ -220,10 +40,10 @@ pub(super) fn admin_router(clients: Arc<ClientPort>) -> Router {
 }
 
 /// Builds the router of the metrics port, which serves only `/metrics`.
-pub(super) fn metrics_router(context: Arc<ServerContext>) -> Router {
-    let names = Arc::new(KnownHosts::new(&context.settings));
-    let answer = get(super::metrics_page).with_state(context.clone());
-    let guard = Guard::new(context, names, METRICS);
+pub(super) fn metrics_router(admin: &Arc<AdminContext>) -> Router {
+    let names = Arc::new(KnownHosts::new(&admin.context.settings));
+    let answer = get(probes::metrics).with_state(admin.clone());
+    let guard = Guard::new(admin.clone(), names, METRICS);
     Router::new().route(METRICS.path, guarded(answer, guard))
 }
 

@@ -1,14 +1,14 @@
-//! The table of all admin routes with their access policies, and the table of all four-letter words.
+//! The table of all admin routes with their access policies.
 //!
-//! The router is built from the route table alone. A test checks that docs/security.md matches both tables.
+//! The router is built from the route table alone. A test checks that docs/security.md matches the table.
 
 use axum::extract::DefaultBodyLimit;
 use axum::routing::{get, post};
 
 use super::access::AccessPolicy;
 use super::cross_site::HostPolicy;
-use super::router::AdminRoute;
-use super::{bootstrap, log_level, migration, page, reconfig, restore, transfer};
+use super::route::AdminRoute;
+use super::{bootstrap, log_level, migration, page, probes, reconfig, restore, status, transfer};
 
 /// The catch-all path for unknown commands.
 const UNKNOWN: &str = "/{command}";
@@ -18,7 +18,7 @@ pub(super) const METRICS: AdminRoute = AdminRoute::get(
     "/metrics",
     AccessPolicy::ANYONE,
     "metrics for Prometheus",
-    |s| get(super::metrics_page).with_state(s.context()),
+    |s| get(probes::metrics).with_state(s.admin.clone()),
 )
 .with_host_policy(HostPolicy::AnyHost)
 .available_while_loading();
@@ -29,7 +29,7 @@ pub static ROUTES: &[AdminRoute] = &[
         "/livez",
         AccessPolicy::ANYONE,
         "liveness: whether the server responds",
-        |s| get(super::livez).with_state(s.context()),
+        |s| get(probes::livez).with_state(s.admin.clone()),
     )
     .with_host_policy(HostPolicy::AnyHost)
     .available_while_loading(),
@@ -37,7 +37,7 @@ pub static ROUTES: &[AdminRoute] = &[
         "/readyz",
         AccessPolicy::ANYONE,
         "readiness: whether the server takes clients",
-        |s| get(super::readyz).with_state(s.context()),
+        |s| get(probes::readyz).with_state(s.admin.clone()),
     )
     .with_host_policy(HostPolicy::AnyHost)
     .available_while_loading(),
@@ -46,42 +46,42 @@ pub static ROUTES: &[AdminRoute] = &[
         "/v1/status",
         AccessPolicy::ANYONE,
         "role, zxids, members",
-        |s| get(super::status::status).with_state(s.context()),
+        |s| get(status::status).with_state(s.admin.clone()),
     )
     .available_while_loading(),
     AdminRoute::get(
         "/v1/log/level",
         AccessPolicy::ANYONE,
         "shows the log levels",
-        |s| get(log_level::get).with_state(s.context()),
+        |s| get(log_level::get).with_state(s.admin.context.clone()),
     ),
     AdminRoute::post(
         "/v1/log/level",
         AccessPolicy::LOCAL_OR_SUPER,
         "setLogLevel",
         "changes the log levels for a limited time",
-        |s| post(log_level::post).with_state(s.context()),
+        |s| post(log_level::post).with_state(s.admin.context.clone()),
     ),
     AdminRoute::post(
         "/v1/leader/transfer",
         AccessPolicy::LOCAL_OR_ROOT_ADMIN,
         "transferLead",
         "transfers the leadership",
-        |s| post(transfer::post).with_state(s.context()),
+        |s| post(transfer::post).with_state(s.admin.core.clone()),
     ),
     AdminRoute::post(
         "/v1/form",
         AccessPolicy::LOCAL_OR_SUPER,
         "formEnsemble",
         "lets a server with an empty data directory vote, to bootstrap an ensemble",
-        |s| post(bootstrap::post).with_state(s.context()),
+        |s| post(bootstrap::post).with_state(s.admin.clone()),
     ),
     AdminRoute::post(
         "/v1/migration",
         AccessPolicy::LOCAL_OR_SUPER,
         "moveVote",
         "moves a vote between an old server and this one, in a migration",
-        |s| post(migration::post).with_state(s.clients.clone()),
+        |s| post(migration::post).with_state(s.admin.clone()),
     ),
     AdminRoute::post(
         "/v1/reconfig",
@@ -91,7 +91,7 @@ pub static ROUTES: &[AdminRoute] = &[
         |s| {
             post(reconfig::post)
                 .layer(DefaultBodyLimit::max(reconfig::BODY_LEN_MAX))
-                .with_state(s.clients.clone())
+                .with_state(s.admin.port.clone())
         },
     ),
     AdminRoute::post(
@@ -307,57 +307,12 @@ pub(super) fn commands() -> impl Iterator<Item = &'static str> {
     names.filter(|name| !name.is_empty() && *name != UNKNOWN.trim_start_matches('/'))
 }
 
-/// A four-letter word. These commands arrive on the client port without authentication.
-#[derive(Debug, Clone, Copy)]
-pub struct FourLetterWordInfo {
-    /// The command as a client sends it, such as `ruok`.
-    pub name: &'static str,
-    /// Whether the command is enabled even if `4lw.commands.whitelist` does not list it.
-    pub always: bool,
-    /// The description of the command in docs/security.md.
-    pub description: &'static str,
-}
-
-impl FourLetterWordInfo {
-    const fn if_whitelisted(name: &'static str, description: &'static str) -> Self {
-        Self {
-            name,
-            always: false,
-            description,
-        }
-    }
-}
-
-/// All four-letter words of Apache ZooKeeper.
-pub static FOUR_LETTER_WORDS: &[FourLetterWordInfo] = &[
-    FourLetterWordInfo::if_whitelisted("conf", "ports, directories, limits, members"),
-    FourLetterWordInfo::if_whitelisted("cons", "every client connection"),
-    FourLetterWordInfo::if_whitelisted("crst", "resets the statistics of the connections"),
-    FourLetterWordInfo::if_whitelisted("dirs", "size of the two data directories"),
-    FourLetterWordInfo::if_whitelisted("dump", "sessions, ephemerals, connections"),
-    FourLetterWordInfo::if_whitelisted("envi", "environment of the server process"),
-    FourLetterWordInfo::if_whitelisted("gtmk", "the trace mask, which has no effect"),
-    FourLetterWordInfo::if_whitelisted("hash", "digests of the tree"),
-    FourLetterWordInfo::if_whitelisted("isro", "whether the server is in read-only mode"),
-    FourLetterWordInfo::if_whitelisted("mntr", "all metrics"),
-    FourLetterWordInfo::if_whitelisted("ruok", "answers that the server runs"),
-    FourLetterWordInfo::if_whitelisted("srst", "resets the statistics of the server"),
-    FourLetterWordInfo {
-        always: true,
-        ..FourLetterWordInfo::if_whitelisted("srvr", "counts, latencies, role")
-    },
-    FourLetterWordInfo::if_whitelisted("stat", "the same, and every connection"),
-    FourLetterWordInfo::if_whitelisted("stmk", "sets the trace mask, which has no effect"),
-    FourLetterWordInfo::if_whitelisted("wchc", "watched paths by session"),
-    FourLetterWordInfo::if_whitelisted("wchp", "sessions by watched path"),
-    FourLetterWordInfo::if_whitelisted("wchs", "number of watches, connections and paths"),
-];
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::admin::Grant;
     use crate::config::PageLogin;
+    use crate::net::client_port::{FOUR_LETTER_WORDS, FourLetterWordInfo};
 
     /// Returns the body rows of the table in docs/security.md whose header row starts with `head`.
     fn documented(head: &str) -> Vec<&'static str> {
@@ -368,11 +323,11 @@ mod tests {
 
     #[test]
     fn the_page_about_security_says_who_may_use_what() {
-        let row = |way: &AdminRoute| {
-            let (path, who) = (way.path(), way.access);
+        let row = |route: &AdminRoute| {
+            let (path, who) = (route.path(), route.access);
             let [nobody, somebody, named] =
                 [who.anonymous, who.authenticated, who.root_admin].map(Grant::name);
-            let (method, what) = (way.method, way.description);
+            let (method, what) = (route.method, route.description);
             format!("| `{method} {path}` | {nobody} | {somebody} | {named} | yes | {what} |")
         };
         let listed: Vec<String> = ROUTES.iter().map(row).collect();
@@ -392,16 +347,19 @@ mod tests {
 
     #[test]
     fn what_changes_something_is_reported_and_not_for_everybody() {
-        for way in ROUTES.iter().filter(|way| way.method == "POST") {
+        for route in ROUTES.iter().filter(|route| route.method == "POST") {
             assert!(
-                !way.access.anonymous.allows(false, PageLogin::Optional),
-                "{way:?}"
+                !route.access.anonymous.allows(false, PageLogin::Optional),
+                "{route:?}"
             );
             assert!(
-                !way.access.authenticated.allows(false, PageLogin::Optional),
-                "{way:?}"
+                !route
+                    .access
+                    .authenticated
+                    .allows(false, PageLogin::Optional),
+                "{route:?}"
             );
-            assert!(way.audit_operation.is_some(), "{way:?}");
+            assert!(route.audit_operation.is_some(), "{route:?}");
         }
         assert!(commands().is_sorted());
     }

@@ -10,9 +10,9 @@ use serde::Serialize;
 use zk_wire::election::ServerState;
 use zk_wire::membership::Membership;
 
-use super::election::{election_page, synchronization_page};
-use crate::context::ServerContext;
-use crate::lifecycle::reload::ActiveSettings;
+use super::state::AdminContext;
+use crate::context::ActiveSettings;
+use crate::observability::election::{election_page, synchronization_page};
 
 /// The response of `/v1/status` while the server is still loading its data directory.
 #[derive(Debug, Serialize)]
@@ -31,41 +31,37 @@ struct LoadingPage {
     uptime_ms: u64,
 }
 
-pub(super) async fn status(State(context): State<Arc<ServerContext>>) -> Response {
-    context.refresh().await;
-    let Some(error) = context.load_progress.unavailable_reason() else {
-        return Json(status_page(&context)).into_response();
+pub(super) async fn status(State(admin): State<Arc<AdminContext>>) -> Response {
+    admin.core.refresh().await;
+    let Some(error) = admin.core.load_progress.unavailable_reason() else {
+        return Json(status_page(&admin)).into_response();
     };
-    let (nodes_read, txns_read) = context.load_progress.counts();
+    let (nodes_read, txns_read) = admin.core.load_progress.counts();
     let page = LoadingPage {
         error,
         version: env!("CARGO_PKG_VERSION"),
-        instance_id: context.instance_id.clone(),
-        ensemble_id: context.settings.ensemble_id.clone(),
+        instance_id: admin.instance_id.clone(),
+        ensemble_id: admin.context.settings.ensemble_id.clone(),
         nodes_read,
         txns_read,
-        uptime_ms: context.clock.elapsed_ms(),
+        uptime_ms: admin.context.clock.elapsed_ms(),
     };
     // Respond with 503, so that the operator cannot mistake a server that is still loading for an empty one.
     (StatusCode::SERVICE_UNAVAILABLE, Json(page)).into_response()
 }
 
-pub(super) fn role_name(context: &ServerContext) -> &'static str {
-    ServerContext::mode_name(&context.published().status).unwrap_or("looking")
-}
-
-pub(super) fn status_page(context: &ServerContext) -> StatusPage {
-    let published = context.published();
+pub(super) fn status_page(admin: &AdminContext) -> StatusPage {
+    let published = admin.core.published();
     let s = &published.status;
-    let (server_id, config) = match context.ensemble() {
+    let (server_id, config) = match published.ensemble() {
         None => (0, no_config()),
         Some((sid, membership)) => {
             let proposed = s.configs.as_ref().and_then(|c| c.proposed.as_ref());
-            (sid.0, config_page(&membership, proposed))
+            (sid.0, config_page(membership, proposed))
         }
     };
     let leads = s.state == ServerState::Leading && !s.standalone;
-    let now = context.clock.now().mono;
+    let now = admin.context.clock.now().mono;
     let learner = |l: &zk_core::status::LearnerStatus| LearnerPage {
         server_id: l.sid.0,
         voter: l.voter,
@@ -78,15 +74,15 @@ pub(super) fn status_page(context: &ServerContext) -> StatusPage {
     StatusPage {
         version: env!("CARGO_PKG_VERSION").into(),
         server_id,
-        instance_id: context.instance_id.clone(),
-        ensemble_id: context.settings.ensemble_id.clone(),
-        role: role_name(context).into(),
+        instance_id: admin.instance_id.clone(),
+        ensemble_id: admin.context.settings.ensemble_id.clone(),
+        role: published.mode_name().into(),
         phase: s.phase.name().into(),
         serving: s.serving,
         history: s.history.name().into(),
-        restored: context.restored().map(|zxid| zxid.to_string()),
+        restored: admin.staged_restore.zxid().map(|zxid| zxid.to_string()),
         joining: s.joining,
-        migration: crate::migration::page(context, s),
+        migration: crate::migration::page(&admin.context.settings, &admin.migration, s),
         leader: s.leader.filter(|_| !s.standalone).map(|sid| sid.0),
         epoch: s.epoch.0,
         zxid_logged: s.zxid_logged.to_string(),
@@ -95,20 +91,20 @@ pub(super) fn status_page(context: &ServerContext) -> StatusPage {
         digest: format!("{:016x}", s.digest),
         nodes: s.nodes,
         sessions: s.sessions,
-        connections: context.connections(),
+        connections: admin.port.clients.count(),
         watches: s.watches,
         outstanding: s.outstanding,
         config,
-        settings: settings_page(&context.active_settings()),
+        settings: settings_page(&admin.context.active_settings()),
         learners: if leads {
             s.learners.iter().map(learner).collect()
         } else {
             Vec::new()
         },
         election: s.election.as_ref().map(|e| election_page(e, now)),
-        peer_failures: context.peer_failures.lines(),
-        duplicate_ids: context.peer_failures.duplicate_ids(),
-        uptime_ms: context.clock.elapsed_ms(),
+        peer_failures: admin.peer_failures.lines(),
+        duplicate_ids: admin.peer_failures.duplicate_ids(),
+        uptime_ms: admin.context.clock.elapsed_ms(),
     }
 }
 
@@ -135,13 +131,13 @@ fn config_page(membership: &Membership, proposed: Option<&Membership>) -> Config
     }
 }
 
-fn settings_page(in_force: &ActiveSettings) -> Option<SettingsPage> {
+fn settings_page(active: &ActiveSettings) -> Option<SettingsPage> {
     Some(SettingsPage {
-        revision: in_force.settings.revision.clone()?,
-        refused: in_force.refused.as_ref().map(|refusal| RefusalPage {
+        revision: active.settings.revision.clone()?,
+        refused: active.refused.as_ref().map(|refusal| RefusalPage {
             revision: refusal.revision.clone(),
             error: refusal.error.clone(),
         }),
-        pending: in_force.pending.clone(),
+        pending: active.pending.clone(),
     })
 }

@@ -12,8 +12,7 @@ use axum::response::{IntoResponse, Json, Response};
 use serde::{Deserialize, Serialize};
 use zk_wire::Sid;
 
-use crate::context::ServerContext;
-use crate::lifecycle::transfer;
+use crate::core_handle::CoreHandle;
 
 /// Default deadline of a leadership transfer.
 const DEADLINE_MS: u64 = 2_000;
@@ -41,7 +40,7 @@ struct TransferResponse {
 
 /// Handles `POST /v1/leader/transfer`, and responds with 409 if the transfer fails.
 pub(super) async fn post(
-    State(context): State<Arc<ServerContext>>,
+    State(core): State<Arc<CoreHandle>>,
     Query(asked): Query<TransferParams>,
 ) -> Response {
     let deadline_ms = asked
@@ -49,7 +48,9 @@ pub(super) async fn post(
         .unwrap_or(DEADLINE_MS)
         .min(DEADLINE_MAX_MS);
     let timeout = Duration::from_millis(deadline_ms);
-    let outcome = transfer::run(&context, asked.target.map(Sid), timeout).await;
+    let outcome = core
+        .transfer_leadership(asked.target.map(Sid), timeout)
+        .await;
     let status = if outcome.is_ok() {
         StatusCode::OK
     } else {

@@ -20,9 +20,9 @@ use super::server::ServerEndpoint;
 use super::status_api::{self, AgentState, UploadRequest};
 use super::{BackupCommandError, arguments, keys, open, print, until_interrupted};
 use crate::config::bind;
-use crate::lifecycle::shutdown;
 use crate::net::listen::listen;
 use crate::net::nonce;
+use crate::shutdown;
 
 /// The listen backlog of the agent's HTTP port.
 const BACKLOG: u32 = 128;

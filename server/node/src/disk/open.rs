@@ -12,8 +12,8 @@ use super::timed::{RecoveryTimings, TimedRecovery, newest_snapshot_at};
 use super::{LoadProgress, restored};
 use crate::clock::Clock;
 use crate::config::{MembershipSource, Mode, Settings};
-use crate::lifecycle::peer_config::history_limits;
-use crate::lifecycle::shutdown::exit_code;
+use crate::memory::history_limits;
+use crate::shutdown::exit_code;
 
 /// An error while opening or recovering the data directory.
 #[derive(Debug, Error)]

@@ -1,6 +1,8 @@
 //! Startup handling of a state that was restored from a backup and staged in an empty data directory. See
 //! [`zk_storage::restored`].
 
+use std::sync::{Mutex, PoisonError};
+
 use tracing::info;
 use zk_core::{HistoryState, Recovery};
 use zk_storage::inspect::has_data;
@@ -47,4 +49,22 @@ pub(super) fn check_staged(
         recovery.history_state = HistoryState::Lost;
     }
     Ok(Some(zxid))
+}
+
+/// The zxid of a state restored from a backup that is staged in the data directory but not yet adopted.
+#[derive(Debug, Default)]
+pub struct StagedRestore(Mutex<Option<Zxid>>);
+
+impl StagedRestore {
+    /// Returns the zxid of the staged state, if there is one.
+    #[must_use]
+    pub fn zxid(&self) -> Option<Zxid> {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sets or clears the zxid of the staged state, and returns the previous value.
+    pub fn replace(&self, zxid: Option<Zxid>) -> Option<Zxid> {
+        let mut staged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        std::mem::replace(&mut *staged, zxid)
+    }
 }

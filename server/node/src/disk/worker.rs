@@ -16,11 +16,10 @@ use zk_wire::Zxid;
 
 use super::open::recover;
 use super::throttled::Throttled;
-use super::{DiskQueue, DiskReport, Job, SaveOutcome};
+use super::{DiskQueue, DiskReport, Job, SaveOutcome, StagedRestore};
 use crate::config::ConfigFiles;
 use crate::context::ServerContext;
-use crate::driver::SharedCore;
-use crate::lifecycle::shutdown::{exit_code, fatal};
+use crate::shutdown::{exit_code, fatal};
 
 /// Largest batch for which the storage thread itself runs the core's turn that sends the acknowledgements, instead of
 /// waking the driver. It does so only if no further operations are queued.
@@ -29,13 +28,17 @@ const INLINE_ACK_BATCH_MAX: u64 = 16;
 /// Starts the storage thread, which exits when the queue is closed and empty. A disk error terminates the process,
 /// because continuing could acknowledge writes that are not durable.
 ///
+/// `handle_reports` runs the core's turn for the queued reports on the storage thread, and returns false if the driver
+/// must still be woken.
+///
 /// # Errors
 /// Fails if the thread cannot be spawned.
 pub fn spawn(
     storage: Storage<StdFs>,
     queue: Arc<DiskQueue>,
     context: Arc<ServerContext>,
-    core: Arc<SharedCore>,
+    staged: Arc<StagedRestore>,
+    handle_reports: impl Fn() -> bool + Send + 'static,
 ) -> std::io::Result<JoinHandle<()>> {
     let runtime = Handle::current();
     let saving = Arc::new(AtomicBool::new(false));
@@ -44,7 +47,8 @@ pub fn spawn(
         storage,
         queue,
         context,
-        core,
+        staged,
+        handle_reports: Box::new(handle_reports),
         saving,
         unflushed: false,
     };
@@ -55,7 +59,7 @@ pub fn spawn(
             let _runtime = runtime.enter();
             while let Some(ops) = worker.queue.take() {
                 if let Err(e) = worker.batch(ops) {
-                    fatal(e.exit_code(), &format!("storage: {e}"));
+                    fatal(exit_code::UNEXPECTED, &format!("storage: {e}"));
                 }
             }
         })
@@ -75,19 +79,12 @@ enum WorkError {
     Thread(#[from] std::io::Error),
 }
 
-impl WorkError {
-    fn exit_code(&self) -> i32 {
-        match self {
-            Self::Storage(_) | Self::Thread(_) => exit_code::UNEXPECTED,
-        }
-    }
-}
-
 struct Worker {
     storage: Storage<StdFs>,
     queue: Arc<DiskQueue>,
     context: Arc<ServerContext>,
-    core: Arc<SharedCore>,
+    staged: Arc<StagedRestore>,
+    handle_reports: Box<dyn Fn() -> bool + Send>,
     saving: Arc<AtomicBool>,
     unflushed: bool,
     config_files: Option<ConfigFiles>,
@@ -170,7 +167,7 @@ impl Worker {
     fn acknowledge(&self, through: DiskSeq, count: u64) {
         self.queue.push_report(DiskReport::Done(through));
         let has_time = count <= INLINE_ACK_BATCH_MAX && self.queue.is_empty();
-        if !(has_time && self.core.handle_disk_reports()) {
+        if !(has_time && (self.handle_reports)()) {
             self.queue.wake_driver();
         }
     }
@@ -221,7 +218,7 @@ impl Worker {
 
     /// Deletes a staged restored state, which is obsolete once this server has data from a leader.
     fn discard_restored(&self) -> Result<(), StorageError> {
-        if self.context.set_restored(None).is_some() {
+        if self.staged.replace(None).is_some() {
             info!("this server has data of the ensemble: removing the restored state");
             restored::discard(&self.context.settings.data_dir)?;
         }

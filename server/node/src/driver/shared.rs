@@ -4,12 +4,13 @@
 //! unlocks. So each connection gets its frames in the order of the states that they show. Sockets are written to
 //! outside of the lock.
 
-use std::sync::PoisonError;
+use std::sync::{Arc, PoisonError};
 
 use crossbeam_utils::sync::{ShardedLock, ShardedLockWriteGuard};
 use zk_core::{Mono, Peer};
 
 use super::turn::Core;
+use crate::net::client_port::SharedPeer;
 
 /// The reader-writer lock around the core. It holds `None` before the driver starts and after it stops.
 #[derive(Debug, Default)]
@@ -54,9 +55,15 @@ impl SharedCore {
         next
     }
 
+    /// Returns the callback with which the storage thread runs a turn for its own reports.
+    pub(crate) fn disk_report_handler(self: &Arc<Self>) -> impl Fn() -> bool + Send + use<> {
+        let core = self.clone();
+        move || core.handle_disk_reports()
+    }
+
     /// Handles the disk's reports on the calling thread, which avoids a thread wakeup. Returns false if the driver must
     /// still be woken: the core is locked or has more work, or its timer must be reset.
-    pub(crate) fn handle_disk_reports(&self) -> bool {
+    fn handle_disk_reports(&self) -> bool {
         let Ok(mut locked) = self.0.try_write() else {
             return false;
         };
@@ -70,9 +77,10 @@ impl SharedCore {
         touched.flush();
         is_in_time
     }
+}
 
-    /// Runs `read` on the core under the shared lock. Returns `None` instead of blocking if a turn is in progress.
-    pub(crate) fn read<T>(&self, read: impl FnOnce(&Peer) -> Option<T>) -> Option<T> {
+impl SharedPeer for SharedCore {
+    fn try_read(&self, read: &mut dyn FnMut(&Peer) -> Option<()>) -> Option<()> {
         read(self.0.try_read().ok()?.as_ref()?.peer())
     }
 }

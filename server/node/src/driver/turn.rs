@@ -2,22 +2,20 @@
 //! due.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Duration;
 
 use tracing::{info, warn};
-use zk_core::{Input, Mono, Outputs, Peer, Status};
+use zk_core::{Input, Mono, Outputs, Peer};
 use zk_wire::election::ServerState;
 
 use super::pending_flush::PendingFlush;
-use super::query::Query;
 use super::router::Router;
-use crate::context::{PublishedStatus, ServerContext};
-use crate::disk::{DiskQueue, DiskReport};
+use crate::core_handle::Query;
+use crate::disk::DiskReport;
 use crate::net::client_port::ClientMessage;
 use crate::net::messages::PeerMessage;
 use crate::net::nonce;
-use crate::observability::metrics::StepTimes;
+use crate::observability::published::PublishedStatus;
 
 /// Interval at which the core's status is published while the core is handling inputs.
 const PUBLISH_BUSY_MS: u64 = 20;
@@ -36,8 +34,6 @@ const OUTPUTS_KEPT: usize = 4096;
 pub(super) struct Core {
     peer: Peer,
     router: Router,
-    context: Arc<ServerContext>,
-    disk: Arc<DiskQueue>,
     out: Outputs,
     role: (ServerState, Mono),
     served_at_ms: Option<u64>,
@@ -52,19 +48,12 @@ pub(super) struct Core {
 }
 
 impl Core {
-    pub(super) fn new(
-        peer: Peer,
-        router: Router,
-        context: Arc<ServerContext>,
-        disk: Arc<DiskQueue>,
-    ) -> Self {
-        let now = context.clock.now().mono;
+    pub(super) fn new(peer: Peer, router: Router) -> Self {
+        let now = router.context.clock.now().mono;
         Self {
             role: (peer.status().state, now),
             peer,
             router,
-            context,
-            disk,
             out: Outputs::new(),
             served_at_ms: None,
             published_at: now,
@@ -80,13 +69,14 @@ impl Core {
     }
 
     pub(super) fn start(&mut self) {
-        self.peer.start(self.router.time.now, &mut self.out);
+        self.peer
+            .start(self.router.recorder.time.now, &mut self.out);
         self.router.dispatch_all(&mut self.out);
     }
 
     pub(super) fn disk_reports(&mut self) {
-        while let Some(report) = self.disk.next_report() {
-            self.router.read_clock();
+        while let Some(report) = self.router.disk.next_report() {
+            self.router.recorder.read_clock();
             self.disk_report(report);
         }
     }
@@ -97,17 +87,15 @@ impl Core {
 
     pub(super) fn client_messages(&mut self, messages: &mut VecDeque<ClientMessage>) {
         if !messages.is_empty() {
-            self.router
-                .flow
-                .record_queue_len(&self.context.metrics, messages.len() as u64);
+            self.router.recorder.on_queue_len(messages.len());
         }
         self.within_budget(messages, Self::client_message);
     }
 
     /// Handles messages until `SOURCE_BUDGET` is used up, and leaves the rest in the queue.
     fn within_budget<T>(&mut self, messages: &mut VecDeque<T>, handle: fn(&mut Self, T)) {
-        let until = self.router.time.elapsed + SOURCE_BUDGET;
-        while self.router.time.elapsed < until
+        let until = self.router.recorder.time.elapsed + SOURCE_BUDGET;
+        while self.router.recorder.time.elapsed < until
             && let Some(message) = messages.pop_front()
         {
             handle(self, message);
@@ -120,11 +108,11 @@ impl Core {
             Query::Input(input) => self.handle(input),
             // Save only while serving: without a leader, the state may contain uncommitted transactions.
             Query::Save(reply) if self.peer.status().serving => {
-                self.disk.save(self.peer.database().clone(), reply);
+                self.router.disk.save(self.peer.database().clone(), reply);
             }
             Query::Save(_) => {}
             Query::Publish(reply) => {
-                self.publish(self.context.clock.now().mono);
+                self.publish(self.router.context.clock.now().mono);
                 // Ignore a failed send: the caller may have timed out.
                 reply.send(()).unwrap_or_default();
             }
@@ -133,12 +121,12 @@ impl Core {
 
     /// Runs one turn: handles `inputs`, then a tick if the core's deadline has passed. Returns the queues to flush.
     pub(super) fn turn(&mut self, inputs: impl FnOnce(&mut Self)) -> PendingFlush {
-        self.router.keepalive.mark_turn();
-        self.router.time = self.context.clock.read();
-        let began = self.router.time.elapsed;
+        self.router.links.keepalive.mark_turn();
+        self.router.recorder.time = self.router.context.clock.read();
+        let began = self.router.recorder.time.elapsed;
         inputs(self);
-        self.router.read_clock();
-        let now = self.router.time.now.mono;
+        self.router.recorder.read_clock();
+        let now = self.router.recorder.time.now.mono;
         if self.peer.deadline().is_some_and(|at| at <= now) {
             self.handle(Input::Tick);
         }
@@ -148,17 +136,17 @@ impl Core {
         if now >= self.publish_at() {
             self.publish(now);
         }
-        let took = self.context.clock.elapsed().saturating_sub(began);
+        let took = self.router.context.clock.elapsed().saturating_sub(began);
         let took_ns = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
-        self.context.metrics.core_busy_ns.add(took_ns);
-        self.router.keepalive.mark_turn();
+        self.router.context.metrics.core_busy_ns.add(took_ns);
+        self.router.links.keepalive.mark_turn();
         self.router.end_turn()
     }
 
     /// Returns a new deadline for the driver's timer, or `None` to leave it unchanged. The timer is reset only if it
     /// has expired or would fire too late, because firing early costs just one empty turn.
     pub(super) fn set_alarm(&mut self) -> Option<Mono> {
-        let is_over = self.alarm.as_ms() <= self.context.clock.elapsed_ms();
+        let is_over = self.alarm.as_ms() <= self.router.context.clock.elapsed_ms();
         (is_over || !self.alarm_is_in_time()).then(|| {
             self.alarm = self.wake_at();
             self.alarm
@@ -179,24 +167,19 @@ impl Core {
     fn handle(&mut self, input: Input) {
         // The cached clock reading is recent enough: it was taken after the input arrived, at the start of the turn or
         // when the disk report was popped.
-        let began = self.router.time;
+        let began = self.router.recorder.time;
         self.peer.handle(began.now, input, &mut self.out);
-        let decided = self.router.read_clock();
+        let decided = self.router.recorder.read_clock();
         self.router.dispatch_all(&mut self.out);
         self.out.shrink_to(OUTPUTS_KEPT);
-        let times = StepTimes {
-            began: began.elapsed,
-            decided,
-            done: self.router.read_clock(),
-        };
-        self.router.flow.end_step(&self.context.metrics, times);
+        self.router.recorder.end_step(began.elapsed, decided);
         self.stale = true;
     }
 
     fn disk_report(&mut self, report: DiskReport) {
         match report {
             DiskReport::Done(through) => {
-                self.router.note_durable(through);
+                self.router.recorder.on_durable(through);
                 self.handle(Input::DiskDone { through });
             }
             DiskReport::LogRead(seq, link, found) => {
@@ -210,19 +193,20 @@ impl Core {
     fn peer_message(&mut self, message: PeerMessage) {
         match message {
             PeerMessage::LinkAccepted { link, outbox } => {
-                self.router.link_opened(link, outbox);
+                self.router.links.outboxes.insert(link, outbox);
                 self.handle(Input::LearnerConnected { link });
             }
             // Ignore a failed send: the link's task may have ended.
             PeerMessage::Checkpoint(reached) => reached.send(()).unwrap_or_default(),
             PeerMessage::Input(input) => {
+                let links = &mut self.router.links.outboxes;
                 let wanted = match &input {
-                    Input::LinkClosed { link } => self.router.link_closed(*link),
+                    Input::LinkClosed { link } => links.remove(link).is_some(),
                     Input::LearnerPacket { link, .. }
                     | Input::LeaderConnected { link }
                     | Input::LeaderPacket { link, .. }
                     | Input::LinkProgress { link }
-                    | Input::LeaderSnapshot { link, .. } => self.router.has_link(*link),
+                    | Input::LeaderSnapshot { link, .. } => links.contains_key(link),
                     Input::Tick
                     | Input::DiskDone { .. }
                     | Input::Truncated { .. }
@@ -240,7 +224,7 @@ impl Core {
                     | Input::ClientClosed { .. } => true,
                 };
                 if wanted {
-                    self.router.note_peer(&input);
+                    self.router.recorder.on_peer_input(&input);
                     self.handle(input);
                 }
             }
@@ -268,17 +252,16 @@ impl Core {
             ClientMessage::Frame {
                 conn,
                 frame,
-                admitted_at: sent,
+                admitted_at,
             } => {
                 if self.router.has_client(conn) {
-                    let (metrics, at) = (&self.context.metrics, self.router.time);
-                    self.router.flow.on_request(metrics, conn, &frame, sent, at);
+                    self.router.recorder.on_request(conn, &frame, admitted_at);
                     self.handle(Input::ClientFrame { conn, frame });
                 }
             }
             ClientMessage::Closed { conn } => {
                 if self.router.client_closed(conn) {
-                    self.context.metrics.connection_drop.inc();
+                    self.router.context.metrics.connection_drop.inc();
                     self.handle(Input::ClientClosed { conn });
                 }
             }
@@ -295,8 +278,9 @@ impl Core {
     }
 
     /// Logs the start and the end of a disk stall. The storage thread cannot log this itself, because it is blocked.
-    fn log_stall(&mut self, status: &Status) {
-        let stall = self.context.disk_stall(status);
+    fn log_stall(&mut self, published: &PublishedStatus) {
+        let context = &self.router.context;
+        let stall = published.disk_stall(&context.settings, context.clock.now().mono);
         match (
             stall,
             std::mem::replace(&mut self.is_stall_logged, stall.is_some()),
@@ -311,14 +295,14 @@ impl Core {
     }
 
     fn publish(&mut self, now: Mono) {
-        self.context.metrics.collect_reads();
+        self.router.context.metrics.collect_reads();
         let status = self.peer.status();
         if now.since(self.quotas_at).as_millis() >= u128::from(PUBLISH_IDLE_MS) {
             let quotas = self.peer.quota_report();
-            self.context.metrics.namespaces.set_quotas(quotas);
+            self.router.context.metrics.namespaces.set_quotas(quotas);
             self.quotas_at = now;
         }
-        self.log_stall(&status);
+
         if status.state != self.role.0 {
             self.role = (status.state, now);
         }
@@ -327,12 +311,14 @@ impl Core {
         }
         let role_ms = u64::try_from(now.since(self.role.1).as_millis()).unwrap_or(u64::MAX);
         let served_at_ms = self.served_at_ms;
-        self.context.publish(PublishedStatus {
+        let published = PublishedStatus {
             status,
             at_ms: now.as_ms(),
             role_ms,
             served_at_ms,
-        });
+        };
+        self.log_stall(&published);
+        self.router.subscribers.core.publish(published);
         self.published_at = now;
         self.stale = false;
     }

@@ -8,7 +8,7 @@ use std::process::{Child, Command};
 use thiserror::Error;
 use tracing::debug;
 
-use crate::lifecycle::shutdown;
+use crate::shutdown;
 
 /// Interval between checks for a server process that has exited.
 const POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(200);

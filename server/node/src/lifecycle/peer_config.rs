@@ -1,32 +1,29 @@
 //! Translates the server's settings into the core's `PeerConfig`.
 
 use zk_core::config::ClientLimits;
-use zk_core::{Bugs, HistoryLimits, PeerConfig};
+use zk_core::{Bugs, Peer, PeerConfig, RecoveryBuilder, Status};
 use zk_storage::TXN_LEN_MAX;
-use zk_wire::Sid;
+use zk_wire::{Epoch, Sid};
 
 use crate::clock::Clock;
 use crate::config::{Limits, Mode, Settings};
-use crate::lifecycle::memory::MemoryBudgets;
+use crate::memory::{MemoryBudgets, history_limits};
 use crate::net::quorum_port::field_len_max;
 
 /// The server id that a standalone server embeds in its session ids.
 const STANDALONE_SID: Sid = Sid(1);
-
-/// Returns the limits, in transactions and in bytes, of the in-memory committed log.
-pub(crate) fn history_limits(s: &Settings) -> HistoryLimits {
-    let bytes = MemoryBudgets::for_process(&s.limits.memory).history_bytes;
-    HistoryLimits {
-        len: s.history_len,
-        bytes: usize::try_from(bytes).unwrap_or(usize::MAX),
-    }
-}
 
 /// Returns the maximum transaction size that Apache's servers, earlier Quorate releases and the log format all accept.
 fn txn_bytes(limits: &Limits) -> u64 {
     let apache = limits.jute_maxbuffer.saturating_add(limits.jute_extra);
     let len = apache.min(field_len_max(limits.jute_maxbuffer)) as u64;
     len.min(TXN_LEN_MAX.into())
+}
+
+/// Returns the status of a server without data, which stands in for the real status while the data directory loads.
+pub(crate) fn empty_status(clock: Clock, settings: &Settings) -> Status {
+    let nothing = RecoveryBuilder::new().finish(Epoch::default(), Epoch::default());
+    Peer::new(peer_config(clock, settings), nothing, clock.now()).status()
 }
 
 /// Builds the core's configuration from the settings and the memory budgets.

@@ -17,42 +17,11 @@ use crate::config::{
     ConfigError, JAAS_KEY, LoginFiles, PodIdentity, RuntimeSettings, SUPER_PASSWORD_KEY, Settings,
     USERS_DIR_KEY, affects_sasl_users, changed_keys, is_runtime, read_text, revision_of,
 };
-use crate::context::ServerContext;
+use crate::context::{ActiveSettings, RejectedSettings, ServerContext};
+use crate::core_handle::QuerySender;
 
 /// Interval at which the configuration file is polled.
 const PERIOD: Duration = Duration::from_secs(1);
-
-/// The reloadable settings currently in effect, and the changes in the file that were not applied.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ActiveSettings {
-    /// The values of the reloadable settings that are in effect.
-    pub settings: RuntimeSettings,
-    /// The reason why the file's current content was rejected; `None` if it was accepted.
-    pub refused: Option<RejectedSettings>,
-    /// The changed keys whose new values take effect only after a restart.
-    pub pending: Vec<String>,
-}
-
-/// A version of the configuration file that could not be read or failed validation.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RejectedSettings {
-    /// The `quorate.settings.revision` of the rejected file, if it could be read.
-    pub revision: Option<String>,
-    /// The error message, with the location of the problem and the suggested fix.
-    pub error: String,
-}
-
-impl ActiveSettings {
-    /// Wraps the settings loaded at startup, with nothing rejected or pending.
-    #[must_use]
-    pub fn at_start(settings: RuntimeSettings) -> Self {
-        Self {
-            settings,
-            refused: None,
-            pending: Vec::new(),
-        }
-    }
-}
 
 /// The content of the configuration files at the last poll, for detecting changes.
 #[derive(Clone, PartialEq, Eq)]
@@ -64,7 +33,7 @@ struct FileContents {
 }
 
 /// Polls the configuration files and applies their changes, until the task is cancelled.
-pub async fn watch(context: Arc<ServerContext>, pod: Option<PodIdentity>) {
+pub async fn watch(context: Arc<ServerContext>, core: QuerySender, pod: Option<PodIdentity>) {
     let mut last = FileContents {
         text: context.settings.text.clone(),
         logins: LoginFiles::default(),
@@ -86,7 +55,7 @@ pub async fn watch(context: Arc<ServerContext>, pod: Option<PodIdentity>) {
         match look {
             Ok(None) => {}
             Ok(Some((seen, new))) => {
-                apply(&context, (&last, &seen.logins), &new).await;
+                apply(&context, &core, (&last, &seen.logins), &new).await;
                 last = seen;
             }
             Err(refusal) => record_rejection(&context, refusal),
@@ -121,6 +90,7 @@ fn load_if_changed(
 /// Applies the reloadable changes, and logs the changed keys that need a restart.
 async fn apply(
     context: &ServerContext,
+    core: &QuerySender,
     (last, logins): (&FileContents, &LoginFiles),
     new: &Settings,
 ) {
@@ -149,7 +119,7 @@ async fn apply(
     let taken: Vec<&str> = taken.map(String::as_str).chain(users).collect();
     // Update the core's credentials first: a client may log in as soon as the status shows the new settings as applied.
     if settings.credentials != before.settings.credentials
-        && !install_credentials(context, settings.credentials.clone()).await
+        && !install_credentials(core, settings.credentials.clone()).await
     {
         return;
     }
@@ -187,9 +157,9 @@ fn with_users(new: &Settings, before: &RuntimeSettings, pending: &[String]) -> R
 }
 
 /// Sends new credentials to the core and waits until it has applied them. Returns false if the server is shutting down.
-async fn install_credentials(context: &ServerContext, credentials: Credentials) -> bool {
+async fn install_credentials(core: &QuerySender, credentials: Credentials) -> bool {
     let input = Input::Credentials(Box::new(credentials));
-    context.queries.send_input(input).await && context.queries.inspect(|_| ()).await.is_some()
+    core.send_input(input).await && core.inspect(|_| ()).await.is_some()
 }
 
 fn listed(path: &Path, keys: &[&str]) -> String {

@@ -18,24 +18,23 @@ use tracing::{info, warn};
 use zk_core::Peer;
 use zk_storage::{StdFs, Storage};
 
+use crate::admin::AdminContext;
 use crate::clock::Clock;
 use crate::config::{self, JvmFlags, PodIdentity, Settings};
 use crate::context::ServerContext;
-use crate::disk::{self, DiskQueue};
-use crate::driver::Keepalive;
-use crate::driver::query::QuerySender;
-use crate::driver::router::Router;
-use crate::driver::{Driver, QUEUE_LEN};
-use crate::lifecycle::peer_config::peer_config;
-use crate::lifecycle::reload;
-use crate::lifecycle::shutdown::{SHUTDOWN_MAX, ShutdownReason, exit_code, fatal, wait_for_signal};
-use crate::lifecycle::{shutdown, transfer};
-use crate::net::client_port::{ClientMessage, ClientPort};
+use crate::core_handle::CoreHandle;
+use crate::disk::{self, DiskQueue, StagedRestore};
+use crate::driver::{Driver, Keepalive, QUEUE_LEN, Router, SharedCore, Subscribers};
+use crate::lifecycle::peer_config::{empty_status, peer_config};
+use crate::lifecycle::{reload, transfer};
+use crate::net::client_port::ClientPort;
 use crate::net::descriptors;
-use crate::net::messages::PeerMessage;
 use crate::observability::audit::Outcome;
 use crate::observability::metrics;
 use crate::observability::telemetry::Telemetry;
+use crate::shutdown::{
+    self, RestartSignal, SHUTDOWN_MAX, ShutdownReason, exit_code, fatal, wait_for_signal,
+};
 
 pub use error::ServeError;
 
@@ -111,97 +110,127 @@ async fn serve(
 ) -> Result<ShutdownReason, ServeError> {
     let storage = disk::lock(&settings)?;
     let telemetry = Telemetry::start(&settings, pod, log, clock, &runtime)?;
-    let outcome =
-        serve_with_telemetry(clock, settings, storage, pod, telemetry.clone(), runtime).await;
-    telemetry.shutdown(outcome.is_ok()).await;
+    let context = Arc::new(ServerContext::new(clock, settings, telemetry));
+    let (s, m) = (&context.settings, context.metrics.clone());
+    tokio::spawn(metrics::watch_space(
+        m,
+        s.data_dir.clone(),
+        s.data_log_dir.clone(),
+    ));
+    let outcome = run_components(&context, storage, pod, runtime).await;
+    context.telemetry.shutdown(outcome.is_ok()).await;
     outcome
 }
 
-async fn serve_with_telemetry(
-    clock: Clock,
-    settings: Settings,
+/// Starts the components of the server in dependency order, and stops them on a signal or a restart request.
+async fn run_components(
+    context: &Arc<ServerContext>,
     storage: Storage<StdFs>,
     pod: Option<&PodIdentity>,
-    telemetry: Telemetry,
     runtime: Handle,
 ) -> Result<ShutdownReason, ServeError> {
-    let (queries, query_rx) = QuerySender::channel();
-    let context = Arc::new(ServerContext::new(clock, settings, queries, telemetry));
-    tokio::spawn(metrics::watch_space(context.clone()));
-    let (client_tx, client_rx) = mpsc::channel::<ClientMessage>(QUEUE_LEN);
-    let port = Arc::new(ClientPort::new(context.clone(), client_tx.clone()));
+    let (clock, settings) = (context.clock, &context.settings);
+    let (core, queries) = CoreHandle::new(clock, empty_status(clock, settings));
+    let shared = Arc::new(SharedCore::default());
+    let (client_tx, client_rx) = mpsc::channel(QUEUE_LEN);
+    let port = Arc::new(ClientPort::new(
+        context.clone(),
+        core.clone(),
+        shared.clone(),
+        client_tx,
+    ));
+    let (staged, restart) = (Arc::new(StagedRestore::default()), RestartSignal::default());
+    let subscribers = Subscribers {
+        core: core.clone(),
+        peer_failures: Arc::default(),
+        restart: restart.clone(),
+    };
+    let failures = &subscribers.peer_failures;
+    let admin = AdminContext::new(
+        port.clone(),
+        staged.clone(),
+        failures.clone(),
+        restart.clone(),
+    );
     // Open the admin port before loading the data directory, so that the liveness probe passes during a long load.
-    http::serve(&port).await?;
-    let (peer, storage) = read_data(&context, storage)?;
-    let client_ports = clients::open(&context).await?;
+    http::serve(Arc::new(admin)).await?;
+    let (peer, storage) = read_data(context, &core, &staged, storage)?;
+    let client_ports = clients::open(context).await?;
 
-    let (peer_tx, peer_rx) = mpsc::channel::<PeerMessage>(QUEUE_LEN);
+    let (peer_tx, peer_rx) = mpsc::channel(QUEUE_LEN);
     let (stop_tx, stop_rx) = watch::channel(false);
     let queue = Arc::new(DiskQueue::default());
-    let storage_thread = disk::spawn(storage, queue.clone(), context.clone(), port.core.clone())?;
-    let security = peers::open_tls(&context)?;
-    let ports = peers::ports(&context, &runtime, security, &peer_tx);
-    if let Some(ports) = &ports {
-        peers::open_election_port(&context.settings, ports);
-    }
+    let reports = shared.disk_report_handler();
+    let storage_thread = disk::spawn(storage, queue.clone(), context.clone(), staged, reports)?;
+    let ports = peers::open(context, &core, failures, runtime, &peer_tx)?;
     let client_bind = ports.as_ref().map(|ports| ports.client_bind.subscribe());
-    let keepalive = Arc::new(Keepalive::default());
-    let s = &context.settings;
-    if ports.is_some() && s.heartbeat_timeout_ms > 0 {
-        let [timeout, turn_max] =
-            [s.heartbeat_timeout_ms, s.tick_ms * s.sync_limit].map(Duration::from_millis);
-        keepalive.spawn(timeout, turn_max)?;
-    }
-    let router = Router::new(context.clone(), queue.clone(), ports, keepalive);
+    let keepalive = start_keepalive(settings, ports.is_some())?;
+    let router = Router::new(&port, queue.clone(), ports, keepalive, subscribers);
     let driver = Driver {
-        core: port.core.clone(),
-        context: context.clone(),
-        disk: queue.clone(),
+        core: shared,
         clients: client_rx,
         peers: peer_rx,
-        queries: query_rx,
+        queries,
         stop: stop_rx,
     };
     let driver = driver.spawn(peer, router);
     client_ports.serve(&port, client_bind);
-    if context.settings.runtime.revision.is_some() {
-        tokio::spawn(reload::watch(context.clone(), pod.cloned()));
+    if settings.runtime.revision.is_some() {
+        tokio::spawn(reload::watch(
+            context.clone(),
+            core.queries.clone(),
+            pod.cloned(),
+        ));
     }
 
-    context
-        .telemetry
-        .audit
-        .record_server("serverStart", Outcome::Success);
-    let ending = tokio::select! {
+    let audit = &context.telemetry.audit;
+    audit.record_server("serverStart", Outcome::Success);
+    let reason = tokio::select! {
         stopped = wait_for_signal() => stopped.map(|()| ShutdownReason::Stopped)?,
-        () = context.restart.notified() => ShutdownReason::Restart,
+        () = restart.requested() => ShutdownReason::Restart,
     };
-    transfer::before_stop(&context).await;
-    context
-        .telemetry
-        .audit
-        .record_server("serverStop", Outcome::Invoked);
+    if settings.leadership_transfer {
+        transfer::before_stop(&core).await;
+    }
+    audit.record_server("serverStop", Outcome::Invoked);
     stop(stop_tx, driver, queue, storage_thread).await;
-    // Hold these senders until the driver has stopped, so that its input channels never close while it runs.
-    drop((client_tx, peer_tx));
-    Ok(ending)
+    // Hold the senders until the driver has stopped, so that its input channels never close while it runs.
+    drop((port, peer_tx));
+    Ok(reason)
+}
+
+/// Creates the heartbeat keepalive, and starts its thread if this server has peers and a heartbeat timeout.
+fn start_keepalive(s: &Settings, has_peers: bool) -> std::io::Result<Arc<Keepalive>> {
+    let keepalive = Arc::new(Keepalive::default());
+    if has_peers && s.heartbeat_timeout_ms > 0 {
+        let [timeout, turn_max] =
+            [s.heartbeat_timeout_ms, s.tick_ms * s.sync_limit].map(Duration::from_millis);
+        keepalive.spawn(timeout, turn_max)?;
+    }
+    Ok(keepalive)
 }
 
 /// Loads the data directory, creates the core from the recovered state, and publishes the first status.
 fn read_data(
     context: &ServerContext,
+    core: &CoreHandle,
+    staged: &StagedRestore,
     storage: Storage<StdFs>,
 ) -> Result<(Peer, Storage<StdFs>), ServeError> {
     let (clock, settings) = (context.clock, &context.settings);
-    let opened = disk::read(storage, settings, clock, &context.load_progress)?;
+    let opened = disk::read(storage, settings, clock, &core.load_progress)?;
     if let Some(sid) = settings.own_id() {
         config::persist_my_id(&settings.data_dir, sid)?;
         config::persist_members(settings)?;
     }
     let peer = Peer::new(peer_config(clock, settings), opened.recovery, clock.now());
     opened.timings.record(&context.metrics);
-    context.set_restored(opened.restored);
-    context.finish_loading(peer.status());
+    staged.replace(opened.restored);
+    let status = peer.status();
+    context
+        .history
+        .record_snapshot(status.zxid_applied, clock.wall_ms());
+    core.finish_loading(status);
     Ok((peer, opened.storage))
 }
 

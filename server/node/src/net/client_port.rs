@@ -1,6 +1,7 @@
 //! The client port, which serves ZooKeeper sessions and four-letter words.
 
 mod admission;
+mod client;
 mod close_reason;
 mod connection;
 mod connection_counts;
@@ -13,21 +14,25 @@ mod listener;
 mod negotiation;
 mod request_throttle;
 mod shared_reads;
+mod state;
 mod stats;
 mod superuser;
+mod table;
 mod znode;
 
+pub(crate) use client::OUTBOX_MAX_BYTES;
+pub use client::{Client, ClientMessage};
 pub(crate) use close_reason::log_closed;
-pub(crate) use connection::OUTBOX_MAX_BYTES;
-pub use connection::{Client, ClientMessage};
+pub use four_letter::{FOUR_LETTER_WORDS, FourLetterWordInfo};
 pub(crate) use four_letter::{
     NOT_SERVING, by_path, conf_port, directory_sizes, environment, version,
 };
 pub use in_process::{InProcessError, change_members};
-pub use large::RequestMemoryBudget;
-pub use listener::{ClientPort, run};
+pub use listener::run;
 pub use negotiation::ListenerMode;
 pub use request_throttle::{OutstandingLimits, RequestThrottle};
+pub use state::{ClientPort, SharedPeer};
 pub use stats::{ConnStats, ConnStatsSnapshot};
 pub(crate) use superuser::{CallError, Superuser};
+pub use table::ClientTable;
 pub use znode::{OmitReason, Znode, ZnodeError, read_znode};

@@ -28,9 +28,10 @@ use crate::config::{
     InboundPeerAuth, LearnerKerberos, OutboundPeerAuth, PeerAuthSettings, ServiceKerberos,
 };
 use crate::context::ServerContext;
+use crate::core_handle::CoreHandle;
 use crate::net::kerberos::{KerberosLogin, TicketCache, now, random};
 use crate::net::nonce;
-use crate::net::peer_failures::Direction;
+use crate::net::peer_failures::{Direction, PeerFailures};
 use crate::net::tls::PeerStream;
 use crate::observability::repeated::RateLimitedLog;
 
@@ -60,7 +61,9 @@ enum Status {
 /// Performs SASL authentication on outgoing and incoming connections between servers.
 #[derive(Debug, Clone, Default)]
 pub struct PeerAuth {
+    core: Option<Arc<CoreHandle>>,
     context: Option<Arc<ServerContext>>,
+    failures: Arc<PeerFailures>,
     tickets: Arc<TicketCache>,
 }
 
@@ -68,16 +71,22 @@ impl PeerAuth {
     /// Creates an authenticator that uses the settings in effect when each connection starts. `PeerAuth::default()`
     /// disables authentication instead.
     #[must_use]
-    pub fn new(context: Arc<ServerContext>) -> Self {
+    pub fn new(
+        context: Arc<ServerContext>,
+        core: Arc<CoreHandle>,
+        failures: Arc<PeerFailures>,
+    ) -> Self {
         Self {
+            core: Some(core),
             context: Some(context),
+            failures,
             tickets: Arc::default(),
         }
     }
 
     fn current_settings(&self) -> Option<PeerAuthSettings> {
-        let in_force = self.context.as_ref()?.active_settings();
-        in_force.settings.peer_auth.clone()
+        let active = self.context.as_ref()?.active_settings();
+        active.settings.peer_auth.clone()
     }
 
     /// Authenticates an outgoing connection, if SASL is configured. `host` is the peer's host name from the membership.
@@ -134,13 +143,11 @@ impl PeerAuth {
     }
 
     fn record(&self, direction: Direction<'_>, why: &str) {
-        if let Some(context) = &self.context {
-            context.peer_failures.record(direction, why);
-        }
+        self.failures.record(direction, why);
     }
 
     fn is_member(&self, principal: &Principal) -> bool {
-        let published = self.context.as_ref().map(|context| context.published());
+        let published = self.core.as_ref().map(|core| core.published());
         let configs = published.as_ref().and_then(|p| p.status.configs.as_ref());
         configs.is_some_and(|configs| is_on_member_host(configs, principal))
     }

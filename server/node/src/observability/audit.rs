@@ -22,7 +22,7 @@ use zk_core::audit::AuditEntry;
 
 use crate::clock::Clock;
 use crate::config::AuditSettings;
-use crate::observability::metrics::Counter;
+use crate::observability::metrics::AuditCounters;
 use line::Entry;
 use queue::Queue;
 use sink::Sink;
@@ -38,15 +38,6 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct AuditError {
     file: String,
     source: std::io::Error,
-}
-
-/// Counters of written and lost audit log lines.
-#[derive(Debug, Default)]
-pub struct AuditCounters {
-    /// Audit lines written.
-    pub written: Counter,
-    /// Audit lines lost because the queue was full or the file could not be written.
-    pub lost: Counter,
 }
 
 /// The `result` field of an audit line.

@@ -11,9 +11,9 @@ use quorate_admin::status::VoterPage;
 use serde::Serialize;
 use zk_core::Mono;
 use zk_core::status::{ElectionCause, ElectionStatus};
-use zk_wire::Sid;
+use zk_wire::{Sid, Zxid};
 
-use crate::admin::election_page;
+use crate::observability::election::election_page;
 
 /// Number of recent elections to keep.
 const ELECTIONS_MAX: usize = 100;
@@ -147,17 +147,19 @@ impl Fsyncs {
     }
 }
 
-/// This server's recent elections and fsync latencies, for the admin port.
+/// This server's recent elections and fsync latencies, and its last snapshot, for the admin port.
 #[derive(Debug)]
 pub struct History {
     elections: Mutex<Ring<Election>>,
     fsyncs: Mutex<Fsyncs>,
+    last_snapshot: Mutex<(Zxid, i64)>,
 }
 
 impl Default for History {
     fn default() -> Self {
         Self {
             elections: Mutex::new(Ring::new(ELECTIONS_MAX)),
+            last_snapshot: Mutex::default(),
             fsyncs: Mutex::new(Fsyncs {
                 slow: Ring::new(SLOW_FSYNCS_MAX),
                 minutes: Ring::new(MINUTES_MAX),
@@ -175,6 +177,18 @@ impl History {
     /// Records an fsync of the transaction log that ended at `at_ms` (ms since the Unix epoch).
     pub fn record_fsync(&self, at_ms: i64, took: Duration, is_slow: bool) {
         locked(&self.fsyncs).record(at_ms, took, is_slow);
+    }
+
+    /// Records a snapshot that is about to be written at `at_ms` (ms since the Unix epoch).
+    pub fn record_snapshot(&self, zxid: Zxid, at_ms: i64) {
+        *locked(&self.last_snapshot) = (zxid, at_ms);
+    }
+
+    /// Returns the zxid and Unix time in ms of the last snapshot, or those of the startup if no snapshot was taken
+    /// since.
+    #[must_use]
+    pub fn last_snapshot(&self) -> (Zxid, i64) {
+        *locked(&self.last_snapshot)
     }
 
     /// Returns the recent elections, newest first.

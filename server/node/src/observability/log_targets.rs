@@ -44,12 +44,13 @@ pub const MOVED: MovedModules = MovedModules(&[
     ),
     ("quorate_server::serve", "quorate_server::lifecycle::serve"),
     (
-        "quorate_server::shutdown",
         "quorate_server::lifecycle::shutdown",
+        "quorate_server::shutdown",
     ),
     (
         "quorate_server::transfer",
         "quorate_server::lifecycle::transfer",
     ),
     ("quorate_server::router", "quorate_server::driver::router"),
+    ("quorate_server::context", "quorate_server::core_handle"),
 ]);

@@ -4,6 +4,7 @@
 //! Quorate-specific metrics have the prefix `zk_`. One list of samples feeds both `/metrics` and `mntr`.
 
 mod catalog;
+mod family;
 mod histogram;
 mod inactive;
 mod limits;
@@ -13,6 +14,7 @@ mod processors;
 mod quantiles;
 mod reads;
 mod samples;
+mod scrape;
 mod space;
 mod stages;
 mod steps;
@@ -24,9 +26,6 @@ use std::sync::Arc;
 
 use zk_core::{ElectionCause, HoldEndReason, PeerEvent};
 
-use crate::observability::audit::AuditCounters;
-use crate::observability::traces::TraceCounts;
-
 pub use histogram::Histogram;
 pub use inactive::{INACTIVE_METRICS, InactiveMetric};
 pub use limits::Limit;
@@ -34,6 +33,7 @@ pub use namespaces::NamespaceMetrics;
 pub use processors::ProcessorMetrics;
 pub(crate) use reads::AnsweredRead;
 pub use reads::SharedReads;
+pub use scrape::Scrape;
 pub use space::watch as watch_space;
 pub use stages::StageMetrics;
 pub(crate) use steps::{StepTimes, StepTracker};
@@ -74,6 +74,24 @@ pub struct DiskSpace {
     pub free: Gauge,
     /// Total size of the file system, in bytes.
     pub size: Gauge,
+}
+
+/// Counters of written and lost audit log lines.
+#[derive(Debug, Default)]
+pub struct AuditCounters {
+    /// Audit lines written.
+    pub written: Counter,
+    /// Audit lines lost because the queue was full or the file could not be written.
+    pub lost: Counter,
+}
+
+/// Counters of exported and lost request traces.
+#[derive(Debug, Default)]
+pub struct TraceCounts {
+    /// Sampled requests whose spans were created.
+    pub created: Counter,
+    /// Sampled requests whose traces were dropped because the queue was full.
+    pub lost: Counter,
 }
 
 /// All counters, gauges, summaries and histograms of the server process.
@@ -287,7 +305,7 @@ mod tests {
     use zk_wire::Zxid;
 
     use super::*;
-    use samples::Sample;
+    use family::Sample;
 
     /// Returns the value of the counter that is exported under the name `wanted`.
     fn counter(metrics: &Metrics, wanted: &str) -> u64 {

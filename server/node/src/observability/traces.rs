@@ -19,7 +19,7 @@ use tracing::warn;
 
 use crate::clock::Clock;
 use crate::config::TraceSettings;
-use crate::observability::metrics::Counter;
+use crate::observability::metrics::TraceCounts;
 pub use request::{CompletedRequest, TracedRequest};
 pub use writes::{WriteTimes, WriteTracker};
 
@@ -28,15 +28,6 @@ const SERVICE: &str = "quorate";
 
 /// Maximum number of answered requests that wait for their spans to be created.
 const QUEUE_LEN: usize = 4096;
-
-/// Counters of exported and lost request traces.
-#[derive(Debug, Default)]
-pub struct TraceCounts {
-    /// Sampled requests whose spans were created.
-    pub created: Counter,
-    /// Sampled requests whose traces were dropped because the queue was full.
-    pub lost: Counter,
-}
 
 /// Handle to this server's request tracing. If tracing is disabled, no request is sampled.
 #[derive(Debug, Clone, Default)]

@@ -4,12 +4,12 @@
 
 use super::ResponseFields;
 use crate::admin::json::Json;
-use crate::context::ServerContext;
 use crate::net::client_port::Client;
+use crate::net::client_port::ClientTable;
 
 /// Lists every client connection with its counters, session and latencies (the `connections` command).
-pub(super) fn all(context: &ServerContext) -> ResponseFields {
-    by_port(context, |client| {
+pub(super) fn all(table: &ClientTable) -> ResponseFields {
+    by_port(table, |client| {
         let mut members = brief_fields(client);
         let p = client.stats.snapshot();
         let (session, timeout_ms) = p.session.unwrap_or((0, 0));
@@ -31,13 +31,13 @@ pub(super) fn all(context: &ServerContext) -> ResponseFields {
 }
 
 /// Lists every client connection with only its address and counters (for the `stats` command).
-pub(super) fn brief(context: &ServerContext) -> ResponseFields {
-    by_port(context, brief_fields)
+pub(super) fn brief(table: &ClientTable) -> ResponseFields {
+    by_port(table, brief_fields)
 }
 
-fn by_port(context: &ServerContext, show: impl Fn(&Client) -> ResponseFields) -> ResponseFields {
+fn by_port(table: &ClientTable, show: impl Fn(&Client) -> ResponseFields) -> ResponseFields {
     let (mut plain, mut secure) = (Vec::new(), Vec::new());
-    for client in context.clients() {
+    for client in table.all() {
         let list = if client.secure {
             &mut secure
         } else {

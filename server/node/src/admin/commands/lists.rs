@@ -10,19 +10,21 @@ use zk_wire::txn::DIGEST_VERSION;
 
 use super::ResponseFields;
 use crate::admin::json::Json;
-use crate::context::ServerContext;
+use crate::core_handle::QuerySender;
+use crate::net::client_port::ClientPort;
 use crate::net::client_port::by_path;
 
 /// Lists the sessions by expiry time, and the ephemeral nodes by session.
-pub(super) async fn dump(context: &ServerContext) -> Option<ResponseFields> {
-    let (sessions, ephemerals) = context
+pub(super) async fn dump(port: &ClientPort) -> Option<ResponseFields> {
+    let (sessions, ephemerals) = port
+        .core
         .queries
         .inspect(|peer| (peer.session_report(), peer.ephemeral_report()))
         .await?;
     let expiry: Vec<(String, Json)> = match sessions {
         SessionReport::ByDeadline(buckets) => buckets
             .into_iter()
-            .map(|(at, ids)| (context.clock.wall_ms_at(at).to_string(), list(&ids)))
+            .map(|(at, ids)| (port.context.clock.wall_ms_at(at).to_string(), list(&ids)))
             .collect(),
         SessionReport::ByTimeout(_) => Vec::new(),
     };
@@ -43,11 +45,8 @@ fn list(ids: &[SessionId]) -> Json {
 }
 
 /// Lists recent tree digests with their zxids (the `hash` command).
-pub(super) async fn digests(context: &ServerContext) -> Option<ResponseFields> {
-    let digests = context
-        .queries
-        .inspect(zk_core::Peer::digest_report)
-        .await?;
+pub(super) async fn digests(core: &QuerySender) -> Option<ResponseFields> {
+    let digests = core.inspect(zk_core::Peer::digest_report).await?;
     let rows = digests.into_iter().map(|(zxid, digest)| {
         Json::object([
             ("zxid", Json::Int(zxid.to_wire())),
@@ -58,13 +57,13 @@ pub(super) async fn digests(context: &ServerContext) -> Option<ResponseFields> {
     Some(vec![("digests".into(), Json::List(rows.collect()))])
 }
 
-async fn watch_report(context: &ServerContext) -> Option<BTreeMap<SessionId, Vec<String>>> {
-    context.queries.inspect(zk_core::Peer::watch_report).await
+async fn watch_report(core: &QuerySender) -> Option<BTreeMap<SessionId, Vec<String>>> {
+    core.inspect(zk_core::Peer::watch_report).await
 }
 
 /// Counts the data watches, the watched paths, and the connections that have such watches.
-pub(super) async fn watch_summary(context: &ServerContext) -> Option<ResponseFields> {
-    let counts = context.queries.inspect(zk_core::Peer::watch_counts).await?;
+pub(super) async fn watch_summary(core: &QuerySender) -> Option<ResponseFields> {
+    let counts = core.inspect(zk_core::Peer::watch_counts).await?;
     let [connections, paths, total] = counts.map(Json::count);
     Some(vec![
         ("num_connections".into(), connections),
@@ -74,8 +73,8 @@ pub(super) async fn watch_summary(context: &ServerContext) -> Option<ResponseFie
 }
 
 /// Lists the watched paths of each session.
-pub(super) async fn watches(context: &ServerContext) -> Option<ResponseFields> {
-    let watches = watch_report(context).await?;
+pub(super) async fn watches(core: &QuerySender) -> Option<ResponseFields> {
+    let watches = watch_report(core).await?;
     let rows = watches
         .into_iter()
         .map(|(id, paths)| (id.0.to_string(), Json::texts(paths)));
@@ -84,8 +83,8 @@ pub(super) async fn watches(context: &ServerContext) -> Option<ResponseFields> {
 }
 
 /// Lists the watching sessions of each watched path.
-pub(super) async fn watches_by_path(context: &ServerContext) -> Option<ResponseFields> {
-    let watches = watch_report(context).await?;
+pub(super) async fn watches_by_path(core: &QuerySender) -> Option<ResponseFields> {
+    let watches = watch_report(core).await?;
     let rows = by_path(&watches)
         .into_iter()
         .map(|(path, ids)| (path.to_owned(), list(&ids)));

@@ -10,15 +10,15 @@ use zk_wire::membership::{HostPort, Role, ServerSpec};
 
 use super::ResponseFields;
 use crate::admin::json::Json;
-use crate::context::ServerContext;
+use crate::observability::published::PublishedStatus;
 
 /// Reports the id and host of the current leader, and whether this server is the leader.
-pub(super) fn leader(context: &ServerContext) -> ResponseFields {
-    let Some((sid, membership)) = context.ensemble() else {
+pub(super) fn leader(published: &PublishedStatus) -> ResponseFields {
+    let Some((sid, membership)) = published.ensemble() else {
         let error = Json::text("server is not initialized");
         return vec![("error".into(), error)];
     };
-    let leader = context.published().status.leader;
+    let leader = published.status.leader;
     let spec = leader.and_then(|leader| membership.servers.get(&leader));
     vec![
         ("is_leader".into(), Json::Bool(leader == Some(sid))),
@@ -31,9 +31,8 @@ pub(super) fn leader(context: &ServerContext) -> ResponseFields {
 }
 
 /// Lists the observers that are connected to this server and in sync.
-pub(super) fn observers(context: &ServerContext) -> ResponseFields {
-    let published = context.published();
-    let membership = context.ensemble().map(|(_, membership)| membership);
+pub(super) fn observers(published: &PublishedStatus) -> ResponseFields {
+    let membership = published.ensemble().map(|(_, membership)| membership);
     let observers: Vec<_> = published
         .status
         .learners
@@ -64,8 +63,8 @@ pub(super) fn observers(context: &ServerContext) -> ResponseFields {
 }
 
 /// Lists the voters of the committed config with their addresses.
-pub(super) fn voting_view(context: &ServerContext) -> ResponseFields {
-    let rows = context.ensemble().map(|(_, membership)| {
+pub(super) fn voting_view(published: &PublishedStatus) -> ResponseFields {
+    let rows = published.ensemble().map(|(_, membership)| {
         let voters = membership
             .servers
             .iter()
@@ -91,10 +90,9 @@ pub(super) fn voting_view(context: &ServerContext) -> ResponseFields {
 }
 
 /// Reports this server's Zab phase, addresses and last applied zxid.
-pub(super) fn zab_state(context: &ServerContext) -> ResponseFields {
-    let published = context.published();
+pub(super) fn zab_state(published: &PublishedStatus) -> ResponseFields {
     let s = &published.status;
-    let Some((sid, membership)) = context.ensemble().filter(|_| s.serving) else {
+    let Some((sid, membership)) = published.ensemble().filter(|_| s.serving) else {
         return vec![
             ("voting".into(), Json::Bool(false)),
             ("zabstate".into(), Json::text("")),

@@ -25,7 +25,7 @@ const NAME: &str = "restore";
 
 /// Handles `POST /commands/restore`, subject to the rate limit.
 pub(super) async fn post(State(shared): State<CommandState>, body: Body) -> Response {
-    let context = &shared.context;
+    let context = &shared.port.context;
     let Some(admin) = context
         .settings
         .admin
@@ -59,8 +59,8 @@ pub(super) async fn post(State(shared): State<CommandState>, body: Body) -> Resp
 /// Receives and restores the uploaded snapshot, and returns the snapshot's last zxid.
 async fn run(shared: &CommandState, body: Body) -> Result<u64, RestoreError> {
     let restore = shared.restorer.begin()?;
-    let received = receive(&shared.context, body).await;
-    let earlier = received.inspect_err(|_| shared.context.metrics.restore_errors.inc())?;
+    let received = receive(&shared.port.context, body).await;
+    let earlier = received.inspect_err(|_| shared.port.context.metrics.restore_errors.inc())?;
     let zxid = earlier.last_applied().as_u64();
     restore.run(earlier, "/".into()).await?;
     Ok(zxid)

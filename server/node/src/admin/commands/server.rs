@@ -10,7 +10,9 @@ use super::ResponseFields;
 use crate::admin::json::Json;
 use crate::config::{Mode, secrets};
 use crate::context::ServerContext;
+use crate::net::client_port::ClientPort;
 use crate::net::client_port::{self, directory_sizes};
+use crate::observability::metrics::Scrape;
 use crate::observability::metrics::{self, SizeStats};
 
 /// Reports the client port, directories, timeouts and connection limit (the `configuration` command).
@@ -85,19 +87,19 @@ pub(super) fn system_properties(context: &ServerContext) -> ResponseFields {
 }
 
 /// Reports the trace mask, which exists only for compatibility with Apache and has no effect.
-pub(super) fn trace_mask(context: &ServerContext) -> ResponseFields {
-    vec![("tracemask".into(), Json::Int(context.trace_mask()))]
+pub(super) fn trace_mask(port: &ClientPort) -> ResponseFields {
+    vec![("tracemask".into(), Json::Int(port.trace_mask()))]
 }
 
 /// Stores the `traceMask` argument and reports the new mask.
 pub(super) fn set_trace_mask(
-    context: &ServerContext,
+    port: &ClientPort,
     arguments: &HashMap<String, String>,
 ) -> ResponseFields {
     match arguments.get("traceMask").map(|text| text.parse::<i64>()) {
         Some(Ok(mask)) => {
-            context.set_trace_mask(mask);
-            trace_mask(context)
+            port.set_trace_mask(mask);
+            trace_mask(port)
         }
         Some(Err(_)) | None => {
             let error = Json::text("setTraceMask requires long traceMask argument");
@@ -117,7 +119,7 @@ pub(super) fn initial_configuration(context: &ServerContext) -> ResponseFields {
 
 /// Reports the zxid of the last snapshot and its Unix time in seconds.
 pub(super) fn last_snapshot(context: &ServerContext) -> ResponseFields {
-    let (zxid, wall_ms) = context.last_snapshot();
+    let (zxid, wall_ms) = context.history.last_snapshot();
     vec![
         ("zxid".into(), Json::text(format!("{:x}", zxid.as_u64()))),
         ("timestamp".into(), Json::Int(wall_ms / 1000)),
@@ -125,17 +127,16 @@ pub(super) fn last_snapshot(context: &ServerContext) -> ResponseFields {
 }
 
 /// Reports the version, the role and all metrics (the `monitor` command).
-pub(super) fn metrics(context: &ServerContext) -> ResponseFields {
-    let published = context.published();
-    let mode = ServerContext::mode_name(&published.status).unwrap_or("looking");
+pub(super) fn metrics(scrape: &Scrape<'_>) -> ResponseFields {
+    let mode = scrape.published.mode_name();
     let mut members: ResponseFields = vec![
         ("version".into(), Json::text(client_port::version())),
         ("server_state".into(), Json::text(mode)),
     ];
-    if let Some(state) = ServerContext::peer_state(&published.status) {
+    if let Some(state) = scrape.published.peer_state() {
         members.push(("peer_state".into(), Json::Text(state)));
     }
-    let lines = metrics::values(context).into_iter();
+    let lines = metrics::values(scrape).into_iter();
     members.extend(lines.map(|(key, value)| match value.as_str() {
         "NaN" => (key, Json::Text(value)),
         _ => (key, Json::Number(value)),
@@ -153,11 +154,12 @@ fn sizes(sizes: &SizeStats) -> Json {
 }
 
 /// Reports packet counts, latencies and sizes (the `server_stats` command).
-pub(super) async fn stats(context: &ServerContext) -> ResponseFields {
+pub(super) async fn stats(port: &ClientPort) -> ResponseFields {
+    let context = &port.context;
     let [data, log] = directory_sizes(context).await;
-    let published = context.published();
+    let published = port.core.published();
     let (s, m) = (&published.status, &context.metrics);
-    let mode = ServerContext::mode_name(s).unwrap_or("looking");
+    let mode = published.mode_name();
     let inner = Json::object([
         ("packets_sent", Json::count(m.packets_sent.value())),
         ("packets_received", Json::count(m.packets_received.value())),
@@ -177,7 +179,7 @@ pub(super) async fn stats(context: &ServerContext) -> ResponseFields {
         ("min_latency", Json::count(m.latency.min())),
         (
             "num_alive_client_connections",
-            Json::count(context.connections()),
+            Json::count(port.clients.count()),
         ),
         ("uptime", Json::count(published.role_ms)),
         ("auth_failed_count", Json::Int(0)),

@@ -14,6 +14,7 @@ use zk_wire::Zxid;
 use super::download::{self, SpooledSnapshot};
 use super::{error_response, json_response};
 use crate::context::ServerContext;
+use crate::core_handle::QuerySender;
 use crate::disk::SaveOutcome;
 use crate::observability::metrics::Limit;
 
@@ -57,6 +58,7 @@ impl IntervalLimiter {
 /// directory.
 pub(super) async fn take(
     context: &Arc<ServerContext>,
+    core: &QuerySender,
     snapshots: &SnapshotLimits,
     arguments: &HashMap<String, String>,
 ) -> Response {
@@ -66,7 +68,7 @@ pub(super) async fn take(
         let why = "Snapshot command is disabled";
         return refuse(StatusCode::SERVICE_UNAVAILABLE, why);
     };
-    let Ok(place) = snapshots.permits.clone().try_acquire_owned() else {
+    let Ok(permit) = snapshots.permits.clone().try_acquire_owned() else {
         context.metrics.limits.count(Limit::SnapshotDownloads);
         let why = format!(
             "{DOWNLOADS_MAX} snapshots are being downloaded, which is the maximum; try again when one \
@@ -90,7 +92,7 @@ pub(super) async fn take(
         .get("streaming")
         .is_some_and(|text| text == "false")
     {
-        return match context.queries.save().await {
+        return match core.save().await {
             Some(SaveOutcome::Written { zxid, len }) => {
                 let body = json_response(StatusCode::OK, Vec::new(), "snapshot", None);
                 (headers(zxid, len), body).into_response()
@@ -102,11 +104,7 @@ pub(super) async fn take(
             None => failed(),
         };
     }
-    let Some(state) = context
-        .queries
-        .inspect(|peer| peer.database().clone())
-        .await
-    else {
+    let Some(state) = core.inspect(|peer| peer.database().clone()).await else {
         return failed();
     };
     let (zxid, making) = (state.last_applied(), context.clone());
@@ -118,7 +116,7 @@ pub(super) async fn take(
         (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
         (header::CONTENT_LENGTH, len.to_string()),
     ];
-    let body = download::send(copy, len, admin.idle_timeout, place);
+    let body = download::send(copy, len, admin.idle_timeout, permit);
     (headers(zxid, len as u64), kind, body).into_response()
 }
 
@@ -137,7 +135,6 @@ mod tests {
     use super::*;
     use crate::clock::Clock;
     use crate::config::{JvmFlags, Settings};
-    use crate::driver::query::QuerySender;
     use crate::observability::telemetry::Telemetry;
 
     #[tokio::test]
@@ -151,10 +148,16 @@ mod tests {
         let telemetry =
             Telemetry::start(&settings, None, Log::detached(), clock, &Handle::current()).unwrap();
         let (queries, asked) = QuerySender::channel();
-        let context = Arc::new(ServerContext::new(clock, settings, queries, telemetry));
+        let context = Arc::new(ServerContext::new(clock, settings, telemetry));
         // Simulate a stopped core by dropping the receiver of its query channel.
         drop(asked);
-        let answer = take(&context, &SnapshotLimits::default(), &HashMap::new()).await;
+        let answer = take(
+            &context,
+            &queries,
+            &SnapshotLimits::default(),
+            &HashMap::new(),
+        )
+        .await;
         assert_eq!(answer.status(), StatusCode::INTERNAL_SERVER_ERROR);
         let count = context.metrics.snapshot_errors.value();
         assert_eq!(count, 1, "{}", "snapshot_error_count");

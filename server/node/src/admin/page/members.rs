@@ -13,8 +13,8 @@ use zk_wire::Sid;
 use zk_wire::membership::{HostPort, Membership, ServerSpec};
 
 use super::names;
-use crate::admin::election::synchronization_page;
 use crate::config::Zones;
+use crate::observability::election::synchronization_page;
 
 /// The state of an ensemble member, as seen by the server that serves the web UI.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

@@ -8,12 +8,14 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use quorate_admin::status::StatusPage;
 use serde::Serialize;
+use zk_core::Status;
 use zk_wire::election::ServerState;
 
 use super::UiState;
 use super::members::{EnsembleView, Health, Member};
 use super::names;
 use super::top_clients::{self, TopClients};
+use crate::admin::AdminContext;
 use crate::admin::status::status_page;
 use crate::config::BindAddress;
 use crate::context::ServerContext;
@@ -90,8 +92,8 @@ pub(super) struct OverviewCache(Mutex<Option<(Duration, Arc<str>)>>);
 
 impl OverviewCache {
     /// Returns the overview as JSON, rebuilding it if the cached copy has expired.
-    pub(super) fn current(&self, context: &ServerContext) -> Arc<str> {
-        let now = context.clock.elapsed();
+    pub(super) fn current(&self, admin: &AdminContext) -> Arc<str> {
+        let now = admin.context.clock.elapsed();
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((at, text)) = &*last
             && now.saturating_sub(*at) < CACHE_TTL
@@ -99,7 +101,7 @@ impl OverviewCache {
             return text.clone();
         }
         // Serialization cannot fail: the overview contains no map with non-string keys.
-        let text = serde_json::to_string(&overview(context)).unwrap_or_default();
+        let text = serde_json::to_string(&overview(admin)).unwrap_or_default();
         let text: Arc<str> = text.into();
         *last = Some((now, text.clone()));
         text
@@ -109,22 +111,23 @@ impl OverviewCache {
 /// Handles `GET /v1/overview` from the cache.
 pub(in crate::admin) async fn get(State(shared): State<Arc<UiState>>) -> Response {
     let kind = [(header::CONTENT_TYPE, "application/json")];
-    let text = shared.overviews.current(shared.context());
+    let text = shared.overviews.current(&shared.admin);
     (kind, text.to_string()).into_response()
 }
 
-fn overview(context: &ServerContext) -> Overview {
-    let published = context.published();
-    let clients = context.clients();
+fn overview(admin: &AdminContext) -> Overview {
+    let context = &admin.context;
+    let published = admin.core.published();
+    let clients = admin.port.clients.all();
     let own = published.status.sid;
-    let members = members(context);
+    let members = members(context, &published.status);
     let configs = published.status.configs.as_ref();
     let id = context.settings.ensemble_id.as_deref();
     Overview {
         at_ms: context.clock.wall_ms(),
         name: names::ensemble_name(configs.map(|configs| &configs.committed), id),
         health: configs.map(|_| Health::from_members(&members, published.status.leader)),
-        status: status_page(context),
+        status: status_page(admin),
         zone: context
             .active_settings()
             .settings
@@ -136,16 +139,15 @@ fn overview(context: &ServerContext) -> Overview {
         elections: context.history.elections(),
         fsync: fsync(context),
         top_clients: TopClients::rank(&clients),
-        limits: limits(context, &clients),
+        limits: limits(admin, &clients),
     }
 }
 
-fn members(context: &ServerContext) -> Vec<Member> {
-    let status = &context.published().status;
+fn members(context: &ServerContext, status: &Status) -> Vec<Member> {
     let Some(configs) = status.configs.as_ref() else {
         return Vec::new();
     };
-    let in_force = context.active_settings();
+    let active = context.active_settings();
     let leads = status.state == ServerState::Leading;
     let view = EnsembleView {
         own: status.sid,
@@ -155,7 +157,7 @@ fn members(context: &ServerContext) -> Vec<Member> {
         now: context.clock.now().mono,
         committed: &configs.committed,
         proposed: configs.proposed.as_ref(),
-        zones: &in_force.settings.zones,
+        zones: &active.settings.zones,
         secure_port: secure_port(context),
     };
     view.members()
@@ -190,25 +192,26 @@ fn fsync(context: &ServerContext) -> Fsync {
     }
 }
 
-fn limits(context: &ServerContext, clients: &[Arc<Client>]) -> Vec<LimitUsage> {
+fn limits(admin: &AdminContext, clients: &[Arc<Client>]) -> Vec<LimitUsage> {
+    let context = &admin.context;
     let (limits, metrics) = (&context.settings.limits, &context.metrics);
-    let in_force = context.active_settings();
-    let outstanding = context.published().status.outstanding;
+    let active = context.active_settings();
+    let outstanding = admin.core.published().status.outstanding;
     let count = |n: usize| u64::try_from(n).unwrap_or(u64::MAX);
     let rejected = metrics.connection_rejected.value();
     vec![
         LimitUsage {
             key: "maxCnxns",
             what: "client connections",
-            used: Some(context.connections()),
-            max: in_force.settings.connections_max.map(count),
+            used: Some(admin.port.clients.count()),
+            max: active.settings.connections_max.map(count),
             reached: Some(rejected),
         },
         LimitUsage {
             key: "maxClientCnxns",
             what: "connections from one IP address",
             used: Some(top_clients::max_connections_per_ip(clients)),
-            max: in_force.settings.connections_per_ip_max.map(count),
+            max: active.settings.connections_per_ip_max.map(count),
             reached: None,
         },
         LimitUsage {

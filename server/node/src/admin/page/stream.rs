@@ -60,7 +60,7 @@ async fn feed(shared: Arc<UiState>, sender: mpsc::Sender<Arc<str>>, permit: Owne
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while Instant::now() < end {
         ticks.tick().await;
-        let text = shared.overviews.current(shared.context());
+        let text = shared.overviews.current(&shared.admin);
         match timeout_at(end, sender.send(text)).await {
             Ok(Ok(())) => {}
             Ok(Err(_)) | Err(_) => break,

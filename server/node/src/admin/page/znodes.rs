@@ -118,7 +118,7 @@ pub(in crate::admin) async fn get(
     Extension(Identities(identities)): Extension<Identities>,
     Query(asked): Query<ZnodeParams>,
 ) -> Response {
-    if !shared.context().published().status.serving {
+    if !shared.admin.core.published().status.serving {
         let why = "this server has no leader; znodes are shown again when it has one";
         return failure(StatusCode::SERVICE_UNAVAILABLE, why);
     }
@@ -128,7 +128,7 @@ pub(in crate::admin) async fn get(
     };
     // Use the caller's IP address, not this server's, so that `ip` ACLs are checked against the caller.
     let address = SocketAddr::new(from.ip().to_canonical(), 0);
-    match read_znode(&shared.clients, address, identities, &asked.path).await {
+    match read_znode(&shared.admin.port, address, identities, &asked.path).await {
         Ok(znode) => Json(page(asked, znode)).into_response(),
         Err(ZnodeError::Code(code)) => error_response(code),
         Err(ZnodeError::Failed(why)) => failure(StatusCode::BAD_GATEWAY, why),

@@ -37,18 +37,13 @@ impl ClientListeners {
         at: Option<watch::Receiver<Option<BindAddress>>>,
     ) {
         match (at, self.plain) {
-            (Some(at), Some(speaks)) => {
-                tokio::spawn(follow_client_address(
-                    port.clone(),
-                    speaks,
-                    self.listener,
-                    at,
-                ));
+            (Some(at), Some(mode)) => {
+                tokio::spawn(follow_client_address(port.clone(), mode, self.listener, at));
             }
             (_, plain) => self.fixed.extend(self.listener.zip(plain)),
         }
-        for (listener, speaks) in self.fixed {
-            tokio::spawn(client_port::run(port.clone(), listener, speaks));
+        for (listener, mode) in self.fixed {
+            tokio::spawn(client_port::run(port.clone(), listener, mode));
         }
     }
 }
@@ -97,7 +92,7 @@ pub(super) async fn open(context: &Arc<ServerContext>) -> Result<ClientListeners
 /// open.
 async fn follow_client_address(
     port: Arc<ClientPort>,
-    speaks: ListenerMode,
+    mode: ListenerMode,
     mut listener: Option<TcpListener>,
     mut at: watch::Receiver<Option<BindAddress>>,
 ) {
@@ -105,7 +100,7 @@ async fn follow_client_address(
     loop {
         let accepting = async {
             match listener.take() {
-                Some(listener) => client_port::run(port.clone(), listener, speaks.clone()).await,
+                Some(listener) => client_port::run(port.clone(), listener, mode.clone()).await,
                 None => std::future::pending().await,
             }
         };

@@ -4,9 +4,9 @@ use thiserror::Error;
 
 use crate::config::ConfigError;
 use crate::disk;
-use crate::lifecycle::shutdown::exit_code;
 use crate::net::tls::StoreError;
 use crate::observability::telemetry::TelemetryError;
+use crate::shutdown::exit_code;
 
 /// An error that prevents the server from starting or restarting.
 #[derive(Debug, Error)]

@@ -1,140 +1,193 @@
 //! Sets up the server-to-server ports: election, quorum and observer master.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tracing::info;
+use zk_core::Configs;
+use zk_wire::Sid;
 use zk_wire::membership::{HostPort, ServerSpec};
 
 use super::ServeError;
-use crate::config::{BindAddress, Mode, Settings, bind};
+use crate::config::{BindAddress, Settings, bind};
 use crate::context::ServerContext;
-use crate::driver::router::PeerPorts;
-use crate::lifecycle::memory::MemoryBudgets;
-use crate::lifecycle::shutdown::{self, exit_code};
+use crate::core_handle::CoreHandle;
+use crate::driver::PeerPorts;
+use crate::memory::MemoryBudgets;
 use crate::net::connect;
 use crate::net::connection_limiter::ConnectionLimiter;
 use crate::net::election_port::{self, ElectionPort, ElectionSettings};
 use crate::net::members;
 use crate::net::messages::PeerMessage;
 use crate::net::peer_auth::PeerAuth;
+use crate::net::peer_failures::PeerFailures;
 use crate::net::quorum_port::{self, LeaderPort, LeaderSide, LearnerSide};
 use crate::net::tls::{Listener, PeerSecurity};
 use crate::observability::metrics::Limit;
+use crate::shutdown::{self, exit_code};
 
 /// Loads the TLS keys for server-to-server connections, if quorum TLS is configured.
-pub(super) fn open_tls(context: &Arc<ServerContext>) -> Result<PeerSecurity, ServeError> {
-    let settings = &context.settings;
-    let (Some(tls), Mode::Ensemble { .. }) = (&settings.peer_tls, &settings.mode) else {
+fn open_tls(
+    context: &ServerContext,
+    own_line: Option<&ServerSpec>,
+    failures: &Arc<PeerFailures>,
+) -> Result<PeerSecurity, ServeError> {
+    let Some(tls) = &context.settings.peer_tls else {
         return Ok(PeerSecurity::default());
     };
     let contexts = super::tls_keys::open_tls(context, &tls.tls, Listener::Quorum)?;
     let (subject, ends) = contexts.own_certificate();
     info!("TLS between servers: this server uses the certificate {subject}, valid until {ends}");
-    let own_line = members::at_start(settings).and_then(|(sid, configs)| {
-        configs
-            .committed
-            .servers
-            .get(&sid)
-            .or(settings.joining.as_ref())
-            .cloned()
-    });
-    let places = own_line.iter().flat_map(ServerSpec::election_addresses);
+    let addresses = own_line
+        .into_iter()
+        .flat_map(ServerSpec::election_addresses);
     // Skip wildcard addresses in this server's own line: no peer dials them, so the certificate need not cover them.
-    let hosts = places.filter(|place| !matches!(bind(&place.host, 0), BindAddress::All(_)));
+    let hosts = addresses.filter(|address| !matches!(bind(&address.host, 0), BindAddress::All(_)));
     let hosts = hosts
-        .map(|place| quorate_dns::certificate_name(&place.host).to_owned())
+        .map(|address| quorate_dns::certificate_name(&address.host).to_owned())
         .collect();
-    let security = PeerSecurity::new(contexts, tls.clone(), hosts, context.peer_failures.clone());
+    let security = PeerSecurity::new(contexts, tls.clone(), hosts, failures.clone());
     tokio::spawn(security.clone().check_own_certificate());
     Ok(security)
 }
 
-/// Builds the server-to-server ports of an ensemble member. Returns `None` for a standalone server.
-pub(super) fn ports(
+/// Builds the server-to-server ports of an ensemble member, and opens its election port. Returns `None` for a
+/// standalone server.
+pub(super) fn open(
     context: &Arc<ServerContext>,
-    runtime: &Handle,
-    security: PeerSecurity,
+    core: &Arc<CoreHandle>,
+    failures: &Arc<PeerFailures>,
+    runtime: Handle,
     to_core: &mpsc::Sender<PeerMessage>,
-) -> Option<PeerPorts> {
+) -> Result<Option<PeerPorts>, ServeError> {
     let settings = &context.settings;
-    let (sid, configs) = members::at_start(settings)?;
-    let door =
-        |name| ConnectionLimiter::new(name, Limit::PeerConnections, context.metrics.limits.clone());
+    let Some((sid, configs)) = members::at_start(settings) else {
+        return Ok(None);
+    };
     // A joining member is not in any config yet, so its own `server.N` line comes from the settings.
-    let joining = settings.joining.as_ref();
-    let auth = PeerAuth::new(context.clone());
-    let election = ElectionSettings {
-        sid,
-        addresses: members::election_addresses(sid, &configs, joining),
-        connect_timeout: settings.election_connect_timeout,
-        handshake_timeout: settings.election_handshake_timeout,
-        reachability_timeout: settings.multi_address.reachability_timeout,
-        security: security.clone(),
-        auth: auth.clone(),
-        limiter: door("election port"),
+    let line = configs
+        .committed
+        .servers
+        .get(&sid)
+        .or(settings.joining.as_ref());
+    let factory = PortFactory {
+        context,
+        runtime,
+        security: open_tls(context, line, failures)?,
+        auth: PeerAuth::new(context.clone(), core.clone(), failures.clone()),
+        to_core,
     };
-    let field_len_max = quorum_port::field_len_max(settings.limits.jute_maxbuffer);
-    let link_bytes = MemoryBudgets::for_process(&settings.limits.memory).link_bytes;
-    let queue_bytes_max = usize::try_from(link_bytes).unwrap_or(usize::MAX);
-    let listen_all = settings.quorum_listen_all;
-    let line = configs.committed.servers.get(&sid).or(joining)?.clone();
-    let own = |places: &[HostPort]| members::bind_addresses(places, listen_all);
-    let silence_max = settings.multi_address.reachability_timeout;
-    let port = |name, bind_pause, places: &[HostPort]| LeaderPort {
-        name,
-        bind_pause,
-        bind: own(places),
-        field_len_max,
-        queue_bytes_max,
-        security: security.clone(),
-        auth: auth.clone(),
-        limiter: door(name),
-        closing: context.metrics.link_closing.clone(),
-        to_core: to_core.clone(),
-    };
-    let leader = port(
+    let Some(line) = line else { return Ok(None) };
+    let quorum = factory.leader_port(
         "quorum port",
         quorum_port::QUORUM_BIND_PAUSE,
         &line.quorum_addresses(),
     );
-    let leader = LeaderSide::new(runtime.clone(), leader);
+    let leader = LeaderSide::new(factory.runtime.clone(), quorum);
     let master = settings.observer_master_port.map(|number| {
-        let master = port(
-            "observerMasterPort",
+        let (pause, addresses) = (
             quorum_port::OBSERVER_BIND_PAUSE,
-            &line.addresses_with_port(number),
+            line.addresses_with_port(number),
         );
-        (number, leader.sibling(master))
+        let port = factory.leader_port("observerMasterPort", pause, &addresses);
+        (number, leader.sibling(port))
     });
-    Some(PeerPorts {
+    let listen_all = settings.quorum_listen_all;
+    let election_bind = members::bind_addresses(&line.election_addresses(), listen_all);
+    let ports = PeerPorts {
         sid,
         listen_all,
-        election_bind: watch::Sender::new(Some(own(&line.election_addresses()))),
+        election_bind: watch::Sender::new(Some(election_bind)),
         client_bind: watch::Sender::new(settings.client.clone()),
         client_port_address: settings.client_port_address.clone(),
-        election: ElectionPort::new(runtime.clone(), election, to_core.clone()),
+        election: factory.election_port(sid, &configs),
         leader,
         master,
-        learner: LearnerSide {
-            runtime: runtime.clone(),
-            retry_delay: settings.leader_connect_delay,
-            attempt_timeout: silence_max.unwrap_or(connect::ATTEMPT_TIMEOUT),
-            field_len_max: quorum_port::leader_field_len_max(settings.limits.jute_maxbuffer),
-            queue_bytes_max,
-            security,
-            auth,
-            closing: context.metrics.link_closing.clone(),
-            to_core: to_core.clone(),
-        },
+        learner: factory.learner_side(),
         configs,
-    })
+    };
+    open_election_port(settings, &ports);
+    Ok(Some(ports))
+}
+
+/// The parts that all server-to-server ports share.
+struct PortFactory<'a> {
+    context: &'a ServerContext,
+    runtime: Handle,
+    security: PeerSecurity,
+    auth: PeerAuth,
+    to_core: &'a mpsc::Sender<PeerMessage>,
+}
+
+impl PortFactory<'_> {
+    fn limiter(&self, port: &'static str) -> Arc<ConnectionLimiter> {
+        let reached = self.context.metrics.limits.clone();
+        ConnectionLimiter::new(port, Limit::PeerConnections, reached)
+    }
+
+    fn queue_bytes_max(&self) -> usize {
+        let budgets = MemoryBudgets::for_process(&self.context.settings.limits.memory);
+        usize::try_from(budgets.link_bytes).unwrap_or(usize::MAX)
+    }
+
+    fn election_port(&self, sid: Sid, configs: &Configs) -> Arc<ElectionPort> {
+        let settings = &self.context.settings;
+        let election = ElectionSettings {
+            sid,
+            addresses: members::election_addresses(sid, configs, settings.joining.as_ref()),
+            connect_timeout: settings.election_connect_timeout,
+            handshake_timeout: settings.election_handshake_timeout,
+            reachability_timeout: settings.multi_address.reachability_timeout,
+            security: self.security.clone(),
+            auth: self.auth.clone(),
+            limiter: self.limiter("election port"),
+        };
+        ElectionPort::new(self.runtime.clone(), election, self.to_core.clone())
+    }
+
+    fn leader_port(
+        &self,
+        name: &'static str,
+        bind_pause: Duration,
+        addresses: &[HostPort],
+    ) -> LeaderPort {
+        let settings = &self.context.settings;
+        LeaderPort {
+            name,
+            bind_pause,
+            bind: members::bind_addresses(addresses, settings.quorum_listen_all),
+            field_len_max: quorum_port::field_len_max(settings.limits.jute_maxbuffer),
+            queue_bytes_max: self.queue_bytes_max(),
+            security: self.security.clone(),
+            auth: self.auth.clone(),
+            limiter: self.limiter(name),
+            closing: self.context.metrics.link_closing.clone(),
+            to_core: self.to_core.clone(),
+        }
+    }
+
+    fn learner_side(self) -> LearnerSide {
+        let settings = &self.context.settings;
+        let reachability_timeout = settings.multi_address.reachability_timeout;
+        LearnerSide {
+            retry_delay: settings.leader_connect_delay,
+            attempt_timeout: reachability_timeout.unwrap_or(connect::ATTEMPT_TIMEOUT),
+            field_len_max: quorum_port::leader_field_len_max(settings.limits.jute_maxbuffer),
+            queue_bytes_max: self.queue_bytes_max(),
+            runtime: self.runtime,
+            security: self.security,
+            auth: self.auth,
+            closing: self.context.metrics.link_closing.clone(),
+            to_core: self.to_core.clone(),
+        }
+    }
 }
 
 /// Spawns the election listener, which rebinds whenever the membership changes its address. A bind failure terminates
 /// the process.
-pub(super) fn open_election_port(settings: &Settings, ports: &PeerPorts) {
+fn open_election_port(settings: &Settings, ports: &PeerPorts) {
     // During a migration, keep the port closed until this server has the vote: peers treat any listener at this address
     // as the voter.
     if settings.migration.as_ref().is_some_and(|m| !m.votes) {

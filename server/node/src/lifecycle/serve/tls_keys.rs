@@ -9,14 +9,18 @@ use crate::net::tls::{self, Listener, ReloadableTls};
 
 /// Loads the TLS keys and certificates, and spawns a task that reloads them on change if reloading is enabled.
 pub(super) fn open_tls(
-    context: &Arc<ServerContext>,
+    context: &ServerContext,
     keys: &TlsSettings,
     listener: Listener,
 ) -> Result<Arc<ReloadableTls>, ServeError> {
     let contexts = Arc::new(ReloadableTls::open(keys.clone())?);
     contexts.publish_validity(listener.validity(&context.metrics));
     if keys.reload {
-        tokio::spawn(tls::watch(contexts.clone(), context.clone(), listener));
+        tokio::spawn(tls::watch(
+            contexts.clone(),
+            context.metrics.clone(),
+            listener,
+        ));
     }
     Ok(contexts)
 }

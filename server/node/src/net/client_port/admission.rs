@@ -11,8 +11,8 @@ use tokio::time::sleep;
 use zk_core::ClientFrame;
 use zk_wire::client::Request;
 
+use crate::net::client_port::client::Client;
 use crate::net::client_port::close_reason::CloseReason;
-use crate::net::client_port::connection::Client;
 use crate::net::client_port::frames::FrameReader;
 use crate::net::client_port::large::SizePermits;
 use crate::observability::metrics::Limit;

@@ -14,78 +14,24 @@ use zk_wire::Id;
 use zk_wire::client::{ConnectRequest, Request, RequestHeader};
 
 use crate::net::client_port::admission::{Admission, admit, mark_throttled};
+use crate::net::client_port::client::{Client, ClientMessage, OUTBOX_MAX_BYTES};
 use crate::net::client_port::close_reason::{CloseReason, detect_other_protocol};
 use crate::net::client_port::connection_counts::ConnectionPermit;
 use crate::net::client_port::four_letter::{self, SET_TRACE_MASK, TELNET_CLOSE, WordRequest};
 use crate::net::client_port::frames::{Frame, FrameReader};
 use crate::net::client_port::large::SizePermits;
-use crate::net::client_port::listener::ClientPort;
 use crate::net::client_port::negotiation::{ClientStream, ListenerMode, negotiate};
 use crate::net::client_port::request_throttle::RequestThrottle;
 use crate::net::client_port::shared_reads;
+use crate::net::client_port::state::ClientPort;
 use crate::net::client_port::stats::ConnStats;
 use crate::net::kerberos::KerberosLogin;
 use crate::net::outbox::{DRAIN_TIMEOUT, DirectWriter, Outbox, PlainWriter};
 use crate::observability::metrics::{Counter, Limit};
 use crate::observability::traces::TracedRequest;
 
-/// Maximum bytes of replies and watch events queued for one client. A client that falls further behind is disconnected.
-pub(crate) const OUTBOX_MAX_BYTES: usize = 64 * 1024 * 1024;
-
 /// Timeout for writing the response to a four-letter word.
 const WORD_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The state of a client connection, shared between its task and the driver that runs the core.
-#[derive(Debug)]
-pub struct Client {
-    /// Replies and watch events waiting to be written to the socket.
-    pub outbox: Outbox,
-    /// Tracks and limits the connection's outstanding requests.
-    pub throttle: RequestThrottle,
-    /// The client's remote address.
-    pub address: SocketAddr,
-    /// Identities authenticated by the transport, such as the subject of a TLS client certificate. Excludes the `ip`
-    /// identity.
-    pub identities: Vec<Id>,
-    /// The requested session timeout, clamped to the server's minimum and maximum.
-    pub session_timeout: Duration,
-    /// Whether the connection is encrypted.
-    pub secure: bool,
-    /// Request and latency statistics of this connection.
-    pub stats: ConnStats,
-    /// Number of frames received from the client.
-    pub received: Counter,
-    /// Number of frames sent to the client.
-    pub sent: Counter,
-}
-
-/// A message from a client connection's task to the driver that runs the core.
-#[derive(Debug)]
-pub enum ClientMessage {
-    /// A client sent its connect request, the first frame of a connection.
-    Connect {
-        /// The id assigned to the new connection.
-        conn: ConnId,
-        /// The connection's shared state, including the outbox for replies.
-        client: Arc<Client>,
-        /// The decoded request to create or resume a session.
-        request: ConnectRequest,
-    },
-    /// A client sent a frame after its connect request.
-    Frame {
-        /// The connection that received the frame.
-        conn: ConnId,
-        /// The decoded frame.
-        frame: ClientFrame,
-        /// When the frame was admitted for delivery to the driver, as time since process start.
-        admitted_at: Duration,
-    },
-    /// A client connection has closed.
-    Closed {
-        /// The connection that closed.
-        conn: ConnId,
-    },
-}
 
 /// Serves a client's TCP connection until it closes, and returns the reason.
 pub(super) async fn serve(
@@ -96,8 +42,8 @@ pub(super) async fn serve(
     permit: ConnectionPermit,
 ) -> CloseReason {
     let (keep_alive, sessionless_timeout) = {
-        let in_force = port.context.active_settings();
-        let settings = &in_force.settings;
+        let active = port.context.active_settings();
+        let settings = &active.settings;
         (settings.tcp_keep_alive, settings.sessionless_timeout)
     };
     let options = stream
@@ -107,11 +53,11 @@ pub(super) async fn serve(
         return CloseReason::normal(e.to_string());
     }
     let deadline = Instant::now() + sessionless_timeout;
-    let greeted = match Box::pin(negotiate(port, mode, stream, address, deadline)).await {
-        Ok(greeted) => greeted,
+    let negotiated = match Box::pin(negotiate(port, mode, stream, address, deadline)).await {
+        Ok(negotiated) => negotiated,
         Err(why) => return why,
     };
-    let secure = matches!(greeted, ClientStream::Tls(_));
+    let secure = matches!(negotiated, ClientStream::Tls(_));
     if !secure {
         port.context.metrics.count_plain_connection(address.ip());
     }
@@ -119,11 +65,11 @@ pub(super) async fn serve(
         direct: DirectWriter::default(),
         address,
         secure,
-        identities: greeted.identities(),
+        identities: negotiated.identities(),
         deadline,
         permit: Some(permit),
     };
-    match greeted {
+    match negotiated {
         ClientStream::Plain(stream) => {
             let (reader, writer) = stream.into_split();
             let (writer, direct) = PlainWriter::share(writer);
@@ -202,7 +148,7 @@ async fn serve_stream<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
         .clamp(sessions.timeout_min_ms, sessions.timeout_max_ms);
     let conn = port.next_conn();
     let client = Arc::new(Client {
-        outbox: Outbox::counted(OUTBOX_MAX_BYTES, port.context.unread.clone()),
+        outbox: Outbox::counted(OUTBOX_MAX_BYTES, port.clients.unread.clone()),
         throttle: RequestThrottle::new(port.request_limits.clone()),
         address: info.address,
         identities: info.identities,
@@ -213,7 +159,7 @@ async fn serve_stream<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
         sent: Counter::default(),
     });
     client.outbox.attach_socket(info.direct);
-    port.context.client_opened(conn, client.clone());
+    port.clients.insert(conn, client.clone());
     let why = serve_session(
         frames,
         writer,
@@ -224,7 +170,7 @@ async fn serve_stream<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
         info.permit,
     )
     .await;
-    port.context.client_closed(conn);
+    port.clients.remove(conn);
     // The channel to the driver closes only when the process is exiting.
     let Ok(send_permit) = port.to_core.reserve().await else {
         return why.with_detail("shutting down");
@@ -239,14 +185,15 @@ async fn answer_word<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     word: &'static str,
     info: ConnectionInfo,
 ) -> CloseReason {
-    let context = &frames.port.context;
-    let visit = context.track_four_letter_word();
-    let asker = WordRequest {
+    let port = frames.port;
+    port.context.metrics.packets_received.inc();
+    let counted = port.clients.count_four_letter_connection();
+    let request = WordRequest {
         address: info.address,
         mask: read_trace_mask(frames, word, info.deadline).await,
     };
-    let answer = four_letter::answer(context, word, asker).await;
-    drop(visit);
+    let answer = four_letter::answer(port, word, request).await;
+    drop(counted);
     let written = timeout(WORD_RESPONSE_TIMEOUT, writer.write_all(answer.as_bytes())).await;
     let written = matches!(written, Ok(Ok(())));
     // Release the connection permit before closing the socket, so that a client that sees EOF can reconnect at once.

@@ -5,16 +5,18 @@
 mod lists;
 mod server;
 mod summary;
+mod words;
 
 use std::net::SocketAddr;
 
-use crate::admin::FOUR_LETTER_WORDS;
+use super::state::ClientPort;
 use crate::context::ServerContext;
 use crate::observability::metrics;
 
 pub(crate) use crate::observability::version::version;
 pub(crate) use lists::by_path;
 pub(crate) use server::{conf_port, directory_sizes, environment};
+pub use words::{FOUR_LETTER_WORDS, FourLetterWordInfo};
 
 /// The telnet interrupt sequence, and Apache's command name for it. If it is whitelisted, the connection closes without
 /// a response.
@@ -41,18 +43,15 @@ pub(super) struct WordRequest {
 }
 
 /// Executes a four-letter word and returns the complete response text.
-pub(super) async fn answer(
-    context: &ServerContext,
-    word: &'static str,
-    request: WordRequest,
-) -> String {
+pub(super) async fn answer(port: &ClientPort, word: &'static str, request: WordRequest) -> String {
+    let (context, core) = (&port.context, &port.core);
     if !allows(context, word) {
         return format!("{word} is not executed because it is not in the whitelist.\n");
     }
     if !matches!(word, "ruok" | "gtmk" | "stmk" | "envi") {
-        context.refresh().await;
+        core.refresh().await;
     }
-    let published = context.published();
+    let published = core.published();
     let read_only = published.status.read_only;
     let serving = published.status.serving || read_only;
     let head = first_lines(read_only);
@@ -61,48 +60,51 @@ pub(super) async fn answer(
         "ruok" => "imok".into(),
         "isro" if read_only => "ro".into(),
         "isro" => if serving { "rw" } else { "null" }.into(),
-        "gtmk" => context.trace_mask().to_string(),
+        "gtmk" => port.trace_mask().to_string(),
         "stmk" => {
             if let Some(mask) = request.mask {
-                context.set_trace_mask(mask);
+                port.set_trace_mask(mask);
             }
-            context.trace_mask().to_string()
+            port.trace_mask().to_string()
         }
         "envi" => environment_text(),
         "hash" if !serving => NOT_SERVING.into(),
         _ if !serving => format!("{NOT_SERVING}\n"),
-        "srvr" => format!("{head}{}", summary::summary(context)),
+        "srvr" => format!("{head}{}", summary::summary(port)),
         "stat" => format!(
             "{head}Clients:\n{}\n{}",
-            summary::clients(context, request.address, false),
-            summary::summary(context)
+            summary::clients(&port.clients, request.address, false),
+            summary::summary(port)
         ),
-        "cons" => format!("{}\n", summary::clients(context, request.address, true)),
+        "cons" => format!(
+            "{}\n",
+            summary::clients(&port.clients, request.address, true)
+        ),
         "crst" => {
-            context.reset_connections();
+            port.clients.reset_stats();
             "Connection stats reset.\n".into()
         }
         "srst" => {
             context.reset_server();
             "Server stats reset.\n".into()
         }
-        "mntr" => mntr(context),
-        "conf" => server::conf(context).await,
+        "mntr" => mntr(port),
+        "conf" => server::conf(context, &published).await,
         "dirs" => {
             let [data, log] = directory_sizes(context).await;
             format!("datadir_size: {data}\nlogdir_size: {log}\n")
         }
-        "dump" => lists::dump(context, request.address).await,
-        "wchs" => lists::watch_summary(context).await,
-        "wchc" => lists::watches_by_session(context).await,
-        "wchp" => lists::watches_by_path(context).await,
-        _ => lists::digests(context).await,
+        "dump" => lists::dump(port, request.address).await,
+        "wchs" => lists::watch_summary(&core.queries).await,
+        "wchc" => lists::watches_by_session(&core.queries).await,
+        "wchp" => lists::watches_by_path(&core.queries).await,
+        _ => lists::digests(&core.queries).await,
     }
 }
 
 fn allows(context: &ServerContext, word: &str) -> bool {
-    let in_force = context.active_settings();
-    let whitelist = &in_force.settings.four_letter_words;
+    let active = context.active_settings();
+    let whitelist = &active.settings.four_letter_words;
     let always = FOUR_LETTER_WORDS
         .iter()
         .any(|known| known.always && known.name == word);
@@ -125,14 +127,14 @@ fn environment_text() -> String {
     format!("Environment:\n{}", lines.collect::<String>())
 }
 
-fn mntr(context: &ServerContext) -> String {
-    let published = context.published();
-    let mode = ServerContext::mode_name(&published.status).unwrap_or("looking");
+fn mntr(port: &ClientPort) -> String {
+    let scrape = port.scrape();
+    let mode = scrape.published.mode_name();
     let mut out = format!("zk_version\t{}\nzk_server_state\t{mode}\n", version());
-    if let Some(state) = ServerContext::peer_state(&published.status) {
+    if let Some(state) = scrape.published.peer_state() {
         out.push_str(&format!("zk_peer_state\t{state}\n"));
     }
-    out.push_str(&metrics::mntr_lines(context));
+    out.push_str(&metrics::mntr_lines(&scrape));
     out
 }
 

@@ -9,7 +9,7 @@ use zk_wire::frame::whole_frame_len;
 
 use crate::net::client_port::close_reason::CloseReason;
 use crate::net::client_port::large::{self, LargeRequestPermit, MemoryPermit, SizePermits};
-use crate::net::client_port::listener::ClientPort;
+use crate::net::client_port::state::ClientPort;
 use crate::observability::metrics::Limit;
 
 /// Buffer space reserved for one socket read, in bytes.
@@ -141,7 +141,7 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
         if self.memory_permit.is_none() && len <= context.settings.limits.jute_maxbuffer {
             let limits = &context.metrics.limits;
             let weight = large::estimated_memory(len, op);
-            self.memory_permit = context.long_requests.acquire(weight, limits).await;
+            self.memory_permit = self.port.request_memory.acquire(weight, limits).await;
         }
         // Once a frame has a memory permit, grow the buffer to the frame's full size in one allocation.
         let missing = (4 + len).saturating_sub(self.buf.len());

@@ -16,7 +16,7 @@ use zk_wire::jute::Reader;
 use zk_wire::{Id, Xid, Zxid};
 
 use super::connection;
-use super::listener::ClientPort;
+use super::state::ClientPort;
 
 /// Total timeout for opening a session and executing a reconfiguration.
 const RECONFIG_TIMEOUT: Duration = Duration::from_secs(30);

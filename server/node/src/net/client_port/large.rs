@@ -42,15 +42,14 @@ const UNIT_BYTES: usize = 1024;
 
 /// The memory budget that the large requests of all clients share.
 #[derive(Debug)]
-pub struct RequestMemoryBudget {
+pub(super) struct RequestMemoryBudget {
     units: Arc<Semaphore>,
     units_max: u32,
 }
 
 impl RequestMemoryBudget {
     /// Creates a memory budget of `bytes`.
-    #[must_use]
-    pub fn new(bytes: u64) -> Self {
+    pub(super) fn new(bytes: u64) -> Self {
         let units = u32::try_from(bytes / UNIT_BYTES as u64).unwrap_or(u32::MAX);
         let units_max = units.max(1);
         let permits = usize::try_from(units_max).unwrap_or(usize::MAX);

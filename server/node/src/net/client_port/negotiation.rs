@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout_at};
 use zk_wire::Id;
 
 use crate::net::client_port::close_reason::CloseReason;
-use crate::net::client_port::listener::ClientPort;
+use crate::net::client_port::state::ClientPort;
 use crate::net::tls::{TlsAcceptor, TlsConnection, TlsHandshakeError};
 use crate::observability::metrics::Limit;
 use crate::observability::repeated::RateLimitedLog;

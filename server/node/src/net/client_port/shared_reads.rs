@@ -3,8 +3,8 @@
 
 use zk_core::{ClientFrame, ConnId, Mono};
 
-use crate::net::client_port::connection::Client;
-use crate::net::client_port::listener::ClientPort;
+use crate::net::client_port::client::Client;
+use crate::net::client_port::state::ClientPort;
 use crate::observability::metrics::AnsweredRead;
 
 /// If more than this many reply bytes are queued for a client, its reads go through the driver, so that the
@@ -31,7 +31,7 @@ pub(super) fn try_answer(
         return false;
     }
     let began_ms = context.clock.elapsed_ms();
-    let answered = port.core.read(|peer| {
+    let answered = port.shared_peer.try_read(&mut |peer| {
         let read = peer.read_shared(Mono::from_ms(began_ms), conn, request)?;
         client.outbox.push_frame(&read.reply).ok()?;
         let now_ms = context.clock.elapsed_ms();
@@ -48,6 +48,6 @@ pub(super) fn try_answer(
         });
         Some(())
     });
-    context.evict_slow_clients();
+    port.clients.evict_slow_clients(&context.metrics);
     answered.is_some()
 }

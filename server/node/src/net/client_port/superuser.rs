@@ -10,7 +10,7 @@ use zk_wire::Xid;
 use zk_wire::client::Request;
 
 use super::in_process::{InProcessClient, superuser_identities};
-use super::listener::ClientPort;
+use super::state::ClientPort;
 
 /// Timeout for one request. Longer than a connection stays suspended during a leader change, and shorter than the
 /// session timeout.

@@ -15,7 +15,7 @@ use zk_wire::data::Stat;
 use zk_wire::{Acl, Id, Xid};
 
 use super::in_process::InProcessClient;
-use super::listener::ClientPort;
+use super::state::ClientPort;
 
 /// Total timeout for opening a session and reading all parts of a znode.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);

@@ -15,7 +15,6 @@ use super::certificate::time_text;
 use super::context::{ReloadableTls, TlsContext};
 use super::files::StoreContents;
 use super::name::for_log;
-use crate::context::ServerContext;
 use crate::observability::metrics::{CertificateValidity, Metrics};
 
 /// Interval for polling the TLS files. A change takes effect within two intervals.
@@ -69,7 +68,7 @@ impl Listener {
 }
 
 /// Polls the TLS files and reloads the configuration when they change, until the task is cancelled.
-pub async fn watch(contexts: Arc<ReloadableTls>, context: Arc<ServerContext>, listener: Listener) {
+pub async fn watch(contexts: Arc<ReloadableTls>, metrics: Arc<Metrics>, listener: Listener) {
     let mut last = PreviousPoll::Nothing;
     let mut complained: Option<String> = None;
     loop {
@@ -92,8 +91,8 @@ pub async fn watch(contexts: Arc<ReloadableTls>, context: Arc<ServerContext>, li
                 let (subject, ends) = (for_log(&keys.subject), time_text(keys.not_after));
                 info!("TLS: certificates renewed; this server uses {subject}, valid until {ends}");
                 contexts.replace(*keys);
-                contexts.publish_validity(listener.validity(&context.metrics));
-                context.metrics.tls_reloads.inc();
+                contexts.publish_validity(listener.validity(&metrics));
+                metrics.tls_reloads.inc();
                 complained = None;
                 continue;
             }
@@ -107,7 +106,7 @@ pub async fn watch(contexts: Arc<ReloadableTls>, context: Arc<ServerContext>, li
             warn!(
                 "TLS: the new certificate files are refused, and the old ones stay in use: {why}"
             );
-            context.metrics.tls_reload_failures.inc();
+            metrics.tls_reload_failures.inc();
             complained = Some(why);
         }
     }

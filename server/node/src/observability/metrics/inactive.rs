@@ -3,7 +3,7 @@
 //! They are exported without observations, as by an idle Java server, so that dashboards and alerts that refer to them
 //! still find them. Source: `ServerMetrics` of Apache ZooKeeper 3.9.5 and its callers.
 
-use super::samples::{Detail, Sample};
+use super::family::{Detail, Sample};
 
 /// The metric type under which an inactive metric is exported.
 #[derive(Debug, Clone, Copy)]

@@ -7,23 +7,23 @@ use zk_core::{Mono, Status};
 use zk_wire::Sid;
 use zk_wire::election::ServerState;
 
-use super::samples::{Sample, Series, gauge};
+use super::family::{Sample, Series, gauge};
 use super::values::format_millionths;
-use super::{CertificateValidity, DiskSpace, Metrics};
+use super::{CertificateValidity, DiskSpace, Metrics, Scrape};
 use crate::clock::ms;
-use crate::context::{PublishedStatus, ServerContext};
+use crate::observability::published::{PublishedStatus, role_name};
 
 /// Returns the Quorate-specific samples that describe this member's state, in any role.
-pub(super) fn member_samples(context: &ServerContext) -> Vec<Sample<'static>> {
-    if !context.load_progress.is_finished() {
-        return loading_samples(context);
+pub(super) fn member_samples(scrape: &Scrape<'_>) -> Vec<Sample<'static>> {
+    if !scrape.is_loaded {
+        return loading_samples(scrape);
     }
-    let published = context.published();
-    let (s, m) = (&published.status, &context.metrics);
-    let now_ms = context.clock.elapsed_ms();
+    let published = &scrape.published;
+    let (s, m) = (&published.status, scrape.metrics);
+    let now_ms = scrape.clock.elapsed_ms();
     let mut out = vec![
         role(s),
-        info(context),
+        info(scrape),
         gauge("zk_serving", u64::from(s.serving)),
         gauge("zk_epoch", u64::from(s.epoch.0)),
         gauge("zk_zxid_logged", s.zxid_logged.as_u64()),
@@ -35,11 +35,13 @@ pub(super) fn member_samples(context: &ServerContext) -> Vec<Sample<'static>> {
         gauge("zk_disk_backlog_bytes", s.disk_backlog_bytes),
         Sample::Text(
             "zk_disk_wait_seconds",
-            format_millionths(ms(context.disk_wait(s)).saturating_mul(1000)),
+            format_millionths(
+                ms(published.disk_wait(scrape.clock.now().mono)).saturating_mul(1000),
+            ),
         ),
         gauge(
             "zk_outstanding_requests_limit",
-            context.settings.limits.outstanding_max as u64,
+            scrape.settings.limits.outstanding_max as u64,
         ),
         Sample::Seconds("zk_leaderless_seconds_total", m.leaderless.total_ms(now_ms)),
         Sample::Seconds(
@@ -58,41 +60,43 @@ pub(super) fn member_samples(context: &ServerContext) -> Vec<Sample<'static>> {
     if let Some(configs) = &s.configs {
         let version = configs.committed.version;
         out.push(Sample::Gauge("zk_config_version", version));
-        out.push(gauge("zk_config_voters", context.voters()));
+        out.push(gauge("zk_config_voters", published.voters()));
     }
     if s.state == ServerState::Leading && !s.standalone {
-        out.extend(learners(&published, now_ms));
+        out.extend(learners(published, now_ms));
     }
     out
 }
 
 /// Returns the samples that are available while the data directory is still being loaded.
-fn loading_samples(context: &ServerContext) -> Vec<Sample<'static>> {
-    let mut out = vec![info(context), gauge("zk_serving", 0)];
-    out.extend(disks(&context.metrics));
-    out.extend(certificates(&context.metrics));
+fn loading_samples(scrape: &Scrape<'_>) -> Vec<Sample<'static>> {
+    let mut out = vec![info(scrape), gauge("zk_serving", 0)];
+    out.extend(disks(scrape.metrics));
+    out.extend(certificates(scrape.metrics));
     out
 }
 
 fn role(s: &Status) -> Sample<'static> {
-    let role = match s.state {
-        _ if s.standalone => "standalone",
-        ServerState::Looking => "looking",
-        ServerState::Following => "follower",
-        ServerState::Leading => "leader",
-        ServerState::Observing => "observer",
+    let role = if s.standalone {
+        "standalone"
+    } else {
+        role_name(s.state)
     };
     Sample::Gauges("zk_role", vec![Series::new(&[("role", role)], 1)])
 }
 
-fn info(context: &ServerContext) -> Sample<'static> {
-    let member = context.ensemble().map_or(0, |(sid, _)| sid.0).to_string();
+fn info(scrape: &Scrape<'_>) -> Sample<'static> {
+    let member = scrape
+        .published
+        .ensemble()
+        .map_or(0, |(sid, _)| sid.0)
+        .to_string();
     let labels = [
         ("member", member.as_str()),
         ("version", env!("CARGO_PKG_VERSION")),
         (
             "ensemble_id",
-            context.settings.ensemble_id.as_deref().unwrap_or_default(),
+            scrape.settings.ensemble_id.as_deref().unwrap_or_default(),
         ),
     ];
     Sample::Gauges("zk_member_info", vec![Series::new(&labels, 1)])

@@ -4,7 +4,7 @@
 //! `CommitProcessor`. In Quorate, the core does the work of `PrepRequestProcessor` and `CommitProcessor`, and the
 //! storage thread that of `SyncRequestProcessor`.
 
-use super::samples::{Detail, Sample};
+use super::family::{Detail, Sample};
 use super::{Counter, Summary};
 
 /// Counts and latencies along the request pipeline, exported under Apache's names. Times are in ms.

@@ -1,89 +1,12 @@
 //! Collects the exported samples. Names and meanings follow Apache ZooKeeper 3.9; Quorate-specific metrics have the
 //! prefix `zk_`.
 
-use std::sync::Arc;
-
 use zk_wire::election::ServerState;
 
+use super::family::{Detail, Sample, gauge};
 use super::inactive;
 use super::values::format_millionths;
-use super::{Counter, Histogram, LabelValue, LabelledCounter, Metrics, StageMetrics, Summary};
-use crate::context::ServerContext;
-
-/// Selects the quantiles that a summary exports, like Apache's `DetailLevel`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Detail {
-    /// The Prometheus output has only the median.
-    Basic,
-    /// The output includes high quantiles such as p99, in addition to the median.
-    Advanced,
-}
-
-/// One time series of a labelled metric: its labels and its value.
-pub(super) struct Series {
-    pub(super) labels: Vec<(&'static str, String)>,
-    /// The value, already formatted for output.
-    pub(super) value: String,
-}
-
-impl Series {
-    pub(super) fn new(labels: &[(&'static str, &str)], value: impl ToString) -> Self {
-        let labels = labels.iter();
-        Self {
-            labels: labels.map(|(name, v)| (*name, (*v).to_owned())).collect(),
-            value: value.to_string(),
-        }
-    }
-}
-
-/// One exported metric family: its name and its values.
-pub(super) enum Sample<'a> {
-    Gauge(&'static str, i64),
-    /// A gauge whose value is already formatted.
-    Text(&'static str, String),
-    Counter(&'static str, &'a Counter),
-    /// A counter family with one label: the metric name, the label name, and a counter for each label value.
-    Counters(&'static str, &'static str, Vec<(&'static str, &'a Counter)>),
-    /// A time counter that is given in ms and exported in seconds.
-    Seconds(&'static str, u64),
-    /// A gauge family with zero or more labelled series.
-    Gauges(&'static str, Vec<Series>),
-    Histogram(&'static str, &'a Histogram),
-    /// A counter that is always 0.
-    Zero(&'static str),
-    Summary(&'static str, Detail, Option<&'a Summary>),
-    /// An Apache `GaugeSet`: one gauge per key.
-    GaugeSet(&'static str, Vec<(String, i64)>),
-    /// An Apache `CounterSet`: one counter per key.
-    CounterSet(&'static str, Vec<(Arc<str>, Arc<Counter>)>),
-    /// An Apache `SummarySet`: one summary per key, with the median as its only quantile.
-    SummarySet(&'static str, Vec<(Arc<str>, Arc<Summary>)>),
-}
-
-impl Sample<'_> {
-    /// Resets the underlying counters and summaries to zero. Gauges and histograms are not affected.
-    pub(super) fn reset(&self) {
-        match self {
-            Self::Counter(_, counter) => counter.reset(),
-            Self::Counters(_, _, kinds) => kinds.iter().for_each(|(_, counter)| counter.reset()),
-            Self::Summary(_, _, Some(summary)) => summary.reset(),
-            Self::CounterSet(_, set) => set.iter().for_each(|(_, counter)| counter.reset()),
-            Self::SummarySet(_, set) => set.iter().for_each(|(_, summary)| summary.reset()),
-            // Histograms and time counters are meant for Prometheus, which expects them never to decrease.
-            Self::Histogram(..) | Self::Seconds(..) => {}
-            Self::Gauges(..)
-            | Self::GaugeSet(..)
-            | Self::Gauge(..)
-            | Self::Text(..)
-            | Self::Zero(_)
-            | Self::Summary(_, _, None) => {}
-        }
-    }
-}
-
-pub(super) fn gauge(name: &'static str, value: u64) -> Sample<'static> {
-    Sample::Gauge(name, i64::try_from(value).unwrap_or(i64::MAX))
-}
+use super::{LabelValue, LabelledCounter, Metrics, Scrape, StageMetrics};
 
 fn by_kind<'a, K: LabelValue>(name: &'static str, kinds: &'a LabelledCounter<K>) -> Sample<'a> {
     Sample::Counters(name, K::LABEL, kinds.iter().collect())
@@ -276,14 +199,14 @@ pub(super) fn process_samples(m: &Metrics) -> Vec<Sample<'_>> {
 }
 
 /// Returns the gauges that exist only while the server is serving. As in Apache, they are absent otherwise, and alerts
-/// rely on that: `count(leader_uptime) == 0` means that there is no leader.
-pub(super) fn serving_samples(context: &ServerContext) -> Vec<Sample<'static>> {
-    let published = context.published();
+/// rely on that: `absent(leader_uptime)` means that there is no leader.
+pub(super) fn serving_samples(scrape: &Scrape<'_>) -> Vec<Sample<'static>> {
+    let published = &scrape.published;
     let s = &published.status;
     if !(s.serving || s.read_only) {
         return Vec::new();
     }
-    let m = &context.metrics;
+    let m = scrape.metrics;
     let [last, min, max] = m.response_sizes.values();
     let [open_files, max_files] = file_descriptors();
     let mut out = vec![
@@ -299,7 +222,7 @@ pub(super) fn serving_samples(context: &ServerContext) -> Vec<Sample<'static>> {
         gauge("outstanding_requests", s.outstanding),
         gauge("global_sessions", s.sessions),
         gauge("local_sessions", s.local_sessions),
-        gauge("num_alive_connections", context.connections()),
+        gauge("num_alive_connections", scrape.connections),
         gauge("uptime", published.role_ms),
         gauge("open_file_descriptor_count", open_files),
         gauge("max_file_descriptor_count", max_files),
@@ -324,19 +247,19 @@ pub(super) fn serving_samples(context: &ServerContext) -> Vec<Sample<'static>> {
     if !s.standalone {
         let observers = s.learners.iter().filter(|l| l.synced && l.observer);
         out.push(gauge("synced_observers", observers.count() as u64));
-        out.push(gauge("quorum_size", context.voters()));
+        out.push(gauge("quorum_size", published.voters()));
     }
     if s.state == ServerState::Leading && !s.standalone {
-        out.extend(leader_samples(context));
+        out.extend(leader_samples(scrape));
     }
     out
 }
 
-fn leader_samples(context: &ServerContext) -> Vec<Sample<'static>> {
-    let published = context.published();
+fn leader_samples(scrape: &Scrape<'_>) -> Vec<Sample<'static>> {
+    let published = &scrape.published;
     let s = &published.status;
     let followers = || s.learners.iter().filter(|l| l.synced && !l.observer);
-    let [last, min, max] = context.metrics.proposal_sizes.values();
+    let [last, min, max] = scrape.metrics.proposal_sizes.values();
     vec![
         gauge("leader_uptime", published.role_ms),
         gauge("learners", s.learners.len() as u64),

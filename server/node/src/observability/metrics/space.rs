@@ -1,28 +1,26 @@
 //! Polls free disk space in the background, so that a hung disk cannot block a metrics scrape.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
-use super::DiskSpace;
-use crate::context::ServerContext;
+use super::{DiskSpace, Metrics};
 
 /// Interval between disk space measurements.
 const PERIOD: Duration = Duration::from_secs(5);
 
 /// Periodically updates the disk space gauges until the task is aborted. Measurements never overlap.
-pub async fn watch(context: Arc<ServerContext>) {
+pub async fn watch(metrics: Arc<Metrics>, data_dir: PathBuf, log_dir: PathBuf) {
     let mut complained = false;
     loop {
-        let looking = context.clone();
-        let look = spawn_blocking(move || {
-            let (s, m) = (&looking.settings, &looking.metrics);
-            measure(&s.data_dir, &m.data_space).and(measure(&s.data_log_dir, &m.log_space))
+        let (m, data_dir, log_dir) = (metrics.clone(), data_dir.clone(), log_dir.clone());
+        let measured = spawn_blocking(move || {
+            measure(&data_dir, &m.data_space).and(measure(&log_dir, &m.log_space))
         });
-        match look.await {
+        match measured.await {
             Ok(Ok(())) => complained = false,
             Ok(Err(e)) if !complained => {
                 warn!("cannot find out how much disk space is free: {e}");

@@ -7,12 +7,12 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use super::catalog::{self, MetricInfo};
+use super::family::{Detail, Sample, Series};
 use super::members::member_samples;
-use super::samples::{Detail, Sample, Series, process_samples, serving_samples};
+use super::samples::{process_samples, serving_samples};
 use super::values::format_millionths;
-use super::{Counter, Histogram, Summary};
+use super::{Counter, Histogram, Scrape, Summary};
 use crate::config::MetricsProvider;
-use crate::context::ServerContext;
 
 /// The label name that Apache uses for the key of a metric set, such as the namespace.
 const KEY: &str = "key";
@@ -26,13 +26,13 @@ const DEFAULT_QUANTILES: [(&str, u64); 4] =
 
 /// Renders the `/metrics` page in the Prometheus text format.
 #[must_use]
-pub fn prometheus_text(context: &ServerContext) -> String {
+pub fn prometheus_text(scrape: &Scrape<'_>) -> String {
     let mut out = String::with_capacity(64 * 1024);
-    let process = process_samples(&context.metrics);
+    let process = process_samples(scrape.metrics);
     for sample in process
         .iter()
-        .chain(&serving_samples(context))
-        .chain(&member_samples(context))
+        .chain(&serving_samples(scrape))
+        .chain(&member_samples(scrape))
     {
         let (name, kind) = match sample {
             Sample::Gauge(name, _)
@@ -273,8 +273,8 @@ fn default_summary_lines(
 
 /// Returns all metric names and values in the format of the configured provider, without the `zk_` prefix.
 #[must_use]
-pub fn values(context: &ServerContext) -> Vec<(String, String)> {
-    let spelled: fn(&Sample<'_>) -> Vec<(String, String)> = match &context.settings.metrics {
+pub fn values(scrape: &Scrape<'_>) -> Vec<(String, String)> {
+    let spelled: fn(&Sample<'_>) -> Vec<(String, String)> = match &scrape.settings.metrics {
         MetricsProvider::Default => default_lines,
         MetricsProvider::Prometheus { .. } => |sample| {
             let decimal = |(key, value): (String, String)| (key, java_double(&value));
@@ -282,11 +282,11 @@ pub fn values(context: &ServerContext) -> Vec<(String, String)> {
         },
         MetricsProvider::Null => return Vec::new(),
     };
-    let process = process_samples(&context.metrics);
-    serving_samples(context)
+    let process = process_samples(scrape.metrics);
+    serving_samples(scrape)
         .iter()
         .chain(&process)
-        .chain(&member_samples(context))
+        .chain(&member_samples(scrape))
         .flat_map(|sample| flat_lines(sample).unwrap_or_else(|| spelled(sample)))
         .map(|(key, value)| match key.strip_prefix("zk_") {
             Some(own) => (own.to_owned(), value),
@@ -297,9 +297,9 @@ pub fn values(context: &ServerContext) -> Vec<(String, String)> {
 
 /// Renders the metric lines of the `mntr` command.
 #[must_use]
-pub fn mntr_lines(context: &ServerContext) -> String {
+pub fn mntr_lines(scrape: &Scrape<'_>) -> String {
     let mut out = String::with_capacity(16 * 1024);
-    for (key, value) in values(context) {
+    for (key, value) in values(scrape) {
         let line = writeln!(out, "zk_{key}\t{value}");
         debug_assert!(line.is_ok(), "writing to a String");
     }

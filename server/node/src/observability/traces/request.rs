@@ -7,7 +7,6 @@ use zk_core::ClientFrame;
 use zk_wire::client::{ErrorCode, OpCode};
 
 use super::writes::WriteTimes;
-use crate::net::client_port::Client;
 
 /// A traced request that is in flight. Times are relative to process start.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,14 +64,20 @@ pub struct CompletedRequest {
 }
 
 impl CompletedRequest {
-    /// Completes a traced request with the reply `frame` that is sent to `client` at time `at`.
+    /// Completes a traced request with the reply `frame` that is sent to `address` at time `at`.
     #[must_use]
-    pub fn new(asked: TracedRequest, client: &Client, frame: &[u8], at: Duration) -> Self {
+    pub fn new(
+        request: TracedRequest,
+        session: Option<i64>,
+        address: SocketAddr,
+        frame: &[u8],
+        at: Duration,
+    ) -> Self {
         let (zxid, error) = parse_reply_header(frame).unwrap_or_default();
         Self {
-            request: asked,
-            session: client.stats.snapshot().session.map(|(id, _)| id),
-            address: client.address,
+            request,
+            session,
+            address,
             at,
             zxid,
             error,

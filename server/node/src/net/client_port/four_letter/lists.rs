@@ -10,22 +10,25 @@ use std::time::Duration;
 use zk_core::report::SessionReport;
 use zk_wire::SessionId;
 
-use crate::context::ServerContext;
+use crate::clock::Clock;
+use crate::core_handle::QuerySender;
+use crate::net::client_port::ClientPort;
 use crate::observability::calendar::java_date;
 
 /// The response if the core does not answer the query, for example because the server is shutting down.
 const GOING_DOWN: &str = "This ZooKeeper instance is not currently serving requests\n";
 
 /// Renders `dump`: sessions, ephemeral nodes and connections.
-pub(super) async fn dump(context: &ServerContext, requester: SocketAddr) -> String {
-    let lists = context
+pub(super) async fn dump(port: &ClientPort, requester: SocketAddr) -> String {
+    let lists = port
+        .core
         .queries
         .inspect(|peer| (peer.session_report(), peer.ephemeral_report()));
     let Some((sessions, ephemerals)) = lists.await else {
         return GOING_DOWN.into();
     };
     let mut out = String::from("SessionTracker dump:\n");
-    sessions_text(context, &sessions, &mut out);
+    sessions_text(port.context.clock, &sessions, &mut out);
     out.push_str("ephemeral nodes dump:\n");
     let count = ephemerals.len();
     out.push_str(&format!("Sessions with Ephemerals ({count}):\n"));
@@ -35,17 +38,17 @@ pub(super) async fn dump(context: &ServerContext, requester: SocketAddr) -> Stri
             out.push_str(&format!("\t{path}\n"));
         }
     }
-    connections_text(context, requester, &mut out);
+    connections_text(port, requester, &mut out);
     out
 }
 
-fn sessions_text(context: &ServerContext, sessions: &SessionReport, out: &mut String) {
+fn sessions_text(clock: Clock, sessions: &SessionReport, out: &mut String) {
     match sessions {
         SessionReport::ByDeadline(buckets) => {
             let count: usize = buckets.iter().map(|(_, ids)| ids.len()).sum();
             out.push_str(&format!("Session Sets ({})/({count}):\n", buckets.len()));
             for (at, ids) in buckets {
-                let date = java_date(context.clock.wall_ms_at(*at));
+                let date = java_date(clock.wall_ms_at(*at));
                 out.push_str(&format!("{} expire at {date}:\n", ids.len()));
                 for id in ids {
                     out.push_str(&format!("\t{:#x}\n", id.0));
@@ -62,12 +65,13 @@ fn sessions_text(context: &ServerContext, sessions: &SessionReport, out: &mut St
 }
 
 /// Appends the connections, grouped into 10-second buckets by the time at which they would expire if idle.
-fn connections_text(context: &ServerContext, requester: SocketAddr, out: &mut String) {
+fn connections_text(port: &ClientPort, requester: SocketAddr, out: &mut String) {
     const STEP_MS: u64 = 10_000;
+    let context = &port.context;
     let now_ms = context.clock.elapsed_ms();
     let end = |silence_ms: u64, since_ms: u64| ((since_ms + silence_ms) / STEP_MS + 1) * STEP_MS;
     let mut buckets: BTreeMap<u64, Vec<(SocketAddr, i64)>> = BTreeMap::new();
-    for client in context.clients() {
+    for client in port.clients.all() {
         let p = client.stats.snapshot();
         let (session, timeout_ms) = p.session.unwrap_or((0, 10_000));
         let silence_ms = u64::try_from(timeout_ms).unwrap_or(0);
@@ -102,9 +106,9 @@ fn connections_text(context: &ServerContext, requester: SocketAddr, out: &mut St
     }
 }
 
-async fn watches(context: &ServerContext) -> Option<BTreeMap<SessionId, Vec<String>>> {
+async fn watches(core: &QuerySender) -> Option<BTreeMap<SessionId, Vec<String>>> {
     // The 10-second timeout is far longer than a responsive core needs for this report.
-    let asked = context.queries.inspect(zk_core::Peer::watch_report);
+    let asked = core.inspect(zk_core::Peer::watch_report);
     tokio::time::timeout(Duration::from_secs(10), asked)
         .await
         .ok()
@@ -112,8 +116,8 @@ async fn watches(context: &ServerContext) -> Option<BTreeMap<SessionId, Vec<Stri
 }
 
 /// Renders `wchs`: the numbers of watching connections, watched paths and watches.
-pub(super) async fn watch_summary(context: &ServerContext) -> String {
-    let Some(counts) = context.queries.inspect(zk_core::Peer::watch_counts).await else {
+pub(super) async fn watch_summary(core: &QuerySender) -> String {
+    let Some(counts) = core.inspect(zk_core::Peer::watch_counts).await else {
         return GOING_DOWN.into();
     };
     let [connections, paths, total] = counts;
@@ -121,8 +125,8 @@ pub(super) async fn watch_summary(context: &ServerContext) -> String {
 }
 
 /// Renders `wchc`: the watched paths of each session.
-pub(super) async fn watches_by_session(context: &ServerContext) -> String {
-    let Some(watches) = watches(context).await else {
+pub(super) async fn watches_by_session(core: &QuerySender) -> String {
+    let Some(watches) = watches(core).await else {
         return GOING_DOWN.into();
     };
     let block = |(session, paths): (SessionId, Vec<String>)| {
@@ -133,8 +137,8 @@ pub(super) async fn watches_by_session(context: &ServerContext) -> String {
 }
 
 /// Renders `wchp`: the sessions that watch each path.
-pub(super) async fn watches_by_path(context: &ServerContext) -> String {
-    let Some(watches) = watches(context).await else {
+pub(super) async fn watches_by_path(core: &QuerySender) -> String {
+    let Some(watches) = watches(core).await else {
         return GOING_DOWN.into();
     };
     let block = |(path, sessions): (&str, Vec<SessionId>)| {
@@ -162,8 +166,8 @@ pub(crate) fn by_path(
 }
 
 /// Renders `hash`: the recorded data tree digests, one line per zxid.
-pub(super) async fn digests(context: &ServerContext) -> String {
-    let Some(digests) = context.queries.inspect(zk_core::Peer::digest_report).await else {
+pub(super) async fn digests(core: &QuerySender) -> String {
+    let Some(digests) = core.inspect(zk_core::Peer::digest_report).await else {
         return GOING_DOWN.trim_end().into();
     };
     let line = |(zxid, digest): (zk_wire::Zxid, u64)| format!("{:x}: {digest}\n", zxid.as_u64());

@@ -9,9 +9,10 @@ use std::path::Path;
 use super::version;
 use crate::config::{BindAddress, secrets};
 use crate::context::ServerContext;
+use crate::observability::published::PublishedStatus;
 
 /// Renders `conf`: the server's settings, in the same order as Apache ZooKeeper.
-pub(super) async fn conf(context: &ServerContext) -> String {
+pub(super) async fn conf(context: &ServerContext, published: &PublishedStatus) -> String {
     let s = &context.settings;
     let secure = s.tls.as_ref().and_then(|tls| tls.secure_client.as_ref());
     let [data_size, log_size] = directory_sizes(context).await;
@@ -33,7 +34,7 @@ pub(super) async fn conf(context: &ServerContext) -> String {
         s.sessions.timeout_max_ms,
         s.client_backlog_text(),
     );
-    match context.ensemble() {
+    match published.ensemble() {
         None => out.push_str("serverId=0\n"),
         Some((sid, membership)) => {
             let own = membership.servers.get(&sid);
@@ -46,7 +47,7 @@ pub(super) async fn conf(context: &ServerContext) -> String {
                 own.map_or(0, |spec| spec.election_port),
                 own.map_or(0, |spec| spec.quorum_port),
                 i32::from(membership.voters().all(|voter| voter != sid)),
-                membership_text(context)
+                membership.to_text()
             );
             debug_assert!(lines.is_ok(), "writing to a String");
         }
@@ -61,12 +62,6 @@ pub(crate) fn conf_port(at: Option<&BindAddress>) -> i32 {
         Some(BindAddress::Host(host)) => i32::from(host.port),
         None => -1,
     }
-}
-
-/// Returns the membership in the format of `/zookeeper/config`. Empty for a standalone server.
-fn membership_text(context: &ServerContext) -> String {
-    let members = context.ensemble();
-    members.map_or_else(String::new, |(_, membership)| membership.to_text())
 }
 
 /// Returns the total file size in bytes of the `version-2` directories under `dataDir` and `dataLogDir`.

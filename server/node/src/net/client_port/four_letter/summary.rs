@@ -7,13 +7,12 @@ use std::net::SocketAddr;
 
 use zk_wire::election::ServerState;
 
-use crate::context::ServerContext;
-use crate::net::client_port::Client;
+use crate::net::client_port::{Client, ClientPort, ClientTable};
 
 /// Renders the part of the `srvr` response that follows the version line.
-pub(super) fn summary(context: &ServerContext) -> String {
-    let published = context.published();
-    let (s, m) = (&published.status, &context.metrics);
+pub(super) fn summary(port: &ClientPort) -> String {
+    let published = port.core.published();
+    let (s, m) = (&published.status, &port.context.metrics);
     let mut out = String::new();
     let lines = write!(
         out,
@@ -24,10 +23,10 @@ pub(super) fn summary(context: &ServerContext) -> String {
         m.latency.max(),
         m.packets_received.value(),
         m.packets_sent.value(),
-        context.connections(),
+        port.clients.count(),
         s.outstanding,
         s.zxid_applied.as_u64(),
-        ServerContext::mode_name(s).unwrap_or("looking"),
+        published.mode_name(),
         s.nodes
     );
     debug_assert!(lines.is_ok(), "writing to a String");
@@ -41,9 +40,9 @@ pub(super) fn summary(context: &ServerContext) -> String {
 
 /// Renders one line per client connection, ending with the connection that sent the command. `full` adds the session
 /// details of `cons`.
-pub(super) fn clients(context: &ServerContext, requester: SocketAddr, full: bool) -> String {
-    let mut out: String = context
-        .clients()
+pub(super) fn clients(table: &ClientTable, requester: SocketAddr, full: bool) -> String {
+    let mut out: String = table
+        .all()
         .iter()
         .map(|client| client_line(client, full))
         .collect();

@@ -8,7 +8,9 @@
 use std::path::Path;
 use std::sync::LazyLock;
 
-use crate::config::MemoryLimits;
+use zk_core::HistoryLimits;
+
+use crate::config::{MemoryLimits, Settings};
 
 /// Maximum size of the in-memory committed log, in bytes. A learner that is further behind is synchronized from disk.
 const HISTORY_MAX: u64 = 8 << 20;
@@ -36,6 +38,15 @@ const PER_SESSION: u64 = 8 * 1024;
 /// data is in memory twice.
 pub(crate) fn restore_bytes() -> u64 {
     *MEMORY / 4
+}
+
+/// Returns the limits, in transactions and in bytes, of the in-memory committed log.
+pub(crate) fn history_limits(s: &Settings) -> HistoryLimits {
+    let bytes = MemoryBudgets::for_process(&s.limits.memory).history_bytes;
+    HistoryLimits {
+        len: s.history_len,
+        bytes: usize::try_from(bytes).unwrap_or(usize::MAX),
+    }
 }
 
 /// The memory budgets for queues, watches and sessions, derived from the memory limit of the process.
@@ -125,7 +136,7 @@ mod tests {
     use crate::observability::metrics::{LabelValue, Limit};
 
     /// The manual page that must list every limit.
-    const PAGE: &str = include_str!("../../../../docs/limits.md");
+    const PAGE: &str = include_str!("../../../docs/limits.md");
 
     #[test]
     fn the_page_has_a_row_for_each_limit() {

@@ -9,7 +9,7 @@ use zk_core::{Input, Peer};
 use crate::disk::SaveOutcome;
 
 /// Capacity of the query channel. Senders wait while it is full.
-pub const QUERIES_MAX: usize = 16;
+const QUERIES_MAX: usize = 16;
 
 /// A request that the driver executes on the core during a turn.
 pub enum Query {

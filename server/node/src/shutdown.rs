@@ -2,13 +2,18 @@
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Notify;
 use tracing::{error, info};
 
 /// Maximum time to wait for the driver and the storage thread at shutdown, so that a stuck disk cannot delay the exit.
 pub const SHUTDOWN_MAX: Duration = Duration::from_secs(5);
+
+/// Delay before a requested restart, so that the HTTP response can reach the caller first.
+const RESTART_DELAY: Duration = Duration::from_millis(100);
 
 /// Exit codes of Apache ZooKeeper 3.9 (`ExitCode`).
 pub mod exit_code {
@@ -47,6 +52,32 @@ pub enum ShutdownReason {
     Stopped,
     /// The server must restart from its on-disk state.
     Restart,
+}
+
+/// Signals the process to shut down cleanly and restart from its on-disk state. Clones share the signal.
+#[derive(Debug, Clone, Default)]
+pub struct RestartSignal(Arc<Notify>);
+
+impl RestartSignal {
+    /// Requests an immediate restart.
+    pub fn request(&self) {
+        self.0.notify_one();
+    }
+
+    /// Requests a restart after a short delay, which lets the HTTP response reach the caller. A caller that misses the
+    /// response can learn the outcome from `/v1/status`.
+    pub fn request_soon(&self) {
+        let signal = self.clone();
+        tokio::spawn(async move {
+            tokio::time::sleep(RESTART_DELAY).await;
+            signal.request();
+        });
+    }
+
+    /// Waits until a restart is requested.
+    pub async fn requested(&self) {
+        self.0.notified().await;
+    }
 }
 
 /// Re-executes the program in the same process, which discards all in-memory state without terminating the container.

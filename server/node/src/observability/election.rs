@@ -3,7 +3,8 @@
 use quorate_admin::status::{ElectionPage, SynchronizationPage, VoterPage};
 use zk_core::Mono;
 use zk_core::status::{ElectionStatus, Synchronization, VoterStatus};
-use zk_wire::election::ServerState;
+
+use super::published::role_name;
 
 /// Converts an election status to its JSON form, with durations measured up to the time `at`.
 pub(crate) fn election_page(election: &ElectionStatus, at: Mono) -> ElectionPage {
@@ -16,15 +17,9 @@ pub(crate) fn election_page(election: &ElectionStatus, at: Mono) -> ElectionPage
 
 fn voter_page(voter: &VoterStatus, at: Mono) -> VoterPage {
     let vote = voter.vote.as_ref();
-    let role = |state| match state {
-        ServerState::Looking => "looking",
-        ServerState::Following => "follower",
-        ServerState::Leading => "leader",
-        ServerState::Observing => "observer",
-    };
     VoterPage {
         server_id: voter.sid.0,
-        role: vote.map(|vote| role(vote.state).to_owned()),
+        role: vote.map(|vote| role_name(vote.state).to_owned()),
         round: vote.map(|vote| vote.round.0),
         votes_for: vote.and_then(|vote| vote.leader).map(|sid| sid.0),
         epoch: vote.and_then(|vote| vote.epoch).map(|epoch| epoch.0),
@@ -33,7 +28,7 @@ fn voter_page(voter: &VoterStatus, at: Mono) -> VoterPage {
     }
 }
 
-pub(super) fn synchronization_page(sync: Synchronization) -> SynchronizationPage {
+pub(crate) fn synchronization_page(sync: Synchronization) -> SynchronizationPage {
     SynchronizationPage {
         how: sync.method.to_owned(),
         txns: sync.txns,

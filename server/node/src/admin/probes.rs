@@ -1,0 +1,83 @@
+//! The endpoints that infrastructure polls: `/livez`, `/readyz` and `/metrics`.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+
+use super::state::AdminContext;
+use crate::observability::metrics;
+
+/// The driver counts as stuck, and both probes fail, if it has published no status for this long.
+const STUCK_MS: u64 = 5000;
+
+/// A server stays ready for this long after it loses its leader. Removing the pod from the Service during a short
+/// election would cut connections that could have resumed.
+const LEADERLESS_GRACE_MS: u64 = 10_000;
+
+pub(super) async fn livez(State(admin): State<Arc<AdminContext>>) -> Response {
+    if !admin.core.load_progress.is_finished() {
+        return "ok".into_response();
+    }
+    let age_ms = admin
+        .context
+        .clock
+        .elapsed_ms()
+        .saturating_sub(admin.core.published().at_ms);
+    if age_ms < STUCK_MS {
+        return "ok".into_response();
+    }
+    let why = format!("the server's main loop has not responded for {age_ms} ms");
+    (StatusCode::SERVICE_UNAVAILABLE, why).into_response()
+}
+
+pub(super) async fn readyz(State(admin): State<Arc<AdminContext>>) -> Response {
+    admin.core.refresh().await;
+    match not_ready_reason(&admin) {
+        None => "ok".into_response(),
+        Some(why) => (StatusCode::SERVICE_UNAVAILABLE, why).into_response(),
+    }
+}
+
+/// Returns the reason why the readiness probe fails, or `None` if this server is ready for clients.
+fn not_ready_reason(admin: &AdminContext) -> Option<String> {
+    if let Some(why) = admin.core.load_progress.unavailable_reason() {
+        return Some(why);
+    }
+    let published = admin.core.published();
+    let now_ms = admin.context.clock.elapsed_ms();
+    if now_ms.saturating_sub(published.at_ms) >= STUCK_MS {
+        return Some("the server's main loop does not respond".into());
+    }
+    let s = &published.status;
+    if let Some(stall) =
+        published.disk_stall(&admin.context.settings, admin.context.clock.now().mono)
+    {
+        return Some(format!(
+            "the disk has completed no write for {} ms",
+            stall.as_millis()
+        ));
+    }
+    if s.serving {
+        return None;
+    }
+    let leaderless_ms = published.served_at_ms.map(|at| now_ms.saturating_sub(at));
+    match leaderless_ms {
+        Some(ms) if ms < LEADERLESS_GRACE_MS => None,
+        _ => Some(format!(
+            "not serving clients: role {}, phase {}",
+            published.mode_name(),
+            s.phase.name()
+        )),
+    }
+}
+
+pub(super) async fn metrics(State(admin): State<Arc<AdminContext>>) -> Response {
+    admin.core.refresh().await;
+    let kind = [(
+        header::CONTENT_TYPE,
+        "text/plain; version=0.0.4; charset=utf-8",
+    )];
+    (kind, metrics::prometheus_text(&admin.port.scrape())).into_response()
+}

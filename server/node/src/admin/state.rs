@@ -1,0 +1,52 @@
+//! The state that the handlers of the admin port share.
+
+use std::sync::Arc;
+
+use crate::context::ServerContext;
+use crate::core_handle::CoreHandle;
+use crate::disk::StagedRestore;
+use crate::migration::MigrationRequests;
+use crate::net::client_port::ClientPort;
+use crate::net::nonce;
+use crate::net::peer_failures::PeerFailures;
+use crate::shutdown::RestartSignal;
+
+/// The admin port's own state, and its handles to the subsystems that it reports on and controls.
+#[derive(Debug)]
+pub struct AdminContext {
+    /// The server's clock, settings and metrics.
+    pub context: Arc<ServerContext>,
+    /// The bearer token with which a caller proves that it can read the data directory.
+    pub token: String,
+    /// A random id of this process. Callers detect a restart by a change of this id.
+    pub(super) instance_id: String,
+    pub(super) migration: MigrationRequests,
+    pub(super) core: Arc<CoreHandle>,
+    pub(super) port: Arc<ClientPort>,
+    pub(super) staged_restore: Arc<StagedRestore>,
+    pub(super) peer_failures: Arc<PeerFailures>,
+    pub(super) restart: RestartSignal,
+}
+
+impl AdminContext {
+    /// Creates the state, with a new random token and instance id.
+    #[must_use]
+    pub fn new(
+        port: Arc<ClientPort>,
+        staged_restore: Arc<StagedRestore>,
+        peer_failures: Arc<PeerFailures>,
+        restart: RestartSignal,
+    ) -> Self {
+        Self {
+            context: port.context.clone(),
+            token: nonce::text(),
+            instance_id: nonce::text(),
+            migration: MigrationRequests::default(),
+            core: port.core.clone(),
+            port,
+            staged_restore,
+            peer_failures,
+            restart,
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! The handle through which other tasks reach the core without locking it: they send queries, and the driver publishes
+//! the core's status and the results of long operations.
+
+mod query;
+
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
+
+use tokio::sync::{mpsc, watch};
+use tokio::time::timeout;
+use zk_core::{ElectionCause, Input, Status};
+use zk_wire::Sid;
+
+use crate::clock::{Clock, ms};
+use crate::disk::LoadProgress;
+use crate::observability::published::PublishedStatus;
+
+pub use query::{Query, QuerySender};
+
+/// Maximum time that a status request waits for the core to publish a fresh status.
+const REFRESH_LIMIT: Duration = Duration::from_millis(200);
+
+/// Extra time beyond a leadership transfer's timeout, for the core's timer to fire and report the result.
+const TRANSFER_MARGIN: Duration = Duration::from_secs(1);
+
+/// The result of a leadership transfer: the new leader's id, or the reason for the failure.
+pub type TransferResult = Result<Sid, String>;
+
+/// The result of a bootstrap request: `Ok` once the server durably has its vote or if it already had one, otherwise the
+/// reason for the refusal.
+pub type BootstrapResult = Result<(), String>;
+
+/// The channels to and from the core, and its published status.
+#[derive(Debug)]
+pub struct CoreHandle {
+    /// The channel to the core, for admin inputs and for data that the published status lacks.
+    pub queries: QuerySender,
+    /// Broadcasts the result of the most recent leadership transfer.
+    pub transfers: watch::Sender<Option<TransferResult>>,
+    /// Broadcasts the result of the most recent request to bootstrap with an empty data directory.
+    pub bootstrap_result: watch::Sender<Option<BootstrapResult>>,
+    /// Becomes true once a quorum is known to follow the leader without this server, so that this server can stop.
+    pub may_leave: watch::Sender<bool>,
+    /// Progress of loading the data directory. Until loading ends, the published status is that of an empty server and
+    /// must not be exposed.
+    pub load_progress: LoadProgress,
+    published: RwLock<Arc<PublishedStatus>>,
+    clock: Clock,
+}
+
+impl CoreHandle {
+    /// Creates the handle before the data directory is loaded, with the status of an `empty` server. The receiver goes
+    /// to the driver.
+    #[must_use]
+    pub fn new(clock: Clock, empty: Status) -> (Arc<Self>, mpsc::Receiver<Query>) {
+        let (queries, receiver) = QuerySender::channel();
+        let handle = Self {
+            queries,
+            transfers: watch::Sender::new(None),
+            bootstrap_result: watch::Sender::new(None),
+            may_leave: watch::Sender::new(false),
+            load_progress: LoadProgress::default(),
+            published: RwLock::new(Arc::new(PublishedStatus::first(empty, clock.elapsed_ms()))),
+            clock,
+        };
+        (Arc::new(handle), receiver)
+    }
+
+    /// Publishes the first real status and marks the data directory as loaded.
+    pub fn finish_loading(&self, status: Status) {
+        self.publish(PublishedStatus::first(status, self.clock.elapsed_ms()));
+        self.load_progress.finish();
+    }
+
+    /// Replaces the published status of the core.
+    pub fn publish(&self, published: PublishedStatus) {
+        *self
+            .published
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = Arc::new(published);
+    }
+
+    /// Returns the most recently published status of the core.
+    #[must_use]
+    pub fn published(&self) -> Arc<PublishedStatus> {
+        self.published
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    /// Makes the core publish a fresh status, which reflects everything that clients saw before this call. If the core
+    /// does not respond promptly, the previous status stays, so that a stuck server can still be diagnosed.
+    pub async fn refresh(&self) {
+        if !self.load_progress.is_finished() {
+            return;
+        }
+        if timeout(REFRESH_LIMIT, self.queries.publish()).await != Ok(true) {
+            tracing::debug!("the main loop does not answer; showing its last status");
+        }
+    }
+
+    /// Transfers the leadership to `to`, or to the most up-to-date voter if `to` is `None`. Returns the new leader's id.
+    ///
+    /// # Errors
+    /// Fails with a message if the transfer is refused or times out, or if its outcome is unknown.
+    pub async fn transfer_leadership(
+        &self,
+        to: Option<Sid>,
+        time_limit: Duration,
+    ) -> TransferResult {
+        let mut outcomes = self.transfers.subscribe();
+        outcomes.mark_unchanged();
+        let input = Input::Transfer {
+            to,
+            timeout_ms: ms(time_limit),
+            cause: ElectionCause::Transfer,
+        };
+        if !self.queries.send_input(input).await {
+            return Err("the server is shutting down".into());
+        }
+        match timeout(time_limit + TRANSFER_MARGIN, outcomes.changed()).await {
+            Ok(Ok(())) => outcomes
+                .borrow()
+                .clone()
+                .unwrap_or_else(|| Err("the result is unknown".into())),
+            Ok(Err(_)) => Err("the server is shutting down".into()),
+            Err(_) => Err("another election ended this server's leadership".into()),
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Delivers the core's events to the parts of the process that wait for them or keep a record of them.
+
+use std::sync::Arc;
+
+use zk_core::PeerEvent;
+
+use crate::context::ServerContext;
+use crate::core_handle::CoreHandle;
+use crate::net::peer_failures::PeerFailures;
+use crate::observability::history::Election;
+use crate::shutdown::RestartSignal;
+
+/// The receivers of the core's events outside the driver.
+#[derive(Debug)]
+pub struct Subscribers {
+    /// Receives the status and the results of leadership transfers, bootstrap requests and large reads.
+    pub core: Arc<CoreHandle>,
+    /// Receives the ids of servers that were refused as duplicates.
+    pub peer_failures: Arc<PeerFailures>,
+    /// Signalled if a new membership needs a restart.
+    pub restart: RestartSignal,
+}
+
+impl Subscribers {
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the others have no subscriber"
+    )]
+    pub(super) fn notify(&self, context: &ServerContext, event: &PeerEvent) {
+        let end_transfer = |result| drop(self.core.transfers.send_replace(Some(result)));
+        let end_bootstrap = |result| drop(self.core.bootstrap_result.send_replace(Some(result)));
+        match event {
+            PeerEvent::Transferred { to } => end_transfer(Ok(*to)),
+            PeerEvent::TransferFailed { reason } => end_transfer(Err((*reason).to_owned())),
+            PeerEvent::TransferRefused { reason } => end_transfer(Err(reason.clone())),
+            PeerEvent::Bootstrapped => end_bootstrap(Ok(())),
+            PeerEvent::BootstrapRefused { reason } => end_bootstrap(Err(reason.clone())),
+            PeerEvent::MayLeave => {
+                self.core.may_leave.send_replace(true);
+            }
+            PeerEvent::DuplicateRefused { sid } => self.peer_failures.record_duplicate(*sid),
+            PeerEvent::Audited(audited) => context.telemetry.audit.record(audited),
+            PeerEvent::Elected {
+                leader,
+                took_ms,
+                cause,
+                election,
+            } => {
+                let (at_ms, votes) = (context.clock.wall_ms(), election.as_deref());
+                let election = Election::new(at_ms, *leader, *cause, *took_ms, votes);
+                context.history.record_election(election);
+            }
+            _ => {}
+        }
+    }
+}
