@@ -3,7 +3,16 @@
 use quorate_telemetry::MovedModules;
 
 /// Maps the old path of each moved module to its current path, so that existing log level settings keep working.
+/// The first matching entry wins and its result is not translated again, so a module must precede its parent.
 pub const MOVED: MovedModules = MovedModules(&[
+    (
+        "quorate_server::client_port::ending",
+        "quorate_server::net::client_port::close_reason",
+    ),
+    (
+        "quorate_server::net::client_port::ending",
+        "quorate_server::net::client_port::close_reason",
+    ),
     (
         "quorate_server::client_port",
         "quorate_server::net::client_port",
@@ -53,4 +62,40 @@ pub const MOVED: MovedModules = MovedModules(&[
     ),
     ("quorate_server::router", "quorate_server::driver::router"),
     ("quorate_server::context", "quorate_server::core_handle"),
+    (
+        "quorate_server::backup::page",
+        "quorate_server::backup::status_api",
+    ),
+    (
+        "quorate_backup::agent",
+        "quorate_backup::archive::ownership",
+    ),
 ]);
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn every_current_path_is_a_module() {
+        let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        for (_, current) in MOVED.0 {
+            let file = current
+                .replace("quorate_server", "node/src")
+                .replace("quorate_backup", "backup/src")
+                .replace("::", "/");
+            assert!(server.join(file + ".rs").is_file(), "{current}");
+        }
+    }
+
+    #[test]
+    fn no_entry_is_shadowed_by_its_parent() {
+        for (index, (parent, _)) in MOVED.0.iter().enumerate() {
+            for (old, _) in &MOVED.0[index..] {
+                assert!(!old.starts_with(&format!("{parent}::")), "{old}");
+            }
+        }
+    }
+}
