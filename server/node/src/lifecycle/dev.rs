@@ -48,11 +48,11 @@ pub fn run(servers: u16, dir: &Path, port: u16) -> Result<(), DevError> {
         .enable_all()
         .build();
     let runtime = runtime.map_err(io("runtime"))?;
-    let mut children = Vec::new();
-    for config in &configs {
-        let child = Command::new(&binary).arg("serve").arg(config).spawn();
-        children.push(child.map_err(io(format!("starting {}", binary.display())))?);
-    }
+    let mut children = Servers::start(configs.iter().map(|config| {
+        let mut command = Command::new(&binary);
+        command.arg("serve").arg(config);
+        command
+    }))?;
     let list: Vec<String> = (0..servers)
         .map(|n| format!("127.0.0.1:{}", port + n))
         .collect();
@@ -60,37 +60,52 @@ pub fn run(servers: u16, dir: &Path, port: u16) -> Result<(), DevError> {
         "Clients connect to {}; press Ctrl-C to stop.",
         list.join(",")
     );
-    let outcome = runtime.block_on(async {
+    runtime.block_on(async {
         loop {
             tokio::select! {
                 requested = shutdown::wait_for_signal() => return requested.map_err(io("signals")),
                 () = tokio::time::sleep(POLL_INTERVAL) => {}
             }
-            for (n, child) in (1..).zip(&mut children) {
+            for (n, child) in (1..).zip(&mut children.0) {
                 if let Some(status) = child.try_wait().map_err(io(format!("server {n}")))? {
                     return Err(DevError::Ended(n, status));
                 }
             }
         }
-    });
-    stop(children);
-    outcome
+    })
 }
 
-fn stop(children: Vec<Child>) {
-    for child in &children {
-        let pid = i32::try_from(child.id())
-            .ok()
-            .and_then(rustix::process::Pid::from_raw);
-        if let Some(pid) = pid
-            && let Err(e) = rustix::process::kill_process(pid, rustix::process::Signal::TERM)
-        {
-            debug!("process {}: {e}", child.id());
+/// The running server processes. Dropping this value terminates them and waits until they have exited.
+struct Servers(Vec<Child>);
+
+impl Servers {
+    /// Spawns one process per command. If one cannot be spawned, stops those that are already running.
+    fn start(commands: impl IntoIterator<Item = Command>) -> Result<Self, DevError> {
+        let mut servers = Self(Vec::new());
+        for mut command in commands {
+            let what = format!("starting {}", command.get_program().display());
+            servers.0.push(command.spawn().map_err(io(what))?);
         }
+        Ok(servers)
     }
-    for mut child in children {
-        if let Err(e) = child.wait() {
-            debug!("process {}: {e}", child.id());
+}
+
+impl Drop for Servers {
+    fn drop(&mut self) {
+        for child in &self.0 {
+            let pid = i32::try_from(child.id())
+                .ok()
+                .and_then(rustix::process::Pid::from_raw);
+            if let Some(pid) = pid
+                && let Err(e) = rustix::process::kill_process(pid, rustix::process::Signal::TERM)
+            {
+                debug!("process {}: {e}", child.id());
+            }
+        }
+        for child in &mut self.0 {
+            if let Err(e) = child.wait() {
+                debug!("process {}: {e}", child.id());
+            }
         }
     }
 }
@@ -136,11 +151,32 @@ fn write_configs(servers: u16, dir: &Path, port: u16) -> Result<Vec<PathBuf>, De
 
 #[cfg(test)]
 mod tests {
+    use std::io::Read;
+    use std::os::fd::OwnedFd;
+    use std::os::unix::net::UnixStream;
+    use std::time::Duration;
+
     use super::*;
     use crate::config::{JvmFlags, Mode, Settings};
 
     #[test]
-    fn what_is_written_loads() {
+    fn a_failed_spawn_stops_the_servers_already_started() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut output, stdout) = UnixStream::pair().unwrap();
+        output
+            .set_read_timeout(Some(Duration::from_secs(30)))
+            .unwrap();
+        let mut first = Command::new("sleep");
+        first.arg("120").stdout(OwnedFd::from(stdout));
+        let missing = Command::new(dir.path().join("missing"));
+        let error = Servers::start([first, missing]).err().unwrap();
+        assert!(error.to_string().contains("missing"), "{error}");
+        // The socket reaches EOF only when the first process has exited.
+        assert_eq!(output.read(&mut [0]).unwrap(), 0);
+    }
+
+    #[test]
+    fn written_configs_load() {
         let dir = tempfile::tempdir().unwrap();
         let configs = write_configs(3, dir.path(), 2181).unwrap();
         for config in configs {
