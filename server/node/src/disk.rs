@@ -56,8 +56,8 @@ pub enum SaveOutcome {
     Written {
         /// The last zxid in the snapshot, which is also part of the file name.
         zxid: Zxid,
-        /// The size of the snapshot file in bytes.
-        len: u64,
+        /// The size of the snapshot file in bytes; `None` if it could not be read.
+        len: Option<u64>,
     },
     /// No snapshot was saved, because another snapshot was being written or a leader has replaced the state.
     Skipped,

@@ -1,6 +1,7 @@
 //! The storage thread's main loop, and the background thread that writes one snapshot at a time.
 
 use std::collections::VecDeque;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -69,6 +70,15 @@ pub fn spawn(
 fn note_snapshot(context: &ServerContext) {
     let now_s = context.clock.wall_ms() / 1000;
     context.metrics.snapshot_at.set(now_s.unsigned_abs());
+}
+
+/// Returns the outcome for a durable snapshot at `path`. The snapshot counts as written even if its size is unreadable.
+fn written(zxid: Zxid, path: &Path) -> SaveOutcome {
+    let len = std::fs::metadata(path)
+        .inspect_err(|e| warn!("cannot read the size of {}: {e}", path.display()))
+        .map(|file| file.len())
+        .ok();
+    SaveOutcome::Written { zxid, len }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -295,11 +305,7 @@ impl Worker {
                             "snapshot {zxid} written in {} ms, {purged} old files removed",
                             took.as_millis()
                         );
-                        let len = std::fs::metadata(path).map(|file| file.len());
-                        len.map_or(SaveOutcome::Skipped, |len| SaveOutcome::Written {
-                            zxid,
-                            len,
-                        })
+                        written(zxid, &path)
                     }
                     Ok(SnapshotOutcome::Superseded) => {
                         info!("snapshot {zxid} not kept: there is a newer one");
@@ -311,5 +317,25 @@ impl Worker {
                 answer(saved);
             })?;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_of_unknown_size_is_still_written() {
+        let dir = tempfile::tempdir().unwrap();
+        let (zxid, path) = (Zxid::from_u64(7), dir.path().join("snapshot.7"));
+        assert_eq!(
+            written(zxid, &path),
+            SaveOutcome::Written { zxid, len: None }
+        );
+        std::fs::write(&path, "ZKSN").unwrap();
+        assert_eq!(
+            written(zxid, &path),
+            SaveOutcome::Written { zxid, len: Some(4) }
+        );
     }
 }

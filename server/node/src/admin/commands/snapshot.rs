@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use axum::http::{StatusCode, header};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, IntoResponseParts, Response};
 use tokio::sync::Semaphore;
 use zk_wire::Zxid;
 
@@ -117,14 +117,15 @@ pub(super) async fn take(
         (header::CONTENT_LENGTH, len.to_string()),
     ];
     let body = download::send(copy, len, admin.idle_timeout, permit);
-    (headers(zxid, len as u64), kind, body).into_response()
+    (headers(zxid, Some(len as u64)), kind, body).into_response()
 }
 
-fn headers(zxid: Zxid, len: u64) -> [(&'static str, String); 2] {
-    [
-        ("last_zxid", format!("{:#x}", zxid.as_u64())),
-        ("snapshot_size", len.to_string()),
-    ]
+/// Returns the response headers that describe a snapshot. An unknown size is omitted.
+fn headers(zxid: Zxid, len: Option<u64>) -> impl IntoResponseParts {
+    (
+        [("last_zxid", format!("{:#x}", zxid.as_u64()))],
+        len.map(|len| [("snapshot_size", len.to_string())]),
+    )
 }
 
 #[cfg(test)]
