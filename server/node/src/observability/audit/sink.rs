@@ -83,20 +83,20 @@ impl RotatingFile {
         };
         let oldest = self.files_max - 1;
         for number in (1..oldest).rev() {
-            rename_if_exists(&numbered(number), &numbered(number + 1))?;
+            ignore_missing(fs::rename(numbered(number), numbered(number + 1)))?;
         }
-        match oldest {
-            0 => fs::remove_file(&self.path)?,
-            _ => rename_if_exists(&self.path, &numbered(1))?,
-        }
+        ignore_missing(match oldest {
+            0 => fs::remove_file(&self.path),
+            _ => fs::rename(&self.path, numbered(1)),
+        })?;
         (self.file, self.len) = open(&self.path)?;
         Ok(())
     }
 }
 
-/// Renames `from` to `to`. A missing source file is not an error.
-fn rename_if_exists(from: &Path, to: &Path) -> io::Result<()> {
-    match fs::rename(from, to) {
+/// Treats a missing file as success: it may not exist yet, or an administrator may have deleted it.
+fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
+    match result {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         done => done,
     }
@@ -145,7 +145,25 @@ mod tests {
     }
 
     #[test]
-    fn a_place_that_is_not_there_is_refused() {
+    fn rotation_recreates_a_deleted_file() {
+        for files_max in [1, 3] {
+            let directory = tempfile::tempdir().unwrap();
+            let path = directory.path().join("audit.log");
+            let settings = AuditSettings {
+                file: Some(path.clone()),
+                file_bytes_max: 10,
+                files_max,
+            };
+            let mut sink = Sink::open(&settings).unwrap();
+            sink.write(b"first\n").unwrap();
+            fs::remove_file(&path).unwrap();
+            sink.write(b"second\n").unwrap();
+            assert_eq!(fs::read_to_string(&path).unwrap(), "second\n");
+        }
+    }
+
+    #[test]
+    fn a_missing_directory_is_refused() {
         let settings = AuditSettings {
             file: Some(PathBuf::from("/no/such/directory/audit.log")),
             file_bytes_max: 10,
