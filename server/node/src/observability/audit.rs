@@ -121,7 +121,7 @@ impl Audit {
         };
         let sink = Sink::open(settings).map_err(failed)?;
         let queue = Arc::new(Queue::default());
-        let thread = writer::spawn(queue.clone(), sink, format).map_err(failed)?;
+        let thread = writer::spawn(queue.clone(), sink, format, clock).map_err(failed)?;
         Ok(Self(Some(Arc::new(Shared {
             clock,
             queue,

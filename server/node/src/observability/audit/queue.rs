@@ -81,13 +81,14 @@ impl Queue {
         })
     }
 
-    /// Counts `lines` audit lines as lost after a write error. The next batch reports the loss.
-    pub(super) fn record_write_failure(&self, lines: u64) {
+    /// Counts `lines` audit lines as lost after a write error. The next batch reports them, together with the
+    /// `unreported` earlier losses whose report was in the failed write.
+    pub(super) fn record_write_failure(&self, lines: u64, unreported: u64) {
         self.counters.lost.add(lines);
         let mut state = self.lock();
         // After the queue has closed, no later batch is left to report the loss.
         if !state.closed {
-            state.lost += lines;
+            state.lost += lines + unreported;
         }
     }
 

@@ -14,6 +14,7 @@ use super::line::{self, Line};
 use super::queue::{Batch, Queue};
 use super::sink::Sink;
 use super::user;
+use crate::clock::Clock;
 
 /// Maximum number of audit lines in one write call.
 const LINES_PER_WRITE: usize = 256;
@@ -23,32 +24,50 @@ pub(super) fn spawn(
     queue: Arc<Queue>,
     mut sink: Sink,
     format: LogFormat,
+    clock: Clock,
 ) -> std::io::Result<JoinHandle<()>> {
     let thread = std::thread::Builder::new().name("quorate-audit".into());
     thread.spawn(move || {
         let user = user::current_user_name();
         let mut works = true;
         while let Some(batch) = queue.take() {
-            let lines = format_batch(&batch, &user, format);
-            for some in lines.chunks(LINES_PER_WRITE) {
-                let outcome = sink.write(some.concat().as_bytes());
-                match &outcome {
-                    Ok(()) => queue.counters().written.add(some.len() as u64),
-                    Err(_) => queue.record_write_failure(some.len() as u64),
-                }
+            let lines = format_batch(&batch, &user, format, clock.wall_ms());
+            write_lines(&queue, &lines, batch.lost, |text| {
+                let outcome = sink.write(text);
                 if let (true, Err(e)) = (works, &outcome) {
                     warn!("cannot write the audit log: {e}; its lines are lost until this is corrected");
                 }
                 works = outcome.is_ok();
-            }
+                works
+            });
         }
     })
 }
 
-/// Formats a batch as newline-terminated lines, preceded by a loss report if entries were lost.
-fn format_batch(batch: &Batch, user: &str, format: LogFormat) -> Vec<String> {
+/// Writes `lines` in chunks with `write`, which returns false on failure, and counts them as written or lost. If `lost`
+/// is not 0, the first line is the report of that many earlier losses.
+fn write_lines(
+    queue: &Queue,
+    lines: &[String],
+    mut lost: u64,
+    mut write: impl FnMut(&[u8]) -> bool,
+) {
+    for chunk in lines.chunks(LINES_PER_WRITE) {
+        let (len, reported) = (chunk.len() as u64, std::mem::take(&mut lost));
+        if write(chunk.concat().as_bytes()) {
+            queue.counters().written.add(len);
+        } else {
+            // The loss report itself is not lost, because the next batch repeats it.
+            queue.record_write_failure(len - u64::from(reported > 0), reported);
+        }
+    }
+}
+
+/// Formats a batch as newline-terminated lines, preceded by a loss report if entries were lost. The report has the
+/// time of the first entry, or `now_ms` if there is none.
+fn format_batch(batch: &Batch, user: &str, format: LogFormat, now_ms: i64) -> Vec<String> {
     let mut out = Vec::with_capacity(batch.entries.len() + 1);
-    let reported = batch.entries.front().map_or(0, |(at_ms, _)| *at_ms);
+    let reported = batch.entries.front().map_or(now_ms, |(at_ms, _)| *at_ms);
     if batch.lost > 0 {
         out.push(format_line(
             reported,
@@ -100,7 +119,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_for_people_or_for_programs() {
+    fn a_loss_report_without_entries_has_the_current_time() {
+        let batch = Batch {
+            entries: std::collections::VecDeque::new(),
+            lost: 7,
+        };
+        let lines = format_batch(&batch, "zoo", LogFormat::Text, 1_795_341_206_123);
+        assert_eq!(lines.len(), 1);
+        assert!(
+            lines[0].starts_with("2026-11-22T09:53:26.123Z"),
+            "{lines:?}"
+        );
+    }
+
+    #[test]
+    fn a_loss_report_that_cannot_be_written_is_repeated() {
+        let queue = Queue::default();
+        // The report of 7 earlier losses, and enough lines for a second chunk.
+        let lines = vec![String::new(); 1 + LINES_PER_WRITE];
+        write_lines(&queue, &lines, 7, |_| false);
+        queue.close();
+        let newly_lost = LINES_PER_WRITE as u64;
+        assert_eq!(queue.take().unwrap().lost, 7 + newly_lost);
+        assert_eq!(queue.counters().lost.value(), newly_lost);
+        // A failure after closing must not keep the writer thread alive.
+        write_lines(&queue, &lines, 7, |_| false);
+        assert!(queue.take().is_none());
+    }
+
+    #[test]
+    fn lines_are_formatted_as_text_or_json() {
         let line = line::loss_report("zoo", 7);
         assert_eq!(
             format_line(1_795_341_206_123, &line, LogFormat::Text),
