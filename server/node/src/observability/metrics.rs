@@ -333,6 +333,17 @@ mod tests {
     }
 
     #[test]
+    fn leadership_transfers_are_exported_under_both_names() {
+        let metrics = Metrics::default();
+        metrics.transfers.add(2);
+        metrics.transfers_failed.inc();
+        for name in ["zk_leadership_transfers", "zk_hand_overs"] {
+            assert_eq!(counter(&metrics, &format!("{name}_total")), 2);
+            assert_eq!(counter(&metrics, &format!("{name}_failed_total")), 1);
+        }
+    }
+
+    #[test]
     fn plain_connections_are_distinguished() {
         let metrics = Metrics::default();
         for from in ["127.0.0.1", "::1", "192.0.2.7"] {

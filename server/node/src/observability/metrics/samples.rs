@@ -97,6 +97,8 @@ fn quorate_samples(m: &Metrics) -> Vec<Sample<'_>> {
         Histogram("zk_fsync_duration_seconds", &m.fsync_duration),
         Histogram("zk_commit_duration_seconds", &m.commit_duration),
         Histogram("zk_propagation_duration_seconds", &m.propagation_duration),
+        Counter("zk_leadership_transfers_total", &m.transfers),
+        Counter("zk_leadership_transfers_failed_total", &m.transfers_failed),
         Counter("zk_hand_overs_total", &m.transfers),
         Counter("zk_hand_overs_failed_total", &m.transfers_failed),
         Counter("zk_held_connections_total", &m.held_connections),
