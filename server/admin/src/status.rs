@@ -14,7 +14,7 @@ pub struct StatusPage<Id = i64> {
     /// The server's id (`myid`); 0 in standalone mode.
     pub server_id: Id,
     /// Random id of the server process. A changed value means that the server has restarted.
-    #[serde(rename = "life")]
+    #[serde(flatten, with = "instance_id")]
     pub instance_id: String,
     /// Value of the `quorate.ensembleId` setting.
     pub ensemble_id: Option<String>,
@@ -79,6 +79,39 @@ impl<Id> StatusPage<Id> {
     #[must_use]
     pub fn is_serving_leader(&self) -> bool {
         self.serving && matches!(self.role.as_str(), "leader" | "standalone")
+    }
+}
+
+/// Serde adapter for a flattened instance id. It writes both `instanceId` and the former name `life`, which older
+/// clients require, and reads either, because older servers send only `life`.
+pub mod instance_id {
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct BothNames<T> {
+        instance_id: Option<T>,
+        life: Option<T>,
+    }
+
+    /// Writes `id` under both names.
+    ///
+    /// # Errors
+    /// Fails if the serializer fails.
+    pub fn serialize<S: Serializer>(id: &str, serializer: S) -> Result<S::Ok, S::Error> {
+        let (instance_id, life) = (Some(id), Some(id));
+        BothNames { instance_id, life }.serialize(serializer)
+    }
+
+    /// Reads the id from either name.
+    ///
+    /// # Errors
+    /// Fails if both are missing, or if one is not a string.
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+        let BothNames { instance_id, life } = BothNames::deserialize(deserializer)?;
+        let id = instance_id.or(life);
+        id.ok_or_else(|| Error::missing_field("instanceId"))
     }
 }
 
@@ -234,6 +267,20 @@ mod tests {
         assert_eq!((page.server_id, page.instance_id.as_str()), (2, "x"));
         assert_eq!((page.restored, page.migration), (None, None));
         assert_eq!(page.learners.first().map(|l| l.lag_txns), Some(7));
+    }
+
+    #[test]
+    fn the_instance_id_is_written_under_both_names_and_read_from_either() {
+        let page: StatusPage<u8> = serde_json::from_str(RELEASED).unwrap();
+        let written = serde_json::to_string(&page).unwrap();
+        assert!(written.contains(r#""serverId":2,"instanceId":"x","life":"x","#));
+        let read = serde_json::from_str::<StatusPage<u8>>;
+        assert_eq!(read(&written).unwrap(), page);
+        let renamed = RELEASED.replace("life", "instanceId");
+        assert_eq!(read(&renamed).unwrap(), page);
+        let missing = RELEASED.replace(r#""life":"x","#, "");
+        let error = read(&missing).unwrap_err();
+        assert!(error.to_string().contains("instanceId"), "{error}");
     }
 
     #[test]

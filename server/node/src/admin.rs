@@ -7,6 +7,7 @@ mod commands;
 mod cross_site;
 mod failure;
 mod guard;
+mod instance;
 mod json;
 mod listener;
 mod log_level;

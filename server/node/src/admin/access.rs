@@ -55,9 +55,9 @@ impl Grant {
     pub fn name(self) -> &'static str {
         match self {
             Self::Always => "yes",
-            Self::LocalOnly => "here",
+            Self::LocalOnly => "local",
             Self::IfLoginOptional => "open",
-            Self::IfLoginOptionalOrLocal => "open, here",
+            Self::IfLoginOptionalOrLocal => "open or local",
             Self::Never => "no",
         }
     }

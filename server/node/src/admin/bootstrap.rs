@@ -1,5 +1,6 @@
-//! `POST /v1/form`: the operator or an administrator asserts that this server's empty data directory never held data.
-//! The server then gets its vote, so that an ensemble can bootstrap although `db.autocreate` is off.
+//! `POST /v1/bootstrap`, formerly `/v1/form`: the operator or an administrator asserts that this server's empty data
+//! directory never held data. The server then gets its vote, so that an ensemble can bootstrap although
+//! `db.autocreate` is off.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,35 +14,46 @@ use tokio::time::timeout;
 use zk_core::{Input, Peer};
 use zk_storage::restored;
 
-use super::failure::{failure, reject_stale_instance};
+use super::failure::failure;
+use super::instance::InstanceParams;
 use super::state::AdminContext;
 
 /// Maximum time to wait until the permission to bootstrap is durable on disk.
 const DURABLE_MAX: Duration = Duration::from_secs(10);
 
-/// Query parameters of `POST /v1/form`.
+/// Query parameters of `POST /v1/bootstrap`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct BootstrapParams {
     ensemble_id: Option<String>,
-    #[serde(rename = "life")]
-    instance_id: Option<String>,
+
     #[serde(default)]
     restored: bool,
 }
 
-/// The success response of `POST /v1/form`: the server may now vote.
+/// The success response of `POST /v1/bootstrap`: the server may now vote.
 #[derive(Debug, Serialize)]
 struct BootstrapResponse {
+    bootstrapped: bool,
+    /// The former name of `bootstrapped`, which released clients read.
     formed: bool,
 }
 
-/// Handles `POST /v1/form`: lets this server vote with its empty data directory, or with a staged restored state.
+fn success() -> Response {
+    Json(BootstrapResponse {
+        bootstrapped: true,
+        formed: true,
+    })
+    .into_response()
+}
+
+/// Handles `POST /v1/bootstrap`: lets this server vote with its empty data directory, or with a staged restored state.
 pub(super) async fn post(
     State(admin): State<Arc<AdminContext>>,
     Query(asked): Query<BootstrapParams>,
+    Query(instance): Query<InstanceParams>,
 ) -> Response {
-    let (instance_id, wants_restored) = (asked.instance_id, asked.restored);
+    let wants_restored = asked.restored;
     let Some(asked) = asked.ensemble_id else {
         let why =
             "the ensemble is missing: add ?ensembleId= with the quorate.ensembleId of zoo.cfg";
@@ -52,7 +64,7 @@ pub(super) async fn post(
         return failure(StatusCode::CONFLICT, why);
     }
     // The caller's check that the directory is new is valid only for the process instance whose status it read.
-    if let Some(refusal) = reject_stale_instance(&admin, instance_id.as_deref()) {
+    if let Some(refusal) = instance.reject_if_stale(&admin.instance_id) {
         return refusal;
     }
     match (wants_restored, admin.staged_restore.zxid()) {
@@ -96,9 +108,7 @@ pub(super) async fn post(
     let outcome = outcomes.borrow().clone();
     match outcome {
         Some(Err(why)) => failure(StatusCode::CONFLICT, why),
-        Some(Ok(())) | None => {
-            (StatusCode::OK, Json(BootstrapResponse { formed: true })).into_response()
-        }
+        Some(Ok(())) | None => success(),
     }
 }
 
@@ -122,7 +132,7 @@ async fn adopt_restored(admin: &AdminContext) -> Response {
     }
     admin.staged_restore.replace(None);
     admin.restart.request_soon();
-    (StatusCode::OK, Json(BootstrapResponse { formed: true })).into_response()
+    success()
 }
 
 /// Returns an error message unless this server's ensemble id is set and equals the requested id.

@@ -7,8 +7,6 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
-use super::state::AdminContext;
-
 /// The JSON body of an error response.
 #[derive(Debug, Serialize)]
 struct ErrorBody {
@@ -19,17 +17,6 @@ struct ErrorBody {
 pub(super) fn failure(status: StatusCode, error: impl Into<String>) -> Response {
     let error = error.into();
     (status, Json(ErrorBody { error })).into_response()
-}
-
-/// Returns a 409 response if the request names an instance id other than this process's, which means that the server
-/// has restarted since the caller read its status.
-pub(super) fn reject_stale_instance(
-    admin: &AdminContext,
-    instance_id: Option<&str>,
-) -> Option<Response> {
-    let why = "this server has restarted since its status was read; read the status again";
-    let is_other = instance_id.is_some_and(|instance_id| instance_id != admin.instance_id);
-    is_other.then(|| failure(StatusCode::CONFLICT, why))
 }
 
 /// The HTTP status and message with which the admin port rejects a request before its handler runs.

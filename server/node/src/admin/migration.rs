@@ -8,7 +8,8 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
 
-use super::failure::{failure, reject_stale_instance};
+use super::failure::failure;
+use super::instance::InstanceParams;
 use super::state::AdminContext;
 use crate::migration::{self, Action, MigrationActionError};
 
@@ -16,8 +17,7 @@ use crate::migration::{self, Action, MigrationActionError};
 #[derive(Debug, Deserialize)]
 pub(super) struct MigrationParams {
     action: Action,
-    #[serde(rename = "life")]
-    instance_id: Option<String>,
+
     #[serde(default)]
     generation: u32,
 }
@@ -32,8 +32,9 @@ struct MigrationResponse {
 pub(super) async fn post(
     State(admin): State<Arc<AdminContext>>,
     Query(asked): Query<MigrationParams>,
+    Query(instance): Query<InstanceParams>,
 ) -> Response {
-    if let Some(refusal) = reject_stale_instance(&admin, asked.instance_id.as_deref()) {
+    if let Some(refusal) = instance.reject_if_stale(&admin.instance_id) {
         return refusal;
     }
     // Spawn a task, so that a client disconnect cannot cancel the action between the disk write and the restart.

@@ -22,6 +22,8 @@ pub struct AdminRoute {
     pub method: &'static str,
     /// The URL path. For an Apache command, it is relative to `admin.commandURL`.
     pub(super) path: &'static str,
+    /// Other paths with the same handler, access policy and audit record. docs/security.md does not list them.
+    aliases: &'static [&'static str],
     /// The classes of caller that may use the route.
     pub access: AccessPolicy,
     /// The description of the route in docs/security.md.
@@ -40,8 +42,8 @@ pub struct AdminRoute {
 enum RouteHandler {
     /// A Quorate endpoint, with the function that builds its handler.
     Native(fn(&HandlerState) -> MethodRouter),
-    /// One of Apache's admin commands, with the paths of its aliases.
-    Command(&'static [&'static str]),
+    /// One of Apache's admin commands.
+    Command,
 }
 
 /// The state from which the handlers of all admin routes are built.
@@ -68,6 +70,7 @@ impl AdminRoute {
             audit_operation: None,
             host_policy: HostPolicy::KnownHost,
             available_while_loading: false,
+            aliases: &[],
             handler: RouteHandler::Native(handler),
         }
     }
@@ -100,8 +103,13 @@ impl AdminRoute {
             audit_operation: None,
             host_policy: HostPolicy::KnownHost,
             available_while_loading: false,
-            handler: RouteHandler::Command(aliases),
+            aliases,
+            handler: RouteHandler::Command,
         }
+    }
+
+    pub(super) const fn with_aliases(self, aliases: &'static [&'static str]) -> Self {
+        Self { aliases, ..self }
     }
 
     pub(super) const fn with_post_method(self) -> Self {
@@ -137,30 +145,32 @@ impl AdminRoute {
     pub fn path(&self) -> String {
         let url = match self.handler {
             RouteHandler::Native(_) => "",
-            RouteHandler::Command(_) => COMMANDS,
+            RouteHandler::Command => COMMANDS,
         };
         format!("{url}{}", self.path)
     }
 
     /// Returns the route's path and alias paths, each with its handler. `url` is the path prefix of Apache's commands.
     pub(super) fn handlers(&self, shared: &HandlerState, url: &str) -> Vec<(String, MethodRouter)> {
-        match self.handler {
-            RouteHandler::Native(answer) => vec![(self.path.to_owned(), answer(shared))],
-            RouteHandler::Command(others) => {
-                let paths = std::iter::once(&self.path).chain(others);
-                let name = strip_slash(self.path);
-                let open = |path: &&'static str| {
-                    let answer = commands::handler(&shared.commands, name, strip_slash(path));
-                    (format!("{url}{path}"), answer)
-                };
-                paths.map(open).collect()
+        let with_handler = |path: &&'static str| match self.handler {
+            RouteHandler::Native(build) => ((*path).to_owned(), build(shared)),
+            RouteHandler::Command => {
+                let (name, alias) = (strip_slash(self.path), strip_slash(path));
+                (
+                    format!("{url}{path}"),
+                    commands::handler(&shared.commands, name, alias),
+                )
             }
-        }
+        };
+        std::iter::once(&self.path)
+            .chain(self.aliases)
+            .map(with_handler)
+            .collect()
     }
 
     /// Returns the name of the Apache command, or `None` if the route is a Quorate endpoint.
     pub(super) fn command_name(&self) -> Option<&'static str> {
-        matches!(self.handler, RouteHandler::Command(_)).then(|| strip_slash(self.path))
+        matches!(self.handler, RouteHandler::Command).then(|| strip_slash(self.path))
     }
 
     /// Builds the response to a rejected request, in Apache's format for a command and in Quorate's format otherwise.
@@ -170,7 +180,7 @@ impl AdminRoute {
     ) -> Response {
         match self.handler {
             RouteHandler::Native(_) => failure(status, reason),
-            RouteHandler::Command(_) => {
+            RouteHandler::Command => {
                 commands::error_response(status, strip_slash(self.path), &reason)
             }
         }

@@ -70,12 +70,13 @@ pub static ROUTES: &[AdminRoute] = &[
         |s| post(transfer::post).with_state(s.admin.core.clone()),
     ),
     AdminRoute::post(
-        "/v1/form",
+        "/v1/bootstrap",
         AccessPolicy::LOCAL_OR_SUPER,
         "formEnsemble",
         "lets a server with an empty data directory vote, to bootstrap an ensemble",
         |s| post(bootstrap::post).with_state(s.admin.clone()),
-    ),
+    )
+    .with_aliases(&["/v1/form"]),
     AdminRoute::post(
         "/v1/migration",
         AccessPolicy::LOCAL_OR_SUPER,
@@ -332,7 +333,7 @@ mod tests {
         };
         let listed: Vec<String> = ROUTES.iter().map(row).collect();
         assert_eq!(
-            documented("| way in | no login"),
+            documented("| route | no login"),
             listed,
             "{}",
             listed.join("\n")

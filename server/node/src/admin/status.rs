@@ -21,7 +21,7 @@ struct LoadingPage {
     /// A message that explains why the full status is not available yet.
     error: String,
     version: &'static str,
-    #[serde(rename = "life")]
+    #[serde(flatten, with = "quorate_admin::status::instance_id")]
     instance_id: String,
     ensemble_id: Option<String>,
     /// Number of znodes loaded so far.

@@ -312,7 +312,7 @@ fn an_ensemble_is_bootstrapped_with_a_restored_state_once_somebody_says_so() {
     );
     assert_eq!(
         body(&form("&restored=true")),
-        serde_json::json!({"formed": true})
+        serde_json::json!({"bootstrapped": true, "formed": true})
     );
     let pid = server.pid();
     let now = server.wait_serving();

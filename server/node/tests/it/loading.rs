@@ -33,6 +33,8 @@ fn a_server_that_reads_its_data_is_neither_dead_nor_ready_nor_empty() {
     }
     let status = server.status().unwrap();
     assert_eq!(status["ensembleId"], "orders");
+    assert!(status["instanceId"].is_string(), "{status}");
+    assert_eq!(status["instanceId"], status["life"]);
     assert_eq!(status.get("zxidLogged"), None, "nobody knows it yet");
     let metrics = ask("/metrics");
     assert!(metrics.contains("\nzk_serving 0\n"), "{metrics}");

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::ensemble::{configs, leader_of, wait_equal};
 use crate::metrics::MetricsScrape;
-use crate::process::{Server, page, quorate, wait_for};
+use crate::process::{Server, ask, page, quorate, wait_for};
 use crate::raw_client::Client;
 
 fn released(name: &str) -> PathBuf {
@@ -107,5 +107,43 @@ fn released_routes_fields_and_metrics_are_served() {
             Some(kind),
             "{name}"
         );
+    }
+}
+
+#[test]
+fn new_names_work_beside_the_released_ones() {
+    let dir = tempfile::tempdir().unwrap();
+    let servers = start(dir.path());
+    let admin = &servers[leader_of(&servers)].admin;
+    let answer = page(admin, "/v1/overview");
+    let overview: Value = answer.split_once("\r\n\r\n").unwrap().1.parse().unwrap();
+    assert!(overview["topClients"]["byPackets"].is_array(), "{overview}");
+    assert_eq!(overview["topClients"], overview["talkers"]);
+    let id = overview["status"]["instanceId"].as_str().unwrap();
+    assert_eq!(overview["status"]["life"], id);
+    for route in [
+        "/v1/bootstrap?ensembleId=released",
+        "/v1/form?ensembleId=released",
+        "/v1/migration?action=vote",
+    ] {
+        for (instance, is_stale) in [
+            (format!("instanceId={id}"), false),
+            (format!("life={id}"), false),
+            (format!("instanceId={id}&life={id}"), false),
+            ("instanceId=other".to_owned(), true),
+            ("life=other".to_owned(), true),
+            (format!("instanceId={id}&life=other"), true),
+        ] {
+            let path = format!("{route}&{instance}");
+            let answer = ask(admin, "POST", &path, "Accept: */*");
+            let is_handled = answer.starts_with("HTTP/1.1 409 ")
+                || answer.ends_with(r#"{"bootstrapped":true,"formed":true}"#);
+            assert!(is_handled, "{path}: {answer}");
+            assert_eq!(
+                answer.contains("has restarted"),
+                is_stale,
+                "{path}: {answer}"
+            );
+        }
     }
 }

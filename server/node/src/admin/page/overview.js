@@ -48,7 +48,7 @@ function healthText(health) {
 // What a change from one overview to the next is worth saying aloud.
 export function news(before, o) {
   const s = o.status;
-  if (!before || before.status.life !== s.life) return '';
+  if (!before || before.status.instanceId !== s.instanceId) return '';
   if (before.status.leader !== s.leader) {
     return s.leader === null ? 'There is no leader.' : `Server ${s.leader} is the leader.`;
   }
@@ -176,7 +176,7 @@ function disk(o) {
 }
 
 function clients(o) {
-  const list = o.talkers[byId('order').value];
+  const list = o.topClients[byId('order').value];
   if (list.length === 0) {
     fill(byId('client-table'), el('p', { class: 'muted', text: 'No client is connected to this server.' }));
     return;

@@ -46,8 +46,9 @@ struct Overview {
     /// Recent elections, newest first.
     elections: Vec<Election>,
     fsync: Fsync,
-    #[serde(rename = "talkers")]
     top_clients: TopClients,
+    /// The former name of `topClients`, which released clients read.
+    talkers: TopClients,
     limits: Vec<LimitUsage>,
 }
 
@@ -119,6 +120,7 @@ fn overview(admin: &AdminContext) -> Overview {
     let context = &admin.context;
     let published = admin.core.published();
     let clients = admin.port.clients.all();
+    let top_clients = TopClients::rank(&clients);
     let own = published.status.sid;
     let members = members(context, &published.status);
     let configs = published.status.configs.as_ref();
@@ -138,7 +140,8 @@ fn overview(admin: &AdminContext) -> Overview {
         members,
         elections: context.history.elections(),
         fsync: fsync(context),
-        top_clients: TopClients::rank(&clients),
+        top_clients: top_clients.clone(),
+        talkers: top_clients,
         limits: limits(admin, &clients),
     }
 }

@@ -55,7 +55,7 @@ impl TopClient {
 }
 
 /// The top client connections in each of three rankings.
-#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct TopClients {
     /// Connections sorted by packets sent plus received, descending.
