@@ -100,7 +100,8 @@ impl CoreHandle {
         }
     }
 
-    /// Transfers the leadership to `to`, or to the most up-to-date voter if `to` is `None`. Returns the new leader's id.
+    /// Transfers the leadership to `to`, or to the most up-to-date voter if `to` is `None`. Returns the new leader's
+    /// id.
     ///
     /// # Errors
     /// Fails with a message if the transfer is refused or times out, or if its outcome is unknown.
