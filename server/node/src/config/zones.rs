@@ -101,7 +101,6 @@ mod tests {
             ("quorate.zone.2=", "quorate.zone.2"),
             ("quorate.zone.x=a", "quorate.zone.x"),
             ("quorate.zone.-1=a", "quorate.zone.-1"),
-            ("quorate.zone.-1=a", "quorate.zone.-1"),
         ] {
             let said = zones(text).unwrap_err().to_string();
             assert!(said.contains(key), "{text}: {said}");
