@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use super::error::ConfigError;
-use super::reader::Reader;
-use super::settings::to_usize;
+use super::reader::{Reader, to_usize};
 
 /// The destination and rotation limits of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]

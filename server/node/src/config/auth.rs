@@ -4,8 +4,7 @@
 //! `X509AuthenticationProvider` and `AuthenticationHelper` of Apache ZooKeeper 3.9.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use base64::Engine;
@@ -13,15 +12,10 @@ use base64::engine::general_purpose::STANDARD;
 use zk_core::{AuthSettings, Credentials, DigestAlgorithm, Secret};
 
 use super::error::ConfigError;
-use super::flags::JvmFlags;
-use super::jaas::{self, JAAS_LEN_MAX, JaasError, Section};
+use super::jaas::{self, JaasError, Section};
 use super::kerberos::{self, ClientKerberos, LearnerKerberos, ServiceKerberos};
-use super::password_files::{self, USERS_DIR_KEY};
-use super::reader::Reader;
-use crate::text_file::decode_text;
-
-/// The configuration key for the path of the JAAS file, which defines the SASL users.
-pub const JAAS_KEY: &str = "java.security.auth.login.config";
+use super::login_files::{JAAS_KEY, LoginFiles, USERS_DIR_KEY};
+use super::reader::{Reader, comma_list};
 
 /// Prefixes of the keys that determine which SASL credentials are loaded and how they are used.
 const SASL_USER_KEY_PREFIXES: [&str; 5] = [
@@ -40,32 +34,6 @@ pub fn affects_sasl_users(key: &str) -> bool {
         .any(|start| key.starts_with(start))
 }
 
-/// The contents of the credential files, kept so that a reload can detect changes.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct LoginFiles {
-    /// The text of the JAAS file.
-    pub jaas: Option<Secret>,
-    /// Passwords by SASL user name, from the directory `quorate.sasl.usersDir`.
-    pub users: Option<BTreeMap<String, Secret>>,
-    /// The superuser's password, from `quorate.superPasswordFile`.
-    pub super_password: Option<Secret>,
-}
-
-impl LoginFiles {
-    /// Reads the credential files that `text`, the contents of `zoo.cfg`, refers to.
-    ///
-    /// # Errors
-    /// Fails if a file cannot be read, or if a password file is malformed.
-    pub fn read(path: &Path, flags: &JvmFlags, text: &str) -> Result<Self, ConfigError> {
-        let r = Reader::new(path, text, flags);
-        Ok(Self {
-            jaas: jaas_text(&r)?.map(|(_, text)| Secret(text)),
-            users: password_files::users(&r)?,
-            super_password: password_files::super_password(&r)?,
-        })
-    }
-}
-
 /// Maps each provider class that `authProvider.N` accepts to its authentication scheme.
 const PROVIDERS: [(&str, &str); 5] = [
     ("SASLAuthenticationProvider", "sasl"),
@@ -79,7 +47,11 @@ const PROVIDERS: [(&str, &str); 5] = [
 const PROVIDER_PACKAGE: &str = "org.apache.zookeeper.server.auth.";
 
 /// Reads the client authentication settings. A secure client port implicitly enables the `x509` scheme.
-pub(super) fn read(r: &Reader, has_secure_port: bool) -> Result<AuthSettings, ConfigError> {
+pub(super) fn read(
+    r: &Reader,
+    logins: &LoginFiles,
+    has_secure_port: bool,
+) -> Result<AuthSettings, ConfigError> {
     let text = |key| r.text(key).map(str::to_owned);
     let schemes = schemes(r, has_secure_port)?;
     let skip_acl = match r.text("skipACL") {
@@ -100,8 +72,8 @@ pub(super) fn read(r: &Reader, has_secure_port: bool) -> Result<AuthSettings, Co
         enforced_schemes: enforced_schemes(r, &schemes)?,
         schemes,
         credentials: Credentials {
-            super_digests: super_digests(r)?,
-            sasl_users: sasl_users(r)?,
+            super_digests: super_digests(r, logins)?,
+            sasl_users: sasl_users(r, logins)?,
         },
         digest_algorithm: digest_algorithm(r)?,
         allow_sasl_failed: r.boolean("allowSaslFailedClients", false)?,
@@ -116,7 +88,7 @@ pub(super) fn read(r: &Reader, has_secure_port: bool) -> Result<AuthSettings, Co
 
 /// Collects the digest identities with superuser rights: `superDigest`, `quorate.superPasswordFile` and
 /// `quorate.operatorDigest`. The last lists two digests while the Kubernetes operator rotates its password.
-fn super_digests(r: &Reader) -> Result<Vec<Secret>, ConfigError> {
+fn super_digests(r: &Reader, logins: &LoginFiles) -> Result<Vec<Secret>, ConfigError> {
     const OPERATOR: &str = "quorate.operatorDigest";
     let configured_digest = r.text("DigestAuthenticationProvider.superDigest");
     if configured_digest.is_some_and(|digest| !digest.contains(':')) {
@@ -125,20 +97,20 @@ fn super_digests(r: &Reader) -> Result<Vec<Secret>, ConfigError> {
              write super:<base64 of the hash of super:password>",
         );
     }
-    let of_operator = r.text(OPERATOR).map(|list| list.split(',').map(str::trim));
-    let of_operator: Vec<&str> = of_operator.into_iter().flatten().collect();
+    let operator_digests = r.text(OPERATOR).map(|list| list.split(',').map(str::trim));
+    let operator_digests: Vec<&str> = operator_digests.into_iter().flatten().collect();
     let is_digest = |digest: &&str| {
         let halves = digest.split_once(':');
         halves.is_some_and(|(user, hash)| !user.is_empty() && STANDARD.decode(hash).is_ok())
     };
-    if !of_operator.iter().all(is_digest) {
+    if !operator_digests.iter().all(is_digest) {
         let why = "write USER:<base64 of the hash of USER:PASSWORD>, as in superDigest; separate several \
                    users by commas";
         return Err(r.invalid(OPERATOR, why));
     }
-    let all = configured_digest.into_iter().chain(of_operator);
+    let all = configured_digest.into_iter().chain(operator_digests);
     let mut digests: Vec<Secret> = all.map(|digest| Secret(digest.to_owned())).collect();
-    if let Some(Secret(password)) = password_files::super_password(r)? {
+    if let Some(Secret(password)) = &logins.super_password {
         let login = format!("super:{password}");
         digests.push(Secret(digest_algorithm(r)?.identity(login.as_bytes())));
     }
@@ -188,7 +160,7 @@ fn enforced_schemes(
         let sasl = BTreeSet::from(["sasl".to_owned()]);
         (sasl, "sessionRequireClientSASLAuth")
     } else if enabled {
-        let names = listed.split(',').map(str::trim).filter(|s| !s.is_empty());
+        let names = comma_list(listed);
         (names.map(str::to_owned).collect(), "enforce.auth.schemes")
     } else {
         return Ok(BTreeSet::new());
@@ -250,7 +222,10 @@ pub enum InboundPeerAuth {
 }
 
 /// Reads the server-to-server SASL settings. Returns `None` unless `quorum.auth.enableSasl` is set.
-pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerAuthSettings>, ConfigError> {
+pub(super) fn read_peers(
+    r: &Reader,
+    logins: &LoginFiles,
+) -> Result<Option<PeerAuthSettings>, ConfigError> {
     const ENABLE: &str = "quorum.auth.enableSasl";
     const LEARNER: &str = "quorum.auth.learnerRequireSasl";
     const SERVER: &str = "quorum.auth.serverRequireSasl";
@@ -268,37 +243,37 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerAuthSettings>, ConfigE
     if !enabled {
         return Ok(None);
     }
-    let Some((path, text)) = jaas_text(r)? else {
+    let Some((path, text)) = logins.jaas_file() else {
         let why = "no users are configured; add java.security.auth.login.config=<JAAS file>";
         return Err(r.invalid(ENABLE, why));
     };
-    let wrong = |e: JaasError| e.into_config_error(&path);
+    let wrong = |e: JaasError| e.into_config_error(path);
     let key = "quorum.auth.server.saslLoginContext";
     let section = r.text(key).unwrap_or("QuorumServer");
-    let Some(found) = jaas::section(&text, section).map_err(wrong)? else {
+    let Some(found) = jaas::section(text, section).map_err(wrong)? else {
         let why = format!("{} has no section {section}", path.display());
         return Err(r.invalid(ENABLE, why));
     };
-    let accepting = match &found.kerberos {
-        Some(reported) => {
-            let service = kerberos::service(r, reported).map_err(wrong)?;
+    let inbound = match &found.kerberos {
+        Some(options) => {
+            let service = kerberos::service(r, options).map_err(wrong)?;
             InboundPeerAuth::Kerberos(Arc::new(service))
         }
         None => InboundPeerAuth::DigestMd5(found.users),
     };
     let key = "quorum.auth.learner.saslLoginContext";
     let section = r.text(key).unwrap_or("QuorumLearner");
-    let found = jaas::section(&text, section).map_err(wrong)?;
+    let found = jaas::section(text, section).map_err(wrong)?;
     let found = found.unwrap_or_default();
-    let dialing = match (&found.kerberos, found.login) {
-        (Some(reported), _) if learner => {
-            let learner = kerberos::learner(r, reported).map_err(wrong)?;
+    let outbound = match (&found.kerberos, found.login) {
+        (Some(options), _) if learner => {
+            let learner = kerberos::learner(r, options).map_err(wrong)?;
             Some(OutboundPeerAuth::Kerberos(Arc::new(learner)))
         }
         (_, Some((name, password))) => Some(OutboundPeerAuth::DigestMd5(name, password)),
         _ => None,
     };
-    if learner && dialing.is_none() {
+    if learner && outbound.is_none() {
         let why = format!(
             "section {section} of {} has no username and password",
             path.display()
@@ -306,46 +281,34 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerAuthSettings>, ConfigE
         return Err(r.invalid(LEARNER, why));
     }
     Ok(Some(PeerAuthSettings {
-        outbound: dialing.filter(|_| learner),
+        outbound: outbound.filter(|_| learner),
         required: server,
-        inbound: accepting,
+        inbound,
     }))
-}
-
-/// Returns the path and text of the JAAS file, or `None` if no JAAS file is configured.
-fn jaas_text(r: &Reader) -> Result<Option<(PathBuf, String)>, ConfigError> {
-    let Some(file) = r.text(JAAS_KEY) else {
-        return Ok(None);
-    };
-    let path = r.path().parent().unwrap_or(Path::new("")).join(file);
-    let mut raw = Vec::new();
-    std::fs::File::open(&path)
-        .and_then(|f| f.take(JAAS_LEN_MAX).read_to_end(&mut raw))
-        .map_err(|source| ConfigError::Io {
-            path: path.clone(),
-            op: "read the file that java.security.auth.login.config names",
-            source,
-        })?;
-    Ok(Some((path, decode_text(&raw))))
 }
 
 /// Returns the path of the JAAS file and its section for client logins (`Server` by default), or `None` if no JAAS file
 /// is configured.
-fn client_login_section(r: &Reader) -> Result<Option<(PathBuf, Option<Section>)>, ConfigError> {
-    let Some((path, text)) = jaas_text(r)? else {
+fn client_login_section<'a>(
+    r: &Reader,
+    logins: &'a LoginFiles,
+) -> Result<Option<(&'a Path, Option<Section>)>, ConfigError> {
+    let Some((path, text)) = logins.jaas_file() else {
         return Ok(None);
     };
     let name = r.text("sasl.serverconfig").unwrap_or("Server");
-    let section = jaas::section(&text, name).map_err(|e| e.into_config_error(&path))?;
+    let section = jaas::section(text, name).map_err(|e| e.into_config_error(path))?;
     Ok(Some((path, section)))
 }
 
 /// Merges the DIGEST-MD5 users of the JAAS file and of `quorate.sasl.usersDir`; the directory takes precedence. Returns
 /// `None` if clients cannot use DIGEST-MD5.
-fn sasl_users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, ConfigError> {
+fn sasl_users(
+    r: &Reader,
+    logins: &LoginFiles,
+) -> Result<Option<BTreeMap<String, Secret>>, ConfigError> {
     let super_password = r.text("SASLAuthenticationProvider.superPassword");
-    let of_directory = password_files::users(r)?;
-    let mut users = match (client_login_section(r)?, of_directory.is_some()) {
+    let mut users = match (client_login_section(r, logins)?, logins.users.is_some()) {
         (Some((_, Some(section))), _) if section.kerberos.is_none() => section.users,
         (Some((path, Some(_))), true) => {
             let why = format!(
@@ -365,7 +328,7 @@ fn sasl_users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, ConfigErro
         }
         (_, false) => return Ok(None),
     };
-    users.extend(of_directory.into_iter().flatten());
+    users.extend(logins.users.clone().into_iter().flatten());
     if let Some(password) = super_password {
         users.insert("super".into(), Secret(password.to_owned()));
     }
@@ -374,11 +337,14 @@ fn sasl_users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, ConfigErro
 
 /// Reads the Kerberos settings for client logins. Returns `None` if the JAAS file does not configure Kerberos for
 /// clients.
-pub(super) fn read_kerberos(r: &Reader) -> Result<Option<Arc<ClientKerberos>>, ConfigError> {
-    let Some((path, Some(section))) = client_login_section(r)? else {
+pub(super) fn read_kerberos(
+    r: &Reader,
+    logins: &LoginFiles,
+) -> Result<Option<Arc<ClientKerberos>>, ConfigError> {
+    let Some((path, Some(section))) = client_login_section(r, logins)? else {
         return Ok(None);
     };
-    let reported = section.kerberos.as_ref();
-    let found = reported.map(|reported| kerberos::clients(r, &path, reported));
+    let options = section.kerberos.as_ref();
+    let found = options.map(|options| kerberos::clients(r, path, options));
     Ok(found.transpose()?.map(Arc::new))
 }

@@ -6,38 +6,18 @@
 //! comments and line order of `zoo.cfg`. If `quorate.members.file` is set, the membership is written to that file
 //! instead (see `super::members_file`).
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use tracing::info;
-use zk_core::Configs;
 use zk_wire::Sid;
 use zk_wire::membership::{HostPort, Membership};
 use zk_wire::properties::{self, Property};
 
+use super::files::{replace, replace_or_remove, with_suffix};
 use super::listeners;
-use super::members_file;
-use super::settings::{Mode, Settings};
 use crate::text_file::decode_text;
-
-/// Writes membership changes to this server's configuration files.
-#[derive(Debug)]
-pub struct ConfigFiles {
-    /// The absolute path of `zoo.cfg`.
-    path: PathBuf,
-    /// `quorate.members.file`. If set, it is written instead of `zoo.cfg` and the dynamic files.
-    members_file: Option<PathBuf>,
-    sid: Sid,
-    /// The version of the newest committed config on disk.
-    version: i64,
-}
-
-pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(suffix);
-    name.into()
-}
 
 /// Returns the path of the file that holds the last proposed config.
 fn next_path(path: &Path) -> PathBuf {
@@ -50,21 +30,10 @@ pub(super) fn read_next(path: &Path) -> Option<Membership> {
     Membership::parse(&decode_text(&raw)).ok()
 }
 
-/// Replaces a file atomically and durably (write a temporary file, fsync, rename, fsync the directory).
-pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", path.display()));
-    let temporary = with_suffix(path, ".tmp");
-    let write = || {
-        let mut file = File::create(&temporary)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)?;
-        match path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
-            Some(dir) => File::open(dir)?.sync_all(),
-            None => Ok(()),
-        }
-    };
-    write().map_err(named)
+/// Writes the file of the proposed config next to `zoo.cfg` at `path`, or removes the file if there is no proposal.
+pub(super) fn write_next(path: &Path, proposed: Option<&Membership>) -> io::Result<()> {
+    let text = proposed.map(Membership::to_text);
+    replace_or_remove(&next_path(path), text.as_deref())
 }
 
 /// Whether a `zoo.cfg` property must be removed when the membership moves to a dynamic file. `client` is the client
@@ -107,69 +76,33 @@ fn rewrite_static_config(text: &str, dynamic: &Path, client: Option<&HostPort>) 
     out
 }
 
-impl ConfigFiles {
-    /// Creates the writer for an ensemble member. Returns `None` for a standalone server.
-    #[must_use]
-    pub fn new(settings: &Settings) -> Option<Self> {
-        let Mode::Ensemble { sid, membership } = &settings.mode else {
-            return None;
-        };
-        Some(Self {
-            path: std::path::absolute(&settings.path).ok()?,
-            members_file: settings.membership_source.file().map(Path::to_owned),
-            sid: *sid,
-            version: membership.version,
-        })
+/// Writes a committed config to its dynamic file, and points `zoo.cfg` at `path` to that file. `sid` is this server's
+/// id.
+pub(super) fn commit(path: &Path, sid: Sid, config: &Membership) -> io::Result<()> {
+    let dynamic = with_suffix(path, &format!(".dynamic.{:x}", config.version));
+    let mut lines = config.lines();
+    lines.sort_unstable();
+    replace(&dynamic, &lines.join("\n"))?;
+    let text = decode_text(&fs::read(path)?);
+    let had_members = properties::parse(&text)
+        .iter()
+        .any(|property| property.key.starts_with("server."));
+    if had_members {
+        replace(&with_suffix(path, ".bak"), &text)?;
     }
-
-    /// Persists the committed config if it is new, and writes or removes the file of the proposed config.
-    ///
-    /// # Errors
-    /// Fails if a file cannot be written or removed.
-    pub fn write(&mut self, configs: &Configs) -> io::Result<()> {
-        if let Some(file) = &self.members_file {
-            members_file::write(file, configs, self.version)?;
-            self.version = self.version.max(configs.committed.version);
-            return Ok(());
-        }
-        if configs.committed.version > self.version {
-            self.commit(&configs.committed)?;
-            self.version = configs.committed.version;
-        }
-        let next = next_path(&self.path);
-        match &configs.proposed {
-            Some(proposed) => replace(&next, &proposed.to_text()),
-            None => match fs::remove_file(&next) {
-                Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),
-                _ => Ok(()),
-            },
-        }
-    }
-
-    fn commit(&self, config: &Membership) -> io::Result<()> {
-        let dynamic = with_suffix(&self.path, &format!(".dynamic.{:x}", config.version));
-        let mut lines = config.lines();
-        lines.sort_unstable();
-        replace(&dynamic, &lines.join("\n"))?;
-        let text = decode_text(&fs::read(&self.path)?);
-        let had_members = properties::parse(&text)
-            .iter()
-            .any(|property| property.key.starts_with("server."));
-        if had_members {
-            replace(&with_suffix(&self.path, ".bak"), &text)?;
-        }
-        let own = config.servers.get(&self.sid);
-        let client = own.and_then(|spec| spec.client.as_ref());
-        replace(&self.path, &rewrite_static_config(&text, &dynamic, client))?;
-        info!("wrote the new members to {}", dynamic.display());
-        Ok(())
-    }
+    let own = config.servers.get(&sid);
+    let client = own.and_then(|spec| spec.client.as_ref());
+    replace(path, &rewrite_static_config(&text, &dynamic, client))?;
+    info!("wrote the new members to {}", dynamic.display());
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
+    use zk_core::Configs;
+
     use super::*;
-    use crate::config::JvmFlags;
+    use crate::config::{ConfigFiles, JvmFlags, Mode, Settings};
 
     const LINES: &str = "server.2=b:1:2:participant\nserver.1=a:1:2:participant;0.0.0.0:2183";
 

@@ -1,6 +1,6 @@
 //! Configuration errors. Each message gives the location of the problem and a remedy.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
@@ -118,6 +118,12 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
+    /// Returns a function that wraps the I/O error of the operation `op` on `path`.
+    pub(super) fn io(path: &Path, op: &'static str) -> impl FnOnce(std::io::Error) -> Self {
+        let path = path.to_owned();
+        move |source| Self::Io { path, op, source }
+    }
+
     /// Returns the process exit code that Apache ZooKeeper uses for this kind of error.
     #[must_use]
     pub fn exit_code(&self) -> i32 {

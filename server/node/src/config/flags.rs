@@ -7,8 +7,8 @@ use std::path::Path;
 
 use super::env_file::{Shell, UNKNOWN};
 use super::error::ConfigError;
-use super::reader::{Reader, unprefixed};
-use super::settings::read_text;
+use super::files::read_text;
+use super::keys::unprefixed;
 
 /// The scripts in the directory of `zoo.cfg` that Apache's start scripts source, in order.
 const FILES: [&str; 2] = ["zookeeper-env.sh", "java.env"];
@@ -170,26 +170,26 @@ impl JvmFlags {
         }
     }
 
-    /// Returns warnings about JVM options that are ignored.
+    /// Returns warnings about JVM options that are ignored. `config` is the path of `zoo.cfg`.
     ///
     /// # Errors
-    /// Fails if a security-related property could not be evaluated and `r` has no other value for it.
-    pub(super) fn check_ignored(&self, r: &Reader) -> Result<Vec<String>, ConfigError> {
+    /// Fails if a security-related property could not be evaluated and `is_set` finds no other value for its key.
+    pub(super) fn check_ignored(
+        &self,
+        config: &Path,
+        is_set: impl Fn(&str) -> bool,
+    ) -> Result<Vec<String>, ConfigError> {
         let mut warnings = self.warnings.clone();
-        for (file, name) in self
-            .unevaluated
-            .iter()
-            .filter(|(_, name)| r.raw(unprefixed(name)).is_none())
-        {
+        for (file, name) in &self.unevaluated {
+            let key = unprefixed(name);
+            if is_set(key) {
+                continue;
+            }
             let why = format!(
-                "-D{name} depends on a command, a condition or an unknown variable; set {} in zoo.cfg",
-                unprefixed(name)
+                "-D{name} depends on a command, a condition or an unknown variable; set {key} in zoo.cfg"
             );
-            if SECURITY_KEY_PREFIXES
-                .iter()
-                .any(|start| unprefixed(name).starts_with(start))
-            {
-                let path = r.path().with_file_name(file);
+            if SECURITY_KEY_PREFIXES.iter().any(|p| key.starts_with(p)) {
+                let path = config.with_file_name(file);
                 return Err(ConfigError::Contradiction { path, reason: why });
             }
             warnings.push(format!("{file}: ignored: {why}"));
@@ -260,6 +260,7 @@ fn unquoted(text: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::reader::Reader;
 
     #[track_caller]
     fn check(server: &str, all: &str, expected: &[(&str, &str)]) {
@@ -301,7 +302,8 @@ mod tests {
     fn evaluate_java_env(text: &str, config: &str) -> Result<(Vec<String>, Vec<String>), String> {
         let environment = |name: &str| (name == "ZOOCFGDIR").then(|| "/conf".to_owned());
         let flags = JvmFlags::with_files(&[("java.env", text.to_owned())], environment);
-        let warnings = flags.check_ignored(&Reader::new(Path::new("zoo.cfg"), config, &flags));
+        let r = Reader::new(Path::new("zoo.cfg"), config, &flags);
+        let warnings = flags.check_ignored(r.path(), |key| r.raw(key).is_some());
         let definitions = flags
             .definitions
             .iter()

@@ -3,12 +3,13 @@
 //! A server must never open another server's data directory, because the votes and acknowledgements recorded in it are
 //! not its own. The storage layer separately checks that the directory belongs to the right ensemble.
 
-use std::io::{ErrorKind, Write};
-use std::path::{Path, PathBuf};
+use std::io::ErrorKind;
+use std::path::Path;
 
 use zk_wire::Sid;
 
 use super::error::ConfigError;
+use super::files::write_atomically;
 use crate::text_file::decode_text;
 
 /// The identity of a StatefulSet pod, whose server id is derived from its ordinal.
@@ -68,13 +69,7 @@ pub(crate) fn my_id(data_dir: &Path, pod: Option<&PodIdentity>) -> Result<Sid, C
                     .into())
             });
         }
-        Err(source) => {
-            return Err(ConfigError::Io {
-                path,
-                op: "read",
-                source,
-            });
-        }
+        Err(e) => return Err(ConfigError::io(&path, "read")(e)),
     };
     let first = text.lines().next().unwrap_or_default().trim();
     let sid = first
@@ -103,31 +98,9 @@ pub(crate) fn my_id(data_dir: &Path, pod: Option<&PodIdentity>) -> Result<Sid, C
 pub fn persist_my_id(data_dir: &Path, sid: Sid) -> Result<(), ConfigError> {
     let path = data_dir.join("myid");
     if path.exists() {
-        Ok(())
-    } else {
-        write_atomically(&path, &format!("{sid}\n"))
+        return Ok(());
     }
-}
-
-/// Writes a small file atomically and durably, so that a crash never leaves it partially written.
-fn write_atomically(path: &Path, content: &str) -> Result<(), ConfigError> {
-    let failed = |op| {
-        move |source| ConfigError::Io {
-            path: path.to_owned(),
-            op,
-            source,
-        }
-    };
-    let temporary: PathBuf = path.with_extension("tmp");
-    let mut file = std::fs::File::create(&temporary).map_err(failed("create"))?;
-    file.write_all(content.as_bytes())
-        .map_err(failed("write"))?;
-    file.sync_all().map_err(failed("fsync"))?;
-    std::fs::rename(&temporary, path).map_err(failed("rename"))?;
-    let dir = path.parent().unwrap_or(path);
-    std::fs::File::open(dir)
-        .and_then(|d| d.sync_all())
-        .map_err(failed("fsync of the directory"))
+    write_atomically(&path, &format!("{sid}\n")).map_err(ConfigError::io(&path, "write"))
 }
 
 #[cfg(test)]

@@ -24,9 +24,6 @@ use zk_core::Secret;
 
 use super::error::ConfigError;
 
-/// Maximum number of bytes read from the JAAS file.
-pub(super) const JAAS_LEN_MAX: u64 = 1024 * 1024;
-
 const DIGEST_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule";
 
 const KERBEROS_MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
@@ -67,6 +64,14 @@ pub(super) struct Krb5Options {
     pub(super) principal: Option<String>,
 }
 
+impl Krb5Options {
+    /// Builds an error that points to this login module entry.
+    pub(super) fn error(&self, reason: String) -> JaasError {
+        let line = self.line;
+        JaasError { line, reason }
+    }
+}
+
 /// The credentials defined by one section of the JAAS file.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Section {
@@ -76,21 +81,6 @@ pub(super) struct Section {
     pub(super) login: Option<(String, Secret)>,
     /// The Kerberos options. As in Apache, Kerberos takes precedence over DIGEST-MD5.
     pub(super) kerberos: Option<Krb5Options>,
-}
-
-/// Parses the JAAS file `text` and returns the named section, or `None` if there is no such section.
-///
-/// # Errors
-/// Fails on a syntax error, on a name in the wrong letter case, or if the section uses an unsupported login module.
-pub(super) fn section(text: &str, section: &str) -> Result<Option<Section>, JaasError> {
-    let Some(found) = parse_section(text, section)? else {
-        return Ok(None);
-    };
-    Ok(Some(Section {
-        users: found.users,
-        login: found.username.zip(found.password),
-        kerberos: found.kerberos,
-    }))
 }
 
 /// The login module options that Quorate uses, apart from `user_<name>`.
@@ -122,7 +112,11 @@ struct ModuleOptions {
     kerberos: Option<Krb5Options>,
 }
 
-fn parse_section(text: &str, section: &str) -> Result<Option<ModuleOptions>, JaasError> {
+/// Parses the JAAS file `text` and returns the named section, or `None` if there is no such section.
+///
+/// # Errors
+/// Fails on a syntax error, on a name in the wrong letter case, or if the section uses an unsupported login module.
+pub(super) fn section(text: &str, section: &str) -> Result<Option<Section>, JaasError> {
     let mut tokens = Tokens::new(text);
     let (mut found, mut resembling) = (None, None);
     while let Some(name) = tokens.next()? {
@@ -130,7 +124,7 @@ fn parse_section(text: &str, section: &str) -> Result<Option<ModuleOptions>, Jaa
             resembling.get_or_insert(wrong_case_error(tokens.line, section));
         }
         tokens.expect("{")?;
-        let mut users = ModuleOptions::default();
+        let mut options = ModuleOptions::default();
         let mut other_module = None;
         loop {
             let module = tokens.word("a login module, or }")?;
@@ -138,12 +132,12 @@ fn parse_section(text: &str, section: &str) -> Result<Option<ModuleOptions>, Jaa
                 break;
             }
             if module == KERBEROS_MODULE {
-                users.kerberos.get_or_insert_default().line = tokens.line;
+                options.kerberos.get_or_insert_default().line = tokens.line;
             } else if module != DIGEST_MODULE {
                 other_module.get_or_insert((tokens.line, module));
             }
             tokens.word("required, requisite, sufficient or optional")?;
-            module_options(&mut tokens, &mut users)?;
+            module_options(&mut tokens, &mut options)?;
         }
         tokens.expect(";")?;
         if name == section {
@@ -158,10 +152,14 @@ fn parse_section(text: &str, section: &str) -> Result<Option<ModuleOptions>, Jaa
                 );
                 return Err(JaasError { line, reason: why });
             }
-            if let Some(miswritten) = users.case_error.take() {
-                return Err(miswritten);
+            if let Some(error) = options.case_error {
+                return Err(error);
             }
-            found.get_or_insert(users);
+            found.get_or_insert(Section {
+                users: options.users,
+                login: options.username.zip(options.password),
+                kerberos: options.kerberos,
+            });
         }
     }
     match resembling {

@@ -12,7 +12,7 @@ use zk_wire::membership::HostPort;
 use super::error::ConfigError;
 use super::jaas::{JaasError, Krb5Options};
 use super::krb5_conf::Krb5Conf;
-use super::reader::Reader;
+use super::reader::{Reader, to_usize};
 
 /// A Kerberos principal of this server and the keytab that holds its keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,9 +56,7 @@ impl ServiceKerberos {
         let mut raw = zeroize::Zeroizing::new(Vec::new());
         let read = |file: std::fs::File| {
             // Allocate up front: reallocating would leave copies of the keys in freed memory.
-            raw.reserve(super::settings::to_usize(
-                file.metadata()?.len().min(KEYTAB_LEN_MAX),
-            ));
+            raw.reserve(to_usize(file.metadata()?.len().min(KEYTAB_LEN_MAX)));
             file.take(KEYTAB_LEN_MAX).read_to_end(&mut raw)
         };
         std::fs::File::open(&self.keytab)
@@ -74,10 +72,7 @@ impl ServiceKerberos {
 
 /// Resolves and validates the principal and keytab given in a `Krb5LoginModule` entry.
 pub(super) fn service(r: &Reader, options: &Krb5Options) -> Result<ServiceKerberos, JaasError> {
-    let bad = |why: String| JaasError {
-        line: options.line,
-        reason: why,
-    };
+    let bad = |why| options.error(why);
     let missing = |what: &str| bad(format!("Krb5LoginModule has no {what}"));
     if !options.uses_keytab {
         return Err(missing(
@@ -105,7 +100,7 @@ pub(super) fn service(r: &Reader, options: &Krb5Options) -> Result<ServiceKerber
     }
     let service = ServiceKerberos {
         principal: principal.parse().map_err(|e| bad(format!("{e}")))?,
-        keytab: r.path().parent().unwrap_or(Path::new("")).join(keytab),
+        keytab: r.resolve(keytab),
     };
     service.read_keytab().map_err(bad)?;
     Ok(service)
@@ -142,10 +137,7 @@ pub(super) fn clients(
 /// Builds the Kerberos settings with which this server authenticates to other servers.
 pub(super) fn learner(r: &Reader, options: &Krb5Options) -> Result<LearnerKerberos, JaasError> {
     let own = service(r, options)?;
-    let bad = |why: String| JaasError {
-        line: options.line,
-        reason: why,
-    };
+    let bad = |why| options.error(why);
     let conf = Krb5Conf::read(r).map_err(bad)?;
     let realm = &own.principal.realm;
     let kdcs = conf.kdcs.get(realm).cloned().unwrap_or_default();
@@ -169,6 +161,7 @@ pub(super) fn learner(r: &Reader, options: &Krb5Options) -> Result<LearnerKerber
 mod tests {
     use super::super::auth;
     use super::super::flags::JvmFlags;
+    use super::super::login_files::LoginFiles;
     use super::*;
 
     /// A keytab with one key for the principal `zookeeper/h@R`.
@@ -190,7 +183,8 @@ mod tests {
             conf.display()
         );
         let reader = Reader::new(&dir.path().join("zoo.cfg"), &text, &JvmFlags::default());
-        let found = auth::read_kerberos(&reader).map_err(|e| e.to_string())?;
+        let logins = LoginFiles::load(&reader).unwrap();
+        let found = auth::read_kerberos(&reader, &logins).map_err(|e| e.to_string())?;
         Ok(found.unwrap().as_ref().clone())
     }
 

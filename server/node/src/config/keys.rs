@@ -68,6 +68,11 @@ pub(super) fn all() -> impl Iterator<Item = Key> {
     obeyed.chain(without).chain(not_yet).chain(guarded)
 }
 
+/// Strips the optional `zookeeper.` prefix from a key.
+pub(super) fn unprefixed(key: &str) -> &str {
+    key.strip_prefix("zookeeper.").unwrap_or(key)
+}
+
 /// Looks up a key by its name without the `zookeeper.` prefix. Returns `None` for an unknown key.
 pub(super) fn find(name: &str) -> Option<Key> {
     all().find(|key| match key.name.strip_suffix('N') {

@@ -12,11 +12,11 @@
 //! KDC discovery through DNS and other profile formats are not supported.
 
 use std::collections::BTreeMap;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use zk_wire::membership::HostPort;
 
+use super::files::read_at_most;
 use super::reader::Reader;
 use crate::text_file::decode_text;
 
@@ -111,11 +111,7 @@ impl Krb5Conf {
 }
 
 fn text(path: &Path) -> std::io::Result<String> {
-    let mut raw = Vec::new();
-    std::fs::File::open(path)?
-        .take(LEN_MAX)
-        .read_to_end(&mut raw)?;
-    Ok(decode_text(&raw))
+    read_at_most(path, LEN_MAX).map(|raw| decode_text(&raw))
 }
 
 /// Lists the files that an `includedir` directive includes. As in MIT Kerberos, a file name must end in `.conf` or

@@ -7,8 +7,8 @@ use std::time::Duration;
 use zk_core::config::MultiReadLimits;
 
 use super::error::ConfigError;
-use super::reader::{Fallback, Reader};
-use super::settings::{Mode, ms, to_usize};
+use super::mode::Mode;
+use super::reader::{Fallback, Reader, ms, to_usize};
 
 /// Upper limit of `jute.maxbuffer` in bytes, because a frame length must fit a positive `i32`. Users set larger values
 /// to mean "unlimited", so those are clamped silently.

@@ -1,4 +1,5 @@
-//! Determines the bind address of the client port, without silently overriding a setting that restricts the address.
+//! The bind addresses of listeners. Determines the address of the client port, without silently overriding a setting
+//! that restricts the address.
 //!
 //! Mirrors `QuorumPeerConfig.setupClientPort` of Apache ZooKeeper 3.9. Apache rejects `clientPortAddress` if the
 //! server's own `server.N` line has the wildcard address; Quorate uses the more specific address.
@@ -8,8 +9,38 @@ use std::net::IpAddr;
 use zk_wire::membership::{HostPort, ServerSpec};
 
 use super::error::ConfigError;
+use super::mode::Mode;
 use super::reader::Reader;
-use super::settings::{BindAddress, Mode, bind};
+
+/// The address on which a listener binds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BindAddress {
+    /// The given port on all local addresses, both IPv4 and IPv6 where available.
+    All(u16),
+    /// A specific host and port. The host name is resolved before each bind attempt.
+    Host(HostPort),
+}
+
+impl std::fmt::Display for BindAddress {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::All(port) => write!(f, "*:{port}"),
+            Self::Host(host) => host.fmt(f),
+        }
+    }
+}
+
+/// Builds a bind address. An empty host and the IPv4 and IPv6 wildcards all mean every local address.
+#[must_use]
+pub fn bind(host: &str, port: u16) -> BindAddress {
+    match host {
+        "0.0.0.0" | "::" | "" => BindAddress::All(port),
+        host => BindAddress::Host(HostPort {
+            host: host.to_owned(),
+            port,
+        }),
+    }
+}
 
 /// Reads the bind address in `key`; `None` means all addresses. Warns about an empty value, which an unset template
 /// variable can leave behind.

@@ -10,8 +10,8 @@ use zk_wire::membership::{Membership, Role, ServerSpec};
 use super::error::ConfigError;
 use super::identity::{PodIdentity, my_id};
 use super::keys::{self, Support};
+use super::mode::{MembershipSource, Mode};
 use super::reader::Reader;
-use super::settings::{MembershipSource, Mode};
 use super::{joining, members_file, migration};
 
 /// Returns the effective membership and its source.
@@ -52,11 +52,8 @@ fn parse_members(r: &Reader, dynamic: Option<&Reader>) -> Result<Membership, Con
     let own = r.with_prefix("server.");
     let source = match dynamic {
         Some(_) if !own.is_empty() => {
-            let why = "there are server lines and dynamicConfigFile; move the server lines into that file".into();
-            return Err(ConfigError::Contradiction {
-                path: r.path().to_owned(),
-                reason: why,
-            });
+            let why = "there are server lines and dynamicConfigFile; move the server lines into that file";
+            return Err(r.contradiction(why));
         }
         Some(dynamic) => dynamic,
         None => r,
@@ -98,19 +95,13 @@ fn parse_members(r: &Reader, dynamic: Option<&Reader>) -> Result<Membership, Con
     }
     if membership.servers.is_empty() && membership.version > 0 {
         // A versioned file comes from a reconfiguration, so having no servers is an error, not standalone mode.
-        return Err(ConfigError::Contradiction {
-            path: source.path().to_owned(),
-            reason: "there is no server line".into(),
-        });
+        return Err(source.contradiction("there is no server line"));
     }
-    let contradiction = |why| ConfigError::Contradiction {
-        path: source.path().to_owned(),
-        reason: why,
-    };
     let groups = membership.check_groups();
-    groups.map_err(|e| contradiction(format!("{e}; each voter must belong to one group")))?;
+    groups
+        .map_err(|e| source.contradiction(format!("{e}; each voter must belong to one group")))?;
     let ids = membership.check_ids();
-    ids.map_err(|e| contradiction(e.to_string()))?;
+    ids.map_err(|e| source.contradiction(e.to_string()))?;
     Ok(membership)
 }
 

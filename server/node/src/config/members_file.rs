@@ -9,18 +9,16 @@
 //! The members file holds a config in text form, with its version in the last line. `<file>.next` holds a proposed
 //! config in the same format. Apache has no such files and rewrites `zoo.cfg` instead (see `super::dynamic`).
 
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use tracing::info;
-use zk_core::Configs;
 use zk_wire::membership::Membership;
 
-use super::dynamic::{replace, with_suffix};
 use super::error::ConfigError;
+use super::files::{read_at_most, replace, replace_or_remove, with_suffix};
+use super::mode::MembershipSource;
 use super::reader::Reader;
-use super::settings::{MembershipSource, Mode, Settings};
 use crate::text_file::decode_text;
 
 /// The key for the path of the members file.
@@ -84,32 +82,20 @@ pub(super) fn choose(
         Some(kept) if kept.version >= listed.version => {
             Ok((kept, MembershipSource::MembersFile(file)))
         }
-        _ if listed.servers.is_empty() => Err(ConfigError::Contradiction {
-            path: r.path().to_owned(),
-            reason: format!(
-                "there is no server line, and none in {}; write for example server.1=host:2888:3888;2181",
-                file.display()
-            ),
-        }),
+        _ if listed.servers.is_empty() => Err(r.contradiction(format!(
+            "there is no server line, and none in {}; write for example server.1=host:2888:3888;2181",
+            file.display()
+        ))),
         _ => Ok((listed, MembershipSource::StaticOverMembersFile(file))),
     }
 }
 
 /// Reads the members file. Returns `None` if it does not exist.
 fn read(path: &Path) -> Result<Option<Membership>, ConfigError> {
-    let mut raw = Vec::new();
-    let outcome = File::open(path).and_then(|f| f.take(FILE_LEN_MAX + 1).read_to_end(&mut raw));
-    match outcome {
+    let raw = match read_at_most(path, FILE_LEN_MAX + 1) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(source) => {
-            return Err(ConfigError::Io {
-                path: path.to_owned(),
-                op: "read",
-                source,
-            });
-        }
-        Ok(_) => {}
-    }
+        raw => raw.map_err(ConfigError::io(path, "read"))?,
+    };
     let bad = |why: String| ConfigError::MembersFile {
         path: path.to_owned(),
         reason: why,
@@ -149,54 +135,31 @@ pub(super) fn read_next(file: &Path) -> Option<Membership> {
     read(&next_path(file)).ok().flatten()
 }
 
-fn file_contents(members: &Membership) -> String {
+/// Formats a config as the text of a members file.
+pub(super) fn file_contents(members: &Membership) -> String {
     format!("{}\n", members.to_text())
 }
 
-/// Writes the committed config if its version is above `known`, and writes or removes the file of the proposed config.
-pub(super) fn write(file: &Path, configs: &Configs, known: i64) -> io::Result<()> {
-    if configs.committed.version > known {
-        replace(file, &file_contents(&configs.committed))?;
-        info!("wrote the new members to {}", file.display());
-    }
-    let next = next_path(file);
-    if let Some(proposed) = &configs.proposed {
-        return replace(&next, &file_contents(proposed));
-    }
-    match fs::remove_file(&next) {
-        Ok(()) => file
-            .parent()
-            .map_or(Ok(()), |dir| File::open(dir)?.sync_all()),
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(e) => Err(e),
-    }
+/// Writes a committed config to the members file.
+pub(super) fn commit(file: &Path, config: &Membership) -> io::Result<()> {
+    replace(file, &file_contents(config))?;
+    info!("wrote the new members to {}", file.display());
+    Ok(())
 }
 
-/// Copies the membership from `zoo.cfg` to the members file if `zoo.cfg` had the newer list, so that rolling back
-/// `zoo.cfg` cannot roll back the membership. Must run before the server contacts other servers.
-///
-/// # Errors
-/// Fails if the members file cannot be written.
-pub fn persist_members(settings: &Settings) -> Result<(), ConfigError> {
-    let (MembershipSource::StaticOverMembersFile(file), Mode::Ensemble { membership, .. }) =
-        (&settings.membership_source, &settings.mode)
-    else {
-        return Ok(());
-    };
-    if membership.version == 0 {
-        return Ok(());
-    }
-    replace(file, &file_contents(membership)).map_err(|source| ConfigError::Io {
-        path: file.clone(),
-        op: "write the members",
-        source,
-    })
+/// Writes the proposed config to `<file>.next`, or removes that file if there is no proposal.
+pub(super) fn write_next(file: &Path, proposed: Option<&Membership>) -> io::Result<()> {
+    replace_or_remove(&next_path(file), proposed.map(file_contents).as_deref())
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
+    use zk_core::Configs;
+
     use super::*;
-    use crate::config::{ConfigFiles, JvmFlags};
+    use crate::config::{ConfigFiles, JvmFlags, Mode, Settings, persist_members};
 
     const OLD: &str = "server.1=a:1:2:participant\nserver.2=b:1:2:participant\n";
     const NEW: &str = "server.1=a:1:2:participant\n";

@@ -6,7 +6,6 @@
 //! see a member that has moved. A reconfiguration to the new addresses ends the migration.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -14,12 +13,12 @@ use zk_core::Configs;
 use zk_wire::Sid;
 use zk_wire::membership::{Membership, PeerAddress, Role, ServerSpec};
 
-use super::dynamic::replace;
 use super::error::ConfigError;
+use super::files::{remove, replace};
 use super::identity::{PodIdentity, my_id};
 use super::members_file::FILE_KEY;
+use super::mode::Mode;
 use super::reader::Reader;
-use super::settings::Mode;
 
 const FROM: &str = "quorate.migration.from.";
 const TO: &str = "quorate.migration.to.";
@@ -70,11 +69,6 @@ fn voter_lines(r: &Reader, prefix: &str) -> Result<BTreeMap<Sid, ServerSpec>, Co
     Ok(servers)
 }
 
-fn contradiction(r: &Reader, why: String) -> ConfigError {
-    let path = r.path().to_owned();
-    ConfigError::Contradiction { path, reason: why }
-}
-
 /// Returns the membership of the old ensemble, or `None` if no migration is configured.
 ///
 /// The old servers are not listed as `server.N`, so that a release without migration support finds no members and
@@ -95,7 +89,7 @@ pub(super) fn old_members(r: &Reader) -> Result<Option<Membership>, ConfigError>
             ..Membership::default()
         }));
     };
-    Err(contradiction(r, why))
+    Err(r.contradiction(why))
 }
 
 impl Migration {
@@ -114,7 +108,7 @@ impl Migration {
         let id = my_id(data_dir, pod)?;
         let Some(own) = servers.get(&id).cloned() else {
             let why = format!("{TO}{id} is missing; add it with the address of this server");
-            return Err(contradiction(r, why));
+            return Err(r.contradiction(why));
         };
         let other_id = Sid(id.0 + NON_VOTER_OFFSET);
         if members.servers.contains_key(&other_id) {
@@ -124,11 +118,8 @@ impl Migration {
             return Err(r.invalid(&format!("{TO}{id}"), why));
         }
         let vote_file = data_dir.join(VOTE_FILE);
-        let votes = vote_file.try_exists().map_err(|source| ConfigError::Io {
-            path: vote_file.clone(),
-            op: "read",
-            source,
-        })?;
+        let votes = vote_file.try_exists();
+        let votes = votes.map_err(ConfigError::io(&vote_file, "read"))?;
         Ok(Some(Self {
             id,
             votes,
@@ -168,13 +159,13 @@ impl Migration {
             let ids: Vec<String> = ids.map(|sid| sid.to_string()).collect();
             ids.join(", ")
         };
-        let (voters, reported) = (
+        let (voters, configured) = (
             ids(&mut actual.voters()),
             ids(&mut self.old_servers.keys().copied()),
         );
-        if voters != reported {
+        if voters != configured {
             return Some(format!(
-                "the old ensemble has the voters {voters}, not {reported}"
+                "the old ensemble has the voters {voters}, not {configured}"
             ));
         }
         actual.servers.iter().find_map(|(sid, line)| {
@@ -182,10 +173,10 @@ impl Migration {
                 .old_servers
                 .iter()
                 .filter(|(_, old)| is_same_server(old, line));
-            let (reported, _) = alike.next().filter(|(reported, _)| *reported != sid)?;
+            let (configured, _) = alike.next().filter(|(configured, _)| *configured != sid)?;
             let host = &line.host;
             Some(format!(
-                "{host} has the id {sid} in the old ensemble, not {reported}"
+                "{host} has the id {sid} in the old ensemble, not {configured}"
             ))
         })
     }
@@ -226,13 +217,11 @@ impl Migration {
     /// # Errors
     /// Fails if the vote marker file cannot be written or removed.
     pub fn set_vote(&self, votes: bool) -> io::Result<()> {
-        let file = &self.vote_file;
-        if votes {
-            return replace(file, &format!("server={}\n", self.id));
+        let text = format!("server={}\n", self.id);
+        match votes {
+            true => replace(&self.vote_file, &text),
+            false => remove(&self.vote_file),
         }
-        let removed = fs::remove_file(file)
-            .and_then(|()| file.parent().map_or(Ok(()), |d| File::open(d)?.sync_all()));
-        removed.map_err(|e| io::Error::new(e.kind(), format!("{}: {e}", file.display())))
     }
 }
 

@@ -6,10 +6,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::error::ConfigError;
-use super::listeners::address;
-use super::reader::{Fallback, Reader};
-use super::settings::{BindAddress, bind, ms};
-use super::tls::{self, TlsSettings};
+use super::listeners::{BindAddress, address, bind};
+use super::reader::{Fallback, Reader, comma_list, ms};
+use super::tls::{self, AdminHttps, TlsSettings};
 
 /// Settings of the HTTP admin port.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,17 +43,6 @@ pub struct AdminSettings {
     pub tls: Option<TlsSettings>,
 }
 
-/// HTTPS options of the admin port, which uses the `ssl.quorum.*` key and trust stores.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AdminHttps {
-    /// `admin.portUnification`: whether the port accepts both HTTPS and plain HTTP.
-    pub port_unification: bool,
-    /// `admin.forceHttps`: whether plain HTTP is rejected.
-    pub forced: bool,
-    /// `admin.needClientAuth`: whether HTTPS clients must present a certificate.
-    pub client_certificate: bool,
-}
-
 /// Whether viewing the web UI and the data behind it requires a login. The znode browser always requires a login.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PageLogin {
@@ -82,8 +70,7 @@ pub enum MetricsProvider {
 /// Reads `4lw.commands.whitelist`. Always adds `srvr`, and adds `isro` if read-only mode is enabled.
 pub(super) fn whitelist(r: &Reader, read_only_mode: bool) -> BTreeSet<String> {
     let text = r.text("4lw.commands.whitelist").unwrap_or_default();
-    let names = text.split(',').map(str::trim).filter(|w| !w.is_empty());
-    let mut words: BTreeSet<String> = names.map(str::to_owned).collect();
+    let mut words: BTreeSet<String> = comma_list(text).map(str::to_owned).collect();
     words.insert("srvr".into());
     if read_only_mode {
         words.insert("isro".into());
@@ -136,11 +123,7 @@ pub(super) fn admin(r: &Reader) -> Result<Option<AdminSettings>, ConfigError> {
 
 fn hosts(r: &Reader) -> Vec<String> {
     let text = r.text("quorate.admin.hosts").unwrap_or_default();
-    let names = text
-        .split(',')
-        .map(str::trim)
-        .filter(|name| !name.is_empty());
-    names.map(str::to_ascii_lowercase).collect()
+    comma_list(text).map(str::to_ascii_lowercase).collect()
 }
 
 fn page_login(r: &Reader) -> Result<PageLogin, ConfigError> {

@@ -53,17 +53,12 @@ impl MultiAddress {
 
     /// Rejects a member with multiple addresses unless `multiAddress.enabled` is set, as Apache does.
     pub(super) fn check(self, r: &Reader, members: &Membership) -> Result<Self, ConfigError> {
-        let several = members
-            .first_multi_address_server()
-            .filter(|_| !self.enabled);
-        several.map_or(Ok(self), |sid| {
-            Err(ConfigError::Contradiction {
-                path: r.path().to_owned(),
-                reason: format!(
-                    "server.{sid} has several addresses; add {ENABLED}=true, here and on the other servers"
-                ),
-            })
-        })
+        match members.first_multi_address_server() {
+            Some(sid) if !self.enabled => Err(r.contradiction(format!(
+                "server.{sid} has several addresses; add {ENABLED}=true, here and on the other servers"
+            ))),
+            _ => Ok(self),
+        }
     }
 }
 

@@ -4,7 +4,7 @@
 //! warns about relative paths, and literally creates a directory named `"` or `~` if the value has such a component.
 //! Quorate rejects these paths unless the directory already exists, in which case it may hold the data and is used.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use super::error::ConfigError;
 use super::reader::Reader;
@@ -14,8 +14,8 @@ use super::typos::typo_hint;
 /// letter.
 fn path_mistake(value: &str) -> Option<&'static str> {
     let drive = value.strip_prefix(|c: char| c.is_ascii_alphabetic());
-    if let Some(stray) = typo_hint(value) {
-        Some(stray)
+    if let Some(hint) = typo_hint(value) {
+        Some(hint)
     } else if value.starts_with('~') {
         Some("~ is not replaced by the home directory; write the absolute path")
     } else if value.contains("${") || value.contains("$(") || value.starts_with(['$', '%']) {
@@ -79,10 +79,9 @@ pub(super) fn attribute_to_key(r: &Reader, error: ConfigError) -> ConfigError {
     let ConfigError::Io { path, op, source } = &error else {
         return error;
     };
-    let home = r.path().parent().unwrap_or(Path::new(""));
     let names_it = |key: &&str| {
         let value = r.raw(key).filter(|value| !value.is_empty());
-        value.is_some_and(|value| *path == home.join(value) || path.as_os_str() == value)
+        value.is_some_and(|value| *path == r.resolve(value) || path.as_os_str() == value)
     };
     let Some(key) = r.names().find(names_it) else {
         return error;
@@ -95,6 +94,7 @@ pub(super) fn attribute_to_key(r: &Reader, error: ConfigError) -> ConfigError {
 #[cfg(test)]
 mod tests {
     use std::io;
+    use std::path::Path;
 
     use super::*;
     use crate::config::JvmFlags;

@@ -15,11 +15,11 @@ use zk_wire::properties;
 
 use super::error::ConfigError;
 use super::flags::JvmFlags;
-use super::keys::{self, Scope, Support};
+use super::keys::{self, Scope, Support, unprefixed};
 use super::secrets;
 use super::typos::{quotes_hint, typo_hint};
 
-pub(super) use numbers::Fallback;
+pub(super) use numbers::{Fallback, ms, to_usize};
 
 /// The place where a configuration value was defined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,7 +52,7 @@ impl Reader {
     /// Parses the file contents `text` and merges in the `-D` properties of `flags` by precedence.
     pub(super) fn new(path: &Path, text: &str, flags: &JvmFlags) -> Self {
         let mut ranked: BTreeMap<String, (u8, Value)> = BTreeMap::new();
-        let mut overruled = BTreeMap::new();
+        let mut overridden = BTreeMap::new();
         let mut offer = |name: &str, rank: u8, value: Value| {
             let known = ranked.get(name).map_or(0, |(rank, _)| *rank);
             if rank > 0 && rank >= known {
@@ -61,7 +61,7 @@ impl Reader {
                     && let Origin::Line(line) = before.origin
                     && before.value != new_value
                 {
-                    overruled.insert(name.to_owned(), line);
+                    overridden.insert(name.to_owned(), line);
                 }
             }
         };
@@ -97,7 +97,7 @@ impl Reader {
                 .into_iter()
                 .map(|(name, (_, value))| (name, value))
                 .collect(),
-            overridden: overruled,
+            overridden,
             read: RefCell::default(),
             warnings: RefCell::default(),
         }
@@ -107,10 +107,15 @@ impl Reader {
         &self.path
     }
 
+    /// Resolves a relative path against the directory of the configuration file.
+    pub(super) fn resolve(&self, file: &str) -> PathBuf {
+        self.path.parent().unwrap_or(Path::new("")).join(file)
+    }
+
     fn value(&self, key: &str) -> Option<&Value> {
         debug_assert!(
             keys::find(key).is_some_and(|k| k.support == Support::Supported),
-            "{key} is read, but the table does not call it obeyed"
+            "{key} is read, but the table does not list it as supported"
         );
         self.read.borrow_mut().insert(key.to_owned());
         self.keys.get(key)
@@ -129,9 +134,9 @@ impl Reader {
     pub(super) fn invalid(&self, key: &str, why: impl Into<String>) -> ConfigError {
         let mut why = secrets::masked(&why.into());
         let found = self.keys.get(key);
-        let stray = found.and_then(|found| typo_hint(&found.value));
-        if let Some(stray) = stray.filter(|stray| !why.contains(stray)) {
-            why = format!("{why}; {stray}");
+        let hint = found.and_then(|found| typo_hint(&found.value));
+        if let Some(hint) = hint.filter(|hint| !why.contains(hint)) {
+            why = format!("{why}; {hint}");
         }
         match found {
             Some(Value {
@@ -155,10 +160,15 @@ impl Reader {
                 key: key.clone(),
                 reason: why,
             },
-            None => ConfigError::Contradiction {
-                path: self.path.clone(),
-                reason: format!("{key}: {why}"),
-            },
+            None => self.contradiction(format!("{key}: {why}")),
+        }
+    }
+
+    /// Builds an error about the file as a whole, for a conflict that no single line causes.
+    pub(super) fn contradiction(&self, why: impl Into<String>) -> ConfigError {
+        ConfigError::Contradiction {
+            path: self.path.clone(),
+            reason: why.into(),
         }
     }
 
@@ -167,13 +177,13 @@ impl Reader {
     pub(super) fn text(&self, key: &str) -> Option<&str> {
         let value = self.text_unchecked(key)?;
         // Passwords may contain any character, so check them only for surrounding quotes.
-        let stray = if secrets::is_secret(key) {
+        let hint = if secrets::is_secret(key) {
             quotes_hint(value)
         } else {
             typo_hint(value)
         };
-        if let Some(stray) = stray {
-            self.warn(format!("{key}: {stray}"));
+        if let Some(hint) = hint {
+            self.warn(format!("{key}: {hint}"));
         }
         Some(value)
     }
@@ -277,21 +287,21 @@ impl Reader {
     /// Checks the keys that were never read, and returns all accumulated warnings. Fails on the first key that is
     /// unsafe to ignore.
     pub(super) fn check_unread_keys(&self) -> Result<Vec<String>, ConfigError> {
-        let (mut without, mut unknown) = (Vec::new(), Vec::new());
+        let (mut not_applicable, mut unknown) = (Vec::new(), Vec::new());
         for (name, Value { origin, key, value }) in &self.keys {
             if self.read.borrow().contains(name) {
                 continue;
             }
-            let asks_for_nothing = |off: &str| value.is_empty() || value.eq_ignore_ascii_case(off);
+            let is_empty_or = |other: &str| value.is_empty() || value.eq_ignore_ascii_case(other);
             match keys::find(name).map(|key| key.support) {
                 Some(Support::Supported) => {}
-                Some(Support::NotApplicable(_)) => without.push(key.as_str()),
-                Some(Support::Unimplemented(_, off)) if asks_for_nothing(off) => {}
+                Some(Support::NotApplicable(_)) => not_applicable.push(key.as_str()),
+                Some(Support::Unimplemented(_, fixed)) if is_empty_or(fixed) => {}
                 Some(Support::Unimplemented(why, _)) => {
                     let value = secrets::masked_value(name, value);
                     self.warn(format!("{key}={value}: ignored: {why}"));
                 }
-                Some(Support::Rejected(_)) if asks_for_nothing("false") => {}
+                Some(Support::Rejected(_)) if is_empty_or("false") => {}
                 Some(Support::Rejected(why)) => {
                     let why = format!(
                         "not supported: {why}; to run without this protection, remove the line"
@@ -309,7 +319,7 @@ impl Reader {
         }
         let mut warnings = self.warnings.take();
         for (keys, text) in [
-            (without, "no effect in Quorate, ignored"),
+            (not_applicable, "no effect in Quorate, ignored"),
             (unknown, "unknown key, ignored"),
         ] {
             if !keys.is_empty() {
@@ -320,9 +330,9 @@ impl Reader {
     }
 }
 
-/// Strips the optional `zookeeper.` prefix from a key.
-pub(super) fn unprefixed(key: &str) -> &str {
-    key.strip_prefix("zookeeper.").unwrap_or(key)
+/// Splits a comma-separated value into its trimmed, non-empty items.
+pub(super) fn comma_list(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim).filter(|s| !s.is_empty())
 }
 
 fn scope(name: &str) -> Scope {

@@ -3,8 +3,8 @@
 use zk_wire::membership::{Role, ServerSpec};
 
 use super::error::ConfigError;
+use super::mode::Mode;
 use super::reader::Reader;
-use super::settings::Mode;
 
 const PEER_TYPE: &str = "peerType";
 const ELECTION: &str = "electionAlg";

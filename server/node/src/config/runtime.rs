@@ -15,9 +15,9 @@ use super::error::ConfigError;
 use super::flags::JvmFlags;
 use super::kerberos::ClientKerberos;
 use super::keys;
+use super::login_files::LoginFiles;
 use super::monitoring;
-use super::reader::{Fallback, Reader};
-use super::settings::{ms, to_usize};
+use super::reader::{Fallback, Reader, ms, to_usize};
 use super::zones::Zones;
 
 /// The key whose value labels the current revision of the settings in `zoo.cfg`.
@@ -67,6 +67,7 @@ pub struct RuntimeSettings {
 impl RuntimeSettings {
     pub(super) fn read(
         r: &Reader,
+        logins: &LoginFiles,
         read_only_mode: bool,
         credentials: Credentials,
         peer_auth: Option<PeerAuthSettings>,
@@ -85,7 +86,7 @@ impl RuntimeSettings {
             log_levels: log_levels(r)?,
             zones: Zones::read(r)?,
             credentials,
-            kerberos: auth::read_kerberos(r)?,
+            kerberos: auth::read_kerberos(r, logins)?,
             peer_auth,
         })
     }

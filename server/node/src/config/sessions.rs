@@ -28,12 +28,11 @@ pub(super) fn sessions(r: &Reader, tick_ms: u64) -> Result<SessionSettings, Conf
     let min = bound("minSessionTimeout", ticks(2))?;
     let max = bound("maxSessionTimeout", ticks(20))?;
     if min > max {
-        let path = r.path().to_owned();
         let why = format!(
             "minSessionTimeout ({min} ms) is above maxSessionTimeout ({max} ms), whose defaults are 2 and 20 \
              times tickTime; raise maxSessionTimeout"
         );
-        return Err(ConfigError::Contradiction { path, reason: why });
+        return Err(r.contradiction(why));
     }
     Ok(SessionSettings {
         timeout_min_ms: min,

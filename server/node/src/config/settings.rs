@@ -6,84 +6,27 @@ use std::time::Duration;
 
 use zk_core::{AuthSettings, HoldSettings, NodeSettings, ReconfigSettings};
 use zk_wire::Sid;
-use zk_wire::membership::{HostPort, Membership, ServerSpec};
+use zk_wire::membership::{Membership, ServerSpec};
 
 use super::audit::{self, AuditSettings};
-use super::auth;
-use super::dynamic::read_next;
 use super::error::ConfigError;
+use super::files::read_text;
 use super::flags::JvmFlags;
 use super::identity::PodIdentity;
 use super::limits::Limits;
-use super::listeners::client_address;
+use super::listeners::{BindAddress, client_address};
+use super::login_files::LoginFiles;
 use super::members::{dynamic_config_error, mode, read_membership};
-use super::members_file;
 use super::migration::Migration;
+use super::mode::{MembershipSource, Mode};
 use super::monitoring::{self, AdminSettings, MetricsProvider};
 use super::multi_address::MultiAddress;
-use super::reader::{Fallback, Reader};
+use super::reader::{Fallback, Reader, ms};
 use super::runtime::RuntimeSettings;
 use super::sessions::{self, SessionSettings};
 use super::tls::{self, PeerTlsSettings, TlsSettings};
 use super::traces::{self, TraceSettings};
-use super::{paths, role, storage};
-use crate::text_file::decode_text;
-
-/// The address on which a listener binds.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum BindAddress {
-    /// The given port on all local addresses, both IPv4 and IPv6 where available.
-    All(u16),
-    /// A specific host and port. The host name is resolved before each bind attempt.
-    Host(HostPort),
-}
-
-impl std::fmt::Display for BindAddress {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::All(port) => write!(f, "*:{port}"),
-            Self::Host(host) => host.fmt(f),
-        }
-    }
-}
-
-/// Whether the server runs standalone or as part of an ensemble.
-#[derive(Debug, Clone)]
-pub enum Mode {
-    /// A single server, without elections or epochs.
-    Standalone,
-    /// A server in a replicated ensemble.
-    Ensemble {
-        /// This server's id.
-        sid: Sid,
-        /// The ensemble's membership at startup.
-        membership: Membership,
-    },
-}
-
-/// The source from which the membership was loaded.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum MembershipSource {
-    /// The `server.N` lines of `zoo.cfg`, which may be absent.
-    Static,
-    /// The file named by `dynamicConfigFile`.
-    Dynamic(PathBuf),
-    /// The file named by `quorate.members.file`.
-    MembersFile(PathBuf),
-    /// The `server.N` lines of `zoo.cfg`, because the `quorate.members.file` at the given path is older or missing.
-    StaticOverMembersFile(PathBuf),
-}
-
-impl MembershipSource {
-    /// Returns the path of `quorate.members.file`, if configured. Membership changes are written to that file.
-    #[must_use]
-    pub fn file(&self) -> Option<&Path> {
-        match self {
-            Self::MembersFile(file) | Self::StaticOverMembersFile(file) => Some(file),
-            Self::Static | Self::Dynamic(_) => None,
-        }
-    }
-}
+use super::{auth, dynamic, members_file, paths, role, storage};
 
 /// The complete, validated configuration of a server.
 #[derive(Clone)]
@@ -223,7 +166,7 @@ impl Settings {
         reader.check_letter_case()?;
         let dynamic = match reader.text("dynamicConfigFile") {
             Some(file) => {
-                let file = path.parent().unwrap_or(Path::new("")).join(file);
+                let file = reader.resolve(file);
                 let text = read_text(&file).map_err(|e| {
                     let misspelt = paths::path_syntax_error(&reader, "dynamicConfigFile");
                     misspelt.unwrap_or_else(|| dynamic_config_error(&file, e))
@@ -235,7 +178,8 @@ impl Settings {
         let built = Self::build(&reader, dynamic.as_ref(), pod);
         let mut settings = built.map_err(|e| paths::attribute_to_key(&reader, e))?;
         settings.warnings.extend(reader.check_unread_keys()?);
-        settings.warnings.extend(flags.check_ignored(&reader)?);
+        let is_set = |key: &str| reader.raw(key).is_some();
+        settings.warnings.extend(flags.check_ignored(path, is_set)?);
         (settings.text, settings.flags) = (text, flags.clone());
         let version = match &settings.mode {
             Mode::Standalone => i64::MAX,
@@ -243,7 +187,7 @@ impl Settings {
         };
         let next = match settings.membership_source.file() {
             Some(file) => members_file::read_next(file),
-            None => read_next(path),
+            None => dynamic::read_next(path),
         };
         settings.proposed = next.filter(|next| next.version > version);
         Ok(settings)
@@ -261,13 +205,19 @@ impl Settings {
         let data_dir = data_dir.ok_or_else(|| r.missing("dataDir", remedy))?;
         let tick_ms = r.count("tickTime", 3000, 1, "2000")?;
         let sessions = sessions::sessions(r, tick_ms)?;
-        let (members, members_from) = read_membership(r, dynamic)?;
-        let members_found = members.clone();
+        let (members, membership_source) = read_membership(r, dynamic)?;
+        let loaded_membership = members.clone();
         let multi_address = MultiAddress::read(r)?.check(r, &members)?;
         let migration = Migration::read(r, &members, &data_dir, pod)?;
         let (mode, joining) = match &migration {
             Some(migration) => migration.mode(members),
-            None => mode(r, (members, &members_from), &data_dir, pod, &mut warnings)?,
+            None => mode(
+                r,
+                (members, &membership_source),
+                &data_dir,
+                pod,
+                &mut warnings,
+            )?,
         };
         role::check(r, &mode, joining.as_ref())?;
         let (init_limit, sync_limit) = (
@@ -278,16 +228,23 @@ impl Settings {
         let client = client_address(r, &mode, own_line)?;
         let tls = tls::read(r)?;
         let has_secure_port = tls.as_ref().is_some_and(|t| t.secure_client.is_some());
-        let peer_auth = auth::read_peers(r)?;
-        let auth = auth::read(r, has_secure_port)?;
+        let logins = LoginFiles::load(r)?;
+        let peer_auth = auth::read_peers(r, &logins)?;
+        let auth = auth::read(r, &logins, has_secure_port)?;
         let (read_only_mode, credentials) =
             (sessions.kinds.read_only_mode, auth.credentials.clone());
         Ok(Self {
             path: r.path().to_owned(),
-            reconfig: reconfig(r, &mode, &members_from, multi_address, migration.is_some())?,
+            reconfig: reconfig(
+                r,
+                &mode,
+                &membership_source,
+                multi_address,
+                migration.is_some(),
+            )?,
             migration,
-            membership_source: members_from,
-            loaded_membership: members_found,
+            membership_source,
+            loaded_membership,
             joining,
             proposed: None,
             data_log_dir: paths::directory(r, "dataLogDir")?.unwrap_or_else(|| data_dir.clone()),
@@ -324,7 +281,7 @@ impl Settings {
             election_handshake_timeout: handshake_timeout(r, tick_ms, sync_limit)?,
             election_bind_attempts: election_bind_attempts(r)?,
             leader_connect_delay: leader_connect_delay(r)?,
-            runtime: RuntimeSettings::read(r, read_only_mode, credentials, peer_auth)?,
+            runtime: RuntimeSettings::read(r, &logins, read_only_mode, credentials, peer_auth)?,
             audit: audit::read(r)?,
             traces: traces::read(r)?,
             admin: monitoring::admin(r)?,
@@ -337,34 +294,32 @@ impl Settings {
             warnings,
         })
     }
-}
 
-/// Reads a configuration file and decodes it to text.
-///
-/// # Errors
-/// Fails if the file cannot be read.
-pub fn read_text(path: &Path) -> Result<String, ConfigError> {
-    let failed = |source| ConfigError::Io {
-        path: path.to_owned(),
-        op: "read",
-        source,
-    };
-    std::fs::read(path)
-        .map(|raw| decode_text(&raw))
-        .map_err(failed)
+    /// Returns the id of the server that owns the data directory (never a migration's temporary id), or `None` in
+    /// standalone mode.
+    #[must_use]
+    pub fn own_id(&self) -> Option<Sid> {
+        match (&self.migration, &self.mode) {
+            (Some(migration), _) => Some(migration.id),
+            (None, Mode::Ensemble { sid, .. }) => Some(*sid),
+            (None, Mode::Standalone) => None,
+        }
+    }
+
+    /// Formats `clientPortListenBacklog` for display. The default backlog is shown as `-1`, Apache's value for "unset".
+    #[must_use]
+    pub fn client_backlog_text(&self) -> String {
+        if self.client_backlog == DEFAULT_BACKLOG {
+            "-1".into()
+        } else {
+            self.client_backlog.to_string()
+        }
+    }
 }
 
 /// The default listen backlog. With Apache's default of 50, clients that reconnect all at once would have to wait for
 /// SYN retransmissions.
 const DEFAULT_BACKLOG: u32 = 1024;
-
-pub(super) fn ms(n: u64) -> Duration {
-    Duration::from_millis(n)
-}
-
-pub(super) fn to_usize(n: u64) -> usize {
-    usize::try_from(n).unwrap_or(usize::MAX)
-}
 
 fn node_settings(r: &Reader, mode: &Mode) -> Result<NodeSettings, ConfigError> {
     let kinds = sessions::node_settings(r)?;
@@ -380,7 +335,7 @@ fn node_settings(r: &Reader, mode: &Mode) -> Result<NodeSettings, ConfigError> {
 fn reconfig(
     r: &Reader,
     mode: &Mode,
-    members_from: &MembershipSource,
+    membership_source: &MembershipSource,
     multi_address: MultiAddress,
     migrates: bool,
 ) -> Result<ReconfigSettings, ConfigError> {
@@ -390,21 +345,9 @@ fn reconfig(
     Ok(ReconfigSettings {
         enabled: r.boolean("reconfigEnabled", members)?,
         versions_initial_config: r.boolean("reconfigEnabled", false)? && !migrates,
-        standalone_enabled: r.boolean("standaloneEnabled", members_from.file().is_none())?,
+        standalone_enabled: r.boolean("standaloneEnabled", membership_source.file().is_none())?,
         multi_address: multi_address.enabled,
     })
-}
-
-/// Builds a bind address. An empty host and the IPv4 and IPv6 wildcards all mean every local address.
-#[must_use]
-pub fn bind(host: &str, port: u16) -> BindAddress {
-    match host {
-        "0.0.0.0" | "::" | "" => BindAddress::All(port),
-        host => BindAddress::Host(HostPort {
-            host: host.to_owned(),
-            port,
-        }),
-    }
 }
 
 /// Reads whether the plaintext client port is opened. Server lines list that port even when it is closed, so that
@@ -451,29 +394,6 @@ fn handshake_timeout(r: &Reader, tick_ms: u64, sync_limit: u64) -> Result<Durati
     let own = r.count_or_off("quorumCnxnTimeoutMs", -1, "10000")?;
     let default = tick_ms.saturating_mul(sync_limit).max(1);
     Ok(ms(own.unwrap_or(default)))
-}
-
-impl Settings {
-    /// Returns the id of the server that owns the data directory (never a migration's temporary id), or `None` in
-    /// standalone mode.
-    #[must_use]
-    pub fn own_id(&self) -> Option<Sid> {
-        match (&self.migration, &self.mode) {
-            (Some(migration), _) => Some(migration.id),
-            (None, Mode::Ensemble { sid, .. }) => Some(*sid),
-            (None, Mode::Standalone) => None,
-        }
-    }
-
-    /// Formats `clientPortListenBacklog` for display. The default backlog is shown as `-1`, Apache's value for "unset".
-    #[must_use]
-    pub fn client_backlog_text(&self) -> String {
-        if self.client_backlog == DEFAULT_BACKLOG {
-            "-1".into()
-        } else {
-            self.client_backlog.to_string()
-        }
-    }
 }
 
 fn backlog(r: &Reader) -> Result<u32, ConfigError> {

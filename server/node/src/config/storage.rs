@@ -6,8 +6,7 @@
 use zk_core::config::COMMITTED_LOG_LEN;
 
 use super::error::ConfigError;
-use super::reader::{Fallback, Reader};
-use super::settings::to_usize;
+use super::reader::{Fallback, Reader, to_usize};
 
 /// The minimum number of snapshots that purging keeps.
 const RETAIN_MIN: i64 = 3;

@@ -10,10 +10,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::error::ConfigError;
-use super::listeners::address;
-use super::monitoring::AdminHttps;
-use super::reader::Reader;
-use super::settings::{BindAddress, bind, ms};
+use super::listeners::{BindAddress, address, bind};
+use super::reader::{Reader, ms};
 
 use store::store;
 
@@ -116,6 +114,17 @@ pub struct TlsSettings {
     pub revocations: Option<PathBuf>,
 }
 
+/// HTTPS options of the admin port, which uses the `ssl.quorum.*` key and trust stores.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AdminHttps {
+    /// `admin.portUnification`: whether the port accepts both HTTPS and plain HTTP.
+    pub port_unification: bool,
+    /// `admin.forceHttps`: whether plain HTTP is rejected.
+    pub forced: bool,
+    /// `admin.needClientAuth`: whether HTTPS clients must present a certificate.
+    pub client_certificate: bool,
+}
+
 /// Reads the TLS settings for clients. Returns `None` if no client port accepts TLS.
 pub(super) fn read(r: &Reader) -> Result<Option<TlsSettings>, ConfigError> {
     let port = r.port("secureClientPort")?;
@@ -166,9 +175,9 @@ pub(super) fn read(r: &Reader) -> Result<Option<TlsSettings>, ConfigError> {
 
 /// Reads the TLS settings for connections between servers. Returns `None` if they use only plaintext.
 pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigError> {
-    let dials = r.boolean("sslQuorum", false)?;
+    let outbound_tls = r.boolean("sslQuorum", false)?;
     let unification = r.boolean("portUnification", false)?;
-    if !dials && !unification {
+    if !outbound_tls && !unification {
         let admin =
             r.boolean("admin.portUnification", false)? || r.boolean("admin.forceHttps", false)?;
         if !admin && !r.with_prefix("ssl.quorum.keyStore.").is_empty() {
@@ -178,7 +187,7 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigEr
         }
         return Ok(None);
     }
-    let cause = if dials {
+    let cause = if outbound_tls {
         "sslQuorum"
     } else {
         "portUnification"
@@ -193,15 +202,15 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigEr
         return Err(r.invalid(cause, why));
     };
     let key = "ssl.quorum.hostnameVerification";
-    let server_names = match (r.boolean(key, true)?, r.boolean("fips-mode", true)?) {
+    let server_host_verification = match (r.boolean(key, true)?, r.boolean("fips-mode", true)?) {
         (false, _) => ServerHostVerification::Unchecked,
         (true, true) if r.text(key).is_none() => ServerHostVerification::CheckedByDefault,
         (true, _) => ServerHostVerification::Checked,
     };
     Ok(Some(PeerTlsSettings {
-        outbound_tls: dials,
-        accepts_plaintext: unification || !dials,
-        server_host_verification: server_names,
+        outbound_tls,
+        accepts_plaintext: unification || !outbound_tls,
+        server_host_verification,
         tls: TlsSettings {
             secure_client: None,
             port_unification: unification,
@@ -226,21 +235,16 @@ pub(super) fn read_admin(
     https: AdminHttps,
 ) -> Result<Option<TlsSettings>, ConfigError> {
     const CERTIFICATE: &str = "admin.needClientAuth";
-    let cause = match https {
-        AdminHttps { forced: true, .. } => "admin.forceHttps",
-        AdminHttps {
-            port_unification: true,
-            ..
-        } => "admin.portUnification",
-        AdminHttps {
-            client_certificate: true,
-            ..
-        } => {
-            let why = "clients cannot show a certificate over plain HTTP; add admin.forceHttps=true, or \
-                       remove the line";
-            return Err(r.invalid(CERTIFICATE, why));
-        }
-        AdminHttps { .. } => return Ok(None),
+    let cause = if https.forced {
+        "admin.forceHttps"
+    } else if https.port_unification {
+        "admin.portUnification"
+    } else if https.client_certificate {
+        let why = "clients cannot show a certificate over plain HTTP; add admin.forceHttps=true, or \
+                   remove the line";
+        return Err(r.invalid(CERTIFICATE, why));
+    } else {
+        return Ok(None);
     };
     let Some(key_store) = store(r, "ssl.quorum.keyStore")? else {
         let why =

@@ -217,6 +217,12 @@ const SYNCS: &str = "any number of learners can be synchronized at once";
 const ELECTION: &str = "the interval between election messages is fixed";
 const KERBEROS: &str = "it only concerns Kerberos in Java";
 const JAVA: &str = "it only concerns the Java virtual machine";
+const PATH_STATS: &str = "the metrics count requests by namespace";
+const FLUSHES: &str = "writes that arrive during a flush are flushed together";
+const UNREAD: &str = "Apache's server does not read it either";
+const TESTS: &str = "only Apache's own tests use it";
+const MESSAGES: &str = "set the log level debug to see messages between servers";
+const LOG: &str = "the log goes to standard error";
 
 /// Keys that tune features that only the Java server has, each with an explanation.
 pub(super) const NOT_APPLICABLE: &[(&str, Scope, &str)] = &[
@@ -231,19 +237,11 @@ pub(super) const NOT_APPLICABLE: &[(&str, Scope, &str)] = &[
     ("commitProcessor.maxReadBatchSize", Prefixed, THREADS),
     ("commitProcessor.numWorkerThreads", Prefixed, THREADS),
     ("commitProcessor.shutdownTimeout", Prefixed, THREADS),
-    ("controllerPort", Prefixed, "only Apache's own tests use it"),
-    (
-        "electionPort",
-        Prefixed,
-        "Apache's server does not read it either",
-    ),
+    ("controllerPort", Prefixed, TESTS),
+    ("electionPort", Prefixed, UNREAD),
     ("fastleader.maxNotificationInterval", Prefixed, ELECTION),
     ("fastleader.minNotificationInterval", Prefixed, ELECTION),
-    (
-        "flushDelay",
-        Prefixed,
-        "writes that arrive during a flush are flushed together",
-    ),
+    ("flushDelay", Prefixed, FLUSHES),
     ("follower.nodelay", Bare, ALWAYS),
     (
         "follower.skipLearnerRequestToNextProcessor",
@@ -266,11 +264,7 @@ pub(super) const NOT_APPLICABLE: &[(&str, Scope, &str)] = &[
         Prefixed,
         "the admin port does not trust this header",
     ),
-    (
-        "jaasLoginRenew",
-        Prefixed,
-        "Apache's server does not read it either",
-    ),
+    ("jaasLoginRenew", Prefixed, UNREAD),
     ("jmx.log4j.disable", Prefixed, JAVA),
     ("jvm.pause.info-threshold.ms", Field, JAVA),
     ("jvm.pause.monitor", Field, JAVA),
@@ -291,31 +285,15 @@ pub(super) const NOT_APPLICABLE: &[(&str, Scope, &str)] = &[
     ("leader.nodelay", Bare, ALWAYS),
     ("learner.asyncSending", Both, THREADS),
     ("learner.closeSocketAsync", Both, THREADS),
-    ("log.dir", Prefixed, "the log goes to standard error"),
-    ("log.file", Prefixed, "the log goes to standard error"),
-    (
-        "maxBatchSize",
-        Prefixed,
-        "writes that arrive during a flush are flushed together",
-    ),
+    ("log.dir", Prefixed, LOG),
+    ("log.file", Prefixed, LOG),
+    ("maxBatchSize", Prefixed, FLUSHES),
     ("maxGetChildrenResponseCacheSize", Prefixed, CACHES),
     ("maxInProcessingDeadWatchers", Prefixed, WATCHES),
     ("maxResponseCacheSize", Prefixed, CACHES),
-    (
-        "maxWriteQueuePollTime",
-        Prefixed,
-        "writes that arrive during a flush are flushed together",
-    ),
-    (
-        "messageTracker.BufferSize",
-        Prefixed,
-        "set the log level debug to see messages between servers",
-    ),
-    (
-        "messageTracker.Enabled",
-        Prefixed,
-        "set the log level debug to see messages between servers",
-    ),
+    ("maxWriteQueuePollTime", Prefixed, FLUSHES),
+    ("messageTracker.BufferSize", Prefixed, MESSAGES),
+    ("messageTracker.Enabled", Prefixed, MESSAGES),
     ("metricsProvider.exportJvmInfo", Field, JAVA),
     ("metricsProvider.maxQueueSize", Field, THREADS),
     ("metricsProvider.numWorkerThreads", Field, THREADS),
@@ -330,46 +308,14 @@ pub(super) const NOT_APPLICABLE: &[(&str, Scope, &str)] = &[
     ("nio.numSelectorThreads", Prefixed, THREADS),
     ("nio.numWorkerThreads", Prefixed, THREADS),
     ("nio.shutdownTimeout", Prefixed, THREADS),
-    (
-        "pathStats.delay",
-        Prefixed,
-        "the metrics count requests by namespace",
-    ),
-    (
-        "pathStats.enabled",
-        Prefixed,
-        "the metrics count requests by namespace",
-    ),
-    (
-        "pathStats.initialDelay",
-        Prefixed,
-        "the metrics count requests by namespace",
-    ),
-    (
-        "pathStats.maxDepth",
-        Prefixed,
-        "the metrics count requests by namespace",
-    ),
-    (
-        "pathStats.sampleRate",
-        Prefixed,
-        "the metrics count requests by namespace",
-    ),
-    (
-        "pathStats.slotCapacity",
-        Prefixed,
-        "the metrics count requests by namespace",
-    ),
-    (
-        "pathStats.slotDuration",
-        Prefixed,
-        "the metrics count requests by namespace",
-    ),
-    (
-        "pathStats.topPathMax",
-        Prefixed,
-        "the metrics count requests by namespace",
-    ),
+    ("pathStats.delay", Prefixed, PATH_STATS),
+    ("pathStats.enabled", Prefixed, PATH_STATS),
+    ("pathStats.initialDelay", Prefixed, PATH_STATS),
+    ("pathStats.maxDepth", Prefixed, PATH_STATS),
+    ("pathStats.sampleRate", Prefixed, PATH_STATS),
+    ("pathStats.slotCapacity", Prefixed, PATH_STATS),
+    ("pathStats.slotDuration", Prefixed, PATH_STATS),
+    ("pathStats.topPathMax", Prefixed, PATH_STATS),
     ("quorum.cnxn.threads.size", Field, THREADS),
     (
         "request_throttle_stall_time",
@@ -377,11 +323,7 @@ pub(super) const NOT_APPLICABLE: &[(&str, Scope, &str)] = &[
         "a throttled request continues as soon as there is room",
     ),
     ("request_throttler.shutdownTimeout", Prefixed, THREADS),
-    (
-        "requireClientAuthScheme",
-        Prefixed,
-        "Apache's server does not read it either",
-    ),
+    ("requireClientAuthScheme", Prefixed, UNREAD),
     ("requireKerberosConfig", Prefixed, KERBEROS),
     (
         "root.logger",
@@ -397,16 +339,8 @@ pub(super) const NOT_APPLICABLE: &[(&str, Scope, &str)] = &[
     ("ssl.context.supplier.class", Prefixed, JAVA),
     ("ssl.sslProvider", Prefixed, JAVA),
     ("tcpKeepAlive", Prefixed, ALWAYS),
-    (
-        "test.allowDiscontinuousProposals",
-        Prefixed,
-        "only Apache's own tests use it",
-    ),
-    (
-        "testingonly.initialZxid",
-        Prefixed,
-        "only Apache's own tests use it",
-    ),
+    ("test.allowDiscontinuousProposals", Prefixed, TESTS),
+    ("testingonly.initialZxid", Prefixed, TESTS),
     ("watchManagerName", Prefixed, WATCHES),
     ("watcherCleanIntervalInSeconds", Prefixed, WATCHES),
     ("watcherCleanThreadsNum", Prefixed, WATCHES),
@@ -418,6 +352,7 @@ pub(super) const NOT_APPLICABLE: &[(&str, Scope, &str)] = &[
     ),
 ];
 
+const RECONNECT: &str = "observers reconnect as quickly as followers";
 const SYNC_ENABLED: &str = "observers always write log and snapshots";
 
 /// Keys that are not implemented yet, as (name, scope, value that matches Quorate's behavior, explanation).
@@ -464,18 +399,8 @@ pub(super) const UNIMPLEMENTED: &[(&str, Scope, &str, &str)] = &[
         "yes",
         "every leader serves clients; client connections stay open when the leader changes",
     ),
-    (
-        "observer.election.DelayMs",
-        Prefixed,
-        "200",
-        "observers reconnect as quickly as followers",
-    ),
-    (
-        "observer.reconnectDelayMs",
-        Prefixed,
-        "0",
-        "observers reconnect as quickly as followers",
-    ),
+    ("observer.election.DelayMs", Prefixed, "200", RECONNECT),
+    ("observer.reconnectDelayMs", Prefixed, "0", RECONNECT),
     ("observer.syncEnabled", Prefixed, "true", SYNC_ENABLED),
     ("oraclePath", Field, "", "the oracle is not supported"),
     (

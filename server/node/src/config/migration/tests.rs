@@ -1,5 +1,7 @@
 //! Tests the `quorate.migration.*` settings: a server's id and peer addresses during a migration, and invalid lines.
 
+use std::fs;
+
 use super::*;
 use crate::config::{BindAddress, JvmFlags, Mode, Settings};
 

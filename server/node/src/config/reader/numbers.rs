@@ -7,6 +7,7 @@
 //! strictly.
 
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use super::{Reader, scope};
 use crate::config::error::ConfigError;
@@ -216,6 +217,15 @@ impl Reader {
         }
         text
     }
+}
+
+pub(in crate::config) fn ms(n: u64) -> Duration {
+    Duration::from_millis(n)
+}
+
+/// Converts a count to `usize`, saturating.
+pub(in crate::config) fn to_usize(n: u64) -> usize {
+    usize::try_from(n).unwrap_or(usize::MAX)
 }
 
 /// Whether an invalid value of `key` is tolerated, which is the case for keys that Apache reads as system properties.

@@ -5,7 +5,7 @@
 //! rejected.
 
 use super::super::error::ConfigError;
-use super::super::reader::Reader;
+use super::super::reader::{Reader, comma_list};
 
 /// A supported TLS protocol version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,10 +73,6 @@ impl TlsProtocols {
     }
 }
 
-fn list(text: &str) -> impl Iterator<Item = &str> {
-    text.split(',').map(str::trim).filter(|s| !s.is_empty())
-}
-
 fn version(name: &str) -> Option<TlsVersion> {
     match name.to_ascii_uppercase().as_str() {
         "TLSV1.3" => Some(TlsVersion::V13),
@@ -95,7 +91,7 @@ fn versions(r: &Reader, prefix: &str) -> Result<Vec<TlsVersion>, ConfigError> {
     };
     let key = &format!("{prefix}.enabledProtocols");
     let (mut out, mut unknown) = (Vec::new(), Vec::new());
-    for name in list(r.text(key).unwrap_or(only)) {
+    for name in comma_list(r.text(key).unwrap_or(only)) {
         match version(name) {
             Some(version) => out.push(version),
             None => unknown.push(name),
@@ -123,7 +119,7 @@ fn cipher_suites(r: &Reader, prefix: &str) -> Result<Vec<String>, ConfigError> {
     };
     let names = || SUITES.map(|(java, _)| java).join(",");
     let (mut out, mut unknown) = (Vec::new(), Vec::new());
-    for name in list(text) {
+    for name in comma_list(text) {
         match SUITES
             .iter()
             .find(|(java, _)| java.eq_ignore_ascii_case(name))

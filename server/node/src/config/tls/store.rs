@@ -69,11 +69,7 @@ pub(super) fn store(
         Some(path) => {
             // Read the password file now, so that an unreadable file is reported before the server starts or modifies
             // anything.
-            std::fs::read(&path).map_err(|source| ConfigError::Io {
-                path: path.clone(),
-                op: "read the password",
-                source,
-            })?;
+            std::fs::read(&path).map_err(ConfigError::io(&path, "read the password"))?;
             Some(StorePassword::File(path))
         }
         None => {

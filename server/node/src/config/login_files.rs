@@ -1,14 +1,19 @@
-//! Reads passwords from plain files, such as those of a mounted Kubernetes Secret.
+//! Reads the credential files: the JAAS file, and plain password files such as those of a mounted Kubernetes Secret.
 
 use std::collections::BTreeMap;
-use std::io::{self, Read};
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 
 use zk_core::Secret;
 
 use super::error::ConfigError;
+use super::files::read_at_most;
+use super::flags::JvmFlags;
 use super::reader::Reader;
 use crate::text_file::decode_text;
+
+/// The configuration key for the path of the JAAS file, which defines the SASL users.
+pub const JAAS_KEY: &str = "java.security.auth.login.config";
 
 /// The key for a directory that holds one password file per SASL user, named after the user.
 pub const USERS_DIR_KEY: &str = "quorate.sasl.usersDir";
@@ -18,11 +23,62 @@ pub const SUPER_PASSWORD_KEY: &str = "quorate.superPasswordFile";
 
 /// Maximum number of entries in the users directory. Kept low because all files are re-read every second.
 const USERS_MAX: usize = 1000;
+
+/// Maximum size of a password file in bytes.
 const FILE_LEN_MAX: u64 = 4096;
+
+/// Maximum number of bytes read from the JAAS file.
+const JAAS_LEN_MAX: u64 = 1024 * 1024;
+
+/// The contents of the credential files, kept so that a reload can detect changes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct LoginFiles {
+    /// The text of the JAAS file.
+    pub jaas: Option<Secret>,
+    /// The path of the JAAS file, for error messages. Empty if `jaas` is `None`.
+    jaas_path: PathBuf,
+    /// Passwords by SASL user name, from the directory `quorate.sasl.usersDir`.
+    pub users: Option<BTreeMap<String, Secret>>,
+    /// The superuser's password, from `quorate.superPasswordFile`.
+    pub super_password: Option<Secret>,
+}
+
+impl LoginFiles {
+    /// Reads the credential files that `text`, the contents of `zoo.cfg`, refers to.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read, or if a password file is malformed.
+    pub fn read(path: &Path, flags: &JvmFlags, text: &str) -> Result<Self, ConfigError> {
+        Self::load(&Reader::new(path, text, flags))
+    }
+
+    /// Reads the credential files that the keys in `r` refer to.
+    pub(super) fn load(r: &Reader) -> Result<Self, ConfigError> {
+        let jaas_path = r.text(JAAS_KEY).map(|file| r.resolve(file));
+        Ok(Self {
+            jaas: jaas_path.as_deref().map(jaas_text).transpose()?,
+            jaas_path: jaas_path.unwrap_or_default(),
+            users: users(r)?,
+            super_password: super_password(r)?,
+        })
+    }
+
+    /// Returns the path and text of the JAAS file, or `None` if no JAAS file is configured.
+    pub(super) fn jaas_file(&self) -> Option<(&Path, &str)> {
+        let Secret(text) = self.jaas.as_ref()?;
+        Some((&self.jaas_path, text))
+    }
+}
+
+fn jaas_text(path: &Path) -> Result<Secret, ConfigError> {
+    let op = "read the file that java.security.auth.login.config names";
+    let raw = read_at_most(path, JAAS_LEN_MAX).map_err(ConfigError::io(path, op))?;
+    Ok(Secret(decode_text(&raw)))
+}
 
 /// Reads the users and passwords in the [`USERS_DIR_KEY`] directory. Skips hidden entries, such as the kubelet's
 /// `..data`.
-pub(super) fn users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, ConfigError> {
+fn users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, ConfigError> {
     let Some(dir) = r.absolute_path(USERS_DIR_KEY, "/etc/zookeeper/users")? else {
         return Ok(None);
     };
@@ -44,7 +100,7 @@ pub(super) fn users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, Conf
 }
 
 /// Reads the superuser's password from the [`SUPER_PASSWORD_KEY`] file, if configured.
-pub(super) fn super_password(r: &Reader) -> Result<Option<Secret>, ConfigError> {
+fn super_password(r: &Reader) -> Result<Option<Secret>, ConfigError> {
     let file = r.absolute_path(SUPER_PASSWORD_KEY, "/etc/zookeeper/super")?;
     file.map(|file| password(r, SUPER_PASSWORD_KEY, &file))
         .transpose()
@@ -61,10 +117,7 @@ fn password(r: &Reader, key: &str, file: &Path) -> Result<Secret, ConfigError> {
             format!("is not a file of at most {FILE_LEN_MAX} bytes; it must hold one password");
         return Err(refused(&why));
     }
-    let mut raw = Vec::new();
-    let opened = std::fs::File::open(file).map_err(failed)?;
-    let read = opened.take(FILE_LEN_MAX).read_to_end(&mut raw);
-    read.map_err(failed)?;
+    let raw = read_at_most(file, FILE_LEN_MAX).map_err(failed)?;
     match decode_text(&raw).trim_end_matches('\n') {
         "" => Err(refused("is empty; write a password into it")),
         text if text.contains('\n') => Err(refused("has several lines; write only the password")),
@@ -81,7 +134,6 @@ fn unreadable(r: &Reader, key: &str, path: &Path, error: &io::Error) -> ConfigEr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::JvmFlags;
 
     fn password_of(content: &[u8]) -> Result<String, String> {
         let dir = tempfile::tempdir().unwrap();
