@@ -38,10 +38,7 @@ pub struct CompareArguments {
 type SubtreeTotals = BTreeMap<(usize, String), (u64, u64)>;
 
 fn subtree_totals(path: &Path, depth_max: usize) -> Result<SubtreeTotals, InspectError> {
-    let len = std::fs::metadata(path)
-        .map_err(InspectError::io(path))?
-        .len();
-    let progress = Progress::new(path, len);
+    let progress = Progress::for_file(path)?;
     let mut sums = SubtreeTotals::new();
     read_snapshot(path, &mut |offset, item| {
         progress.set_position(offset);

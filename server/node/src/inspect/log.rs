@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use jiff::tz::TimeZone;
 use serde_json::json;
-use zk_storage::inspect::{LogEnd, RawLog, validate_log};
+use zk_storage::inspect::{LogEnd, RawLog, validate_log, version_dir};
 use zk_wire::Zxid;
 use zk_wire::txn::Txn;
 
@@ -46,9 +46,10 @@ fn parse_zxid(text: &str) -> Result<Zxid, String> {
 }
 
 /// The counts, zxid range and problems found by scanning one log file.
+#[derive(Default)]
 struct LogScan {
     count: u64,
-    damaged: u64,
+    has_wrong_checksum: bool,
     first: Option<Zxid>,
     last: Option<Zxid>,
     /// The pairs of adjacent zxids between which transactions are missing.
@@ -88,12 +89,7 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, InspectError> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
     }
-    let below = path.join("version-2");
-    let dir = if below.is_dir() {
-        below
-    } else {
-        path.to_owned()
-    };
+    let dir = version_dir(path)?;
     let mut found = Vec::new();
     for entry in std::fs::read_dir(&dir).map_err(InspectError::io(&dir))? {
         let entry = entry.map_err(InspectError::io(&dir))?;
@@ -154,7 +150,7 @@ fn inspect_file(
     let torn = match validate_log(file, &mut |_| {}) {
         Ok(LogEnd { torn, .. }) => torn,
         Err(why) => {
-            wrong.push(format!("{why}; {}", remedy(found.damaged > 0)));
+            wrong.push(format!("{why}; {}", remedy(found.has_wrong_checksum)));
             None
         }
     };
@@ -183,16 +179,15 @@ fn inspect_file(
 }
 
 /// Returns advice for the user about damage that makes the rest of a log unreadable.
-fn remedy(wrong_checksum: bool) -> &'static str {
-    if wrong_checksum {
-        "`quorate inspect log --recover` writes a copy with correct checksums. If there are other voters, \
-         leave the file as it is: at its next start the server reports the damage and gets its data from the \
-         leader"
-    } else {
-        "`quorate inspect log --chop` writes a copy that ends before this offset. If there are other voters, \
-         leave the file as it is: at its next start the server reports the damage and gets its data from the \
-         leader"
-    }
+fn remedy(wrong_checksum: bool) -> String {
+    let repair = match wrong_checksum {
+        true => "--recover` writes a copy with correct checksums",
+        false => "--chop` writes a copy that ends before this offset",
+    };
+    format!(
+        "`quorate inspect log {repair}. If there are other voters, leave the file as it is: at its next start the \
+         server reports the damage and gets its data from the leader"
+    )
 }
 
 impl LogScan {
@@ -225,21 +220,13 @@ fn scan_records(
 ) -> Result<LogScan, InspectError> {
     let zone = TimeZone::system();
     let progress = Progress::new(file, log.len());
-    let mut found = LogScan {
-        count: 0,
-        damaged: 0,
-        first: None,
-        last: None,
-        gaps: Vec::new(),
-        unreadable: Vec::new(),
-        end_offset: 0,
-    };
+    let mut found = LogScan::default();
     // The zxid of the previous record, if that record was intact. Used to detect gaps.
     let mut trusted: Option<Zxid> = None;
     while let Some(record) = log.next_record()? {
         progress.set_position(log.offset());
         found.count += 1;
-        found.damaged += u64::from(!record.intact);
+        found.has_wrong_checksum |= !record.intact;
         let (offset, intact) = (record.offset, record.intact);
         let txn = match Txn::decode(record.raw) {
             Ok(txn) => txn,

@@ -5,6 +5,8 @@ use std::path::Path;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
+use super::InspectError;
+
 /// The minimum file size in bytes for a progress bar. Smaller files are read too quickly to need one.
 const BAR_FILE_LEN_MIN: u64 = 64 << 20;
 
@@ -27,6 +29,12 @@ impl Progress {
         let name = path.file_name().unwrap_or(path.as_os_str());
         bar.set_message(name.to_string_lossy().into_owned());
         Self(bar)
+    }
+
+    /// Like `new`, with the length that the file has now.
+    pub(super) fn for_file(path: &Path) -> Result<Self, InspectError> {
+        let metadata = std::fs::metadata(path).map_err(InspectError::io(path))?;
+        Ok(Self::new(path, metadata.len()))
     }
 
     pub(super) fn set_position(&self, offset: u64) {

@@ -47,6 +47,7 @@ struct SubtreeTotal {
 
 /// The totals accumulated while a snapshot is streamed. Only sessions and the requested subtree totals are kept in
 /// memory.
+#[derive(Default)]
 struct SnapshotStats {
     nodes: u64,
     bytes: u64,
@@ -57,18 +58,10 @@ struct SnapshotStats {
 
 pub(super) fn run(arguments: &SnapshotArguments) -> Result<(), InspectError> {
     let file = &arguments.file;
-    let len = std::fs::metadata(file)
-        .map_err(InspectError::io(file))?
-        .len();
-    let progress = Progress::new(file, len);
+    let progress = Progress::for_file(file)?;
     let mut lines = LinePrinter::new();
     let zone = TimeZone::system();
-    let mut seen = SnapshotStats {
-        nodes: 0,
-        bytes: 0,
-        sessions: BTreeMap::new(),
-        sums: BTreeMap::new(),
-    };
+    let mut seen = SnapshotStats::default();
     let print_nodes = !arguments.quiet && arguments.sum.is_none();
     let end = read_snapshot(file, &mut |offset, item| {
         progress.set_position(offset);
