@@ -1,7 +1,7 @@
 //! Parses `zoo.cfg` into typed settings at startup. The keys in `runtime` can also be reloaded while the server runs.
 //!
 //! Every key of Apache ZooKeeper 3.9 is handled in one of three ways: it is honored, it is ignored with a warning (not
-//! applicable, or not supported yet), or it is rejected because ignoring it would be unsafe. The error for an invalid
+//! applicable, or not configurable), or it is rejected because ignoring it would be unsafe. The error for an invalid
 //! value gives the file, line, key and a remedy. No code outside this module reads configuration keys.
 //!
 //! The modules form layers. `reader` merges `zoo.cfg` with the `-D` properties of `flags`, guided by the catalog in

@@ -5,7 +5,7 @@
 
 mod table;
 
-use table::{HEADINGS, NOT_APPLICABLE, REJECTED, SUPPORTED, UNIMPLEMENTED};
+use table::{HEADINGS, NOT_APPLICABLE, NOT_CONFIGURABLE, REJECTED, SUPPORTED};
 
 /// The sources from which Apache ZooKeeper reads a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,9 +27,9 @@ pub(super) enum Support {
     Supported,
     /// The key tunes something that exists only in the Java server. Holds the explanation.
     NotApplicable(&'static str),
-    /// The key is not implemented yet. Holds the explanation, and the value that matches Quorate's behavior and so
-    /// causes no warning.
-    Unimplemented(&'static str, &'static str),
+    /// Quorate has one fixed behavior. Holds the explanation, and the value that matches this behavior and so causes no
+    /// warning.
+    NotConfigurable(&'static str, &'static str),
     /// The key enables a security feature that Quorate lacks, so values other than `false` are rejected. Holds the
     /// explanation.
     Rejected(&'static str),
@@ -53,19 +53,24 @@ pub(super) fn all() -> impl Iterator<Item = Key> {
         scope,
         support,
     };
-    let obeyed = SUPPORTED
+    let supported = SUPPORTED
         .iter()
         .map(move |(name, scope)| key(*name, *scope, Support::Supported));
-    let without = NOT_APPLICABLE
+    let not_applicable = NOT_APPLICABLE
         .iter()
         .map(move |(name, scope, why)| key(*name, *scope, Support::NotApplicable(why)));
-    let not_yet = UNIMPLEMENTED
+    let not_configurable = NOT_CONFIGURABLE
         .iter()
-        .map(move |(name, scope, off, why)| key(*name, *scope, Support::Unimplemented(why, off)));
-    let guarded = REJECTED
+        .map(move |(name, scope, fixed, why)| {
+            key(*name, *scope, Support::NotConfigurable(why, fixed))
+        });
+    let rejected = REJECTED
         .iter()
         .map(move |(name, scope, why)| key(*name, *scope, Support::Rejected(why)));
-    obeyed.chain(without).chain(not_yet).chain(guarded)
+    supported
+        .chain(not_applicable)
+        .chain(not_configurable)
+        .chain(rejected)
 }
 
 /// Strips the optional `zookeeper.` prefix from a key.
@@ -189,14 +194,14 @@ mod tests {
     fn documented() -> BTreeMap<&'static str, (&'static str, &'static str)> {
         let page = include_str!("../../../../docs/configuration.md");
         let (_, tables) = page.split_once("\n## All keys\n").unwrap();
-        let (obeyed, others) = tables.split_once("\n## Keys without effect\n").unwrap();
+        let (supported, others) = tables.split_once("\n## Keys without effect\n").unwrap();
         let rows = |part: &'static str| {
             let rows = part.lines().filter(|line| line.starts_with("| `"));
             rows.map(|row| row.split('|').map(str::trim).collect::<Vec<_>>())
         };
-        let obeyed = rows(obeyed).map(|cells| (cells[1], (cells[2], "obeyed")));
+        let supported = rows(supported).map(|cells| (cells[1], (cells[2], "supported")));
         let others = rows(others).map(|cells| (cells[1], (cells[2], cells[3])));
-        let all = obeyed.chain(others);
+        let all = supported.chain(others);
         all.map(|(name, row)| (name.trim_matches('`'), row))
             .collect()
     }
@@ -212,9 +217,9 @@ mod tests {
                     Scope::Both => "`-Dzookeeper.`, `-D`",
                 };
                 let here = match key.support {
-                    Support::Supported => "obeyed",
-                    Support::NotApplicable(_) => "without meaning",
-                    Support::Unimplemented(..) => "not yet",
+                    Support::Supported => "supported",
+                    Support::NotApplicable(_) => "not applicable",
+                    Support::NotConfigurable(..) => "not configurable",
                     Support::Rejected(_) => "refused",
                 };
                 (key.name, (outside, here))

@@ -296,8 +296,8 @@ impl Reader {
             match keys::find(name).map(|key| key.support) {
                 Some(Support::Supported) => {}
                 Some(Support::NotApplicable(_)) => not_applicable.push(key.as_str()),
-                Some(Support::Unimplemented(_, fixed)) if is_empty_or(fixed) => {}
-                Some(Support::Unimplemented(why, _)) => {
+                Some(Support::NotConfigurable(_, fixed)) if is_empty_or(fixed) => {}
+                Some(Support::NotConfigurable(why, _)) => {
                     let value = secrets::masked_value(name, value);
                     self.warn(format!("{key}={value}: ignored: {why}"));
                 }

@@ -355,8 +355,8 @@ pub(super) const NOT_APPLICABLE: &[(&str, Scope, &str)] = &[
 const RECONNECT: &str = "observers reconnect as quickly as followers";
 const SYNC_ENABLED: &str = "observers always write log and snapshots";
 
-/// Keys that are not implemented yet, as (name, scope, value that matches Quorate's behavior, explanation).
-pub(super) const UNIMPLEMENTED: &[(&str, Scope, &str, &str)] = &[
+/// Keys for which Quorate has one fixed behavior, as (name, scope, value that matches this behavior, explanation).
+pub(super) const NOT_CONFIGURABLE: &[(&str, Scope, &str, &str)] = &[
     (
         "closeSessionTxn.enabled",
         Prefixed,
