@@ -7,6 +7,9 @@ mod table;
 
 use table::{HEADINGS, NOT_APPLICABLE, NOT_CONFIGURABLE, REJECTED, SUPPORTED};
 
+/// The former name of `quorate.leadershipTransfer`. It was released, so it remains as an undocumented alias.
+pub(super) const HAND_OVER_KEY: &str = "quorate.handOver";
+
 /// The sources from which Apache ZooKeeper reads a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
@@ -209,6 +212,7 @@ mod tests {
     #[test]
     fn the_page_about_the_configuration_names_exactly_these_keys() {
         let known: BTreeMap<_, _> = all()
+            .filter(|key| key.name != HAND_OVER_KEY)
             .map(|key| {
                 let outside = match key.scope {
                     Scope::Field => "`zoo.cfg`",

@@ -13,6 +13,7 @@ use super::error::ConfigError;
 use super::files::read_text;
 use super::flags::JvmFlags;
 use super::identity::PodIdentity;
+use super::keys::HAND_OVER_KEY;
 use super::limits::Limits;
 use super::listeners::{BindAddress, client_address};
 use super::login_files::LoginFiles;
@@ -63,7 +64,7 @@ pub struct Settings {
     pub node_settings: NodeSettings,
     /// Limits on the client connections and requests that are suspended while there is no leader.
     pub suspension_limits: HoldSettings,
-    /// `quorate.handOver`: whether a leader transfers leadership before it stops, which avoids an election.
+    /// `quorate.leadershipTransfer`: whether a leader transfers leadership before it stops, which avoids an election.
     pub leadership_transfer: bool,
     /// Settings that enable and restrict dynamic reconfiguration.
     pub reconfig: ReconfigSettings,
@@ -260,7 +261,7 @@ impl Settings {
             node_settings: node_settings(r, &mode)?,
             suspension_limits: sessions::suspension_limits(r)?,
             auth,
-            leadership_transfer: r.boolean("quorate.handOver", true)?,
+            leadership_transfer: leadership_transfer(r)?,
             tick_ms,
             init_limit,
             sync_limit,
@@ -360,6 +361,20 @@ fn plain_client_port(r: &Reader, has_secure_port: bool) -> Result<bool, ConfigEr
         return Err(r.invalid(KEY, why));
     }
     Ok(open)
+}
+
+/// Reads `quorate.leadershipTransfer` or its alias. If both are set, they must agree.
+fn leadership_transfer(r: &Reader) -> Result<bool, ConfigError> {
+    const KEY: &str = "quorate.leadershipTransfer";
+    let alias = r.boolean(HAND_OVER_KEY, true)?;
+    let enabled = r.boolean(KEY, alias)?;
+    if enabled != alias && r.text(HAND_OVER_KEY).is_some() {
+        let why = format!(
+            "this contradicts {HAND_OVER_KEY}={alias}, the former name of the same setting; remove {HAND_OVER_KEY}"
+        );
+        return Err(r.invalid(KEY, why));
+    }
+    Ok(enabled)
 }
 
 /// Reads `initLimit` or `syncLimit`, in ticks. Both are required in ensemble mode.

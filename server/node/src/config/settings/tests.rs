@@ -239,3 +239,34 @@ fn no_password_is_in_what_is_printed_of_settings() {
     }
     assert!(!printed.contains("hush"), "{printed}");
 }
+
+#[test]
+fn leadership_transfer_has_a_silent_alias_that_must_agree() {
+    let read = |lines: &str, flags: &str| {
+        let flags = JvmFlags::collect(|_| Some(flags.to_owned()));
+        let r = Reader::new(Path::new("zoo.cfg"), lines, &flags);
+        let enabled = leadership_transfer(&r).map_err(|e| e.to_string())?;
+        assert_eq!(r.check_unread_keys().unwrap(), [""; 0]);
+        Ok::<_, String>(enabled)
+    };
+    let (new, old) = ("quorate.leadershipTransfer", "quorate.handOver");
+    assert_eq!(read("", ""), Ok(true));
+    for value in [true, false] {
+        for key in [new, old] {
+            assert_eq!(read(&format!("{key}={value}"), ""), Ok(value));
+            assert_eq!(read("", &format!("-Dzookeeper.{key}={value}")), Ok(value));
+        }
+        assert_eq!(
+            read(&format!("{new}={value}\n{old}={value}"), ""),
+            Ok(value)
+        );
+        let (line, other) = (format!("{new}={value}"), format!("{old}={}", !value));
+        for result in [
+            read(&format!("{line}\n{other}"), ""),
+            read(&line, &format!("-Dzookeeper.{other}")),
+        ] {
+            let error = result.unwrap_err();
+            assert!(error.contains(&line) && error.contains(&other), "{error}");
+        }
+    }
+}
