@@ -19,6 +19,11 @@ pub use protocols::{TlsProtocols, TlsVersion};
 pub(crate) use store::bcfks_unsupported_message;
 pub use store::{StoreFile, StoreKind, StorePassword};
 
+const DETECTION_TIMEOUT_KEY: &str = "ssl.quorum.handshakeDetectionTimeoutMillis";
+
+/// Apache's default for [`DETECTION_TIMEOUT_KEY`].
+const DETECTION_TIMEOUT_MS: u64 = 5000;
+
 /// Whether TLS clients must present a certificate (`ssl.clientAuth`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientAuth {
@@ -105,8 +110,8 @@ pub struct TlsSettings {
     pub protocols: TlsProtocols,
     /// `client.certReload` (default true): whether certificate files are reloaded when they change.
     pub reload: bool,
-    /// `handshakeDetectionTimeoutMillis`: the time to wait for the first byte, which distinguishes TLS from plaintext.
-    /// Only the server-to-server ports apply this timeout.
+    /// `ssl.quorum.handshakeDetectionTimeoutMillis`: the time to wait for the first byte, which distinguishes TLS from
+    /// plaintext. Only the server-to-server ports apply this timeout.
     pub detection_timeout: Duration,
     /// Whether these TLS settings are also used for outbound connections.
     pub used_for_outbound: bool,
@@ -168,7 +173,7 @@ pub(super) fn read(r: &Reader) -> Result<Option<TlsSettings>, ConfigError> {
         client_auth_setting: "ssl.clientAuth=need",
         protocols: TlsProtocols::read(r, "ssl")?,
         reload: r.boolean("client.certReload", true)?,
-        detection_timeout: detection_timeout(r, "ssl")?,
+        detection_timeout: ms(DETECTION_TIMEOUT_MS),
         used_for_outbound: false,
     }))
 }
@@ -222,7 +227,12 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigEr
             client_auth_setting: "ssl.quorum.clientAuth=need",
             protocols: TlsProtocols::read(r, "ssl.quorum")?,
             reload: r.boolean("sslQuorumReloadCertFiles", true)?,
-            detection_timeout: detection_timeout(r, "ssl.quorum")?,
+            detection_timeout: ms(r.count(
+                DETECTION_TIMEOUT_KEY,
+                DETECTION_TIMEOUT_MS,
+                1,
+                "5000",
+            )?),
             used_for_outbound: true,
         },
     }))
@@ -277,7 +287,7 @@ pub(super) fn read_admin(
         client_auth_setting: "admin.needClientAuth=true",
         protocols: TlsProtocols::read(r, "ssl.quorum")?,
         reload: r.boolean("sslQuorumReloadCertFiles", true)?,
-        detection_timeout: detection_timeout(r, "ssl.quorum")?,
+        detection_timeout: ms(DETECTION_TIMEOUT_MS),
         used_for_outbound: false,
     }))
 }
@@ -316,9 +326,4 @@ fn client_auth(r: &Reader, key: &str) -> Result<ClientAuth, ConfigError> {
         Some("none") => Ok(ClientAuth::None),
         Some(_) => Err(r.invalid(key, "write need, want or none")),
     }
-}
-
-fn detection_timeout(r: &Reader, prefix: &str) -> Result<Duration, ConfigError> {
-    let key = format!("{prefix}.handshakeDetectionTimeoutMillis");
-    Ok(ms(r.count(&key, 5000, 1, "5000")?))
 }

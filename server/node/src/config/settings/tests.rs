@@ -270,3 +270,14 @@ fn leadership_transfer_has_a_silent_alias_that_must_agree() {
         }
     }
 }
+
+#[test]
+fn only_the_quorum_ports_have_a_tls_detection_timeout() {
+    let keys = "client.portUnification=true\nssl.keyStore.location=k.pem\nssl.clientAuth=none\n\
+                sslQuorum=true\nssl.quorum.keyStore.location=k.pem\nssl.quorum.trustStore.location=t.pem\n\
+                ssl.handshakeDetectionTimeoutMillis=7\nssl.quorum.handshakeDetectionTimeoutMillis=8\n";
+    let s = load(&format!("{BASE}{keys}"), None).unwrap();
+    let warning = "ssl.handshakeDetectionTimeoutMillis: no effect in Quorate, ignored";
+    assert_eq!(s.warnings, [warning]);
+    assert_eq!(s.peer_tls.unwrap().tls.detection_timeout, ms(8));
+}
