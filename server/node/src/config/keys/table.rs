@@ -396,7 +396,7 @@ pub(super) const NOT_CONFIGURABLE: &[(&str, Scope, &str, &str)] = &[
         "leader.maxTimeToWaitForEpoch",
         Prefixed,
         "-1",
-        "initLimit limits this wait",
+        "the leader waits 5 s, doubled after each failed attempt, and at most initLimit",
     ),
     (
         "leaderServes",

@@ -281,3 +281,12 @@ fn only_the_quorum_ports_have_a_tls_detection_timeout() {
     assert_eq!(s.warnings, [warning]);
     assert_eq!(s.peer_tls.unwrap().tls.detection_timeout, ms(8));
 }
+
+#[test]
+fn the_warning_about_the_epoch_wait_gives_both_limits() {
+    let s = load(&format!("{BASE}leader.maxTimeToWaitForEpoch=2000\n"), None).unwrap();
+    let warnings = s.warnings.join("\n");
+    for part in ["=2000: ignored", "5 s, doubled", "initLimit"] {
+        assert!(warnings.contains(part), "{warnings}");
+    }
+}
