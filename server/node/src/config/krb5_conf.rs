@@ -43,6 +43,8 @@ pub(super) struct Krb5Conf {
     pub(super) default_realm: Option<String>,
     /// The KDC addresses of each realm.
     pub(super) kdcs: BTreeMap<String, Vec<HostPort>>,
+    /// The number of files read so far. Limiting it also ends an include cycle.
+    files_read: usize,
 }
 
 impl Krb5Conf {
@@ -56,34 +58,34 @@ impl Krb5Conf {
             path: path.clone(),
             ..Self::default()
         };
-        let mut files = vec![path];
-        let mut seen = 0;
-        while let Some(path) = files.pop() {
-            seen += 1;
-            if seen > FILES_MAX {
-                let path = found.path.display();
-                return Err(format!("{path} includes more than {FILES_MAX} files"));
-            }
-            let text = text(&path).map_err(|e| {
-                let path = path.display();
-                format!(
-                    "cannot read {path}, which lists the KDCs: {e}; set {KEY} to use another file"
-                )
-            })?;
-            files.extend(found.merge(&text)?);
-        }
+        found.merge_file(&path)?;
         Ok(found)
     }
 
-    /// Merges the settings in `text` into `self` and returns the paths of the files that `text` includes.
-    fn merge(&mut self, text: &str) -> Result<Vec<PathBuf>, String> {
-        let mut included = Vec::new();
+    fn merge_file(&mut self, path: &Path) -> Result<(), String> {
+        self.files_read += 1;
+        if self.files_read > FILES_MAX {
+            let path = self.path.display();
+            return Err(format!("{path} includes more than {FILES_MAX} files"));
+        }
+        let raw = read_at_most(path, LEN_MAX).map_err(|e| {
+            let path = path.display();
+            format!("cannot read {path}, which lists the KDCs: {e}; set {KEY} to use another file")
+        })?;
+        self.merge(&decode_text(&raw))
+    }
+
+    /// Merges the settings in `text` into `self`. As in MIT Kerberos, an included file is read at the position of its
+    /// directive, the first `default_realm` wins, and the KDCs keep their order.
+    fn merge(&mut self, text: &str) -> Result<(), String> {
         let (mut section, mut realm) = ("", None);
         for line in text.lines().map(str::trim) {
             if let Some(file) = line.strip_prefix("include ") {
-                included.push(PathBuf::from(file.trim()));
+                self.merge_file(Path::new(file.trim()))?;
             } else if let Some(dir) = line.strip_prefix("includedir ") {
-                included.extend(included_files(Path::new(dir.trim()))?);
+                for file in included_files(Path::new(dir.trim()))? {
+                    self.merge_file(&file)?;
+                }
             } else if let Some(name) = line.strip_prefix('[') {
                 section = name.trim_end_matches([']', '*']);
                 realm = None;
@@ -106,22 +108,14 @@ impl Krb5Conf {
                 }
             }
         }
-        Ok(included)
+        Ok(())
     }
 }
 
-fn text(path: &Path) -> std::io::Result<String> {
-    read_at_most(path, LEN_MAX).map(|raw| decode_text(&raw))
-}
-
-/// Lists the files that an `includedir` directive includes. As in MIT Kerberos, a file name must end in `.conf` or
-/// consist of letters, digits, `-` and `_`.
+/// Lists the files that an `includedir` directive includes, sorted by name. As in MIT Kerberos, a file name must end in
+/// `.conf` or consist of letters, digits, `-` and `_`.
 fn included_files(dir: &Path) -> Result<Vec<PathBuf>, String> {
-    let list = || -> std::io::Result<Vec<PathBuf>> {
-        let entries = std::fs::read_dir(dir)?.take(FILES_MAX);
-        entries.map(|entry| Ok(entry?.path())).collect()
-    };
-    let counts = |path: &PathBuf| {
+    let is_included = |path: &PathBuf| {
         let name = path
             .file_name()
             .and_then(|name| name.to_str())
@@ -129,8 +123,16 @@ fn included_files(dir: &Path) -> Result<Vec<PathBuf>, String> {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
         name.chars().all(is_plain) || (name.ends_with(".conf") && !name.starts_with('.'))
     };
+    let list = || -> std::io::Result<Vec<PathBuf>> {
+        let paths = std::fs::read_dir(dir)?.map(|entry| entry.map(|entry| entry.path()));
+        // This limit never hides a file: together with `krb5.conf`, a full list exceeds `FILES_MAX` and is an error.
+        let paths = paths.filter(|path| path.as_ref().map_or(true, is_included));
+        let mut paths: Vec<_> = paths.take(FILES_MAX).collect::<Result<_, _>>()?;
+        paths.sort();
+        Ok(paths)
+    };
     match list() {
-        Ok(found) => Ok(found.into_iter().filter(counts).collect()),
+        Ok(found) => Ok(found),
         // The default `krb5.conf` of some distributions includes a directory that may not exist.
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
         Err(e) => Err(format!("cannot read {}: {e}", dir.display())),
@@ -163,7 +165,7 @@ mod tests {
             kdc = no\n[realms]\n A.B = {\n  kdc = k1.a.b\n  admin_server = x\n  kdc=k2:1088\n }\n \
             C = {\n kdc = [::1]\n kdc = tcp/[::1]:99\n kdc = https://proxy/x\n }\n[domain_realm]\n .a.b = A.B\n";
         let mut conf = Krb5Conf::default();
-        assert_eq!(conf.merge(text), Ok(Vec::new()));
+        assert_eq!(conf.merge(text), Ok(()));
         assert_eq!(conf.default_realm.as_deref(), Some("A.B"));
         let expected = [
             ("A.B", vec!["k1.a.b:88", "k2:1088"]),
@@ -189,10 +191,43 @@ mod tests {
         write("two", "[realms]\nR = {\nkdc = k\n}\n");
         let main = format!("includedir {}\n", dir.path().display());
         let mut conf = Krb5Conf::default();
-        for file in conf.merge(&main).unwrap() {
-            conf.merge(&text(&file).unwrap()).unwrap();
-        }
+        conf.merge(&main).unwrap();
         assert_eq!(conf.default_realm.as_deref(), Some("R"));
         assert_eq!(conf.kdcs["R"], [kdc("k").unwrap()]);
+    }
+
+    #[test]
+    fn includes_are_read_in_place_and_directories_in_name_order() {
+        let dir = tempfile::tempdir().unwrap();
+        let realm = |name: &str| {
+            format!("[libdefaults]\ndefault_realm = {name}\n[realms]\nR = {{\nkdc = {name}\n}}\n")
+        };
+        for name in ["c", "a", "e", "b", "d"] {
+            std::fs::write(dir.path().join(name), realm(name)).unwrap();
+        }
+        for n in 0..2 * FILES_MAX {
+            std::fs::write(dir.path().join(format!("{n}.bak")), "").unwrap();
+        }
+        let (dir, main) = (dir.path().display(), realm("m"));
+        for (text, order) in [
+            (format!("includedir {dir}\n{main}"), "abcdem"),
+            (format!("include {dir}/b\ninclude {dir}/a\n{main}"), "bam"),
+            (format!("{main}include {dir}/a\n"), "ma"),
+        ] {
+            let mut conf = Krb5Conf::default();
+            conf.merge(&text).unwrap();
+            let hosts: String = conf.kdcs["R"].iter().map(|k| k.host.as_str()).collect();
+            assert_eq!(hosts, order);
+            assert_eq!(conf.default_realm.as_deref(), order.get(..1));
+        }
+    }
+
+    #[test]
+    fn an_include_cycle_is_an_error() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("krb5.conf");
+        std::fs::write(&path, format!("include {}\n", path.display())).unwrap();
+        let error = Krb5Conf::default().merge_file(&path).unwrap_err();
+        assert!(error.contains("includes more than 100 files"), "{error}");
     }
 }
