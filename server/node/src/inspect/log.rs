@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use jiff::tz::TimeZone;
 use serde_json::json;
-use zk_storage::inspect::{LogEnd, RawLog, validate_log, version_dir};
+use zk_storage::inspect::{LogEnd, RawLog, follows, validate_log, version_dir};
 use zk_wire::Zxid;
 use zk_wire::txn::Txn;
 
@@ -264,7 +264,23 @@ fn scan_records(
     Ok(found)
 }
 
-/// Whether `next` may directly follow `last` in a log: it is the next zxid, or any zxid of a later epoch.
-fn follows(last: Zxid, next: Zxid) -> bool {
-    last.next() == Some(next) || next.epoch() > last.epoch()
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_later_epoch_must_start_at_counter_one() {
+        let problems = |first| {
+            let scan = LogScan {
+                first: Some(Zxid::from_u64(first)),
+                ..LogScan::default()
+            };
+            scan.problems("log", Some(Zxid::from_u64(0x1_0000_0007)))
+                .concat()
+        };
+        assert_eq!(problems(0x1_0000_0008), "");
+        assert_eq!(problems(0x3_0000_0001), "");
+        let gap = problems(0x3_0000_0002);
+        assert!(gap.contains("0x300000002 follows 0x100000007"), "{gap}");
+    }
 }
