@@ -1,7 +1,7 @@
 //! Writes a copy of a log with corrected checksums (`--recover`) or truncated after a zxid (`--chop`). The original is
 //! never modified.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
@@ -15,19 +15,54 @@ use super::print::LinePrinter;
 use super::progress::Progress;
 use super::txn_text;
 
-fn create(path: &Path) -> Result<BufWriter<File>, InspectError> {
-    let file = OpenOptions::new().write(true).create_new(true).open(path);
-    let mut out = BufWriter::new(file.map_err(InspectError::io(path))?);
-    out.write_all(&file_header())
-        .map_err(InspectError::io(path))?;
-    Ok(out)
+/// A new log file that is being written.
+struct LogWriter<'a> {
+    path: &'a Path,
+    out: BufWriter<File>,
 }
 
-fn finish(out: BufWriter<File>, path: &Path) -> Result<(), InspectError> {
-    let file = out
-        .into_inner()
-        .map_err(|e| InspectError::io(path)(e.into_error()))?;
-    file.sync_all().map_err(InspectError::io(path))
+impl LogWriter<'_> {
+    fn write(&mut self, bytes: &[u8]) -> Result<(), InspectError> {
+        let written = self.out.write_all(bytes);
+        written.map_err(InspectError::io(self.path))
+    }
+
+    /// Appends a serialized transaction as a record with a correct checksum.
+    fn append(&mut self, raw: &[u8]) -> Result<(), InspectError> {
+        let mut record = Vec::new();
+        encode_record(raw, &mut record);
+        self.write(&record)
+    }
+
+    fn sync(&mut self) -> Result<(), InspectError> {
+        let synced = self
+            .out
+            .flush()
+            .and_then(|()| self.out.get_ref().sync_all());
+        synced.map_err(InspectError::io(self.path))
+    }
+}
+
+/// Creates a log file at `path`, which must not exist, and lets `fill` append the records. Removes the file after any
+/// error, because a partial copy looks like a valid log and would block a retry.
+fn write_log(
+    path: &Path,
+    fill: impl FnOnce(&mut LogWriter<'_>) -> Result<(), InspectError>,
+) -> Result<(), InspectError> {
+    let out = BufWriter::new(File::create_new(path).map_err(InspectError::io(path))?);
+    let mut writer = LogWriter { path, out };
+    let written = writer
+        .write(&file_header())
+        .and_then(|()| fill(&mut writer))
+        .and_then(|()| writer.sync());
+    drop(writer);
+    written.map_err(|error| match std::fs::remove_file(path) {
+        Ok(()) => error,
+        Err(e) => InspectError::Damage(format!(
+            "{error}\n{}: cannot remove this incomplete copy: {e}",
+            path.display()
+        )),
+    })
 }
 
 /// The name of the directory that holds a server's logs and snapshots.
@@ -55,33 +90,30 @@ pub(super) fn recover(path: &Path, out: Option<&Path>) -> Result<(), InspectErro
     let target = out.map_or_else(|| default_output_path(path), Path::to_owned);
     let mut log = RawLog::open(path)?;
     let progress = Progress::new(path, log.len());
-    let mut out = create(&target)?;
     let zone = TimeZone::system();
     let mut lines = LinePrinter::new();
     let (mut count, mut fixed) = (0_u64, 0_u64);
-    let mut record_out = Vec::new();
-    while let Some(record) = log.next_record()? {
-        progress.set_position(log.offset());
-        record_out.clear();
-        encode_record(&record.raw, &mut record_out);
-        out.write_all(&record_out)
-            .map_err(InspectError::io(&target))?;
-        count += 1;
-        if record.intact {
-            continue;
-        }
-        fixed += 1;
-        match Txn::decode(record.raw) {
-            Ok(txn) => lines.put(format_args!("CRC FIXED - {}", txn_text::line(&txn, &zone))),
-            Err(why) => {
-                lines.put(format_args!(
-                    "CRC FIXED - at offset {}: {why}",
-                    record.offset
-                ));
+    write_log(&target, |out| {
+        while let Some(record) = log.next_record()? {
+            progress.set_position(log.offset());
+            out.append(&record.raw)?;
+            count += 1;
+            if record.intact {
+                continue;
+            }
+            fixed += 1;
+            match Txn::decode(record.raw) {
+                Ok(txn) => lines.put(format_args!("CRC FIXED - {}", txn_text::line(&txn, &zone))),
+                Err(why) => {
+                    lines.put(format_args!(
+                        "CRC FIXED - at offset {}: {why}",
+                        record.offset
+                    ));
+                }
             }
         }
-    }
-    finish(out, &target)?;
+        Ok(())
+    })?;
     lines.put(format_args!("EOF reached after {count} txns."));
     lines.put(format_args!(
         "Recovery file {} has been written with {fixed} fixed CRC error(s)",
@@ -94,39 +126,35 @@ pub(super) fn recover(path: &Path, out: Option<&Path>) -> Result<(), InspectErro
 pub(super) fn chop(path: &Path, through: Zxid, target: &Path) -> Result<(), InspectError> {
     let mut log = RawLog::open(path)?;
     let progress = Progress::new(path, log.len());
-    let mut out = create(target)?;
     let (mut count, mut found) = (0_u64, false);
-    let mut record_out = Vec::new();
-    while let Some(record) = log.next_record()? {
-        progress.set_position(log.offset());
-        let damaged = |why: String| {
-            InspectError::Damage(format!(
-                "{} is damaged at offset {} before {through}: {why}; `quorate inspect log \
+    write_log(target, |out| {
+        while let Some(record) = log.next_record()? {
+            progress.set_position(log.offset());
+            let damaged = |why: String| {
+                InspectError::Damage(format!(
+                    "{} is damaged at offset {} before {through}: {why}; `quorate inspect log \
                  --recover` first",
-                path.display(),
-                record.offset
-            ))
-        };
-        if !record.intact {
-            return Err(damaged("the checksum of a record is wrong".into()));
+                    path.display(),
+                    record.offset
+                ))
+            };
+            if !record.intact {
+                return Err(damaged("the checksum of a record is wrong".into()));
+            }
+            let zxid = Txn::zxid_of(&record.raw).map_err(|e| damaged(e.to_string()))?;
+            if zxid > through {
+                break;
+            }
+            out.append(&record.raw)?;
+            count += 1;
+            found = zxid == through;
         }
-        let zxid = Txn::zxid_of(&record.raw).map_err(|e| damaged(e.to_string()))?;
-        if zxid > through {
-            break;
+        if !found {
+            let why = format!("{}: the file has no transaction {through}", path.display());
+            return Err(InspectError::Damage(why));
         }
-        record_out.clear();
-        encode_record(&record.raw, &mut record_out);
-        out.write_all(&record_out)
-            .map_err(InspectError::io(target))?;
-        count += 1;
-        found = zxid == through;
-    }
-    finish(out, target)?;
-    if !found {
-        std::fs::remove_file(target).map_err(InspectError::io(target))?;
-        let why = format!("{}: the file has no transaction {through}", path.display());
-        return Err(InspectError::Damage(why));
-    }
+        Ok(())
+    })?;
     println!(
         "{count} txns up to {through} written to {}",
         target.display()
@@ -152,5 +180,30 @@ mod tests {
                 "{log}"
             );
         }
+    }
+
+    #[test]
+    fn a_failed_chop_leaves_no_file_and_can_be_retried() {
+        let dir = tempfile::tempdir().unwrap();
+        let (log, copy) = (dir.path().join("log.1"), dir.path().join("copy"));
+        // `chop` reads only the zxid, which follows the session id and the cxid.
+        let txn = |zxid: u64| [&[0; 12][..], &zxid.to_be_bytes(), b"body"].concat();
+        write_log(&log, |out| (1..=3).try_for_each(|n| out.append(&txn(n)))).unwrap();
+        let mut raw = std::fs::read(&log).unwrap();
+        let last_body = raw.windows(4).rposition(|w| w == b"body").unwrap();
+        raw[last_body] = b'B';
+        std::fs::write(&log, raw).unwrap();
+
+        let error = chop(&log, Zxid::from_u64(3), &copy).unwrap_err();
+        assert!(error.to_string().contains("checksum"), "{error}");
+        assert!(!copy.exists());
+        chop(&log, Zxid::from_u64(1), &copy).unwrap();
+        let written = std::fs::read(&copy).unwrap();
+        chop(&log, Zxid::from_u64(3), &copy).unwrap_err();
+        assert_eq!(
+            std::fs::read(&copy).unwrap(),
+            written,
+            "an existing file stays"
+        );
     }
 }
