@@ -50,14 +50,35 @@ fn ignore_not_found(removed: io::Result<()>, path: &Path) -> Result<(), StorageE
 
 /// Creates a directory and its missing parents, durably.
 pub(crate) fn create_dirs<F: Fs>(fs: &F, dir: &Path) -> Result<(), StorageError> {
-    if dir.as_os_str().is_empty() || fs.is_dir(dir).on("access", dir)? {
+    if dir.as_os_str().is_empty() {
         return Ok(());
+    }
+    if fs.is_dir(dir).on("access", dir)? {
+        return sync_existing(fs, dir);
     }
     if let Some(parent) = dir.parent() {
         create_dirs(fs, parent)?;
     }
     fs.create_dir(dir).on("create", dir)?;
     sync_parent(fs, dir)
+}
+
+/// Makes the entry of an existing directory durable: an earlier process may have died between creating and syncing it.
+/// That cannot have happened in a parent that this process may not write to, or that cannot be synced at all.
+fn sync_existing<F: Fs>(fs: &F, dir: &Path) -> Result<(), StorageError> {
+    use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
+    let parent = match dir.parent() {
+        Some(parent) if parent.as_os_str().is_empty() => Path::new("."),
+        Some(parent) => parent,
+        None => return Ok(()),
+    };
+    if fs.check_writable(parent).is_err() {
+        return Ok(());
+    }
+    match fs.sync_dir(parent) {
+        Err(e) if matches!(e.kind(), InvalidInput | PermissionDenied | Unsupported) => Ok(()),
+        synced => synced.on("sync", parent),
+    }
 }
 
 /// Reads a small file, or returns `None` if it does not exist. A file longer than `max` bytes counts as corrupt.
