@@ -9,9 +9,9 @@
 //! rejected.
 
 use zk_core::Database;
+use zk_storage::mem_fs::MemFs;
 
 use crate::disk::Crash;
-use crate::fs::SimFs;
 use crate::invariants::{CheckResult, ensure};
 use crate::link_faults::LinkFaults;
 use crate::queue::Us;
@@ -47,7 +47,7 @@ pub(crate) enum MistakeStep {
     /// Runs the inner step as soon as all members are serving. Missing the given deadline is a liveness violation.
     WhenHealthy(Box<MistakeStep>, Us),
     /// Replaces the given member's disk with a stale copy.
-    OldCopy(u8, SimFs),
+    OldCopy(u8, MemFs),
     /// Starts a second machine with a follower's server id and a copy of its disk.
     StartClone,
     /// Stops the clone, if any, and re-enables the other faults.
@@ -170,7 +170,7 @@ impl World {
         Ok(())
     }
 
-    fn replace_disk(&mut self, sid: u8, disk: SimFs, what: &'static str) {
+    fn replace_disk(&mut self, sid: u8, disk: MemFs, what: &'static str) {
         let downtime_us = self.operation_dice.between(10_000, 500_000);
         self.crash(sid, Crash::Process, Some(downtime_us));
         if let Some(server) = self.servers.get_mut(&sid) {

@@ -1,18 +1,18 @@
 //! Simulates a server's storage thread: takes a batch of queued operations, writes it, syncs once and reports
 //! completion.
 //!
-//! A batch takes simulated time. The server can crash before or after a batch or, at a crash point set on `SimFs`,
+//! A batch takes simulated time. The server can crash before or after a batch or, at a crash point set on `MemFs`,
 //! between any two file system calls within it.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use zk_core::db::{HistoryState, LogEntry, Recovery, RecoveryBuilder};
 use zk_core::{Configs, DiskOp, DiskSeq, Input, LinkId};
+use zk_storage::mem_fs::MemFs;
 use zk_storage::{Recovered, SnapshotJob, Storage, StorageConfig, StorageError, TruncOutcome};
 use zk_wire::{Epoch, Zxid};
 
 use crate::context::Context;
-use crate::fs::SimFs;
 use crate::invariants::{CheckResult, Violation};
 use crate::seed::Parameters;
 use crate::server::{Process, Server};
@@ -36,7 +36,7 @@ pub(crate) struct DiskQueue {
     waiting: VecDeque<(DiskSeq, DiskOp)>,
     /// The batch in progress: either any number of appends, or a single other operation.
     running: Vec<(DiskSeq, DiskOp)>,
-    jobs: BTreeMap<u64, SnapshotJob<SimFs>>,
+    jobs: BTreeMap<u64, SnapshotJob<MemFs>>,
     next_job: u64,
     /// The membership configs written by the batch in progress. They become durable when it completes.
     configs: Option<Configs>,
@@ -77,7 +77,7 @@ impl DiskQueue {
 }
 
 /// Opens a server's data directory on the simulated file system.
-pub(crate) fn open_storage(fs: SimFs, params: &Parameters) -> Result<Storage<SimFs>, String> {
+pub(crate) fn open_storage(fs: MemFs, params: &Parameters) -> Result<Storage<MemFs>, String> {
     let config = StorageConfig {
         db_autocreate: !params.disk_faults,
         prealloc_bytes: PREALLOC_BYTES,
@@ -89,7 +89,7 @@ pub(crate) fn open_storage(fs: SimFs, params: &Parameters) -> Result<Storage<Sim
 }
 
 /// Recovers the database and epochs from the data directory.
-pub(crate) fn recover(storage: &mut Storage<SimFs>) -> Result<Recovery, StorageError> {
+pub(crate) fn recover(storage: &mut Storage<MemFs>) -> Result<Recovery, StorageError> {
     let mut builder = RecoveryBuilder::new();
     let found = storage.recover(&mut builder)?;
     let history_state = if found.trusted {
@@ -101,7 +101,7 @@ pub(crate) fn recover(storage: &mut Storage<SimFs>) -> Result<Recovery, StorageE
 }
 
 /// Recovers with an empty database, ignoring the damaged files in the data directory.
-pub(crate) fn recover_without_data(storage: &mut Storage<SimFs>) -> Result<Recovery, StorageError> {
+pub(crate) fn recover_without_data(storage: &mut Storage<MemFs>) -> Result<Recovery, StorageError> {
     let found = storage.continue_without_data()?;
     Ok(finish(
         RecoveryBuilder::new(),
@@ -155,7 +155,7 @@ impl Process {
                 DiskOp::Initialize => self.storage.initialize()?,
                 DiskOp::MarkOutvoted => self.storage.mark_diverged()?,
                 DiskOp::ReadLog { .. } => {}
-                // Config files are replaced atomically, so the simulator keeps them outside `SimFs`.
+                // Config files are replaced atomically, so the simulator keeps them outside `MemFs`.
                 DiskOp::Config(configs) => self.disk.configs = Some((**configs).clone()),
                 DiskOp::Truncate { to } => {
                     let outcome = self.storage.truncate_log(*to)?;
@@ -169,9 +169,9 @@ impl Process {
 }
 
 /// Occasionally sets a crash point within the next `calls_max` file system calls.
-fn maybe_set_crash_point(cx: &mut Context, fs: &SimFs, calls_max: u64) {
+fn maybe_set_crash_point(cx: &mut Context, fs: &MemFs, calls_max: usize) {
     if cx.faults_enabled && !cx.params.drills && cx.dice.per_mille(4) {
-        fs.set_crash_point(cx.dice.between(0, calls_max));
+        fs.set_crash_point(cx.dice.below(calls_max + 1));
     }
 }
 
@@ -179,7 +179,7 @@ fn maybe_set_crash_point(cx: &mut Context, fs: &SimFs, calls_max: u64) {
 fn check_crash_point<T>(
     cx: &mut Context,
     sid: u8,
-    fs: &SimFs,
+    fs: &MemFs,
     result: &Result<T, StorageError>,
 ) -> Result<Option<Crash>, Violation> {
     if fs.clear_crash_point() {

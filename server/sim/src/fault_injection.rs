@@ -147,7 +147,7 @@ impl World {
                 self.cx.checks.epochs.forget(sid);
                 Some("emptied".to_owned())
             }
-            false => server.fs.damage(&mut self.cx.disk_dice),
+            false => crate::disk_damage::flip_bit(&server.fs, &mut self.cx.disk_dice),
         };
         let Some(what) = what else { return };
         self.cx.checks.durability.disk_lost(sid);

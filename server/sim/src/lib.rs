@@ -7,7 +7,7 @@
 //! ```text
 //!   seed --> Parameters, Dice (random number generator)
 //!              |
-//!   World:   Queue of events --> Server (Peer + Storage + SimFs)  <-- Net -->  Client (Workload)
+//!   World:   Queue of events --> Server (Peer + Storage + MemFs)  <-- Net -->  Client (Workload)
 //!              ^                     |  log writes, commits, packets    |  replies, watch events
 //!            faults                  +------------> Checks <------------+
 //! ```
@@ -41,10 +41,10 @@ mod client;
 mod context;
 mod cpu_cost;
 mod disk;
+mod disk_damage;
 mod drills;
 mod fault_injection;
 mod faults;
-mod fs;
 mod gray_failures;
 mod invariants;
 mod leader_stream;

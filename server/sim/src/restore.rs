@@ -7,12 +7,12 @@
 
 use zk_core::Database;
 use zk_core::db::restored_epoch;
+use zk_storage::mem_fs::MemFs;
 use zk_wire::txn::Txn;
 use zk_wire::{Epoch, SessionId};
 
 use crate::client::Client;
 use crate::disk::{Crash, open_storage, recover};
-use crate::fs::SimFs;
 use crate::invariants::{CheckResult, Violation};
 use crate::seed::Parameters;
 use crate::server::WALL_START_MS;
@@ -42,7 +42,7 @@ impl World {
 
     /// Builds a data directory from a backup, as `quorate restore` does. Returns it with the transactions that the
     /// restore added.
-    pub(crate) fn restored_disk(&self, backup: &Database) -> Result<(SimFs, Vec<Txn>), Violation> {
+    pub(crate) fn restored_disk(&self, backup: &Database) -> Result<(MemFs, Vec<Txn>), Violation> {
         let through = backup.last_applied();
         let epoch = match self.bugs.restore_takes_next_epoch() {
             true => Some(Epoch(through.epoch().0 + 1)),
@@ -132,8 +132,8 @@ impl World {
 }
 
 /// Creates a disk with a snapshot of `state` and both epoch files, as `quorate restore` writes them.
-fn disk_with(state: &Database, epoch: Epoch, params: &Parameters) -> Result<SimFs, String> {
-    let fs = SimFs::new();
+fn disk_with(state: &Database, epoch: Epoch, params: &Parameters) -> Result<MemFs, String> {
+    let fs = MemFs::default();
     let mut storage = open_storage(fs.clone(), params)?;
     let (zxid, digest) = (state.last_applied(), state.digest());
     recover(&mut storage)

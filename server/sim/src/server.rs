@@ -13,13 +13,13 @@ use zk_core::{
     ReconfigSettings, SessionModes,
 };
 use zk_storage::Storage;
+use zk_storage::mem_fs::{MemFs, Tearing};
 use zk_wire::membership::{Membership, Role, ServerSpec};
 use zk_wire::{Sid, Zxid};
 
 use crate::context::Context;
 use crate::cpu_cost::turn_us;
 use crate::disk::{Crash, DiskQueue, open_storage, recover, recover_without_data};
-use crate::fs::SimFs;
 use crate::gray_failures::Port;
 use crate::invariants::{CheckResult, Violation};
 use crate::net::Host;
@@ -39,7 +39,7 @@ const TXN_BYTES: u64 = 150_000;
 /// The in-memory state of a running server process, which is lost in a crash.
 pub(crate) struct Process {
     pub peer: Peer,
-    pub storage: Storage<SimFs>,
+    pub storage: Storage<MemFs>,
     pub disk: DiskQueue,
     pub sockets: Sockets,
     pub snapshots: Snapshots,
@@ -53,7 +53,7 @@ pub(crate) struct Process {
 /// A simulated server machine: its disk, its clocks and, while it is up, its process.
 pub(crate) struct Server {
     pub sid: u8,
-    pub fs: SimFs,
+    pub fs: MemFs,
     pub process: Option<Box<Process>>,
     /// Incremented at each process start, so that events addressed to an earlier process can be dropped.
     pub incarnation: u64,
@@ -171,7 +171,7 @@ impl Server {
     pub(crate) fn new(cx: &mut Context, sid: u8) -> Self {
         Self {
             sid,
-            fs: SimFs::new(),
+            fs: MemFs::default(),
             process: None,
             incarnation: 0,
             paused: false,
@@ -274,7 +274,7 @@ impl Server {
             // The process is already dead, but a power loss still discards its unsynced writes in the page cache.
             if crash == Crash::Power {
                 cx.net.power_off(self.host());
-                self.fs.lose_power(&mut cx.dice);
+                self.fs.lose_power(Tearing::Sectors, |n| cx.dice.below(n));
             }
             return;
         };
@@ -303,7 +303,7 @@ impl Server {
             }
             Crash::Power => {
                 cx.net.power_off(self.host());
-                self.fs.lose_power(&mut cx.dice);
+                self.fs.lose_power(Tearing::Sectors, |n| cx.dice.below(n));
             }
         }
     }

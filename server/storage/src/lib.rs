@@ -39,6 +39,8 @@ pub mod inspect;
 mod install;
 mod job;
 mod log_dir;
+#[cfg(any(test, feature = "mem-fs"))]
+pub mod mem_fs;
 mod outvoted;
 mod reclaim;
 mod recovery;

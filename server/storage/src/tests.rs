@@ -6,7 +6,6 @@ mod edge_cases;
 mod inspect;
 mod learners;
 mod log_dir;
-mod mem_fs;
 mod purge;
 mod read_errors;
 mod scenarios;
@@ -14,10 +13,13 @@ mod std_fs;
 mod tolerated_damage;
 
 use bytes::Bytes;
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use zk_wire::snapshot::{ACL_OPEN_UNSAFE, BodyWriter, SnapshotItem};
 use zk_wire::txn::{Txn, TxnBody, TxnHeader};
 use zk_wire::{Epoch, SessionId, StatPersisted, Xid, Zxid};
 
+use crate::mem_fs::{MemFs, Tearing};
 use crate::{Fs, Recovered, RecoverySink, Storage, StorageConfig, StorageError};
 
 pub(crate) fn z(epoch: u32, counter: u32) -> Zxid {
@@ -117,17 +119,20 @@ fn log<F: Fs>(storage: &mut Storage<F>, zxids: &[Zxid]) {
     storage.flush().unwrap();
 }
 
-/// A SplitMix64 pseudo-random number generator.
+/// A seeded source of random choices.
 #[derive(Debug, Clone)]
-struct SeededRng(u64);
+pub(crate) struct SeededRng(ChaCha8Rng);
 
 impl SeededRng {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self(ChaCha8Rng::seed_from_u64(seed))
+    }
+
     fn below(&mut self, n: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut x = self.0;
-        x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        x ^= x >> 31;
-        usize::try_from(x % n as u64).unwrap()
+        usize::try_from(self.0.next_u64() % n as u64).unwrap()
+    }
+
+    pub(crate) fn cut_power(&mut self, fs: &MemFs, tearing: Tearing) {
+        fs.lose_power(tearing, |n| self.below(n));
     }
 }

@@ -121,80 +121,12 @@ fn bad(why: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-/// Decompresses a raw snappy block: the uncompressed length, then literals and back-references. Returns `None` if the
-/// block is malformed.
+/// Decompresses one raw Snappy block. Returns `None` if it is invalid or would exceed `CHUNK_LEN_MAX`.
 fn decompress(raw: &[u8]) -> Option<Vec<u8>> {
-    let mut input = raw;
-    let len = varint(&mut input)?;
-    if len > CHUNK_LEN_MAX {
-        return None;
-    }
-    let mut out = Vec::with_capacity(len);
-    while let Some(tag) = take(&mut input, 1)?.map(|tag| tag & 0xff) {
-        match tag & 3 {
-            0 => {
-                let short = tag >> 2;
-                let literal = match short {
-                    0..=59 => short,
-                    more => take(&mut input, more - 59)??,
-                } + 1;
-                let (literal, rest) = input.split_at_checked(literal)?;
-                out.extend_from_slice(literal);
-                input = rest;
-            }
-            1 => {
-                let offset = (tag >> 5) << 8 | take(&mut input, 1)??;
-                copy(&mut out, offset, 4 + (tag >> 2 & 7), len)?;
-            }
-            2 => {
-                let offset = take(&mut input, 2)??;
-                copy(&mut out, offset, 1 + (tag >> 2), len)?;
-            }
-            _ => {
-                let offset = take(&mut input, 4)??;
-                copy(&mut out, offset, 1 + (tag >> 2), len)?;
-            }
-        }
-    }
-    (out.len() == len).then_some(out)
-}
-
-/// Expands a back-reference: appends `len` bytes starting `offset` bytes before the end of `out`. Source and
-/// destination may overlap.
-fn copy(out: &mut Vec<u8>, offset: usize, len: usize, max: usize) -> Option<()> {
-    let from = out.len().checked_sub(offset)?;
-    if out.len() + len > max {
-        return None;
-    }
-    for at in from..from + len {
-        let byte = *out.get(at)?;
-        out.push(byte);
-    }
-    Some(())
-}
-
-/// Reads a little-endian integer of `n` bytes. Returns `Some(None)` if the input is empty, and `None` if it is too
-/// short.
-fn take(input: &mut &[u8], n: usize) -> Option<Option<usize>> {
-    if input.is_empty() {
-        return Some(None);
-    }
-    let (number, rest) = input.split_at_checked(n)?;
-    *input = rest;
-    let number = number.iter().rev().fold(0, |n, b| n << 8 | usize::from(*b));
-    Some(Some(number))
-}
-
-fn varint(input: &mut &[u8]) -> Option<usize> {
-    let mut out = 0;
-    for shift in (0..35).step_by(7) {
-        let byte = take(input, 1)??;
-        out |= (byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(out);
-        }
-    }
-    None
+    snap::raw::decompress_len(raw)
+        .ok()
+        .filter(|len| *len <= CHUNK_LEN_MAX)?;
+    snap::raw::Decoder::new().decompress_vec(raw).ok()
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 
 use zk_wire::{Epoch, Zxid};
 
-use super::mem_fs::{MemFs, Tearing};
 use super::{SeededRng, body, start, txn, z};
+use crate::mem_fs::{MemFs, Tearing};
 use crate::{SnapshotOutcome, Storage, StorageConfig, StorageError, TruncOutcome};
 
 /// A model of the state that recovery may find on the disk.
@@ -53,7 +53,7 @@ impl Run {
             fs: MemFs::default(),
             config: config(seed % 2 == 1),
             tearing: [Tearing::Prefix, Tearing::Sectors][usize::from(seed % 4 < 2)],
-            chance: SeededRng(seed),
+            chance: SeededRng::new(seed),
             model: Model::default(),
             underway: InFlightEffects::default(),
         }
@@ -234,9 +234,9 @@ impl Run {
 
     fn crash(&mut self, power_loss: bool) {
         if power_loss {
-            self.fs.power_loss(&mut self.chance, self.tearing);
+            self.chance.cut_power(&self.fs, self.tearing);
         } else {
-            self.fs.revive();
+            self.fs.clear_crash_point();
         }
     }
 }
@@ -246,28 +246,28 @@ fn a_crash_at_any_call_loses_nothing_promised_and_invents_nothing() {
     for seed in 0..10 {
         let mut whole = Run::new(seed);
         whole.go().unwrap();
-        let calls = whole.fs.calls();
+        let calls = whole.fs.mutations();
         for at in 0..calls {
             for power_loss in [true, false] {
                 let mut run = Run::new(seed);
-                run.fs.stop_after(at);
+                run.fs.set_crash_point(at);
                 let error = run.go().unwrap_err();
                 assert!(
                     matches!(error, StorageError::Io { .. }),
                     "seed {seed} at {at}: {error}"
                 );
-                run.chance = SeededRng(seed << 32 | at as u64);
+                run.chance = SeededRng::new(seed << 32 | at as u64);
                 run.crash(power_loss);
                 // The recovery is interrupted as well.
                 let again = run.chance.below(8);
-                run.fs.stop_after(again);
+                run.fs.set_crash_point(again);
                 let recovered = start(&run.fs, run.config.clone()).is_ok();
                 run.crash(power_loss && !recovered);
                 let mut storage = run.check();
                 run.append(&mut storage).unwrap();
                 drop(storage);
                 run.underway = InFlightEffects::default();
-                run.fs.power_loss(&mut run.chance, run.tearing);
+                run.chance.cut_power(&run.fs, run.tearing);
                 run.check();
             }
         }
@@ -292,7 +292,7 @@ fn after_a_failed_sync_only_what_the_disk_has_is_promised() {
             run.append(&mut storage).unwrap();
             drop(storage);
             run.underway = InFlightEffects::default();
-            run.fs.power_loss(&mut run.chance, run.tearing);
+            run.chance.cut_power(&run.fs, run.tearing);
             run.check();
         }
     }
@@ -303,7 +303,7 @@ fn a_batch_torn_by_sectors_is_cut_off() {
     let batch: Vec<_> = (2..=9).map(|n| z(1, n)).collect();
     let mut lengths = [0; 10];
     for seed in 0..600 {
-        let mut chance = SeededRng(seed);
+        let mut chance = SeededRng::new(seed);
         let fs = MemFs::default();
         let (mut storage, ..) = start(&fs, config(false)).unwrap();
         super::log(&mut storage, &[z(1, 1)]);
@@ -311,15 +311,15 @@ fn a_batch_torn_by_sectors_is_cut_off() {
             let size = [10, 100, 500, 2500][chance.below(4)];
             storage.append(*zxid, &txn(*zxid, size)).unwrap();
         }
-        fs.stop_after(2);
+        fs.set_crash_point(2);
         while storage.flush().is_ok() {
             let next = storage.last_zxid().unwrap().next().unwrap();
             storage.append(next, &txn(next, 10)).unwrap();
-            fs.stop_after(1);
+            fs.set_crash_point(1);
         }
         assert!(matches!(storage.flush(), Err(StorageError::Poisoned)));
         drop(storage);
-        fs.power_loss(&mut chance, Tearing::Sectors);
+        chance.cut_power(&fs, Tearing::Sectors);
         let (.., history) = start(&fs, config(false)).unwrap();
         assert!(!history.is_empty(), "seed {seed}");
         lengths[history.len().min(9)] += 1;
@@ -344,13 +344,13 @@ fn a_batch_that_lost_its_first_sector_and_kept_later_ones_is_cut_off() {
         storage.append(*zxid, &txn(*zxid, 300)).unwrap();
     }
     // The power fails when the batch is written and not synced.
-    fs.stop_after(1);
+    fs.set_crash_point(1);
     assert!(matches!(
         storage.flush(),
         Err(StorageError::Io { op: "sync", .. })
     ));
     drop(storage);
-    fs.power_loss_that(|sector| sector > 0);
+    fs.lose_power_keeping(|sector| sector > 0);
     let torn = fs.get(LOG);
     let has = |zxid: &Zxid| {
         let record = txn(*zxid, 300);
@@ -380,7 +380,7 @@ fn a_crash_does_not_bring_back_what_was_outvoted() {
             let fs = MemFs::default();
             let (mut storage, ..) = start(&fs, config(true)).unwrap();
             super::log(&mut storage, &old);
-            fs.stop_after(at);
+            fs.set_crash_point(at);
             let said = storage.mark_diverged().is_ok();
             let digest = (z(2, 1), 1);
             installed = said
@@ -389,9 +389,9 @@ fn a_crash_does_not_bring_back_what_was_outvoted() {
                     .is_ok();
             drop(storage);
             if power_loss {
-                fs.power_loss(&mut SeededRng(at as u64), Tearing::Prefix);
+                SeededRng::new(at as u64).cut_power(&fs, Tearing::Prefix);
             } else {
-                fs.revive();
+                fs.clear_crash_point();
             }
             match start(&fs, config(true)) {
                 Ok((.., history)) if history == old => assert!(!said, "at {at}"),

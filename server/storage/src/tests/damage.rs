@@ -3,9 +3,9 @@
 
 use zk_wire::{Epoch, Zxid};
 
-use super::mem_fs::MemFs;
 use super::{SeededRng, body, config, log, start, txn, z};
 use crate::StorageError;
+use crate::mem_fs::MemFs;
 
 pub(super) const LOG1: &str = "/data/version-2/log.100000001";
 pub(super) const LOG4: &str = "/data/version-2/log.100000004";
@@ -460,7 +460,7 @@ fn any_flipped_bit_and_any_cut_of_the_small_files() {
 #[test]
 fn random_damage_never_panics_and_never_gives_another_history() {
     for seed in 0..4000 {
-        let mut chance = SeededRng(seed);
+        let mut chance = SeededRng::new(seed);
         let fs = disk();
         let path = [LOG1, LOG4, SNAP2, SNAP0][chance.below(4)];
         let mut data = fs.get(path);

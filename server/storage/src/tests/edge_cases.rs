@@ -4,8 +4,8 @@ use simd_adler32::Adler32;
 use zk_wire::txn::{Txn, TxnBody};
 use zk_wire::{Epoch, Zxid};
 
-use super::mem_fs::MemFs;
 use super::{body, config, log, start, txn, z};
+use crate::mem_fs::MemFs;
 use crate::snapshot::format::{HEADER, seal};
 use crate::snapshot::reader::{self, Trailer};
 use crate::txnlog::format::{self, BODY_LEN_MAX};

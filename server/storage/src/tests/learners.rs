@@ -4,8 +4,8 @@
 use zk_wire::Zxid;
 
 use super::damage::SNAP2;
-use super::mem_fs::MemFs;
 use super::{body, config, log, start, z};
+use crate::mem_fs::MemFs;
 use crate::{Storage, StorageConfig, StorageError};
 
 const LOG: &str = "/data/version-2/log.100000001";

@@ -1,7 +1,7 @@
 //! Tests recovery when a separate `dataLogDir` is lost, omitted from the settings, or moved.
 
-use super::mem_fs::MemFs;
 use super::*;
+use crate::mem_fs::MemFs;
 
 fn separate() -> StorageConfig {
     StorageConfig {

@@ -3,8 +3,8 @@
 use zk_wire::Zxid;
 
 use super::damage::disk;
-use super::mem_fs::MemFs;
 use super::{History, config, log, start, z};
+use crate::mem_fs::MemFs;
 use crate::{Storage, StorageConfig, StorageError};
 
 /// Lets each read fail in turn: what is done must say so, and change nothing.

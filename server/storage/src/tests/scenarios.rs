@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use zk_wire::{Epoch, Sid, Zxid};
 
-use super::mem_fs::{MemFs, Tearing};
 use super::{History, SeededRng, body, config, log, start, txn, z};
+use crate::mem_fs::{MemFs, Tearing};
 use crate::{SnapshotOutcome, StdFs, Storage, StorageConfig, StorageError, TruncOutcome};
 
 const DIR: &str = "/data/version-2";
@@ -171,16 +171,16 @@ fn directories_are_checked_before_use() {
     };
     let result = Storage::open(fs.clone(), strict);
     assert!(matches!(result, Err(StorageError::Missing { .. })));
-    assert_eq!(fs.calls(), 0);
+    assert_eq!(fs.mutations(), 0);
     log(&mut started(&fs), &[z(1, 1)]);
     let apart = StorageConfig {
         log_dir: "/logs".into(),
         ..config()
     };
-    let calls = fs.calls();
+    let calls = fs.mutations();
     let result = Storage::open(fs.clone(), apart);
     assert!(matches!(result, Err(StorageError::Misplaced { .. })));
-    assert_eq!(fs.calls(), calls);
+    assert_eq!(fs.mutations(), calls);
     let swapped = StorageConfig {
         data_dir: "/snapshots".into(),
         log_dir: "/data".into(),
@@ -252,7 +252,7 @@ fn the_word_can_be_given_while_it_runs_and_survives_a_power_loss() {
     assert!(!found.trusted);
     storage.initialize().unwrap();
     drop(storage);
-    fs.power_loss(&mut SeededRng(1), Tearing::Sectors);
+    SeededRng::new(1).cut_power(&fs, Tearing::Sectors);
     let (mut storage, found, _) = start(&fs, careful.clone()).unwrap();
     assert!(found.trusted);
     storage.initialize().unwrap();
@@ -457,7 +457,7 @@ fn a_failed_sync_ends_everything() {
     let mut storage = started(&fs);
     log(&mut storage, &[z(1, 1)]);
     storage.append(z(1, 2), &txn(z(1, 2), 1)).unwrap();
-    fs.stop_after(1);
+    fs.set_crash_point(1);
     let Err(StorageError::Io { op, path, .. }) = storage.flush() else {
         panic!("the disk had stopped");
     };
@@ -465,7 +465,7 @@ fn a_failed_sync_ends_everything() {
         (op, path.to_str()),
         ("sync", Some("/data/version-2/log.100000001"))
     );
-    fs.revive();
+    fs.clear_crash_point();
     let poisoned = |r: Result<(), StorageError>| matches!(r, Err(StorageError::Poisoned));
     assert!(poisoned(storage.flush()));
     assert!(poisoned(storage.append(z(1, 3), &txn(z(1, 3), 1))));

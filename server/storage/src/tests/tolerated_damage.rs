@@ -9,8 +9,8 @@ use zk_wire::txn::Txn;
 use zk_wire::{Epoch, Zxid};
 
 use super::damage::{LOG1, LOG4, SNAP0, SNAP2, disk, record};
-use super::mem_fs::MemFs;
 use super::{body, config, log, start, txn, z};
+use crate::mem_fs::MemFs;
 use crate::{RecoverySink, Storage, StorageConfig, StorageError};
 
 const DIR: &str = "/data/version-2";

@@ -63,8 +63,10 @@ impl<F: Fs> LogWriter<F> {
     pub(crate) fn append(&mut self, zxid: Zxid, body: &[u8]) -> Result<(), StorageError> {
         if body.len() > format::BODY_LEN_MAX as usize || body.len() < Txn::HEADER_LEN {
             let why = format!(
-                "transaction {zxid} has {} bytes, which is too long for the log",
-                body.len()
+                "transaction {zxid} has {} bytes, but the log takes {} to {}",
+                body.len(),
+                Txn::HEADER_LEN,
+                format::BODY_LEN_MAX
             );
             return Err(StorageError::Config(why));
         }

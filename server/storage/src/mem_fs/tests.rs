@@ -1,8 +1,12 @@
 //! Tests of the simulated file system: power loss, crash points and sparse files.
 
-use super::*;
+use std::io::Read;
 
-fn read(fs: &SimFs, path: &str) -> Option<Vec<u8>> {
+use super::*;
+use crate::tests::SeededRng;
+use crate::{Fs, FsFile};
+
+fn read(fs: &MemFs, path: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut reader = fs.open_read(Path::new(path), 0).ok()?;
     reader.read_to_end(&mut bytes).unwrap();
@@ -13,13 +17,13 @@ fn read(fs: &SimFs, path: &str) -> Option<Vec<u8>> {
 fn synced_bytes_survive_and_others_may_not() {
     let (mut lost, mut kept) = (0, 0);
     for seed in 0..64 {
-        let fs = SimFs::new();
+        let fs = MemFs::default();
         let mut file = fs.create(Path::new("/f")).unwrap();
         file.write_all_at(b"durable", 0).unwrap();
         file.sync().unwrap();
         fs.sync_dir(Path::new("/")).unwrap();
         file.write_all_at(&[7; 2000], 7).unwrap();
-        fs.lose_power(&mut Dice::new(seed));
+        SeededRng::new(seed).cut_power(&fs, Tearing::Sectors);
         let bytes = read(&fs, "/f").unwrap();
         assert!(bytes.starts_with(b"durable"), "{bytes:?}");
         if bytes.len() == 7 {
@@ -35,12 +39,12 @@ fn synced_bytes_survive_and_others_may_not() {
 #[test]
 fn a_name_without_a_sync_of_its_directory_may_go() {
     let survives = |seed| {
-        let fs = SimFs::new();
+        let fs = MemFs::default();
         let mut file = fs.create(Path::new("/f.tmp")).unwrap();
         file.write_all_at(b"x", 0).unwrap();
         file.sync().unwrap();
         fs.rename(Path::new("/f.tmp"), Path::new("/f")).unwrap();
-        fs.lose_power(&mut Dice::new(seed));
+        SeededRng::new(seed).cut_power(&fs, Tearing::Sectors);
         read(&fs, "/f").is_some()
     };
     let count = (0..64).filter(|seed| survives(*seed)).count();
@@ -48,8 +52,8 @@ fn a_name_without_a_sync_of_its_directory_may_go() {
 }
 
 #[test]
-fn a_blown_fuse_stops_everything() {
-    let fs = SimFs::new();
+fn all_mutations_fail_after_the_crash_point() {
+    let fs = MemFs::default();
     let mut file = fs.create(Path::new("/f")).unwrap();
     fs.set_crash_point(1);
     assert!(file.write_all_at(b"x", 0).is_ok());
@@ -61,7 +65,7 @@ fn a_blown_fuse_stops_everything() {
 
 #[test]
 fn lengths_beyond_the_bytes_read_as_zeros() {
-    let fs = SimFs::new();
+    let fs = MemFs::default();
     let mut file = fs.create(Path::new("/f")).unwrap();
     file.set_len(1024).unwrap();
     file.write_all_at(b"ab", 600).unwrap();

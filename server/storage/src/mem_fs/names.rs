@@ -1,0 +1,94 @@
+//! The directory entries of the in-memory file system, and the ones that survive a power loss.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// The target of a directory entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Entry {
+    /// A file, by the index of its inode.
+    File(usize),
+    Dir,
+}
+
+/// A change of a directory that has not been synced.
+#[derive(Debug, Clone)]
+pub(super) enum NameChange {
+    Link(PathBuf, Entry),
+    Unlink(PathBuf),
+    Rename(PathBuf, PathBuf),
+}
+
+impl NameChange {
+    fn apply(&self, entries: &mut BTreeMap<PathBuf, Entry>) {
+        match self {
+            Self::Link(path, entry) => entries.extend([(path.clone(), *entry)]),
+            Self::Unlink(path) => entries.retain(|name, _| name != path),
+            Self::Rename(from, to) => {
+                let moved = entries.remove(from);
+                entries.extend(moved.map(|entry| (to.clone(), entry)));
+            }
+        }
+    }
+
+    /// The directory whose sync makes this change durable.
+    fn dir(&self) -> Option<&Path> {
+        let (Self::Link(path, _) | Self::Unlink(path) | Self::Rename(path, _)) = self;
+        path.parent()
+    }
+}
+
+/// All directory entries, by their full paths. The root and the working directory always exist.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Names {
+    pub(super) cached: BTreeMap<PathBuf, Entry>,
+    durable: BTreeMap<PathBuf, Entry>,
+    unsynced: Vec<NameChange>,
+}
+
+impl Names {
+    pub(super) fn is_dir(&self, path: &Path) -> bool {
+        path == Path::new("/")
+            || path == Path::new(".")
+            || self.cached.get(path) == Some(&Entry::Dir)
+    }
+
+    pub(super) fn has_parent(&self, path: &Path) -> bool {
+        path.parent()
+            .is_some_and(|dir| dir.as_os_str().is_empty() || self.is_dir(dir))
+    }
+
+    pub(super) fn change(&mut self, change: NameChange) {
+        change.apply(&mut self.cached);
+        self.unsynced.push(change);
+    }
+
+    pub(super) fn change_durably(&mut self, change: &NameChange) {
+        change.apply(&mut self.cached);
+        change.apply(&mut self.durable);
+    }
+
+    pub(super) fn sync(&mut self, dir: &Path) {
+        for change in self
+            .unsynced
+            .extract_if(.., |change| change.dir() == Some(dir))
+        {
+            change.apply(&mut self.durable);
+        }
+    }
+
+    /// Keeps the unsynced changes that `keeps` selects. A directory that is lost takes its entries with it.
+    pub(super) fn lose_power(&mut self, mut keeps: impl FnMut() -> bool) {
+        for change in self.unsynced.drain(..).filter(|_| keeps()) {
+            change.apply(&mut self.durable);
+        }
+        self.cached.clear();
+        // A directory sorts before its entries.
+        for (path, entry) in std::mem::take(&mut self.durable) {
+            if self.has_parent(&path) {
+                self.cached.insert(path, entry);
+            }
+        }
+        self.durable.clone_from(&self.cached);
+    }
+}
