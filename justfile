@@ -187,9 +187,9 @@ release-test: _programs (_as-root "the tests of a release" (nextest + " --test r
 # Run each drop-in image's scripts and server in its root file system.
 drop-in-test: _programs (_as-root "the tests of the drop-in images" (nextest + " --test drop_in --no-capture"))
 
-# Write the committed bills of materials; needed after each change of dependencies.
+# Write the bills of materials of the released binaries to sbom/ in the target directory.
 sbom: _xtask
-    {{ xtask }} sbom
+    {{ xtask }} sbom --out {{ target }}/sbom
 
 # Write the committed renders of the chart: the rules for Prometheus, and the golden files of `monitoring`.
 rendered: build

@@ -22,17 +22,17 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     target="$(rustc --print host-tuple)" \
     && RUSTFLAGS="-C target-feature=+crt-static" \
        cargo build --profile dist --locked --target "$target" -p quorate-server -p quorate-operator -p kubectl-quorate \
-    && mkdir /out \
+    && cargo run --locked -p xtask -- sbom --out /out \
     && cp "target/$target/dist/quorate" "target/$target/dist/quorate-operator" /out/
 
 FROM scratch AS quorate-operator
 COPY --from=build /out/quorate-operator /quorate-operator
-COPY deploy/sbom/quorate-operator.cdx.json /quorate-operator.cdx.json
+COPY --from=build /out/quorate-operator.cdx.json /quorate-operator.cdx.json
 USER 65532:65532
 ENTRYPOINT ["/quorate-operator"]
 
 FROM scratch AS quorate
 COPY --from=build /out/quorate /quorate
-COPY deploy/sbom/quorate.cdx.json /quorate.cdx.json
+COPY --from=build /out/quorate.cdx.json /quorate.cdx.json
 USER 65532:65532
 ENTRYPOINT ["/quorate"]

@@ -8,8 +8,3 @@ pub mod load;
 
 pub use archive::{Image, write};
 pub use load::load;
-
-/// The committed software bill of materials of a binary. Its image has a copy in the root directory.
-pub fn sbom_file(binary: &str) -> std::path::PathBuf {
-    crate::docs::root().join(format!("deploy/sbom/{binary}.cdx.json"))
-}

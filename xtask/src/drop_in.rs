@@ -10,7 +10,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 use quorate_e2e::docs::root;
-use quorate_e2e::image::{archive, sbom_file};
+use quorate_e2e::image::archive;
 use quorate_e2e::shell;
 use serde_json::{Value, json};
 use tar::{Builder, EntryType, Header};
@@ -165,7 +165,7 @@ impl Base {
             &mut layer,
             "quorate.cdx.json",
             0o644,
-            &fs::read(sbom_file("quorate"))?,
+            crate::sbom::generate("quorate")?.as_bytes(),
         )?;
         Ok(Self {
             architecture,

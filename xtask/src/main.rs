@@ -21,8 +21,12 @@ enum Job {
         #[arg(long)]
         out: PathBuf,
     },
-    /// Regenerate the software bills of materials in deploy/sbom.
-    Sbom,
+    /// Write the software bills of materials of the released binaries.
+    Sbom {
+        /// The directory to write to.
+        #[arg(long)]
+        out: PathBuf,
+    },
     /// Build the HTML book from docs/, and check its links.
     Book {
         /// Output directory; must be new, empty or a previous build of the book.
@@ -37,7 +41,9 @@ fn main() -> Result<()> {
         Job::Release(release) => release.run(&progress),
         Job::Images(images) => images.run(&progress),
         Job::Plugin { out } => release::plugin(&progress, &out),
-        Job::Sbom => sbom::write_all(),
+        Job::Sbom { out } => sbom::RELEASED
+            .iter()
+            .try_for_each(|(_, binary)| sbom::write(binary, &out).map(drop)),
         Job::Book { out } => {
             let built = docs::book::build(&docs::root().join(DOCS), &out)?;
             let (pages, links) = (built.pages, built.links);

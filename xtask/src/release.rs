@@ -15,7 +15,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use quorate_e2e::image::sbom_file;
 use quorate_e2e::progress::Progress;
 use quorate_e2e::tools::clients;
 
@@ -23,7 +22,7 @@ use self::compile::{ARCHITECTURES, Architecture, Binaries};
 use self::images::Registry;
 use self::signer::Signer;
 use crate::drop_in::{Base, FLAVORS};
-use crate::sbom::RELEASED;
+use crate::sbom;
 
 /// The version being released, which is the workspace's package version.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -75,9 +74,8 @@ impl Release {
             deb::write(binaries, out)?;
         }
         krew::write(&built, self.download_url.as_deref(), out)?;
-        for (_, name) in RELEASED {
-            fs::copy(sbom_file(name), out.join(format!("{name}.cdx.json")))?;
-        }
+        let (server_sbom, operator_sbom) = (sbom::write(SERVER, out)?, sbom::write(OPERATOR, out)?);
+        sbom::write(PLUGIN, out)?;
 
         progress.say(format!("pushing to {}", registry.prefix));
         let server = registry.push_index(SERVER, &built)?;
@@ -91,8 +89,8 @@ impl Release {
         pushed
             .iter()
             .try_for_each(|reference| signer.sign(reference))?;
-        signer.attest(&server, &sbom_file(SERVER))?;
-        signer.attest(&operator, &sbom_file(OPERATOR))?;
+        signer.attest(&server, &server_sbom)?;
+        signer.attest(&operator, &operator_sbom)?;
         signer.sign_file(&binaries::write_checksums(out)?)?;
         println!("{}\n{}", pushed.join("\n"), out.display());
         Ok(())

@@ -6,6 +6,8 @@
 //! does not report them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -16,7 +18,6 @@ use cyclonedx_bom::models::metadata::Metadata;
 use cyclonedx_bom::prelude::{Bom, Purl, SpdxExpression, Validate};
 
 use quorate_e2e::docs::root;
-use quorate_e2e::image::sbom_file as file;
 use quorate_e2e::shell;
 
 /// The released packages and the names of their binaries. They are built in one Cargo invocation.
@@ -29,17 +30,16 @@ pub const RELEASED: [(&str, &str); 3] = [
 /// The target for which dependencies are resolved. The other released targets link the same crates.
 const TARGET: &str = "x86_64-unknown-linux-gnu";
 
-/// Writes the SBOMs of all released binaries to `deploy/sbom`.
+/// Writes the SBOM of a released binary to `directory`, and returns the path of the file.
 ///
 /// # Errors
-/// Fails if [`generate`] fails or a file cannot be written.
-pub fn write_all() -> Result<()> {
-    for (package, binary) in RELEASED {
-        let file = file(binary);
-        std::fs::write(&file, generate(package)?)
-            .with_context(|| format!("cannot write {}", file.display()))?;
-    }
-    Ok(())
+/// Fails if [`generate`] fails or the file cannot be written.
+pub fn write(binary: &str, directory: &Path) -> Result<PathBuf> {
+    let file = directory.join(format!("{binary}.cdx.json"));
+    let json = generate(binary)?;
+    let written = fs::create_dir_all(directory).and_then(|()| fs::write(&file, json));
+    written.with_context(|| format!("cannot write {}", file.display()))?;
+    Ok(file)
 }
 
 /// A crate, identified by name and version.
@@ -58,13 +58,15 @@ struct DependencyGraph {
     dependencies: BTreeMap<Crate, BTreeSet<Crate>>,
 }
 
-/// Returns the SBOM of `package` as JSON. The output is deterministic for a given lock file.
+/// Returns the SBOM of a released binary as JSON. The output is deterministic for a given lock file.
 ///
 /// # Errors
 /// Fails if `cargo tree` fails or a crate declares no licence.
-pub fn generate(package: &str) -> Result<String> {
+pub fn generate(binary: &str) -> Result<String> {
+    let released = RELEASED.into_iter().find(|(_, name)| *name == binary);
+    let (package, _) = released.with_context(|| format!("{binary} is not released"))?;
     let mut cargo = Command::new("cargo");
-    cargo.args(["tree", "--locked", "--offline", "--target", TARGET]);
+    cargo.args(["tree", "--locked", "--target", TARGET]);
     cargo.args([
         "--edges",
         "normal,no-proc-macro",
@@ -187,17 +189,12 @@ impl Crate {
 mod tests {
     use super::*;
 
-    /// The images include the checked-in SBOMs, so these must be regenerated whenever the linked crates change.
     #[test]
-    fn bills_on_disk_are_current() {
+    fn each_released_binary_has_a_valid_bill() {
         for (package, binary) in RELEASED {
-            let found = std::fs::read_to_string(file(binary)).unwrap_or_default();
-            let wanted = generate(package).unwrap();
-            assert!(
-                found == wanted,
-                "{} is out of date: ./run sbom",
-                file(binary).display()
-            );
+            let bill: serde_json::Value = serde_json::from_str(&generate(binary).unwrap()).unwrap();
+            assert_eq!(bill["metadata"]["component"]["name"], package);
+            assert!(bill["components"].as_array().unwrap().len() > 20);
         }
     }
 

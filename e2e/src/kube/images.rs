@@ -53,7 +53,7 @@ fn load_one(progress: &Progress, layout: &Layout, binary: &Path, name: &str) -> 
         binary: binary.to_owned(),
         reference: reference.clone(),
         entrypoint: Vec::new(),
-        sbom: Some(image::sbom_file(file)),
+        sbom: None,
     };
     image::write(&image, &archive)?;
     image::load(progress, layout, &archive)?;

@@ -6,7 +6,6 @@ use std::process::Command;
 
 use anyhow::Result;
 use quorate_e2e::docs::root;
-use quorate_e2e::image::sbom_file;
 use quorate_e2e::shell;
 
 use super::compile::Binaries;
@@ -48,8 +47,9 @@ pub(super) fn write(binaries: &Binaries, out: &Path) -> Result<()> {
         "usr/share/doc/quorate/copyright",
         "644",
     )?;
+    let scratch = tempfile::tempdir()?;
     install(
-        &sbom_file(SERVER),
+        &crate::sbom::write(SERVER, scratch.path())?,
         "usr/share/doc/quorate/quorate.cdx.json",
         "644",
     )?;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use quorate_e2e::image::{self, Image, sbom_file};
+use quorate_e2e::image::{self, Image};
 use quorate_e2e::shell;
 use quorate_e2e::tools::conda;
 
@@ -14,11 +14,12 @@ use crate::drop_in::{Base, FLAVORS, Flavor};
 
 /// Writes the image of the binary `name` as an archive.
 pub(super) fn write(name: &str, binaries: &Binaries, reference: &str, out: &Path) -> Result<()> {
+    let scratch = tempfile::tempdir()?;
     let image = Image {
         binary: binaries.path(name),
         reference: reference.to_owned(),
         entrypoint: Vec::new(),
-        sbom: Some(sbom_file(name)),
+        sbom: Some(crate::sbom::write(name, scratch.path())?),
     };
     image::write(&image, out).map(drop)
 }

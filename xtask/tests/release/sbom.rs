@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use quorate_e2e::image::sbom_file;
 use serde_json::Value;
 
 /// The crates of a registry whose source files a binary names, where its panics are.
@@ -25,7 +24,7 @@ pub(crate) fn bills_name_the_crates_of_the_binaries(images: &Path, downloads: &P
             "kubectl-quorate",
         ),
     ] {
-        let bill = fs::read_to_string(sbom_file(binary)).unwrap();
+        let bill = fs::read_to_string(downloads.join(format!("{binary}.cdx.json"))).unwrap();
         let bill: Value = serde_json::from_str(&bill).unwrap();
         assert_eq!(bill["bomFormat"], "CycloneDX");
         let components = bill["components"].as_array().unwrap();

@@ -38,7 +38,7 @@ pub(super) fn are_never_pulled(bench: &CheckContext<'_>) -> Result<String> {
             binary: binary("QUORATE_OPERATOR_BIN")?,
             reference: format!("quorate.dev/{name}:{tag}"),
             entrypoint: Vec::new(),
-            sbom: Some(image::sbom_file(name)),
+            sbom: None,
         };
         let archive = directory.path().join(name);
         image::write(&image, &archive)?;
