@@ -201,9 +201,9 @@ fn check_stall(lab: &mut Lab, sick: u8, role: Role) -> Result<()> {
     ensure!(lab.ensemble.leader()? != sick, "server {sick} leads on");
     let server = lab.server(sick)?;
     let address = server.admin_address();
-    let ready = plain_http::answer(address, "GET /readyz HTTP/1.0\r\n\r\n", GAP_MAX, 4096)?;
+    let ready = plain_http::send(address, "GET /readyz", GAP_MAX)?;
     ensure!(
-        ready.contains(" 503 ") && ready.contains("the disk"),
+        ready.status == 503 && ready.body.contains("the disk"),
         "{ready}"
     );
     let metrics = admin::metrics(address)?;

@@ -1,43 +1,77 @@
-//! A minimal HTTP/1.0 client without TLS, for servers on this machine and in its network namespaces.
+//! Blocking HTTP requests without TLS, for servers on this machine and in its network namespaces.
 
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::time::Duration;
+use std::{fmt, thread};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, ensure};
+use hyper::Request;
+use hyper::header::CONTENT_TYPE;
+use quorate_admin::http::exchange;
 
-/// The request that posts `content` of this media type to `path`.
-#[must_use]
-pub fn post(path: &str, media_type: &str, content: &str) -> String {
-    let length = content.len();
-    format!(
-        "POST {path} HTTP/1.0\r\nContent-Type: {media_type}\r\nContent-Length: {length}\r\n\r\n{content}"
-    )
+/// Maximum response size in bytes.
+const RESPONSE_LEN_MAX: usize = 16 << 20;
+
+/// The status code and body of a response.
+#[derive(Debug)]
+pub struct Response {
+    /// The HTTP status code.
+    pub status: u16,
+    /// The body, with invalid UTF-8 replaced.
+    pub body: String,
 }
 
-/// Sends a request, and reads the answer to the end of the connection: at most `len_max` bytes of it.
-///
-/// # Errors
-/// When nobody listens, or nothing comes for `limit`.
-pub fn answer(address: SocketAddr, request: &str, limit: Duration, len_max: u64) -> Result<String> {
-    let mut stream = TcpStream::connect_timeout(&address, limit)?;
-    stream.set_read_timeout(Some(limit))?;
-    stream.write_all(request.as_bytes())?;
-    let mut answer = Vec::new();
-    stream.take(len_max).read_to_end(&mut answer)?;
-    Ok(String::from_utf8_lossy(&answer).into_owned())
-}
-
-/// As [`answer`], the body of one that says 200.
-///
-/// # Errors
-/// As there, and when it says something else.
-pub fn body(address: SocketAddr, request: &str, limit: Duration, len_max: u64) -> Result<String> {
-    let text = answer(address, request, limit, len_max)?;
-    let (head, body) = text.split_once("\r\n\r\n").context("no HTTP answer")?;
-    let first = head.lines().next().unwrap_or_default();
-    if first.split(' ').nth(1) != Some("200") {
-        bail!("the answer is {first:?}: {body}");
+impl Response {
+    /// Returns the body of a successful response.
+    ///
+    /// # Errors
+    /// Fails if the status is not 200.
+    pub fn ok(self) -> Result<String> {
+        ensure!(self.status == 200, "the answer is {self}");
+        Ok(self.body)
     }
-    Ok(body.to_owned())
+}
+
+impl fmt::Display for Response {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "HTTP {} {}", self.status, self.body)
+    }
+}
+
+/// Sends a request without a body. `route` is a method and a path, such as `GET /readyz`.
+///
+/// # Errors
+/// Fails if the server is unreachable or does not respond within `timeout`.
+pub fn send(address: SocketAddr, route: &str, timeout: Duration) -> Result<Response> {
+    send_content(address, route, ("application/json", ""), timeout)
+}
+
+/// Like [`send`], with a body that is given as its media type and its text.
+///
+/// # Errors
+/// Fails if the server is unreachable or does not respond within `timeout`.
+pub fn send_content(
+    address: SocketAddr,
+    route: &str,
+    (media_type, content): (&str, &str),
+    timeout: Duration,
+) -> Result<Response> {
+    let (method, path) = route.split_once(' ').context("a route without a method")?;
+    let request = Request::builder().method(method).uri(path);
+    let request = request
+        .header(CONTENT_TYPE, media_type)
+        .body(content.to_owned().into())?;
+    let run = || {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        anyhow::Ok(runtime.block_on(exchange(address, request, timeout, RESPONSE_LEN_MAX))?)
+    };
+    // The caller may be inside another runtime. A new thread inherits its network namespace.
+    let response = thread::scope(|scope| scope.spawn(run).join());
+    let (status, body) = response.map_err(|_| anyhow!("{route} panicked"))??;
+    Ok(Response {
+        status: status.as_u16(),
+        body: String::from_utf8_lossy(&body).into_owned(),
+    })
 }

@@ -229,7 +229,7 @@ fn change_leaders(
         });
         let answer = admin::transfer(address, target)?;
         ensure!(
-            answer.starts_with("HTTP/1.0 200") || answer.starts_with("HTTP/1.1 200"),
+            answer.starts_with("HTTP 200 "),
             "no leadership transfer: {answer}"
         );
         thread::sleep(CALM);

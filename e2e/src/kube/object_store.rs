@@ -96,17 +96,15 @@ fn ends_head(head: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plain_http::answer;
+    use crate::plain_http::send;
 
     #[test]
     fn everybody_is_refused_until_it_ends() {
         let store = RefusingStore::start([127, 0, 0, 1].into()).unwrap();
         let address = store.address;
-        let ask = || answer(address, "GET /a HTTP/1.0\r\n\r\n", ASK_LIMIT, 4096);
+        let ask = || send(address, "GET /a", ASK_LIMIT);
         let reported = ask().unwrap();
-        assert!(
-            reported.starts_with("HTTP/1.1 403 ") && reported.contains("SignatureDoesNotMatch")
-        );
+        assert!(reported.status == 403 && reported.body.contains("SignatureDoesNotMatch"));
         drop(store);
         assert!(ask().is_err());
     }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -129,9 +129,7 @@ impl S3 {
             .envs([("MINIO_BROWSER", "off"), ("MINIO_UPDATE", "off")]);
         let process = Process::start(&mut command, &home.join("minio.log"))?;
         let is_ready = || -> Result<()> {
-            let request = "GET /minio/health/cluster HTTP/1.0\r\nHost: localhost\r\n\r\n";
-            let answer = plain_http::answer(self.behind, request, START_LIMIT, 4096)?;
-            ensure!(answer.contains(" 200 "), "{answer}");
+            plain_http::send(self.behind, "GET /minio/health/cluster", START_LIMIT)?.ok()?;
             Ok(())
         };
         wait_for("MinIO", START_LIMIT, || {

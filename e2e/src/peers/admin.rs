@@ -14,19 +14,13 @@ use crate::plain_http;
 /// Timeout for an admin request.
 const LIMIT: Duration = Duration::from_secs(3);
 
-/// Maximum response size in bytes.
-const ANSWER_LEN_MAX: u64 = 1 << 20;
-
 /// Tells the server to transfer the leadership, to `target` or to whom it likes, and returns its answer.
 ///
 /// # Errors
 /// When the server does not listen.
 pub fn transfer(address: SocketAddr, target: Option<u8>) -> Result<String> {
     let query = target.map_or_else(String::new, |id| format!("?target={id}"));
-    let head = format!(
-        "POST /v1/leader/transfer{query} HTTP/1.0\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n"
-    );
-    plain_http::answer(address, &head, LIMIT, ANSWER_LEN_MAX)
+    Ok(plain_http::send(address, &format!("POST /v1/leader/transfer{query}"), LIMIT)?.to_string())
 }
 
 /// Tells `leader` to transfer the leadership to `successor` until that one leads and serves. Who has just followed a
@@ -55,8 +49,7 @@ pub fn transfer_leadership(
 /// # Errors
 /// When the server does not listen.
 pub fn migrate(address: SocketAddr, query: &str) -> Result<String> {
-    let request = plain_http::post(&format!("/v1/migration?{query}"), "application/json", "");
-    plain_http::answer(address, &request, LIMIT * 2, ANSWER_LEN_MAX)
+    Ok(plain_http::send(address, &format!("POST /v1/migration?{query}"), LIMIT * 2)?.to_string())
 }
 
 /// The part of the web UI's overview data that the tests check.
@@ -77,8 +70,7 @@ struct Member {
 /// # Errors
 /// When the server does not listen, or answers something else.
 pub fn zones(address: SocketAddr) -> Result<BTreeMap<i64, Option<String>>> {
-    let request = "GET /v1/overview HTTP/1.0\r\nHost: localhost\r\n\r\n";
-    let body = plain_http::body(address, request, LIMIT, ANSWER_LEN_MAX)?;
+    let body = plain_http::send(address, "GET /v1/overview", LIMIT)?.ok()?;
     let overview: Overview =
         serde_json::from_str(&body).with_context(|| format!("not an overview: {body}"))?;
     let members = overview.members.into_iter();
@@ -90,8 +82,7 @@ pub fn zones(address: SocketAddr) -> Result<BTreeMap<i64, Option<String>>> {
 /// # Errors
 /// When the server does not listen, or answers something else.
 pub fn metrics(address: SocketAddr) -> Result<BTreeMap<String, String>> {
-    let request = "GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n";
-    let body = plain_http::body(address, request, LIMIT, ANSWER_LEN_MAX)?;
+    let body = plain_http::send(address, "GET /metrics", LIMIT)?.ok()?;
     let lines = body.lines().filter(|line| !line.starts_with('#'));
     let samples = lines.filter_map(|line| line.rsplit_once(' '));
     Ok(samples
@@ -104,7 +95,6 @@ pub fn metrics(address: SocketAddr) -> Result<BTreeMap<String, String>> {
 /// # Errors
 /// When the server does not listen, or answers something else.
 pub fn status(address: SocketAddr) -> Result<StatusPage> {
-    let request = "GET /v1/status HTTP/1.0\r\nHost: localhost\r\n\r\n";
-    let body = plain_http::body(address, request, LIMIT, ANSWER_LEN_MAX)?;
+    let body = plain_http::send(address, "GET /v1/status", LIMIT)?.ok()?;
     serde_json::from_str(&body).with_context(|| format!("not a status: {body}"))
 }

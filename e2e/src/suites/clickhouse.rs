@@ -26,9 +26,6 @@ const ROOT: &str = "/clickhouse";
 /// Query timeout. After a fault, a query that creates a table waits for a new session.
 const QUERY_LIMIT: Duration = Duration::from_secs(60);
 
-/// Maximum response size in bytes.
-const ANSWER_LEN_MAX: u64 = 1 << 20;
-
 const CHECKS: [Check<ClickHouse>; 6] = [
     ("1 two replicas start on three servers", ClickHouse::start),
     (
@@ -230,7 +227,6 @@ impl Replica {
 }
 
 fn query(port: u16, text: &str) -> Result<String> {
-    let request = plain_http::post("/", "text/plain", text);
     let address = (Ipv4Addr::LOCALHOST, port).into();
-    plain_http::body(address, &request, QUERY_LIMIT, ANSWER_LEN_MAX)
+    plain_http::send_content(address, "POST /", ("text/plain", text), QUERY_LIMIT)?.ok()
 }

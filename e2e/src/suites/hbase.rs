@@ -23,9 +23,6 @@ const REQUEST_LIMIT: Duration = Duration::from_secs(120);
 /// Timeout for the HBase cluster to shut down.
 const STOP_LIMIT: Duration = Duration::from_secs(120);
 
-/// Maximum response size in bytes.
-const ANSWER_LEN_MAX: u64 = 1 << 20;
-
 const MASTER: &str = "org.apache.hadoop.hbase.master.HMaster";
 const REGION_SERVER: &str = "org.apache.hadoop.hbase.regionserver.HRegionServer";
 
@@ -157,7 +154,7 @@ impl HBase {
         };
         let running = self.running.insert(running);
         wait_ready("HBase", &mut running.client, || {
-            ask(port, "GET / HTTP/1.0\r\n\r\n").map(drop)
+            ask(port, "GET /", "").map(drop)
         })
     }
 
@@ -172,7 +169,7 @@ impl HBase {
     }
 
     fn make_and_fill(&self, table: &str) -> Result<()> {
-        ask(self.ports.client, &format!("PUT /{table} HTTP/1.0\r\n\r\n"))?;
+        ask(self.ports.client, &format!("PUT /{table}"), "")?;
         self.fill(table)
     }
 
@@ -185,7 +182,7 @@ impl HBase {
     }
 
     fn numbers(&self, table: &str) -> Result<BTreeSet<u32>> {
-        let rows = ask(self.ports.client, &format!("GET /{table} HTTP/1.0\r\n\r\n"))?;
+        let rows = ask(self.ports.client, &format!("GET /{table}"), "")?;
         let numbers = rows.lines().map(str::parse).collect::<Result<_, _>>();
         numbers.with_context(|| format!("no numbers: {rows}"))
     }
@@ -196,12 +193,12 @@ impl HBase {
 }
 
 fn add(port: u16, table: &str, number: u32) -> Result<()> {
-    let request = plain_http::post(&format!("/{table}"), "text/plain", &number.to_string());
-    ask(port, &request).map(drop)
+    ask(port, &format!("POST /{table}"), &number.to_string()).map(drop)
 }
 
-fn ask(port: u16, request: &str) -> Result<String> {
+fn ask(port: u16, route: &str, content: &str) -> Result<String> {
     let address = (Ipv4Addr::LOCALHOST, port).into();
-    plain_http::body(address, request, REQUEST_LIMIT, ANSWER_LEN_MAX)
-        .with_context(|| format!("{request:?}"))
+    plain_http::send_content(address, route, ("text/plain", content), REQUEST_LIMIT)
+        .and_then(plain_http::Response::ok)
+        .with_context(|| route.to_owned())
 }

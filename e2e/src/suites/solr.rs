@@ -29,9 +29,6 @@ const REQUEST_LIMIT: Duration = Duration::from_secs(60);
 /// Timeout for the replicas of a collection to become active.
 const ACTIVE_LIMIT: Duration = Duration::from_secs(120);
 
-/// Maximum response size in bytes.
-const ANSWER_LEN_MAX: u64 = 1 << 20;
-
 const CHECKS: [Check<Solr>; 6] = [
     ("1 two nodes start on three servers", Solr::start),
     (
@@ -242,8 +239,8 @@ impl Node {
 
     fn post(&self, path: &str, content: &Value) -> Result<Value> {
         let path = format!("/solr/{path}");
-        let request = plain_http::post(&path, "application/json", &content.to_string());
-        ask(self.port, &request).with_context(|| format!("the node at port {}: {path}", self.port))
+        ask(self.port, &format!("POST {path}"), &content.to_string())
+            .with_context(|| format!("the node at port {}: {path}", self.port))
     }
 
     fn add(&self, collection: &str, number: u32) -> Result<()> {
@@ -266,12 +263,14 @@ impl Node {
 }
 
 fn get(port: u16, path: &str) -> Result<Value> {
-    ask(port, &format!("GET /solr/{path} HTTP/1.0\r\n\r\n"))
+    ask(port, &format!("GET /solr/{path}"), "")
 }
 
-fn ask(port: u16, request: &str) -> Result<Value> {
+fn ask(port: u16, route: &str, content: &str) -> Result<Value> {
     let address = (Ipv4Addr::LOCALHOST, port).into();
-    let answer = plain_http::body(address, request, REQUEST_LIMIT, ANSWER_LEN_MAX)?;
+    let answer =
+        plain_http::send_content(address, route, ("application/json", content), REQUEST_LIMIT)?
+            .ok()?;
     serde_json::from_str(&answer).with_context(|| format!("not JSON: {answer}"))
 }
 

@@ -29,7 +29,6 @@ const GAP_LIMIT: Duration = Duration::from_secs(3);
 
 /// Timeout and maximum response size of a status request.
 const STATUS_LIMIT: Duration = Duration::from_secs(5);
-const STATUS_LEN_MAX: u64 = 1 << 20;
 
 /// Length of the operator's key in bytes.
 const KEY_LEN: usize = 32;
@@ -127,8 +126,7 @@ fn setting(bench: &CheckContext<'_>, key: &str) -> Result<String> {
 
 /// What a server says of its settings.
 fn settings_of(address: SocketAddr) -> Result<Value> {
-    let request = "GET /v1/status HTTP/1.0\r\nHost: localhost\r\n\r\n";
-    let status = plain_http::body(address, request, STATUS_LIMIT, STATUS_LEN_MAX)?;
+    let status = plain_http::send(address, "GET /v1/status", STATUS_LIMIT)?.ok()?;
     let mut status: Value = serde_json::from_str(&status)?;
     Ok(status
         .get_mut("settings")

@@ -144,12 +144,11 @@ fn a_local_proxy_changes_nothing(bench: &CheckContext<'_>, pod: &str) -> Result<
         .map(String::as_str)
         .chain(["POST /commands/restore", "GET /commands/stat_reset"])
     {
-        let request = format!("{route} HTTP/1.0\r\nContent-Length: 0\r\n\r\n");
         let answer = wait_for("the proxy", SESSION, || {
-            plain_http::answer(([127, 0, 0, 1], port).into(), &request, SESSION, 4096)
+            plain_http::send(([127, 0, 0, 1], port).into(), route, SESSION)
                 .map_err(|e| e.to_string())
         })?;
-        ensure!(answer.contains(" 401 "), "{route}: {answer}");
+        ensure!(answer.status == 401, "{route}: {answer}");
     }
     proxy.kill()
 }

@@ -11,12 +11,9 @@ use crate::plain_http;
 /// Timeout for one response.
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// Maximum response size in bytes.
-const ANSWER_LEN_MAX: u64 = 16 << 20;
-
 /// Fetches a page.
 pub(super) fn get(address: SocketAddr, path: &str) -> Result<String> {
-    exchange(address, &format!("GET {path} HTTP/1.0\r\n\r\n"))
+    plain_http::send(address, &format!("GET {path}"), LIMIT)?.ok()
 }
 
 /// Sends an expression, to be evaluated now.
@@ -24,14 +21,7 @@ pub(super) fn query(address: SocketAddr, expression: &str) -> Result<String> {
     let body = form_urlencoded::Serializer::new(String::new())
         .append_pair("query", expression)
         .finish();
-    let head = format!(
-        "POST /api/v1/query HTTP/1.0\r\nContent-Type: application/x-www-form-urlencoded\r\n\
-         Content-Length: {}\r\n\r\n",
-        body.len()
-    );
-    exchange(address, &format!("{head}{body}")).with_context(|| expression.to_owned())
-}
-
-fn exchange(address: SocketAddr, request: &str) -> Result<String> {
-    plain_http::body(address, request, LIMIT, ANSWER_LEN_MAX)
+    let content = ("application/x-www-form-urlencoded", body.as_str());
+    let response = plain_http::send_content(address, "POST /api/v1/query", content, LIMIT)?;
+    response.ok().with_context(|| expression.to_owned())
 }

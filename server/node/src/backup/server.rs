@@ -47,8 +47,6 @@ pub(super) enum ServerQueryError {
     NotServing(String),
     #[error("{0} is in read-only mode: it has lost its leader, and does not see new writes")]
     ReadOnly(String),
-    #[error("a task ended: {0}")]
-    Task(#[from] tokio::task::JoinError),
 }
 
 fn host_and_port(text: &str) -> Result<(&str, u16), ServerQueryError> {
@@ -64,23 +62,13 @@ fn host_and_port(text: &str) -> Result<(&str, u16), ServerQueryError> {
     Ok((host, port))
 }
 
-/// Resolves the URL of an admin port to `IP:PORT`.
-pub(super) async fn admin_address(url: &str) -> Result<String, ServerQueryError> {
-    let address = url.trim_start_matches("http://").trim_end_matches('/');
-    let (host, port) = host_and_port(address)?;
-    let found = quorate_dns::resolve(host, port).await?;
-    let first = found.first().map(ToString::to_string);
-    first.ok_or_else(|| ServerQueryError::Address(url.to_owned()))
-}
-
 impl ServerEndpoint {
     /// Queries the server for its last committed zxid and, on the admin port, its ensemble id and tree digest.
     pub(super) async fn query(&self) -> Result<Observation, ServerQueryError> {
         let asked_at = Timestamp::now();
         match self {
             Self::Admin(url) => {
-                let at = admin_address(url).await?;
-                let page = tokio::task::spawn_blocking(move || status::fetch(&at)).await??;
+                let page = status::query(url).await?;
                 let text = |key: &str| page.get(key).and_then(|value| value.as_str());
                 let serves = page.get("serving").and_then(serde_json::Value::as_bool);
                 let committed = text("zxidCommitted").and_then(|z| arguments::zxid(z).ok());

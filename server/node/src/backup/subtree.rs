@@ -4,11 +4,11 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use hyper::Method;
 use quorate_backup::BackupError;
-use tokio::task::spawn_blocking;
 use zk_core::Database;
 
-use super::server::{self, ServerQueryError};
+use super::server::ServerQueryError;
 use super::{BackupCommandError, print};
 use crate::admin::token;
 use crate::restore::Summary;
@@ -25,7 +25,6 @@ pub(super) async fn restore(
     data_dir: &Path,
     admin: &str,
 ) -> Result<(), BackupCommandError> {
-    let address = server::admin_address(admin).await?;
     let (path, zxid) = (&request.path, state.last_applied());
     let failed = |source| BackupError::File {
         path: data_dir.to_owned(),
@@ -40,18 +39,14 @@ pub(super) async fn restore(
         Err(e) if e.kind() == io::ErrorKind::NotFound => None,
         read => Some(read?),
     };
-    let asked = spawn_blocking(move || {
-        status::request(
-            &address,
-            "POST /v1/restore",
-            token.as_deref(),
-            RESTORE_TIMEOUT,
-        )
-    });
-    let answer = asked
-        .await
-        .map_err(ServerQueryError::from)?
-        .map_err(ServerQueryError::from)?;
+    let answer = status::request(
+        admin,
+        Method::POST,
+        "/v1/restore",
+        token.as_deref(),
+        RESTORE_TIMEOUT,
+    );
+    let answer = answer.await.map_err(ServerQueryError::from)?;
     if let Some(why) = answer.get("error").and_then(|why| why.as_str()) {
         return Err(io::Error::other(why).into());
     }

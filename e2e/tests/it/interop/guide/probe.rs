@@ -17,8 +17,8 @@ use super::examples::{Outcome, ProbeQuery};
 /// Connect timeout on loopback.
 const DIAL_MAX: Duration = Duration::from_secs(1);
 
-/// Timeout and maximum response size of an HTTP request.
-const PAGE: (Duration, u64) = (Duration::from_secs(3), 1 << 20);
+/// Timeout of an HTTP request.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The ports and log through which the test observes one server.
 pub(super) struct ServerProbe {
@@ -92,9 +92,10 @@ impl ServerProbe {
                 four_letter::ask(self.client.context("no client port")?, word)
             }
             ProbeQuery::Page(key, path) => {
-                let request = format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n");
-                let (limit, len_max) = PAGE;
-                plain_http::answer(of_key(key)?, &request, limit, len_max)
+                Ok(
+                    plain_http::send(of_key(key)?, &format!("GET {path}"), PAGE_TIMEOUT)?
+                        .to_string(),
+                )
             }
             ProbeQuery::Certificate(key) => certificate(of_key(key)?),
             ProbeQuery::Log => Ok(fs::read_to_string(&self.log)?),
