@@ -77,29 +77,27 @@ pub fn run(words: Vec<String>) -> u8 {
         );
         return FAILED;
     }
+    let mut input_failed = false;
     if one_shot {
         shell.run(&arguments.command);
     } else if io::stdin().is_terminal() && io::stdout().is_terminal() && !arguments.json {
         interactive::run(&mut shell, &events);
-    } else {
-        run_lines(&mut shell);
+    } else if let Err(e) = run_lines(&mut shell) {
+        eprintln!("standard input: {e}");
+        input_failed = true;
     }
-    let code = shell.exit_code();
+    let code = shell.exit_code().max(input_failed.into());
     events.set_enabled(false);
     shell.close();
     code
 }
 
 /// Runs each line of standard input as a command, without prompts.
-fn run_lines(shell: &mut Shell) {
+fn run_lines(shell: &mut Shell) -> io::Result<()> {
     for line in script::lines(io::stdin().lock()) {
-        match line {
-            Ok(line) if shell.run_line(&line) == Next::Continue => {}
-            Ok(_) => return,
-            Err(e) => {
-                eprintln!("standard input: {e}");
-                return;
-            }
+        if shell.run_line(&line?) != Next::Continue {
+            break;
         }
     }
+    Ok(())
 }

@@ -65,6 +65,8 @@ pub(super) struct Session {
     next_xid: i32,
     in_flight: VecDeque<InFlightCall>,
     auth_requests: Vec<Request>,
+    /// Number of replies still due for the credentials that were resent on this connection.
+    resent_auth: usize,
     watches: Watches,
     /// Round-robin index of the next server to try.
     next_server: usize,
@@ -92,6 +94,7 @@ impl Session {
             next_xid: 1,
             in_flight: VecDeque::new(),
             auth_requests: Vec::new(),
+            resent_auth: 0,
             watches: Watches::default(),
             next_server: turn,
             last_warning: String::new(),
@@ -220,6 +223,7 @@ impl Session {
     ) -> Result<State, ConnectionEnd> {
         let granted = self.handshake.as_ref().map_or(0, |g| g.timeout_ms);
         let timeout = Duration::from_millis(u64::try_from(granted).unwrap_or(0));
+        self.resent_auth = self.auth_requests.len();
         for identity in self.auth_requests.clone() {
             connection
                 .send(&identity.encode_with_header(xid::AUTH))
@@ -293,6 +297,10 @@ impl Session {
         // Servers answer auth packets immediately, and all other requests in FIFO order.
         let at = match header.xid {
             xid::PING | xid::SET_WATCHES => return Ok(None),
+            xid::AUTH if self.resent_auth > 0 => {
+                self.resent_auth -= 1;
+                None
+            }
             xid::AUTH => self.in_flight.iter().position(|s| s.xid == xid::AUTH),
             xid => {
                 let due = self.in_flight.iter().position(|s| s.xid != xid::AUTH);

@@ -93,16 +93,23 @@ async fn set_acl_recursive(
     let (mut done, mut failed) = (Vec::new(), Vec::new());
     let mut todo = vec![root.to_owned()];
     while let Some(path) = todo.pop() {
-        match cx.client.set_acl(&path, acl.to_vec(), version).await {
-            Ok(_) => done.push(Value::from(path.as_str())),
-            Err(e) => {
-                let code = e.code().unwrap_or(-1);
-                cx.out.line(keeper_message(code, Some(&path)));
-                failed.push(Value::from(path.as_str()));
-            }
+        let changed = cx.client.set_acl(&path, acl.to_vec(), version).await;
+        let listed = cx.client.children(&path, false).await;
+        if changed.is_ok() {
+            done.push(Value::from(path.as_str()));
         }
-        // If the children cannot be listed, for example without READ permission, the subtree is skipped silently.
-        if let Ok((mut names, _)) = cx.client.children(&path, false).await {
+        // Without a listing, for example without READ permission, the znodes below stay unchanged.
+        let has_children = !changed.as_ref().is_ok_and(|stat| stat.num_children == 0);
+        if let Some(error) = changed
+            .as_ref()
+            .err()
+            .or(listed.as_ref().err().filter(|_| has_children))
+        {
+            cx.out
+                .line(keeper_message(error.code().unwrap_or(-1), Some(&path)));
+            failed.push(Value::from(path.as_str()));
+        }
+        if let Ok((mut names, _)) = listed {
             names.sort();
             let parent = if path == "/" { "" } else { &path };
             todo.extend(names.iter().rev().map(|name| format!("{parent}/{name}")));

@@ -183,6 +183,10 @@ fn each_node_whose_acl_may_not_be_set_has_a_line() {
     assert_eq!(code, Some(1));
     let line = |path| format!("KeeperErrorCode = NoAuth for {path}\n");
     assert_eq!(out, line("/r/a") + &line("/r/c"));
+
+    // The new ACL forbids listing, so the children cannot be reached.
+    let (code, out, _) = cli(&server, &["setAcl", "-R", "/r", "world:anyone:a"], "");
+    assert_eq!((code, out), (Some(1), line("/r")));
 }
 
 #[test]
