@@ -33,22 +33,37 @@ const PRINT_TOKEN: [&str; 3] = ["/quorate", "admin-token", "/data"];
 /// Maximum size of an HTTP response body, in bytes.
 const RESPONSE_LEN_MAX: usize = 1024 * 1024;
 
+/// The reason why a server's status could not be fetched.
+#[derive(Debug)]
+pub enum StatusError {
+    /// The user may not port-forward to the pod.
+    Forbidden(Failure),
+    /// The server is unreachable, timed out or sent an invalid response. The text is displayed next to the pod.
+    Unavailable(String),
+}
+
 /// Fetches the status of the server in `pod`.
 ///
 /// # Errors
-/// Fails if the server is unreachable, times out or sends an invalid response. The error is plain text, because the
-/// caller displays it next to the pod instead of aborting.
-pub async fn status(cluster: &Cluster, namespace: &str, pod: &str) -> Result<Report, String> {
+/// Fails if the user lacks the permission, or the server is unavailable.
+pub async fn status(cluster: &Cluster, namespace: &str, pod: &str) -> Result<Report, StatusError> {
     let exchange = async {
-        let mut forwarded = forward::connect(&cluster.client, namespace, pod, ADMIN_PORT)
-            .await
-            .map_err(|failure| failure.to_string())?;
-        send_request(&mut forwarded.stream, Method::GET, "/v1/status", None).await
+        let mut forwarded =
+            match forward::connect(&cluster.client, namespace, pod, ADMIN_PORT).await {
+                Ok(forwarded) => forwarded,
+                Err(failure @ Failure::Forbidden { .. }) => {
+                    return Err(StatusError::Forbidden(failure));
+                }
+                Err(failure) => return Err(StatusError::Unavailable(failure.to_string())),
+            };
+        let response = send_request(&mut forwarded.stream, Method::GET, "/v1/status", None).await;
+        response
+            .and_then(|(status, body)| read_status(status, &body))
+            .map_err(StatusError::Unavailable)
     };
-    let (status, body) = tokio::time::timeout(STATUS_TIMEOUT, exchange)
-        .await
-        .map_err(|_| format!("no answer within {} s", STATUS_TIMEOUT.as_secs()))??;
-    read_status(status, &body)
+    let late = || format!("no answer within {} s", STATUS_TIMEOUT.as_secs());
+    let status = tokio::time::timeout(STATUS_TIMEOUT, exchange).await;
+    status.map_err(|_| StatusError::Unavailable(late()))?
 }
 
 fn read_status(status: StatusCode, body: &[u8]) -> Result<Report, String> {

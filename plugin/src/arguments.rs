@@ -54,6 +54,8 @@ pub enum Command {
     Restore(Restore),
     /// Show the events of an ensemble and its StatefulSets, pods and volumes, oldest first
     Events(Events),
+    /// Print the data for a bug report as JSON, without Secrets, logs or znode data
+    Report(BugReport),
     /// Read and change znodes with the commands of zkCli
     Zk(Zk),
 }
@@ -222,6 +224,13 @@ pub struct Events {
     /// Keep showing new events
     #[arg(short, long)]
     pub watch: bool,
+}
+
+/// Arguments of `kubectl quorate report`.
+#[derive(Debug, Args)]
+pub struct BugReport {
+    /// Name of the ensemble
+    pub name: String,
 }
 
 /// Arguments of `kubectl quorate zk`.

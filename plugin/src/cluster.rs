@@ -129,7 +129,18 @@ impl Cluster {
         };
         let list = api.list(&ListParams::default().limit(ENSEMBLES_MAX)).await;
         match list {
-            Ok(list) => Ok(list.items),
+            Ok(list) => {
+                if list
+                    .metadata
+                    .continue_
+                    .is_some_and(|token| !token.is_empty())
+                {
+                    anstream::eprintln!(
+                        "only the first {ENSEMBLES_MAX} ensembles are listed; name an ensemble or a namespace"
+                    );
+                }
+                Ok(list.items)
+            }
             Err(kube::Error::Api(status)) if status.code == 404 => Err(Failure::CrdMissing),
             Err(error) => Err(request.failed(&error)),
         }

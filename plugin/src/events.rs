@@ -29,15 +29,13 @@ const EVENTS_MAX: usize = 50_000;
 /// Fails if the ensemble does not exist or an API request fails.
 pub async fn run(cluster: &Cluster, args: &Events) -> Result<u8, Failure> {
     let object = cluster.ensemble(&args.name).await?;
-    let filter = EventFilter::for_ensemble(&object);
-    let api: Api<Event> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     if args.watch {
+        let filter = EventFilter::for_ensemble(&object);
+        let api = Api::namespaced(cluster.client.clone(), &cluster.namespace);
         watch(api, &filter, cluster.api_request("watch", "events")).await?;
         return Ok(0);
     }
-    let events = list(&api, cluster.api_request("list", "events")).await?;
-    let mut events: Vec<Event> = events.into_iter().filter(|e| filter.matches(e)).collect();
-    events.sort_by_key(last_seen);
+    let events = lines(cluster, &object).await?;
     if events.is_empty() {
         anstream::println!(
             "no events of {}: the API server keeps them for an hour only",
@@ -45,9 +43,19 @@ pub async fn run(cluster: &Cluster, args: &Events) -> Result<u8, Failure> {
         );
     }
     for event in &events {
-        anstream::println!("{}", format_event(event));
+        anstream::println!("{event}");
     }
     Ok(0)
+}
+
+/// Returns the events of an ensemble as lines of text, oldest first.
+pub(crate) async fn lines(cluster: &Cluster, object: &ZkEnsemble) -> Result<Vec<String>, Failure> {
+    let filter = EventFilter::for_ensemble(object);
+    let api = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    let mut events = list(&api, cluster.api_request("list", "events")).await?;
+    events.retain(|event| filter.matches(event));
+    events.sort_by_key(last_seen);
+    Ok(events.iter().map(format_event).collect())
 }
 
 /// Selects the events of one ensemble and of its StatefulSets, pods and PVCs.

@@ -59,8 +59,29 @@ pub(crate) async fn run(
 async fn read(stream: Option<impl AsyncRead + Unpin>) -> Result<String, Failure> {
     let mut raw = Vec::new();
     if let Some(stream) = stream {
-        let read = stream.take(OUTPUT_LEN_MAX).read_to_end(&mut raw).await;
+        let read = stream.take(OUTPUT_LEN_MAX + 1).read_to_end(&mut raw).await;
         read.map_err(|error| Failure::System("cannot read the output of the command", error))?;
     }
+    if raw.len() as u64 > OUTPUT_LEN_MAX {
+        return Err(Failure::Command(format!(
+            "the command printed more than {OUTPUT_LEN_MAX} bytes, and may still be running; choose a smaller subtree \
+             or period"
+        )));
+    }
     Ok(String::from_utf8_lossy(&raw).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn output_over_the_limit_is_an_error() {
+        let output = |len| read(Some(tokio::io::repeat(b'x').take(len)));
+        assert!(output(OUTPUT_LEN_MAX).await.is_ok());
+        assert!(matches!(
+            output(OUTPUT_LEN_MAX + 1).await,
+            Err(Failure::Command(_))
+        ));
+    }
 }

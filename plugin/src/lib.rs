@@ -13,6 +13,7 @@ pub mod advice;
 mod agent;
 pub mod arguments;
 pub mod backup;
+pub mod bug_report;
 pub mod cluster;
 mod confirm;
 pub mod events;

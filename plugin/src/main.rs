@@ -6,7 +6,9 @@ use clap::Parser;
 use quorate_plugin::arguments::{Arguments, Command};
 use quorate_plugin::cluster::Cluster;
 use quorate_plugin::failure::Failure;
-use quorate_plugin::{backup, events, migrate, recover, restart, restore, status, transfer, zk};
+use quorate_plugin::{
+    backup, bug_report, events, migrate, recover, restart, restore, status, transfer, zk,
+};
 
 /// Exit code of a failed command.
 const FAILED: u8 = 1;
@@ -38,6 +40,7 @@ fn run(arguments: &Arguments) -> Result<u8, Failure> {
         Command::Recover(asked) => runtime.block_on(recover::run(&cluster, asked)),
         Command::Migrate(asked) => runtime.block_on(migrate::run(&cluster, asked)),
         Command::Events(asked) => runtime.block_on(events::run(&cluster, asked)),
+        Command::Report(asked) => runtime.block_on(bug_report::run(&cluster, asked)),
         // The shell blocks this thread to read input, while the runtime's workers forward its connections.
         Command::Zk(asked) => {
             let words = runtime.block_on(zk::prepare(&cluster, asked))?;

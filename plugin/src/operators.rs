@@ -8,6 +8,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
+use serde::Serialize;
 
 use crate::cluster::Cluster;
 
@@ -28,15 +29,17 @@ const LEASE_POLLS: u32 = 4;
 const INTERVAL: Duration = Duration::from_millis(1_500);
 
 /// The operator Deployments in the cluster; `None` if they could not be listed, for example for lack of permission.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Operators(Option<Vec<Operator>>);
 
 /// One operator Deployment and the result of its liveness check.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct Operator {
     namespace: String,
     name: String,
     lease: String,
+    images: Vec<String>,
     /// The namespaces that the operator manages; empty means all.
     scope: Vec<String>,
     /// Whether the Deployment has at least one available pod.
@@ -98,6 +101,7 @@ impl Operator {
             namespace: deployment.namespace().unwrap_or_default(),
             name: deployment.name_any(),
             lease: variable("QUORATE_LEASE").unwrap_or_else(|| "quorate-operator".to_owned()),
+            images: containers.iter().filter_map(|c| c.image.clone()).collect(),
             scope: scope.map(str::to_owned).collect(),
             available: status.is_some_and(|s| s.available_replicas.unwrap_or(0) > 0),
             inactive_reason: None,

@@ -9,7 +9,7 @@ use kube::ResourceExt as _;
 use quorate_crd::ZkEnsemble;
 use serde::Serialize;
 
-use crate::admin;
+use crate::admin::{self, StatusError};
 use crate::advice::next_steps;
 use crate::arguments::{OutputFormat, Status};
 use crate::cluster::{CONCURRENCY, Cluster};
@@ -18,10 +18,6 @@ use crate::operators;
 use crate::pods;
 use crate::tree;
 use crate::view::{ObservedEnsemble, StatusResponse, View, assemble};
-
-/// Prefix of the error from `admin::status` when the user may not port-forward. Must match the message of
-/// `Failure::Forbidden`.
-const FORBIDDEN_PREFIX: &str = "permission denied";
 
 /// One ensemble in the output of `--output json`.
 #[derive(Serialize)]
@@ -112,13 +108,13 @@ pub async fn observe(cluster: &Cluster, object: ZkEnsemble) -> Result<ObservedEn
         .map(|(pod, answer)| {
             let answer = match answer {
                 Ok(report) => StatusResponse::Received(Box::new(report)),
-                Err(why) if why.starts_with(FORBIDDEN_PREFIX) => {
+                Err(StatusError::Forbidden(why)) => {
                     remarks.insert(format!(
                         "the roles are taken from the status of the ensemble: {why}"
                     ));
                     StatusResponse::Forbidden
                 }
-                Err(why) => StatusResponse::Failed(why),
+                Err(StatusError::Unavailable(why)) => StatusResponse::Failed(why),
             };
             (pod, answer)
         })

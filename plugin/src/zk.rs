@@ -103,6 +103,8 @@ impl LocalProxy {
             .iter()
             .filter(|pod| pods::is_ready(pod))
             .map(kube::ResourceExt::name_any)
+            // The backup's server takes no clients.
+            .filter(|name| *name != format!("{}-backup-0", self.ensemble))
             .collect();
         let from = self.next_pod.fetch_add(1, Ordering::Relaxed);
         let from = from.checked_rem(ready.len()).unwrap_or(0);
