@@ -2,5 +2,6 @@
 
 pub mod docs;
 pub mod drop_in;
+pub mod modules;
 pub mod release;
 pub mod sbom;
