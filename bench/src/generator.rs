@@ -157,7 +157,7 @@ impl Generator {
         let began = self.now();
         record.begin(began);
         match schedule {
-            Schedule::Closed(under_way) => self.run_closed(source, under_way, began, until, record),
+            Schedule::Closed(in_flight) => self.run_closed(source, in_flight, began, until, record),
             Schedule::Open(rate) => {
                 self.run_open(source, rate, NonZeroU64::MIN, began, until, record)
             }
@@ -478,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn a_closed_loop_keeps_so_many_under_way_and_ends_with_its_number() {
+    fn a_closed_loop_keeps_so_many_in_flight_and_ends_with_its_number() {
         let until = RunLimits {
             time: Duration::MAX,
             requests: 1_000,

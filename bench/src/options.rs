@@ -80,8 +80,8 @@ pub struct Options {
     #[arg(long, value_delimiter = ',')]
     pub clients: Vec<usize>,
     /// Requests in flight per client [default: 1, flood: 50].
-    #[arg(long)]
-    pub under_way: Option<usize>,
+    #[arg(long, alias = "under-way")]
+    pub in_flight: Option<usize>,
     /// Fixed request rate per second, regardless of replies [default: closed loop, steady: 1000].
     #[arg(long)]
     pub rate: Option<u64>,
@@ -140,7 +140,7 @@ impl Options {
             ("--rounds", self.rounds == 0),
             ("--seconds", self.seconds == Some(0)),
             ("--clients", self.clients.contains(&0)),
-            ("--under-way", self.under_way == Some(0)),
+            ("--in-flight", self.in_flight == Some(0)),
             ("--rate", self.rate == Some(0)),
             ("--nodes", self.nodes.contains(&0)),
         ];
@@ -232,7 +232,7 @@ mod tests {
             "rounds",
             "seconds",
             "clients",
-            "under-way",
+            "in-flight",
             "rate",
             "nodes",
         ] {

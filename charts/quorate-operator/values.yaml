@@ -163,7 +163,7 @@ monitoring:
       backupFailing: {for: 5m}
       # Time since the backup was last read back, in seconds. That is done once a day.
       backupUnproven: {seconds: 172800, for: 15m}
-      handOverFailed: {window: 1h}
+      leadershipTransferFailed: {window: 1h}
       # In addition to the ten minutes that the operator waits.
       rolloutStalled: {for: 5m}
       degraded: {for: 15m}

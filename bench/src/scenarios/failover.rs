@@ -33,7 +33,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let limit = Duration::from_secs(options.limit);
-    let closed = Schedule::Closed(options.under_way.unwrap_or(1));
+    let closed = Schedule::Closed(options.in_flight.unwrap_or(1));
     let schedule = options.rate.map_or(closed, Schedule::Open);
     let clients = options.clients.first().copied().unwrap_or(CLIENTS);
     let mut outcomes = Vec::new();

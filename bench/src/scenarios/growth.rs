@@ -59,7 +59,7 @@ pub fn run(turn: &mut ScenarioContext<'_>, growth: &Growth) -> Result<Vec<Outcom
     let clients = clients.first().copied().unwrap_or(growth.clients);
     let mut generator = Generator::connect(&fleet.addresses(), clients)?;
     let mut traffic = Traffic::new(Workload::Create, 0, options.data);
-    let schedule = Schedule::Closed(options.under_way.unwrap_or(growth.in_flight));
+    let schedule = Schedule::Closed(options.in_flight.unwrap_or(growth.in_flight));
     let empty = fleet.usage()?;
     let end = Instant::now() + Duration::from_secs(options.limit);
     let mut samples = GrowthSamples::default();

@@ -22,7 +22,7 @@ pub fn run(turn: &mut ScenarioContext<'_>, job: Workload) -> Result<Vec<Outcome>
         let mut fleet = Fleet::start(turn, nodes, nodes, options.snap_line(None))?;
         let mut traffic = Traffic::new(job, nodes, options.data);
         for clients in options.clients(&[1, 10, 100]) {
-            let in_flight = options.under_way.unwrap_or(1);
+            let in_flight = options.in_flight.unwrap_or(1);
             let schedule = options
                 .rate
                 .map_or(Schedule::Closed(in_flight), Schedule::Open);
@@ -31,7 +31,7 @@ pub fn run(turn: &mut ScenarioContext<'_>, job: Workload) -> Result<Vec<Outcome>
             let (figures, charts) =
                 measure(&mut fleet, &mut generator, &mut traffic, schedule, time)?;
             let case = match schedule {
-                Schedule::Closed(under_way) => format!("{clients} x {under_way}"),
+                Schedule::Closed(in_flight) => format!("{clients} x {in_flight}"),
                 Schedule::Open(rate) | Schedule::Bursts { rate, .. } => {
                     format!("{clients} at {rate}/s")
                 }

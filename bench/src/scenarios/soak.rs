@@ -15,7 +15,7 @@ use crate::record::LatencyRecorder;
 use crate::traffic::{Traffic, Workload};
 use quorate_e2e::peers::{Kind, admin};
 
-/// Defaults for `--nodes`, `--clients`, `--under-way` and `--seconds`.
+/// Defaults for `--nodes`, `--clients`, `--in-flight` and `--seconds`.
 const NODES: u64 = 10_000;
 const CLIENTS: usize = 30;
 const IN_FLIGHT: usize = 8;
@@ -46,7 +46,7 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     let mut fleet = Fleet::start(turn, nodes, nodes, options.snap_line(None))?;
     let mut generator = Generator::connect(&fleet.addresses(), clients)?;
     let mut traffic = Traffic::new(Workload::Set, nodes, options.data);
-    let in_flight = options.under_way.unwrap_or(IN_FLIGHT);
+    let in_flight = options.in_flight.unwrap_or(IN_FLIGHT);
     let closed = Schedule::Closed(in_flight);
     let (figures, charts) = measure(&mut fleet, &mut generator, &mut traffic, closed, period)?;
     let highest = figures.iter().find(|(figure, _)| *figure == Figure::Rate);
@@ -55,7 +55,7 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     let rate = options.rate.unwrap_or((highest * LOAD) as u64);
     // Peak throughput was measured with pipelining, so send bursts. Single requests cost more, and would overload the
     // servers at 70 % of that rate.
-    let size = NonZeroU64::new(u64::try_from(in_flight)?).context("--under-way is 0")?;
+    let size = NonZeroU64::new(u64::try_from(in_flight)?).context("--in-flight is 0")?;
     let bursts = Schedule::Bursts { rate, size };
     let case = "highest rate".to_owned();
     let mut outcomes = vec![Outcome {

@@ -78,11 +78,11 @@ groups:
 
       - alert: ZkHandOverFailed
         expr: |
-          sum by (namespace, ensemble) (increase(zk_hand_overs_failed_total[$(handOverFailed.window)])) > 0
+          sum by (namespace, ensemble) (increase(zk_hand_overs_failed_total[$(leadershipTransferFailed.window)])) > 0
         labels:
           severity: info
         annotations:
           summary: The leader of {{ $labels.namespace }}/{{ $labels.ensemble }} could not transfer its leadership.
           description: >-
-            Failed leadership transfers in $(handOverFailed.window): {{ $value | printf "%.0f" }}. If the leader
+            Failed leadership transfers in $(leadershipTransferFailed.window): {{ $value | printf "%.0f" }}. If the leader
             is stopped, clients wait for an election.

@@ -85,6 +85,10 @@ are disabled, and each alert with the address of its page.
 {{- $groups := list -}}
 {{- range $path, $_ := .Files.Glob "rules/*.yaml" -}}
 {{- $text := $.Files.Get $path -}}
+{{- /* The deprecated name applies unless the current one differs from its default. */ -}}
+{{- if eq (dig "leadershipTransferFailed" "window" "1h" $rules.thresholds) "1h" -}}
+{{- $text = replace "$(leadershipTransferFailed.window)" (dig "handOverFailed" "window" "1h" $rules.thresholds) $text -}}
+{{- end -}}
 {{- range $alert, $thresholds := $rules.thresholds -}}
 {{- range $name, $value := $thresholds -}}
 {{- $text = replace (printf "$(%s.%s)" $alert $name) (toString $value) $text -}}

@@ -1,6 +1,6 @@
 //! Checks that user-facing texts use the project's terminology.
 //!
-//! The table of terms is in `docs/development.md`. Phrases formatted as code in its "not" column are banned. Only
+//! The table of terms is in `xtask/terms.md`. Phrases formatted as code in its "not" column are banned. Only
 //! unambiguous phrases, which can only mean the term in their row, are formatted that way.
 
 use std::fmt::{self, Display, Formatter};
@@ -13,7 +13,7 @@ use regex::Regex;
 use super::{sources, tables};
 
 /// The page that contains the table of terms.
-pub const PAGE: &str = "docs/development.md";
+pub const PAGE: &str = "xtask/terms.md";
 
 /// The heading of the section that contains the table of terms.
 const HEADING: &str = "\n## Terms\n";
@@ -65,13 +65,12 @@ impl Display for Finding {
     }
 }
 
-/// Splits the page into the text before the Terms section, the body of that section, and the text after it.
-fn parts(page: &str) -> Result<(&str, &str, &str)> {
-    let at = page.find(HEADING);
-    let at = at.with_context(|| format!("{PAGE} has no section Terms"))?;
-    let (before, rest) = page.split_at(at + HEADING.len());
-    let (terms, after) = rest.split_at(rest.find("\n## ").unwrap_or(rest.len()));
-    Ok((before, terms, after))
+/// Returns the body of the page's Terms section.
+fn terms_section(page: &str) -> Result<&str> {
+    let (_, rest) = page
+        .split_once(HEADING)
+        .with_context(|| format!("{PAGE} has no section Terms"))?;
+    Ok(rest.split_once("\n## ").map_or(rest, |(terms, _)| terms))
 }
 
 /// Parses the banned phrases from the table of terms in `page`.
@@ -79,7 +78,7 @@ fn parts(page: &str) -> Result<(&str, &str, &str)> {
 /// # Errors
 /// Fails if the page has no Terms section, or if the table bans nothing.
 pub fn phrases(page: &str) -> Result<Vec<Phrase>> {
-    let (_, terms, _) = parts(page)?;
+    let terms = terms_section(page)?;
     let mut phrases = Vec::new();
     for row in tables::rows(terms) {
         let [term, not] = row.as_slice() else {
@@ -154,15 +153,8 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
     };
     for place in TEXTS {
         for file in files(&root.join(place))? {
-            let mut text = fs::read_to_string(&file)
+            let text = fs::read_to_string(&file)
                 .with_context(|| format!("cannot read {}", file.display()))?;
-            if file == root.join(PAGE) {
-                let (before, terms, after) = parts(&page)?;
-                text = format!(
-                    "{before}{}{after}",
-                    "\n".repeat(terms.matches('\n').count())
-                );
-            }
             report(&file, find(&phrases, &text));
         }
     }

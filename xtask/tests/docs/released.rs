@@ -71,6 +71,13 @@ fn the_reference_has_the_keys_and_the_metrics_of_the_operator() {
         ("operator-metrics", &read("docs/metrics.md")),
     ] {
         for name in read(&format!("e2e/released/{list}.txt")).lines() {
+            let (name, page) = match name {
+                // The server's tests check that the old name still works.
+                "quorate.handOver" => ("quorate.leadershipTransfer", page),
+                // The release listed this key as effective, but never used it.
+                "ssl.handshakeDetectionTimeoutMillis" => (name, configuration.as_str()),
+                _ => (name, page),
+            };
             assert!(
                 page.contains(&format!("\n| `{name}` |")),
                 "{list}: {name} is missing"
