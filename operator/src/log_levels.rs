@@ -39,19 +39,29 @@ async fn follow(log: Log, file: PathBuf, period: Duration) {
     }
 }
 
-/// Reads and parses the log level file, or returns an error message.
-fn read(path: &Path) -> Result<Levels, String> {
+/// A failure to load the log level file. Comparable, so that a persistent failure is logged once.
+#[derive(Debug, PartialEq, thiserror::Error)]
+enum LoadError {
+    /// Holds the message of the I/O error, which is not comparable itself.
+    #[error("{0}")]
+    Io(String),
+    #[error(transparent)]
+    Parse(#[from] ParseLevelsError),
+}
+
+/// Reads and parses the log level file.
+fn read(path: &Path) -> Result<Levels, LoadError> {
     let mut text = String::new();
     let file = std::fs::File::open(path);
     file.and_then(|file| file.take(LEN_MAX).read_to_string(&mut text))
-        .map_err(|e| e.to_string())?;
+        .map_err(|e| LoadError::Io(e.to_string()))?;
     // Strip the byte order mark that some editors add.
     let text = text.trim_start_matches('\u{feff}').trim();
-    text.parse().map_err(|e: ParseLevelsError| e.to_string())
+    Ok(text.parse()?)
 }
 
 /// Applies the parsed log levels. On an error, logs a warning and keeps the current levels.
-fn apply(log: &Log, file: &Path, found: &Result<Levels, String>) {
+fn apply(log: &Log, file: &Path, found: &Result<Levels, LoadError>) {
     match found {
         Ok(levels) => log.set_configured(Some(levels.clone())),
         Err(e) => {

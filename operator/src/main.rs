@@ -19,7 +19,8 @@ use quorate_crd::{ZkEnsemble, api_reference, chart_schema, crd_yaml};
 use quorate_operator::call_limit::{self, CallTimeoutLayer};
 use quorate_operator::ensemble::validate::OperatorSettings;
 use quorate_operator::ensemble::validate::issuing::{AllowedHostName, AllowedIssuer, IssuingRules};
-use quorate_operator::ensemble::validate::pods::{Permission, PodRules};
+use quorate_operator::ensemble::validate::permission::Permission;
+use quorate_operator::ensemble::validate::pods::PodRules;
 use quorate_operator::ensemble::{Context, controller};
 #[cfg(feature = "failpoints")]
 use quorate_operator::failpoints::{FailpointLayer, FailpointMembers, FailpointRule, Failpoints};

@@ -13,7 +13,7 @@ use quorate_crd::{
     MIGRATE_TO_ANNOTATION, MigrationStage, MigrationState, MigrationStatus, ZkEnsemble,
     condition_type,
 };
-use quorate_preflight::Installation;
+use quorate_preflight::{Installation, RecordedBlocker};
 use serde_json::json;
 
 use crate::arguments::Migrate;
@@ -43,7 +43,7 @@ pub async fn run(cluster: &Cluster, args: &Migrate) -> Result<u8, Failure> {
 async fn advance(cluster: &Cluster, args: &Migrate) -> Result<u8, Failure> {
     let name = &args.name;
     let object = cluster.ensemble(name).await?;
-    let (set, status) = active_migration(&object).map_err(Failure::Migration)?;
+    let (set, status) = active_migration(&object)?;
     if object.spec.suspend {
         return Err(cluster.suspended_error(name));
     }
@@ -63,10 +63,7 @@ async fn advance(cluster: &Cluster, args: &Migrate) -> Result<u8, Failure> {
         .as_ref()
         .map(plan::pause_instructions)
         .unwrap_or_default();
-    // Ignore the blocker about the missing migrate-to annotation: this command sets the annotation itself.
-    let blockers = status.blockers.iter();
-    let blockers = blockers.filter(|blocker| !blocker.contains(MIGRATE_TO_ANNOTATION));
-    let blockers: Vec<String> = blockers.map(|blocker| sanitize(blocker)).collect();
+    let blockers = blockers_for_user(status);
     anstream::print!("{}", preview(set, status, stage, &pauses, &blockers));
     // Blockers only prevent the start of the switch. A migration in progress may be stalled by them, and the user must
     // still be able to continue or roll back.
@@ -93,7 +90,7 @@ async fn advance(cluster: &Cluster, args: &Migrate) -> Result<u8, Failure> {
     let mut wait = Wait::new(name, Duration::from_secs(args.timeout_s));
     loop {
         match progress(&cluster.ensemble(name).await?, stage) {
-            Ok(done) => {
+            Progress::Reached(done) => {
                 anstream::println!("{done}");
                 if let Some(old) = old.filter(|_| stage == MigrationStage::Finish) {
                     let servers = object.status.as_ref().and_then(|s| s.formation.as_ref());
@@ -105,27 +102,39 @@ async fn advance(cluster: &Cluster, args: &Migrate) -> Result<u8, Failure> {
                 }
                 return Ok(0);
             }
-            Err(state) => wait.pending(state).await?,
+            Progress::Pending(state) => wait.pending(state).await?,
         }
     }
 }
 
-/// Returns the name of the old StatefulSet and the migration status, or an error message if no migration is active.
-fn active_migration(object: &ZkEnsemble) -> Result<(&str, &MigrationStatus), String> {
+/// Returns the name of the old StatefulSet and the migration status. Fails if no migration is active.
+fn active_migration(object: &ZkEnsemble) -> Result<(&str, &MigrationStatus), Failure> {
     let name = object.name_any();
     let from = object.spec.bootstrap.as_ref();
     let from = from.and_then(|b| b.from_ensemble.as_ref()).ok_or_else(|| {
-        format!("{name} is not migrated from another ensemble: create it with spec.bootstrap.fromEnsemble")
+        Failure::Migration(format!(
+"{name} is not migrated from another ensemble: create it with spec.bootstrap.fromEnsemble"
+))
     })?;
     match object.status.as_ref().and_then(|s| s.migration.as_ref()) {
-        None => Err(format!(
+        None => Err(Failure::Migration(format!(
             "the operator has not found the old ensemble yet; see kubectl quorate status {name}"
+        ))),
+        Some(status) if status.state == MigrationState::Finished => Err(Failure::Migration(
+            format!("the migration of {name} is finished"),
         )),
-        Some(status) if status.state == MigrationState::Finished => {
-            Err(format!("the migration of {name} is finished"))
-        }
         Some(status) => Ok((&from.stateful_set, status)),
     }
+}
+
+/// Returns the blockers that the user must resolve. A missing authorization is not one: this command sets the
+/// annotation itself.
+fn blockers_for_user(status: &MigrationStatus) -> Vec<String> {
+    let message = |entry: &String| match RecordedBlocker::parse(entry) {
+        RecordedBlocker::NotAuthorized => None,
+        RecordedBlocker::Other(message) => Some(sanitize(message)),
+    };
+    status.blockers.iter().filter_map(message).collect()
 }
 
 fn preview(
@@ -182,21 +191,30 @@ fn preview(
     })
 }
 
-/// Returns `Ok` with the final message once the migration has reached `stage`, or else `Err` with a progress message.
-fn progress(object: &ZkEnsemble, stage: MigrationStage) -> Result<String, String> {
+/// The progress of a migration towards a stage, with a message for the user.
+enum Progress {
+    Reached(String),
+    Pending(String),
+}
+
+fn progress(object: &ZkEnsemble, stage: MigrationStage) -> Progress {
     let status = object.status.as_ref();
     let status = status.filter(|status| status.observed_generation == object.metadata.generation);
-    let status = status.ok_or("waiting for the operator")?;
+    let Some(status) = status else {
+        return Progress::Pending("waiting for the operator".to_owned());
+    };
     let mut conditions = status.conditions.iter();
     let progressing = conditions.find(|c| c.type_ == condition_type::PROGRESSING);
     let message = progressing.map_or_else(String::new, |c| sanitize(&c.message));
     match (stage, status.migration.as_ref().map(|m| m.state)) {
         (MigrationStage::Follow, Some(MigrationState::Following)) => {
-            Ok("the old servers have all votes".to_owned())
+            Progress::Reached("the old servers have all votes".to_owned())
         }
-        (MigrationStage::Switch, Some(MigrationState::Switched)) => Ok(message),
-        (_, Some(MigrationState::Finished)) => Ok("the migration is finished".to_owned()),
-        _ => Err(message),
+        (MigrationStage::Switch, Some(MigrationState::Switched)) => Progress::Reached(message),
+        (_, Some(MigrationState::Finished)) => {
+            Progress::Reached("the migration is finished".to_owned())
+        }
+        _ => Progress::Pending(message),
     }
 }
 

@@ -1,12 +1,15 @@
 //! Sidecars, init containers and environment variables that a pod template can add.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::core::v1::{ConfigMapKeySelector, ObjectFieldSelector, SecretKeySelector};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::KubeSchema;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 use super::files::FileMount;
-use super::spec::Resources;
+use super::quantities;
 
 /// A sidecar or init container. Like the server container, it runs unprivileged with a read-only root file system.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -96,4 +99,39 @@ pub struct VariableSource {
     /// Selects a field of the pod, e.g. `{fieldPath: status.hostIP}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub field_ref: Option<ObjectFieldSelector>,
+}
+
+/// Compute resource requests and limits, as for a container in a pod.
+// The CEL rule lists the resources whose request may be below their limit, because a rule over arbitrary keys exceeds
+// the cost limit of Kubernetes 1.32.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(
+    validation = Rule::new(
+        "!has(self.requests) || !has(self.limits) || ['cpu', 'memory', 'ephemeral-storage'].all(key, \
+         !(key in self.requests) || !(key in self.limits) || \
+         !isQuantity(string(self.requests[key])) || !isQuantity(string(self.limits[key])) || \
+         quantity(string(self.requests[key])).compareTo(quantity(string(self.limits[key]))) <= 0)"
+    ).message(
+        "resources.requests cannot be above resources.limits: lower the request or raise the limit of the \
+         same name"
+    )
+)]
+pub struct Resources {
+    /// Compute resources that the scheduler reserves, e.g. `{cpu: 500m, memory: 1Gi}`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(deserialize_with = "quantities::map")]
+    #[schemars(schema_with = "quantities_schema")]
+    pub requests: BTreeMap<String, Quantity>,
+    /// Maximum compute resources that a server may use, e.g. `{memory: 1Gi}`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(deserialize_with = "quantities::map")]
+    #[schemars(schema_with = "quantities_schema")]
+    pub limits: BTreeMap<String, Quantity>,
+}
+
+fn quantities_schema(_: &mut SchemaGenerator) -> Schema {
+    quantities::map_schema(
+        "resources must be quantities: write for example cpu: 500m or memory: 1Gi",
+    )
 }

@@ -89,7 +89,7 @@ pub use backup::{BACKUP_SUFFIX, Backup, BackupStatus, BackupVolume};
 pub use bootstrap::{Bootstrap, FromBackup};
 pub use chart_schema::chart_schema;
 pub use client_service::ClientService;
-pub use containers::{ExtraContainer, Variable, VariableSource};
+pub use containers::{ExtraContainer, Resources, Variable, VariableSource};
 pub use files::{FILES_SUFFIX, FileMount, FileVolume};
 pub use listeners::{Listener, ListenerServers, ListenerTls, ListenerType};
 pub use manifest::{crd, crd_yaml};
@@ -106,9 +106,7 @@ pub use reference::api_reference;
 pub use settings::{
     ALLOWED_PREFIXES, OWNED_KEYS, OWNED_PREFIXES, is_owned, normalize_key, setting,
 };
-pub use spec::{
-    Resources, Retention, Spread, Storage, Volumes, Voters, ZkEnsemble, ZkEnsembleSpec,
-};
+pub use spec::{Retention, Spread, Storage, Volumes, Voters, ZkEnsemble, ZkEnsembleSpec};
 pub use status::{
     Endpoint, Formation, Leader, ManagingOperator, Member, MemberRole, MemberState, Membership,
     ObserverCounts, ObserverZoneStatus, Operation, VoterCounts, ZkEnsembleStatus, condition_type,

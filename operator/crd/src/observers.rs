@@ -6,8 +6,8 @@ use kube::KubeSchema;
 use schemars::{Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
+use super::containers::Resources;
 use super::quantities;
-use super::spec::Resources;
 use super::template::Template;
 
 /// Maximum number of observers per zone, which is the size of each zone's block of server ids.

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::{CustomResource, KubeSchema};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
@@ -14,6 +13,7 @@ use super::auth::Auth;
 use super::backup::Backup;
 use super::bootstrap::Bootstrap;
 use super::client_service::ClientService;
+use super::containers::Resources;
 use super::listeners::Listener;
 use super::migration::Migration;
 use super::network::NetworkAccess;
@@ -387,35 +387,6 @@ pub struct Storage {
     pub annotations: BTreeMap<String, String>,
 }
 
-/// Compute resource requests and limits, as for a container in a pod.
-// The CEL rule lists the resources whose request may be below their limit, because a rule over arbitrary keys exceeds
-// the cost limit of Kubernetes 1.32.
-#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[x_kube(
-    validation = Rule::new(
-        "!has(self.requests) || !has(self.limits) || ['cpu', 'memory', 'ephemeral-storage'].all(key, \
-         !(key in self.requests) || !(key in self.limits) || \
-         !isQuantity(string(self.requests[key])) || !isQuantity(string(self.limits[key])) || \
-         quantity(string(self.requests[key])).compareTo(quantity(string(self.limits[key]))) <= 0)"
-    ).message(
-        "resources.requests cannot be above resources.limits: lower the request or raise the limit of the \
-         same name"
-    )
-)]
-pub struct Resources {
-    /// Compute resources that the scheduler reserves, e.g. `{cpu: 500m, memory: 1Gi}`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[serde(deserialize_with = "quantities::map")]
-    #[schemars(schema_with = "resources_schema")]
-    pub requests: BTreeMap<String, Quantity>,
-    /// Maximum compute resources that a server may use, e.g. `{memory: 1Gi}`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[serde(deserialize_with = "quantities::map")]
-    #[schemars(schema_with = "resources_schema")]
-    pub limits: BTreeMap<String, Quantity>,
-}
-
 fn default_replicas() -> i32 {
     3
 }
@@ -431,12 +402,6 @@ fn size_schema(_: &mut SchemaGenerator) -> Schema {
             "storage.size must be more than zero: write for example 10Gi",
         ),
     ])
-}
-
-fn resources_schema(_: &mut SchemaGenerator) -> Schema {
-    quantities::map_schema(
-        "resources must be quantities: write for example cpu: 500m or memory: 1Gi",
-    )
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! This crate does no IO. It reads no Secrets and reports only the values of a fixed list of settings, because the
 //! author of a `ZkEnsemble` can read them in its status.
 
+mod blocker;
 mod network;
 mod owner;
 mod services;
@@ -22,6 +23,8 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::ResourceExt;
 use quorate_crd::Risk;
 
+pub use self::blocker::{Blocker, RecordedBlocker};
+pub use self::network::NAMESPACE_LABEL;
 pub use self::owner::Owner;
 pub use self::services::{selects, services_of, with_labels_of};
 pub use self::settings::Settings;
@@ -31,7 +34,7 @@ pub use self::storage::Location;
 const QUORUM_PORT: i32 = 2888;
 
 /// The ports for server-to-server traffic: quorum and leader election.
-const PEER_PORTS: [i32; 2] = [QUORUM_PORT, 3888];
+pub const PEER_PORTS: [i32; 2] = [QUORUM_PORT, 3888];
 
 /// Maximum number of ConfigMap references that are followed from the old pod template.
 const CONFIG_MAPS_MAX: usize = 8;
@@ -58,23 +61,6 @@ pub struct Target<'a> {
     pub labels: &'a BTreeMap<String, String>,
     /// The new ensemble's `spec.config`.
     pub config: &'a BTreeMap<String, String>,
-}
-
-/// A problem that prevents the migration from switching over to the new servers.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Blocker {
-    /// User-facing message with the cause and the remedy.
-    pub text: String,
-    /// The entry of `spec.migration.acceptRisks` that overrides this blocker; `None` if it cannot be overridden.
-    pub risk: Option<Risk>,
-}
-
-impl std::fmt::Display for Blocker {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.text)?;
-        self.risk
-            .map_or(Ok(()), |risk| write!(f, ", or {}", risk.acceptance_hint()))
-    }
 }
 
 fn pod_spec(set: &StatefulSet) -> Option<&PodSpec> {

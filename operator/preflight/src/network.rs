@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use crate::{Installation, PEER_PORTS};
 
 /// The label that Kubernetes sets to the name of each namespace.
-const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";
+pub const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";
 
 type Labels = BTreeMap<String, String>;
 

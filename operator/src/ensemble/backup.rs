@@ -7,8 +7,8 @@ use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{BackupStatus, condition_type};
 
 use super::condition::{Condition, ConditionStatus};
-use crate::ensemble::build::BACKUP_CONTAINER;
 use crate::ensemble::observe::{BackupPod, Observed};
+use crate::ensemble::validate::BACKUP_CONTAINER;
 use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Backup lag, in seconds, above which the backup is reported as late. A write is normally uploaded within a minute.

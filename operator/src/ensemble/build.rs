@@ -16,6 +16,7 @@ mod servers;
 mod services;
 mod statefulset;
 mod tls;
+mod volumes;
 mod zones;
 
 use std::collections::BTreeMap;
@@ -28,7 +29,6 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_crd::Retention;
 
-pub(super) use backup::{BACKUP_CONTAINER, RESTORE_CONTAINER};
 pub use config_map::{revision as settings_revision, server_line};
 pub(super) use known_settings::KNOWN_SETTINGS_ANNOTATION;
 pub use known_settings::KnownSettings;
@@ -38,14 +38,12 @@ pub use labels::{
     voter_selector,
 };
 pub use servers::ServerGroup;
-pub(super) use statefulset::{CONFIG_ANNOTATION, SERVER_CONTAINER, SETTINGS_ANNOTATION};
+pub(super) use statefulset::{CONFIG_ANNOTATION, SETTINGS_ANNOTATION};
 pub(super) use tls::{SECURE_CLIENT, client_ports};
 pub use zones::Zones;
 
 use super::membership::Membership;
-use super::observe::ServerSet;
 use super::validate::ValidatedEnsemble;
-use crate::quantity::Size;
 
 /// StatefulSet annotation with the fingerprint of the pod template as the operator built it.
 pub const TEMPLATE_ANNOTATION: &str = "quorate.dev/template-fingerprint";
@@ -103,18 +101,6 @@ impl ClaimSettings {
             size: ensemble.storage.size.quantity().clone(),
             log_size: (ensemble.log_storage.as_ref()).map(|log| log.size.quantity().clone()),
             when_deleted: ensemble.volumes.when_deleted,
-        }
-    }
-
-    /// Takes the volume sizes from the existing StatefulSet, where they are immutable, and everything else from the
-    /// spec.
-    pub fn from_existing(ensemble: &ValidatedEnsemble, set: Option<&ServerSet>) -> Self {
-        let wanted = Self::from_spec(ensemble);
-        let quantity = |size: &Option<Size>| size.as_ref().map(|size| size.quantity().clone());
-        Self {
-            size: (set.and_then(|set| quantity(&set.claim_size))).unwrap_or(wanted.size),
-            log_size: (set.and_then(|set| quantity(&set.log_claim_size))).or(wanted.log_size),
-            when_deleted: wanted.when_deleted,
         }
     }
 }

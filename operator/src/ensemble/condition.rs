@@ -51,3 +51,9 @@ impl Condition {
         }
     }
 }
+
+impl From<bool> for ConditionStatus {
+    fn from(holds: bool) -> Self {
+        if holds { Self::True } else { Self::False }
+    }
+}

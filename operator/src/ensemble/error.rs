@@ -45,9 +45,41 @@ pub enum IssueError {
     /// `rcgen` failed to generate or sign, or the system provided no random bytes.
     #[error("cannot create a certificate: {0}")]
     Rcgen(#[from] rcgen::Error),
+    /// The CA Secret was deleted after it was observed.
+    #[error("cannot sign a certificate: the authority is gone")]
+    AuthorityGone,
     /// The CA Secret is unusable, although it was valid when observed.
     #[error("cannot sign a certificate: {0}")]
-    Authority(String),
+    Authority(SecretError),
+}
+
+/// The reason why a TLS Secret is unusable. A `&str` is the name of the Secret's field.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SecretError {
+    /// The field is absent or empty.
+    #[error("{0} is missing")]
+    Missing(&'static str),
+    /// The field is not UTF-8.
+    #[error("{0} is not text")]
+    NotText(&'static str),
+    /// The field has invalid PEM syntax.
+    #[error("{0} is not in PEM form")]
+    NotPem(&'static str),
+    /// The field has no PEM block with a certificate.
+    #[error("{0} contains no certificate")]
+    NoCertificate(&'static str),
+    /// The first certificate is not valid X.509.
+    #[error("tls.crt does not begin with a certificate")]
+    NotACertificate,
+    /// The certificate has no readable validity period.
+    #[error("cannot read the validity of tls.crt")]
+    Validity,
+    /// The private key cannot be parsed.
+    #[error("tls.key is not a private key in PEM form")]
+    KeyNotPem,
+    /// The private key belongs to another certificate.
+    #[error("tls.key does not match tls.crt")]
+    KeyMismatch,
 }
 
 impl ReconcileError {

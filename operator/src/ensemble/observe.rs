@@ -32,6 +32,8 @@ use serde::de::DeserializeOwned;
 
 pub use self::containers::Fault;
 #[cfg(test)]
+pub(super) use self::containers::foreign_ensemble_id;
+#[cfg(test)]
 pub(super) use self::fence::REFUSAL as FENCE_REFUSAL;
 pub use self::old::{OldEnsemble, OldPod, OldSet};
 #[cfg(test)]

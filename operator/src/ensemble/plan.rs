@@ -64,7 +64,6 @@ mod backup;
 mod bootstrap;
 mod conditions;
 mod data_loss;
-mod fault_tolerance;
 mod migration;
 mod observers;
 mod peer_tls;
@@ -76,6 +75,8 @@ mod scale;
 mod settings;
 mod step;
 mod volumes;
+mod wait;
+mod wording;
 
 use std::time::Duration;
 
@@ -83,6 +84,7 @@ use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{Formation, MemberState, MigrationStatus, Operation, PeerTlsPhase, Recovery};
 
 pub(crate) use bootstrap::BootstrapState;
+pub(super) use conditions::is_unhealthy;
 pub(crate) use observers::ObserverRollout;
 pub use quorum::Quorum;
 pub(crate) use rollout::Rollout;
@@ -90,6 +92,7 @@ pub(crate) use scale::Scaling;
 pub(crate) use settings::SettingsState;
 pub use step::{RestartReason, Step, TargetServer};
 pub(crate) use volumes::VolumeExpansion;
+pub(crate) use wait::Wait;
 
 use super::build::{self, ClaimSettings, ConfigHashes, ServerGroup};
 use super::certificates;
@@ -319,24 +322,22 @@ fn choose_step(
     bootstrap_step.or(removal).or(restart).or(addition)
 }
 
-/// Checks that `voter` serves clients and has been ready for `STABILIZATION_S`. The error describes what to wait for.
-fn check_voter_stable(voter: Option<&ServerPod>, pod: &str, now: Timestamp) -> Result<(), String> {
+/// Checks that `voter` serves clients and has been ready for `STABILIZATION_S`.
+fn check_voter_stable(voter: Option<&ServerPod>, pod: &str, now: Timestamp) -> Result<(), Wait> {
     let Some(voter) = voter else {
-        return Err(format!("waiting for {pod} to be created"));
+        return Err(Wait::PodCreated(pod.to_owned()));
     };
     if voter.terminating {
-        return Err(format!("waiting for {pod} to stop"));
+        return Err(Wait::PodStopped(pod.to_owned()));
     }
     let Some(since) = voter.ready_since else {
-        return Err(format!("waiting for {pod} to become ready"));
+        return Err(Wait::PodReady(pod.to_owned()));
     };
     if !serves(voter) {
-        return Err(format!("waiting for {pod} to serve clients"));
+        return Err(Wait::Serving(pod.to_owned()));
     }
     if seconds_since(since, now) < STABILIZATION_S {
-        return Err(format!(
-            "waiting until {pod} has been ready for {STABILIZATION_S} s"
-        ));
+        return Err(Wait::PodStable(pod.to_owned()));
     }
     Ok(())
 }

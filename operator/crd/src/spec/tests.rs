@@ -3,6 +3,7 @@
 mod connections;
 
 use k8s_openapi::api::core::v1::Toleration;
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::core::cel::{validate_cel, validate_cel_update};
 
 use super::*;

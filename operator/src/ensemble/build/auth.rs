@@ -1,31 +1,31 @@
 //! Turns the password Secrets of `spec.auth` into volumes, mounts and `zoo.cfg` settings.
 
-use k8s_openapi::api::core::v1::{KeyToPath, SecretVolumeSource, Volume, VolumeMount};
+use k8s_openapi::api::core::v1::{Volume, VolumeMount};
 use quorate_crd::Auth;
 
-use super::statefulset::mount;
+use super::volumes::{mount, secret_volume};
 
 /// The volume, mount directory and `zoo.cfg` setting for one password Secret. It is mounted as a directory because the
 /// kubelet does not update `subPath` mounts.
 struct SecretMount {
     volume: &'static str,
     directory: &'static str,
-    /// The only key of the Secret that is mounted; `None` for all.
-    key: Option<&'static str>,
+    /// The keys of the Secret that are mounted; `None` for all.
+    keys: Option<&'static [&'static str]>,
     setting: (&'static str, &'static str),
 }
 
 const USERS: SecretMount = SecretMount {
     volume: "quorate-users",
     directory: "/quorate-auth/users",
-    key: None,
+    keys: None,
     setting: ("quorate.sasl.usersDir", "/quorate-auth/users"),
 };
 
 const SUPER_USER: SecretMount = SecretMount {
     volume: "quorate-super-user",
     directory: "/quorate-auth/super",
-    key: Some("password"),
+    keys: Some(&["password"]),
     setting: ("quorate.superPasswordFile", "/quorate-auth/super/password"),
 };
 
@@ -39,22 +39,7 @@ pub(super) fn settings(auth: &Auth) -> impl Iterator<Item = (&str, &str)> {
 }
 
 pub(super) fn volumes(auth: &Auth) -> impl Iterator<Item = Volume> {
-    sources(auth).map(|(secret, source)| Volume {
-        name: source.volume.to_owned(),
-        secret: Some(SecretVolumeSource {
-            secret_name: Some(secret.clone()),
-            default_mode: Some(0o440),
-            items: source.key.map(|key| {
-                vec![KeyToPath {
-                    key: key.to_owned(),
-                    path: key.to_owned(),
-                    mode: None,
-                }]
-            }),
-            optional: None,
-        }),
-        ..Volume::default()
-    })
+    sources(auth).map(|(secret, source)| secret_volume(source.volume, secret, source.keys))
 }
 
 pub(super) fn mounts(auth: &Auth) -> impl Iterator<Item = VolumeMount> {

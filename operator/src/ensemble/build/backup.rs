@@ -4,26 +4,19 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{
-    Container, ContainerPort, EnvFromSource, EnvVar, KeyToPath, PersistentVolumeClaimVolumeSource,
-    SecretEnvSource, SecretVolumeSource, Volume, VolumeMount,
+    Container, ContainerPort, EnvFromSource, EnvVar, PersistentVolumeClaimVolumeSource,
+    SecretEnvSource, Volume, VolumeMount,
 };
 use quorate_admin::{ADMIN_PORT, BACKUP_PORT};
 
+use super::containers::{pod_name_env, probe, restricted_security_context};
 use super::files;
 use super::servers::ServerGroup;
-use super::statefulset::{
-    DATA_DIR, LOG_DIR, data_mounts, mount, pod_name_env, probe, restricted_security_context,
-};
-use crate::ensemble::validate::ValidatedEnsemble;
+use super::volumes::{DATA_DIR, LOG_DIR, data_mounts, mount, secret_volume};
 use crate::ensemble::validate::backup::{
     BackupLocation, BackupSpec, BackupStore, RestorePoint, RestoreSource,
 };
-
-/// Name of the sidecar container that runs the backup agent.
-pub(in crate::ensemble) const BACKUP_CONTAINER: &str = "backup";
-
-/// Name of the init container that restores a backup.
-pub(in crate::ensemble) const RESTORE_CONTAINER: &str = "restore";
+use crate::ensemble::validate::{BACKUP_CONTAINER, RESTORE_CONTAINER, ValidatedEnsemble};
 
 /// Name of the backup agent's container port.
 const PORT_NAME: &str = "backup";
@@ -112,20 +105,10 @@ fn store_access(store: &BackupStore, read_only: bool) -> BackupPodParts {
             Some(claim_volume(STORE_VOLUME.0, claim, read_only))
         }
     };
-    let key = store.key.as_ref().map(|secret| Volume {
-        name: KEY_VOLUME.0.to_owned(),
-        secret: Some(SecretVolumeSource {
-            secret_name: Some(secret.clone()),
-            default_mode: Some(0o440),
-            items: Some(vec![KeyToPath {
-                key: KEY_FILE.to_owned(),
-                path: KEY_FILE.to_owned(),
-                mode: None,
-            }]),
-            ..SecretVolumeSource::default()
-        }),
-        ..Volume::default()
-    });
+    let key = store
+        .key
+        .as_ref()
+        .map(|secret| secret_volume(KEY_VOLUME.0, secret, Some(&[KEY_FILE])));
     BackupPodParts {
         volumes: claimed.into_iter().chain(key).collect(),
         service_account: store.service_account.clone(),

@@ -13,6 +13,8 @@ use quorate_admin::{ADMIN_PORT, RUNTIME_KEYS};
 use quorate_crd::{PeerTlsPhase, normalize_key, setting};
 use sha2::{Digest, Sha256};
 
+use super::fingerprint::is_legacy_hash;
+use super::volumes::{DATA_DIR, LOG_DIR};
 use super::{Zones, auth, labels, properties, tls};
 use crate::ensemble::membership::Membership;
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -28,9 +30,6 @@ const LEGACY_RESTART_KEYS: [&str; 2] = [
     "DigestAuthenticationProvider.superDigest",
     "quorate.operatorDigest",
 ];
-
-/// Length of the config hashes that older operator versions wrote, in hex digits.
-const LEGACY_REVISION_LEN: usize = 16;
 
 /// Number of leading SHA-256 bytes that form a settings revision.
 const REVISION_BYTES: usize = 16;
@@ -60,11 +59,6 @@ pub(super) fn config_map(
         data: Some(BTreeMap::from([(FILE_NAME.to_owned(), text)])),
         ..ConfigMap::default()
     }
-}
-
-/// Whether an older operator version wrote this config hash. Its pod template is kept until something else changes it.
-pub(super) fn is_legacy_hash(config_hash: &str) -> bool {
-    config_hash.len() == LEGACY_REVISION_LEN
 }
 
 /// Renders the `zoo.cfg` settings that take effect only on restart; their fingerprint goes into the pod template.
@@ -132,11 +126,11 @@ fn settings(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     settings.extend(tls::settings(ensemble));
     settings.extend(auth::settings(&ensemble.auth));
     if ensemble.log_storage.is_some() {
-        settings.insert("dataLogDir", super::statefulset::LOG_DIR);
+        settings.insert("dataLogDir", LOG_DIR);
     }
     settings.extend([
         ("admin.serverPort", admin_port.as_str()),
-        ("dataDir", super::statefulset::DATA_DIR),
+        ("dataDir", DATA_DIR),
         // An empty volume must not vote: it may have replaced one that held data.
         ("db.autocreate", "false"),
         // 0 retries binding the election port forever: a pod keeps its DNS name while its IP address changes.

@@ -1,11 +1,13 @@
-//! Builds the extra containers, environment variables and pod security context from a user's template.
+//! Builds the parts of containers (security contexts, variables, probes) and the extra containers of a user's template.
 
 use k8s_openapi::api::core::v1::{
-    Container, EnvVar, EnvVarSource, PodSecurityContext, SeccompProfile, VolumeMount,
+    Capabilities, Container, EnvVar, EnvVarSource, HTTPGetAction, ObjectFieldSelector,
+    PodSecurityContext, Probe, SeccompProfile, SecurityContext, VolumeMount,
 };
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_crd::{ExtraContainer, Template, Variable};
 
-use super::statefulset::{mount, non_empty, restricted_security_context};
+use super::volumes::mount;
 use crate::ensemble::validate::{ValidatedEnsemble, requirements};
 
 /// Default UID and GID: the `nonroot` user of distroless base images.
@@ -87,13 +89,62 @@ pub(super) fn extra(template: &Template, containers: &[ExtraContainer]) -> Vec<C
     containers.iter().map(build).collect()
 }
 
+/// Returns the security context for all containers: non-root, read-only root file system, no capabilities.
+pub(super) fn restricted_security_context() -> SecurityContext {
+    SecurityContext {
+        allow_privilege_escalation: Some(false),
+        read_only_root_filesystem: Some(true),
+        run_as_non_root: Some(true),
+        capabilities: Some(Capabilities {
+            drop: Some(vec!["ALL".to_owned()]),
+            ..Capabilities::default()
+        }),
+        ..SecurityContext::default()
+    }
+}
+
+/// Builds an environment variable that the downward API sets to the pod's name.
+pub(super) fn pod_name_env(variable: &str) -> EnvVar {
+    EnvVar {
+        name: variable.to_owned(),
+        value_from: Some(EnvVarSource {
+            field_ref: Some(ObjectFieldSelector {
+                api_version: Some("v1".to_owned()),
+                field_path: "metadata.name".to_owned(),
+            }),
+            ..EnvVarSource::default()
+        }),
+        ..EnvVar::default()
+    }
+}
+
+pub(super) fn probe(port: &str, path: &str, period_s: i32, failures: i32) -> Probe {
+    Probe {
+        http_get: Some(HTTPGetAction {
+            path: Some(path.to_owned()),
+            port: IntOrString::String(port.to_owned()),
+            ..HTTPGetAction::default()
+        }),
+        period_seconds: Some(period_s),
+        timeout_seconds: Some(2),
+        failure_threshold: Some(failures),
+        ..Probe::default()
+    }
+}
+
+/// Returns `None` for an empty value. The API server drops empty fields, so the stored object would otherwise differ.
+pub(super) fn non_empty<T: Clone>(value: &T, is_empty: impl Fn(&T) -> bool) -> Option<T> {
+    (!is_empty(value)).then(|| value.clone())
+}
+
 #[cfg(test)]
 mod tests {
     use quorate_crd::ZkEnsemble;
     use serde_json::{Value, json};
 
     use crate::ensemble::build::{ClaimSettings, ConfigHashes, DesiredObjects, Zones, build};
-    use crate::ensemble::validate::pods::{Permission, PodRules};
+    use crate::ensemble::validate::permission::Permission;
+    use crate::ensemble::validate::pods::PodRules;
     use crate::ensemble::validate::{OperatorSettings, validate};
     use crate::fixtures::{backup, defaults, ensemble};
 

@@ -21,6 +21,14 @@ pub(super) fn of_json(value: &impl Serialize) -> String {
     of_text(&serde_json::json!(value).to_string())
 }
 
+/// Length of the config hashes that older operator versions wrote, in hex digits.
+const LEGACY_REVISION_LEN: usize = 16;
+
+/// Whether an older operator version wrote this config hash. Its pod template is kept until something else changes it.
+pub(super) fn is_legacy_hash(config_hash: &str) -> bool {
+    config_hash.len() == LEGACY_REVISION_LEN
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

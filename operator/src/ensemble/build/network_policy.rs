@@ -11,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelecto
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_admin::{ADMIN_PORT, BACKUP_PORT};
 use quorate_crd::setting;
+use quorate_preflight::{NAMESPACE_LABEL, PEER_PORTS};
 
 use super::labels;
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -18,14 +19,8 @@ use crate::ensemble::validate::ValidatedEnsemble;
 /// The plaintext and TLS client ports.
 const CLIENT_PORTS: [u16; 2] = [2181, 2281];
 
-/// The quorum and leader election ports.
-const PEER_PORTS: [u16; 2] = [2888, 3888];
-
 /// Default port of Apache's Prometheus metrics provider.
 const METRICS_PORT: u16 = 7000;
-
-/// The label that Kubernetes sets to the name of each namespace.
-const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";
 
 /// Builds the NetworkPolicy; `None` unless the spec enables it.
 pub(super) fn network_policy(ensemble: &ValidatedEnsemble) -> Option<NetworkPolicy> {
@@ -37,7 +32,7 @@ pub(super) fn network_policy(ensemble: &ValidatedEnsemble) -> Option<NetworkPoli
     };
     let of_peers = PEER_PORTS
         .into_iter()
-        .chain(port_of(ensemble, "observerMasterPort"));
+        .chain(port_of(ensemble, "observerMasterPort").map(i32::from));
     let of_backup = ensemble.backup.as_ref().map(|_| BACKUP_PORT);
     let of_metrics = [ADMIN_PORT].into_iter().chain(metrics_port(ensemble));
     let of_metrics = of_metrics.chain(of_backup);
@@ -97,16 +92,16 @@ fn operator(ensemble: &ValidatedEnsemble) -> NetworkPolicyPeer {
 /// Builds an ingress rule that allows `from` to reach `ports`. An empty `from` allows all sources.
 fn rule(
     from: Vec<NetworkPolicyPeer>,
-    ports: impl IntoIterator<Item = u16>,
+    ports: impl IntoIterator<Item = impl Into<i32>>,
 ) -> NetworkPolicyIngressRule {
-    let port = |number: u16| NetworkPolicyPort {
-        port: Some(IntOrString::Int(i32::from(number))),
+    let port = |number: i32| NetworkPolicyPort {
+        port: Some(IntOrString::Int(number)),
         protocol: Some("TCP".to_owned()),
         end_port: None,
     };
     NetworkPolicyIngressRule {
         from: (!from.is_empty()).then_some(from),
-        ports: Some(ports.into_iter().map(port).collect()),
+        ports: Some(ports.into_iter().map(Into::into).map(port).collect()),
     }
 }
 
@@ -156,7 +151,7 @@ mod tests {
 
     #[test]
     fn policy_is_as_written_here() {
-        let port = |number: u16| json!({"port": number, "protocol": "TCP"});
+        let port = |number: i32| json!({"port": number, "protocol": "TCP"});
         let namespace = |name: &str| json!({"matchLabels": {"kubernetes.io/metadata.name": name}});
         let servers = json!({"matchLabels": {"quorate.dev/ensemble": "demo"}});
         let expected = json!({

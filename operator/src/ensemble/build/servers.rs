@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use quorate_crd::{Spread, Template};
 
 use super::ClaimSettings;
-use super::config_map::is_legacy_hash;
+use super::fingerprint::is_legacy_hash;
 use super::labels;
 use super::labels::Role;
 use crate::ensemble::validate::backup::BACKUP_ID;

@@ -11,35 +11,24 @@ use k8s_openapi::api::apps::v1::{
     StatefulSetUpdateStrategy,
 };
 use k8s_openapi::api::core::v1::{
-    Capabilities, ConfigMapVolumeSource, Container, ContainerPort, EnvVar, EnvVarSource,
-    HTTPGetAction, ObjectFieldSelector, PodSpec, PodTemplateSpec, Probe, SecurityContext, Volume,
-    VolumeMount,
+    ConfigMapVolumeSource, Container, ContainerPort, PodSpec, PodTemplateSpec, Volume, VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_admin::ADMIN_PORT;
 use quorate_crd::{RESTARTED_AT_ANNOTATION, Retention};
 
+use super::containers::{non_empty, pod_name_env, probe, restricted_security_context};
 use super::known_settings::{KNOWN_SETTINGS_ANNOTATION, KnownSettings};
 use super::servers::ServerGroup;
+use super::volumes::{data_mounts, mount};
 use super::{
     ClaimSettings, TEMPLATE_ANNOTATION, auth, backup, config_map, containers, files, fingerprint,
     labels, tls,
 };
-use crate::ensemble::validate::{DATA_VOLUME, LOG_VOLUME, ValidatedEnsemble};
-
-/// Mount path of the data volume.
-pub(super) const DATA_DIR: &str = "/data";
-
-/// Mount path of the separate transaction log volume. All servers share one `zoo.cfg`, so on zone observers this is a
-/// plain subdirectory of the data volume.
-pub(super) const LOG_DIR: &str = "/data/txlog";
+use crate::ensemble::validate::{SERVER_CONTAINER, ValidatedEnsemble};
 
 /// Mount path of the ConfigMap with `zoo.cfg`.
 const CONF_DIR: &str = "/conf";
-
-/// Name of the container that runs the server.
-pub(in crate::ensemble) const SERVER_CONTAINER: &str = "quorate";
 
 /// Default termination grace period. A server shuts down within 5 s of SIGTERM; the rest allows for a slow disk.
 const GRACE_PERIOD_S: i32 = 30;
@@ -225,54 +214,6 @@ fn server_container(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> C
     }
 }
 
-/// Returns the security context for all containers: non-root, read-only root file system, no capabilities.
-pub(super) fn restricted_security_context() -> SecurityContext {
-    SecurityContext {
-        allow_privilege_escalation: Some(false),
-        read_only_root_filesystem: Some(true),
-        run_as_non_root: Some(true),
-        capabilities: Some(Capabilities {
-            drop: Some(vec!["ALL".to_owned()]),
-            ..Capabilities::default()
-        }),
-        ..SecurityContext::default()
-    }
-}
-
-/// Builds an environment variable that the downward API sets to the pod's name.
-pub(super) fn pod_name_env(variable: &str) -> EnvVar {
-    EnvVar {
-        name: variable.to_owned(),
-        value_from: Some(EnvVarSource {
-            field_ref: Some(ObjectFieldSelector {
-                api_version: Some("v1".to_owned()),
-                field_path: "metadata.name".to_owned(),
-            }),
-            ..EnvVarSource::default()
-        }),
-        ..EnvVar::default()
-    }
-}
-
-/// Returns `None` for an empty value. The API server drops empty fields, so the stored object would otherwise differ.
-pub(super) fn non_empty<T: Clone>(value: &T, is_empty: impl Fn(&T) -> bool) -> Option<T> {
-    (!is_empty(value)).then(|| value.clone())
-}
-
-pub(super) fn probe(port: &str, path: &str, period_s: i32, failures: i32) -> Probe {
-    Probe {
-        http_get: Some(HTTPGetAction {
-            path: Some(path.to_owned()),
-            port: IntOrString::String(port.to_owned()),
-            ..HTTPGetAction::default()
-        }),
-        period_seconds: Some(period_s),
-        timeout_seconds: Some(2),
-        failure_threshold: Some(failures),
-        ..Probe::default()
-    }
-}
-
 /// Returns the named container ports. Services target ports by name, so the backup observer, which declares no client
 /// ports, receives no clients.
 fn container_ports(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> Vec<ContainerPort> {
@@ -299,33 +240,11 @@ fn mounts(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> Vec<VolumeM
     mounts
 }
 
-/// Returns the mounts of the data volume and, if the group has one, the transaction log volume.
-pub(super) fn data_mounts(
-    ensemble: &ValidatedEnsemble,
-    servers: ServerGroup<'_>,
-) -> Vec<VolumeMount> {
-    let has_log = ensemble.log_storage.is_some() && !matches!(servers, ServerGroup::Observers(_));
-    let log = has_log.then(|| mount(LOG_VOLUME, LOG_DIR, None));
-    [mount(DATA_VOLUME, DATA_DIR, None)]
-        .into_iter()
-        .chain(log)
-        .collect()
-}
-
 fn port((name, number): (&str, i32)) -> ContainerPort {
     ContainerPort {
         name: Some(name.to_owned()),
         container_port: number,
         protocol: Some("TCP".to_owned()),
         ..ContainerPort::default()
-    }
-}
-
-pub(super) fn mount(name: &str, path: &str, read_only: Option<bool>) -> VolumeMount {
-    VolumeMount {
-        name: name.to_owned(),
-        mount_path: path.to_owned(),
-        read_only,
-        ..VolumeMount::default()
     }
 }

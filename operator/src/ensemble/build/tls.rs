@@ -1,9 +1,10 @@
 //! The TLS parts of the generated objects: ports, `zoo.cfg` settings and the certificate volume.
 
-use k8s_openapi::api::core::v1::{KeyToPath, SecretVolumeSource, Volume};
+use k8s_openapi::api::core::v1::Volume;
 use quorate_crd::{ClientTlsMode, ListenerTls, PeerTlsPhase};
 
-use super::config_map::is_legacy_hash;
+use super::fingerprint::is_legacy_hash;
+use super::volumes::secret_volume;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
 use crate::ensemble::validate::tls::{CA_BUNDLE, CERTIFICATE, KEY};
@@ -99,29 +100,14 @@ pub(super) fn settings(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'sta
 /// Builds the volume with the certificate, key and CA bundle; `None` without TLS. For a legacy `config_hash` it mounts
 /// the whole Secret, as older operator versions did.
 pub(super) fn volume(ensemble: &ValidatedEnsemble, config_hash: &str) -> Option<Volume> {
-    ensemble.tls.is_configured().then(|| Volume {
-        name: TLS_VOLUME.to_owned(),
-        secret: Some(SecretVolumeSource {
-            secret_name: Some(ensemble.tls_secret_name()),
-            // Not world-readable: the server reads the key through the pod's `fsGroup`.
-            default_mode: Some(0o440),
-            items: (!is_legacy_hash(config_hash)).then(|| mounted_keys(ensemble)),
-            ..SecretVolumeSource::default()
-        }),
-        ..Volume::default()
-    })
+    let keys = (!is_legacy_hash(config_hash)).then(|| mounted_keys(ensemble));
+    let volume = || secret_volume(TLS_VOLUME, &ensemble.tls_secret_name(), keys.as_deref());
+    ensemble.tls.is_configured().then(volume)
 }
 
 /// Lists the Secret keys to mount; a user-provided Secret may hold others that servers must not see. `ca.crt` is listed
 /// only if needed, because a pod does not start while a listed key is missing.
-fn mounted_keys(ensemble: &ValidatedEnsemble) -> Vec<KeyToPath> {
+fn mounted_keys(ensemble: &ValidatedEnsemble) -> Vec<&'static str> {
     let authorities = ensemble.needs_ca_bundle().then_some(CA_BUNDLE);
-    let fields = [CERTIFICATE, KEY].into_iter().chain(authorities);
-    fields
-        .map(|field| KeyToPath {
-            key: field.to_owned(),
-            path: field.to_owned(),
-            mode: None,
-        })
-        .collect()
+    [CERTIFICATE, KEY].into_iter().chain(authorities).collect()
 }

@@ -12,6 +12,7 @@ use rustls_pki_types::{CertificateDer, UnixTime};
 use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 
 use super::cert_manager::CertManagerState;
+use crate::ensemble::error::SecretError;
 use crate::ensemble::validate::tls::{CA_BUNDLE, CERTIFICATE, KEY};
 
 /// Annotation of the TLS Secret with the time at which the operator last wrote its CA bundle.
@@ -26,7 +27,7 @@ pub enum SecretState<T> {
     /// The Secret does not exist.
     Absent,
     /// The Secret's content is invalid, for the given reason.
-    Unusable(String),
+    Unusable(SecretError),
     /// The Secret holds a well-formed certificate, which may still be expired.
     Usable(T),
 }
@@ -110,7 +111,7 @@ impl Certificates {
 
 fn read_secret<T>(
     secret: Option<&Secret>,
-    read: impl Fn(&Secret) -> Result<T, String>,
+    read: impl Fn(&Secret) -> Result<T, SecretError>,
 ) -> SecretState<T> {
     match secret.map(read) {
         None => SecretState::Absent,
@@ -119,7 +120,7 @@ fn read_secret<T>(
     }
 }
 
-fn read_authority(secret: &Secret) -> Result<Authority, String> {
+fn read_authority(secret: &Secret) -> Result<Authority, SecretError> {
     let parts = certificates(secret, CERTIFICATE)?;
     let own = first(&parts)?;
     check_key(secret, &own)?;
@@ -130,7 +131,11 @@ fn read_authority(secret: &Secret) -> Result<Authority, String> {
 
 /// Parses the server certificate. `current_ca` is the operator's CA in PEM form. The key is checked only if `own_key`
 /// is set: external keys may have formats that are not supported here, and the servers validate them.
-fn read_leaf(secret: &Secret, current_ca: Option<&[u8]>, own_key: bool) -> Result<Leaf, String> {
+fn read_leaf(
+    secret: &Secret,
+    current_ca: Option<&[u8]>,
+    own_key: bool,
+) -> Result<Leaf, SecretError> {
     let parts = certificates(secret, CERTIFICATE)?;
     let own = first(&parts)?;
     if own_key {
@@ -180,20 +185,18 @@ fn is_signed(leaf: &EndEntityCert<'_>, signer: &CertificateDer<'_>, not_before: 
 }
 
 /// Checks that the Secret's private key matches the certificate.
-fn check_key(secret: &Secret, certificate: &EndEntityCert<'_>) -> Result<(), String> {
+fn check_key(secret: &Secret, certificate: &EndEntityCert<'_>) -> Result<(), SecretError> {
     let pem = text(secret, KEY)?;
-    let key =
-        KeyPair::from_pem(pem).map_err(|_| format!("{KEY} is not a private key in PEM form"))?;
+    let key = KeyPair::from_pem(pem).map_err(|_| SecretError::KeyNotPem)?;
     if *key.subject_public_key_info() == *certificate.subject_public_key_info() {
         Ok(())
     } else {
-        Err(format!("{KEY} does not match {CERTIFICATE}"))
+        Err(SecretError::KeyMismatch)
     }
 }
 
-fn certificate_info(certificate: &EndEntityCert<'_>) -> Result<CertificateInfo, String> {
-    let (not_before, not_after) = validity(certificate)
-        .ok_or_else(|| format!("cannot read the validity of {CERTIFICATE}"))?;
+fn certificate_info(certificate: &EndEntityCert<'_>) -> Result<CertificateInfo, SecretError> {
+    let (not_before, not_after) = validity(certificate).ok_or(SecretError::Validity)?;
     Ok(CertificateInfo {
         not_before,
         not_after,
@@ -229,19 +232,22 @@ fn timestamp(time: UnixTime) -> Option<Timestamp> {
     Timestamp::from_second(i64::try_from(time.as_secs()).ok()?).ok()
 }
 
-fn first<'a>(parts: &'a [CertificateDer<'_>]) -> Result<EndEntityCert<'a>, String> {
+fn first<'a>(parts: &'a [CertificateDer<'_>]) -> Result<EndEntityCert<'a>, SecretError> {
     let first = parts
         .first()
         .and_then(|der| EndEntityCert::try_from(der).ok());
-    first.ok_or_else(|| format!("{CERTIFICATE} does not begin with a certificate"))
+    first.ok_or(SecretError::NotACertificate)
 }
 
-fn certificates(secret: &Secret, name: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+fn certificates(
+    secret: &Secret,
+    name: &'static str,
+) -> Result<Vec<CertificateDer<'static>>, SecretError> {
     let parts = CertificateDer::pem_slice_iter(field(secret, name)?).take(CERTIFICATES_MAX);
     let parts: Result<Vec<_>, _> = parts.collect();
-    let parts = parts.map_err(|_| format!("{name} is not in PEM form"))?;
+    let parts = parts.map_err(|_| SecretError::NotPem(name))?;
     if parts.is_empty() {
-        return Err(format!("{name} contains no certificate"));
+        return Err(SecretError::NoCertificate(name));
     }
     Ok(parts)
 }
@@ -252,16 +258,16 @@ pub(super) fn expiry_of(pem: &str) -> Option<Timestamp> {
     Some(validity(&EndEntityCert::try_from(&der).ok()?)?.1)
 }
 
-/// Returns the bytes of a Secret's field, or an error message if it is missing or empty.
-pub(super) fn field<'a>(secret: &'a Secret, name: &str) -> Result<&'a [u8], String> {
+/// Returns the bytes of a Secret's field. Fails if it is missing or empty.
+pub(super) fn field<'a>(secret: &'a Secret, name: &'static str) -> Result<&'a [u8], SecretError> {
     let data = secret.data.as_ref().and_then(|data| data.get(name));
     let bytes = data.map(|bytes| bytes.0.as_slice());
     bytes
         .filter(|bytes| !bytes.is_empty())
-        .ok_or_else(|| format!("{name} is missing"))
+        .ok_or(SecretError::Missing(name))
 }
 
-/// Returns a Secret's field as a string, or an error message if it is missing, empty or not UTF-8.
-pub(super) fn text<'a>(secret: &'a Secret, name: &str) -> Result<&'a str, String> {
-    std::str::from_utf8(field(secret, name)?).map_err(|_| format!("{name} is not text"))
+/// Returns a Secret's field as a string. Fails if it is missing, empty or not UTF-8.
+pub(super) fn text<'a>(secret: &'a Secret, name: &'static str) -> Result<&'a str, SecretError> {
+    std::str::from_utf8(field(secret, name)?).map_err(|_| SecretError::NotText(name))
 }

@@ -223,13 +223,12 @@ fn build_leaf_secret(
     due: CertificateAction,
     now: Timestamp,
 ) -> Result<Secret, IssueError> {
-    let gone = || IssueError::Authority("the authority is gone".to_owned());
-    let authority = found.authority.as_ref().ok_or_else(gone)?;
+    let authority = found.authority.as_ref().ok_or(IssueError::AuthorityGone)?;
     let of_authority = |name| text(authority, name).map_err(IssueError::Authority);
     let (certificate, authority_key) = (of_authority(CERTIFICATE)?, of_authority(KEY)?);
     let seen = found.certificates();
     let SecretState::Usable(present) = &seen.authority else {
-        return Err(gone());
+        return Err(IssueError::AuthorityGone);
     };
     let before = found.leaf.as_ref();
     let of_leaf = |name| before.and_then(|leaf| text(leaf, name).ok());

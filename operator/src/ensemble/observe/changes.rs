@@ -11,9 +11,9 @@ use quorate_crd::RESTARTED_AT_ANNOTATION;
 use serde_json::{Value, json};
 
 use crate::ensemble::build::{
-    CONFIG_ANNOTATION, KNOWN_SETTINGS_ANNOTATION, KnownSettings, SERVER_CONTAINER,
-    SETTINGS_ANNOTATION,
+    CONFIG_ANNOTATION, KNOWN_SETTINGS_ANNOTATION, KnownSettings, SETTINGS_ANNOTATION,
 };
+use crate::ensemble::validate::SERVER_CONTAINER;
 
 /// The `PodSpec` fields to compare, each with the part of the `ZkEnsemble` spec that controls it.
 const FIELDS: [(&str, &str); 10] = [

@@ -5,7 +5,7 @@
 
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, PodStatus};
 
-use crate::ensemble::build::{BACKUP_CONTAINER, RESTORE_CONTAINER, SERVER_CONTAINER};
+use crate::ensemble::validate::{BACKUP_CONTAINER, RESTORE_CONTAINER, SERVER_CONTAINER};
 
 /// Maximum number of characters of a container's error message that the status shows.
 const MESSAGE_LEN_MAX: usize = 240;
@@ -224,6 +224,15 @@ pub(super) fn shorten(text: &str) -> String {
     kept.push_str(GAP);
     kept.extend(text.chars().skip(begin + left_out));
     kept
+}
+
+/// Extracts the other ensemble's id from the termination message of a server that refuses to start because its volume
+/// belongs to that ensemble.
+pub(in crate::ensemble) fn foreign_ensemble_id(message: &str) -> Option<String> {
+    let (_, rest) = message.split_once("belongs to ensemble ")?;
+    let id = rest.split([',', ' ']).next()?;
+    let is_plain = id.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
+    (is_plain && !id.is_empty()).then(|| id.to_owned())
 }
 
 #[cfg(test)]

@@ -44,6 +44,8 @@ pub struct ServerPod {
     pub problem: Option<String>,
     /// The category of the pod's problem; `None` if there is no problem or it may be transient.
     pub fault: Option<Fault>,
+    /// Id of the other ensemble that the server's volume belongs to, if the server refuses to start for that reason.
+    pub foreign_ensemble_id: Option<String>,
     /// Whether the pod has the init container that restores a backup.
     pub has_restore_container: bool,
     /// Whether the pod is restoring a backup right now, which can take a long time.
@@ -56,6 +58,13 @@ pub struct ServerPod {
     pub changes: Vec<String>,
     /// The server's status report; `None` if the server did not answer.
     pub report: Option<MemberReport>,
+}
+
+impl ServerPod {
+    /// Whether the pod is failing to run: it crashes, Kubernetes reports a problem, or it has no IP address.
+    pub fn is_stuck(&self) -> bool {
+        self.crashing || self.problem.is_some() || self.ip.is_none()
+    }
 }
 
 /// Returns the pods of the StatefulSet `set_name` by server id (`id_base` + ordinal). If `set` is given, each pod is
@@ -121,6 +130,7 @@ pub(in crate::ensemble) fn read_pod(pod: &Pod) -> Option<ServerPod> {
             .and_then(|s| s.pod_ip.as_deref())
             .and_then(|ip| ip.parse().ok()),
         crashing: running.and_then(server).is_some_and(is_crashing),
+        foreign_ensemble_id: trouble.as_deref().and_then(containers::foreign_ensemble_id),
         problem: trouble,
         fault,
         has_restore_container: containers::has_restore_container(pod),

@@ -1,7 +1,7 @@
 //! Bootstraps a new ensemble. An empty server has no vote until the operator confirms that it cannot have lost data,
 //! which happens only once in an ensemble's life.
 
-use super::{Quorum, Step, TargetServer, migration};
+use super::{Quorum, Step, TargetServer, Wait};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::{MemberReport, ReportedHistory};
@@ -12,7 +12,7 @@ pub(crate) enum BootstrapState {
     /// The bootstrap is complete. From now on, an empty volume means lost data.
     Complete,
     /// The bootstrap is waiting, for the given reason.
-    Waiting(String),
+    Waiting(Wait),
     /// The plan contains the step that bootstraps the servers.
     InProgress,
 }
@@ -28,10 +28,7 @@ pub(super) fn plan(
         return (BootstrapState::Complete, None);
     }
     match servers_to_bootstrap(ensemble, observed) {
-        Ok(empty) if empty.is_empty() => {
-            let why = "waiting for the first election".to_owned();
-            (BootstrapState::Waiting(why), None)
-        }
+        Ok(empty) if empty.is_empty() => (BootstrapState::Waiting(Wait::FirstElection), None),
         Ok(empty) => {
             let form = Step::Bootstrap {
                 servers: empty,
@@ -51,7 +48,7 @@ pub(super) fn with_observed_completion(
 ) -> ValidatedEnsemble {
     let mut ensemble = ensemble.clone();
     ensemble.formation.complete |= match ensemble.migration {
-        Some(_) => migration::is_finished(observed),
+        Some(_) => is_migration_finished(observed),
         None => Quorum::read(&ensemble, observed).leader.is_some(),
     };
     ensemble
@@ -60,7 +57,7 @@ pub(super) fn with_observed_completion(
 fn servers_to_bootstrap(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
-) -> Result<Vec<TargetServer>, String> {
+) -> Result<Vec<TargetServer>, Wait> {
     let mut empty = Vec::new();
     for id in ensemble.initial_membership().voters {
         let pod = ensemble.pod_of(id);
@@ -68,8 +65,8 @@ fn servers_to_bootstrap(
         let answer = answer.and_then(|voter| Some((voter.report.as_ref()?, voter.ip?)));
         let Some((report, ip)) = answer else {
             return Err(match ensemble.restore_source {
-                Some(_) => format!("waiting until {pod} has restored the backup"),
-                None => format!("waiting for {pod} to answer"),
+                Some(_) => Wait::Restored(pod),
+                None => Wait::Answer(pod),
             });
         };
         if ensemble.restore_source.is_some() && has_data(ensemble, observed, report)? {
@@ -77,12 +74,9 @@ fn servers_to_bootstrap(
         }
         match report.history {
             _ if !report.is_blank() => {
-                return Err(format!(
-                    "{pod} has old data on its volume, so the ensemble cannot be bootstrapped with empty \
-                     servers"
-                ));
+                return Err(Wait::OldData(pod));
             }
-            ReportedHistory::Damaged => return Err(format!("the volume of {pod} is damaged")),
+            ReportedHistory::Damaged => return Err(Wait::DamagedVolume(pod)),
             // An earlier reconcile has already bootstrapped this server.
             ReportedHistory::Whole => {}
             ReportedHistory::Lost => empty.push(TargetServer {
@@ -103,27 +97,28 @@ fn has_data(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     report: &MemberReport,
-) -> Result<bool, String> {
+) -> Result<bool, Wait> {
     let pod = ensemble.pod_of(report.server_id);
     if !report.is_blank() && report.history != ReportedHistory::Damaged {
         return Ok(true);
     }
     let others = observed.volumes.iter();
     let others = others.filter(|(id, _)| **id != report.server_id);
-    let claims: Vec<&str> = others.map(|(_, volume)| volume.claim.as_str()).collect();
+    let claims: Vec<String> = others.map(|(_, volume)| volume.claim.clone()).collect();
     if !claims.is_empty() {
-        return Err(format!(
-            "the volumes {} of an earlier ensemble of this name may have newer data than the backup, and {pod} has \
-             none; delete these claims to begin with the backup",
-            claims.join(", ")
-        ));
+        return Err(Wait::EarlierVolumes { claims, pod });
     }
     if report.restored.is_none() {
-        return Err(format!(
-            "{pod} has neither data nor a restored backup; delete this pod to restore again"
-        ));
+        return Err(Wait::NothingRestored(pod));
     }
     Ok(false)
+}
+
+/// Whether the migration's final reconfiguration has taken effect: some new server reports a reconfigured membership
+/// and no migration state.
+pub(super) fn is_migration_finished(observed: &Observed) -> bool {
+    let mut reports = observed.voters.values().filter_map(|v| v.report.as_ref());
+    reports.any(|report| report.migration.is_none() && report.config.version.0 > 0)
 }
 
 #[cfg(test)]

@@ -1,18 +1,25 @@
 //! Computes the status conditions of an ensemble. Reasons are fixed strings; messages say what the operator is waiting
 //! for.
 
+mod data_loss;
+mod fault_tolerance;
 mod faults;
+mod peer_tls;
 mod progress;
+mod settings;
+mod volumes;
 
 use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::condition_type;
 
+pub(in crate::ensemble) use self::faults::is_unhealthy;
 use self::faults::is_unready_too_long;
+use super::wording::{counted, join_truncated};
 use super::{
     BootstrapState, ObserverRollout, PROGRESS_DEADLINE_S, Quorum, Rollout, START_GRACE_S, Scaling,
-    SettingsState, Step, VolumeExpansion, seconds_since, serves,
+    SettingsState, Step, VolumeExpansion, Wait, seconds_since, serves,
 };
 use crate::ensemble::condition::ConditionStatus::{False, True, Unknown};
 use crate::ensemble::condition::{Condition, ConditionStatus};
@@ -111,7 +118,7 @@ impl ConditionInputs<'_> {
             );
         }
         if let BootstrapState::Waiting(why) = self.forming {
-            return condition(False, "Forming", self.with_faults(why));
+            return condition(False, "Forming", self.with_faults(&why.to_string()));
         }
         if let Some(lost) = self.data_lost() {
             return condition(False, DATA_LOST, lost);
@@ -381,23 +388,9 @@ fn suspended(ready: Condition) -> Condition {
     }
 }
 
-/// Formats a count with a noun, such as "1 voter" or "3 voters".
-pub(super) fn counted(number: usize, what: &str) -> String {
-    let plural = if number == 1 { "" } else { "s" };
-    format!("{number} {what}{plural}")
-}
-
-/// Maximum number of servers to name in a message. An ensemble may have hundreds of observers.
-const NAMED_MAX: usize = 8;
-
-/// Joins the first `NAMED_MAX` items, and appends "and N more" for the rest.
-pub(super) fn join_truncated(mut missing: Vec<String>) -> String {
-    let more = missing.len().saturating_sub(NAMED_MAX);
-    missing.truncate(NAMED_MAX);
-    if more > 0 {
-        missing.push(format!("and {more} more"));
-    }
-    missing.join("; ")
+/// Describes what an operation is waiting for, or says that it is in progress.
+fn wait_message(wait: Option<&Wait>) -> String {
+    wait.map_or_else(|| "in progress".to_owned(), Wait::to_string)
 }
 
 #[cfg(test)]

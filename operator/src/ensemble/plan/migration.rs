@@ -16,11 +16,11 @@ use quorate_crd::{MigrationStage, MigrationState, MigrationStatus};
 
 use self::voters::MigrationVoters;
 use super::{
-    Plan, Quorum, REQUEUE_AFTER_STEP, REQUEUE_PROGRESSING, RestartReason, Step, recovery, rollout,
-    seconds_since, serves, settings,
+    Plan, Quorum, REQUEUE_AFTER_STEP, REQUEUE_PROGRESSING, RestartReason, Step, Wait, recovery,
+    seconds_since, serves, settings, volumes,
 };
-use crate::ensemble::build::{ClaimSettings, ServerGroup};
-use crate::ensemble::observe::Observed;
+use crate::ensemble::build::ServerGroup;
+use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
 use crate::ensemble::{build, certificates};
@@ -30,15 +30,8 @@ use crate::members::VoteAction;
 /// CoreDNS and Java caches, plus a margin. Until then it could not connect to an old server that becomes leader.
 const DNS_CACHED_S: i64 = 65;
 
-/// The next migration step. `Err` describes what to wait for, and `Ok(None)` means that the requested stage is reached.
-type NextStep = Result<Option<Step>, String>;
-
-/// Whether the migration's final reconfiguration has taken effect: some new server reports a reconfigured membership
-/// and no migration state.
-pub(super) fn is_finished(observed: &Observed) -> bool {
-    let mut reports = observed.voters.values().filter_map(|v| v.report.as_ref());
-    reports.any(|report| report.migration.is_none() && report.config.version.0 > 0)
-}
+/// The next migration step. `Ok(None)` means that the requested stage is reached.
+type NextStep = Result<Option<Step>, Wait>;
 
 /// Plans a reconcile while a migration is in progress.
 pub(super) fn plan(
@@ -69,7 +62,7 @@ pub(super) fn plan(
         migration: Some(record),
         voter_replicas: ensemble.formation.voters,
         // Keep the current volume sizes: expansion waits until the migration has finished.
-        claims: ClaimSettings::from_existing(ensemble, observed.voter_set.as_ref()),
+        claims: volumes::existing_claims(ensemble, observed.voter_set.as_ref()),
         peer_tls: ensemble.tls.peer_phase,
         config_hashes,
         step,
@@ -148,11 +141,11 @@ fn next_step(voters: &mut MigrationVoters<'_>, template: &str, now: Timestamp) -
     }
 }
 
-/// Fails with the joined `blockers`, unless there are none.
-fn check(blockers: &[String]) -> Result<(), String> {
+/// Waits for the `blockers`, unless there are none.
+fn check(blockers: Vec<String>) -> Result<(), Wait> {
     match blockers.is_empty() {
         true => Ok(()),
-        false => Err(blockers.join("; ")),
+        false => Err(Wait::MigrationBlocked(blockers)),
     }
 }
 
@@ -169,7 +162,7 @@ fn restart(voters: &MigrationVoters<'_>, template: &str, now: Timestamp) -> Opti
         && (voters.moved.is_empty() || voters.voter_problems().is_empty())
         && ensemble.updates.restart_hold(now).is_none();
     let has_no_use =
-        |id: &u8, pod| !serves(pod) && (!voters.moved.contains(id) || rollout::is_stuck(pod));
+        |id: &u8, pod: &ServerPod| !serves(pod) && (!voters.moved.contains(id) || pod.is_stuck());
     let absent = outdated().find(|(id, pod)| has_no_use(id, pod));
     let serving = outdated().min_by_key(|(id, _)| voters.leader() == Some(**id));
     let (id, pod) = absent.or(serving.filter(|_| may_disturb))?;
@@ -195,10 +188,10 @@ fn assign_vote(voters: &mut MigrationVoters<'_>, id: u8) -> NextStep {
         return voters.move_vote(id, VoteAction::Release);
     }
     if voters.old_runs(id) {
-        return Err(format!("waiting for {} to stop", voters.spec.pod_of(id)));
+        return Err(Wait::PodStopped(voters.spec.pod_of(id)));
     }
     match voters.new_server_problem(id).or_else(|| voters.unfenced()) {
-        Some(trouble) => Err(trouble),
+        Some(trouble) => Err(Wait::MigrationBlocked(vec![trouble])),
         None => voters.move_vote(id, VoteAction::Vote),
     }
 }
@@ -206,7 +199,7 @@ fn assign_vote(voters: &mut MigrationVoters<'_>, id: u8) -> NextStep {
 /// Stops the next old server. A StatefulSet can drop only its lowest or highest ordinal. The leader is stopped last, so
 /// that no old server has to find a new leader under an old DNS name.
 fn stop_old(voters: &mut MigrationVoters<'_>) -> NextStep {
-    check(&voters.blockers())?;
+    check(voters.blockers())?;
     let left = &voters.ids - &voters.moved;
     let ends = [left.last(), left.first()].into_iter().flatten();
     let next = ends.min_by_key(|id| voters.leader() == Some(**id));
@@ -216,29 +209,28 @@ fn stop_old(voters: &mut MigrationVoters<'_>) -> NextStep {
 
 /// Rollback: withdraws the vote of the next new server, so that the old server with its id can start again.
 fn withdraw(voters: &MigrationVoters<'_>, now: Timestamp) -> NextStep {
-    check(&[voters.obstacles(), voters.voter_problems()].concat())?;
+    check([voters.obstacles(), voters.voter_problems()].concat())?;
     let old_ids = voters.old_ids();
     let is_end = |id: &u8| [voters.ids.first(), voters.ids.last()].contains(&Some(id));
     let candidates = voters.moved.iter().copied();
     let candidates =
         candidates.filter(|id| voters.may_return(*id) && (is_end(id) || !old_ids.is_empty()));
     let next = candidates.min_by_key(|id| voters.leader() == Some(*id));
-    let id = next.ok_or("no old server can be started")?;
+    let id = next.ok_or(Wait::OldServerStartable)?;
     let is_young = |since: Timestamp| seconds_since(since, now) < DNS_CACHED_S;
     let mut old = voters.observed.old.pods.values();
     if voters.leader() == Some(id) && old.any(|pod| pod.ready_since.is_none_or(is_young)) {
-        return Err(format!(
-            "waiting until the old servers have been ready for {DNS_CACHED_S} s, so that DNS caches have their \
-             addresses"
-        ));
+        return Err(Wait::DnsCaches {
+            seconds: DNS_CACHED_S,
+        });
     }
     voters.move_vote(id, VoteAction::Withdraw)
 }
 
 /// Plans the final reconfiguration, which replaces the old servers' addresses with those of the new servers.
 fn finish(voters: &mut MigrationVoters<'_>) -> NextStep {
-    check(&voters.voter_problems())?;
-    let leader = voters.leader().ok_or("waiting for a leader")?;
+    check(voters.voter_problems())?;
+    let leader = voters.leader().ok_or(Wait::Leader)?;
     let (via, report) = voters.target(leader)?;
     let id_of = |line: &String| {
         line.strip_prefix("server.")?

@@ -5,9 +5,7 @@
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::conditions::counted;
-use super::rollout::is_stuck;
-use super::{Quorum, RestartReason, START_GRACE_S, Step, seconds_since, serves};
+use super::{Quorum, RestartReason, START_GRACE_S, Step, Wait, seconds_since, serves};
 use crate::ensemble::build::ServerGroup;
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -27,7 +25,7 @@ pub(crate) struct ObserverRollout {
     /// Number of observer pods with an outdated template.
     pub(super) outdated: usize,
     /// The reason why no outdated observer can be restarted now.
-    pub(super) wait_reason: Option<String>,
+    pub(super) wait: Option<Wait>,
     /// Name of an updated observer pod that fails to run, while no other observer proves that the new template works.
     pub(super) failed: Option<String>,
     /// Name of an updated observer pod that is still starting, within its grace period.
@@ -39,22 +37,17 @@ pub(crate) struct ObserverRollout {
 impl ObserverRollout {
     /// Returns why the voters' rollout must wait for the observers; `None` once the observers are updated. A stuck
     /// observer, such as an unschedulable one, is ignored if another observer proves that the template works.
-    pub(super) fn voter_wait_reason(&self) -> Option<String> {
+    pub(super) fn voter_wait(&self) -> Option<Wait> {
         if self.objects_pending {
-            return Some("waiting until the StatefulSets of observers are written".to_owned());
+            return Some(Wait::ObserverSets);
         }
         if let Some(failed) = &self.failed {
-            return Some(format!("waiting for {failed} to run with the new spec"));
+            return Some(Wait::NewSpecRuns(failed.clone()));
         }
         if self.outdated > 0 {
-            let left = self.outdated;
-            return Some(format!(
-                "waiting for {} to be restarted",
-                counted(left, "observer")
-            ));
+            return Some(Wait::ObserversRestarted(self.outdated));
         }
-        let coming = self.starting.as_ref()?;
-        Some(format!("waiting for {coming} to serve clients"))
+        self.starting.clone().map(Wait::Serving)
     }
 }
 
@@ -118,13 +111,13 @@ pub(super) fn plan(
     state.outdated = seen.iter().filter(|s| s.outdated).count();
     let updated = || seen.iter().filter(|s| !s.outdated);
     if !state.objects_pending && !updated().any(ObserverEntry::is_available) {
-        let failed = updated().find(|s| is_stuck(s.pod));
+        let failed = updated().find(|s| s.pod.is_stuck());
         state.failed = failed.map(|s| s.pod.pod.clone());
     }
     let coming = updated().find(|s| {
         let since = s.pod.unready_since.or(s.pod.created);
         let young = since.is_none_or(|since| seconds_since(since, now) <= START_GRACE_S);
-        !s.is_available() && !is_stuck(s.pod) && young
+        !s.is_available() && !s.pod.is_stuck() && young
     });
     state.starting = coming.map(|s| s.pod.pod.clone());
     if state.outdated == 0 {
@@ -132,8 +125,8 @@ pub(super) fn plan(
     }
     match choose(&state, &seen, quorum, now) {
         Ok(step) => (state, Some(step)),
-        Err(hold) => {
-            state.wait_reason = Some(hold);
+        Err(wait) => {
+            state.wait = Some(wait);
             (state, None)
         }
     }
@@ -144,17 +137,11 @@ fn choose(
     seen: &[ObserverEntry<'_>],
     quorum: &Quorum,
     now: Timestamp,
-) -> Result<Step, String> {
-    let restart = |server: &ObserverEntry<'_>, why| Step::Restart {
-        server_id: server.id,
-        pod: server.pod.pod.clone(),
-        uid: server.pod.uid.clone(),
-        reason: why,
-        changes: server.pod.changes.clone(),
-    };
+) -> Result<Step, Wait> {
+    let restart = |server: &ObserverEntry<'_>, why| Step::restart(server.id, server.pod, why);
     let outdated = || seen.iter().filter(|s| s.outdated && !s.pod.terminating);
     if let Some(failed) = &state.failed {
-        return Err(format!("waiting for {failed} to run with the new spec"));
+        return Err(Wait::NewSpecRuns(failed.clone()));
     }
     let absent = outdated().find(|s| !serves(s.pod) && s.pod.ready_since.is_none());
     if let Some(absent) = absent {
@@ -170,7 +157,7 @@ fn choose(
         return Ok(restart(unready, RestartReason::OutdatedAndUnready));
     }
     if quorum.leader.is_none() {
-        return Err("waiting for a leader".to_owned());
+        return Err(Wait::Leader);
     }
     let proven = seen.iter().any(|s| !s.outdated && s.is_available());
     let allowed = if proven {
@@ -181,19 +168,16 @@ fn choose(
     let away: Vec<&ObserverEntry<'_>> = seen.iter().filter(|s| !s.is_available()).collect();
     let missing = state.wanted.saturating_sub(seen.len());
     if let Some(first) = away.first().filter(|_| away.len() + missing >= allowed) {
-        return Err(format!("waiting for {} to serve clients", first.pod.pod));
+        return Err(Wait::Serving(first.pod.pod.clone()));
     }
     if missing >= allowed {
-        return Err(format!(
-            "waiting for {} to be created",
-            counted(missing, "observer")
-        ));
+        return Err(Wait::ObserversCreated(missing));
     }
     // Prefer the zone with the fewest unavailable observers, so that no zone is without observers longer than
     // necessary.
     let away_in = |zone: &str| away.iter().filter(|s| s.zone == zone).count();
     let next = outdated().max_by_key(|s| (std::cmp::Reverse(away_in(s.zone)), s.id));
-    let next = next.ok_or_else(|| "waiting for observers to stop".to_owned())?;
+    let next = next.ok_or(Wait::ObserversStopped)?;
     Ok(restart(next, RestartReason::OutdatedObserver))
 }
 
@@ -224,7 +208,7 @@ mod tests {
         let quorum = Quorum::read(&ensemble, &observed);
         match plan_of(&ensemble, &observed, &quorum) {
             (_, Some(step)) => step.text(),
-            (state, None) => state.wait_reason.unwrap_or_default(),
+            (state, None) => state.wait.map(|wait| wait.to_string()).unwrap_or_default(),
         }
     }
 
@@ -392,7 +376,7 @@ mod tests {
         let quorum = Quorum::read(&ensemble, &observed);
         let (state, _) = plan_of(&ensemble, &observed, &quorum);
         assert_eq!((state.wanted, state.serving, state.to_prune), (3, 3, 3));
-        assert_eq!(state.voter_wait_reason(), None);
+        assert_eq!(state.voter_wait(), None);
         observed = healthy(&ensemble, 1);
         let (state, _) = plan_of(&ensemble, &observed, &quorum);
         assert_eq!((state.wanted, state.serving, state.to_prune), (3, 3, 0));

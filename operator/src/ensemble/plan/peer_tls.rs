@@ -6,12 +6,10 @@
 
 use std::borrow::Cow;
 
-use quorate_crd::{PeerTlsMode, PeerTlsPhase, condition_type};
+use quorate_crd::{PeerTlsMode, PeerTlsPhase};
 
-use super::conditions::ConditionInputs;
 use crate::ensemble::build::settings_revision;
 use crate::ensemble::certificates;
-use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
 
@@ -41,7 +39,7 @@ pub(super) fn advanced<'a>(
 /// Finds a pod that may still run with the previous TLS phase. A pod without an IP address is skipped: it has no
 /// process yet, and will start with the current config or a later one. Voters are never skipped, because the next
 /// rollout needs them anyway.
-fn lagging(ensemble: &ValidatedEnsemble, observed: &Observed) -> Option<String> {
+pub(super) fn lagging(ensemble: &ValidatedEnsemble, observed: &Observed) -> Option<String> {
     let revision = settings_revision(ensemble);
     let is_current = |pod: &ServerPod| {
         let settings = pod.report.as_ref().and_then(|r| r.settings.as_ref());
@@ -60,32 +58,10 @@ fn lagging(ensemble: &ValidatedEnsemble, observed: &Observed) -> Option<String> 
     })
 }
 
-impl ConditionInputs<'_> {
-    /// Returns the `Ready` or `Progressing` condition while peer TLS has not reached the mode in the spec.
-    pub(super) fn peer_tls(&self, kind: &'static str) -> Option<Condition> {
-        let phase = self.ensemble.tls.peer_phase;
-        if phase == self.ensemble.tls.peer.into() {
-            return None;
-        }
-        let message = match (phase, lagging(self.ensemble, self.observed)) {
-            (PeerTlsPhase::Accept | PeerTlsPhase::Prefer, Some(pod)) => format!(
-                "waiting until {pod} runs with the phase {phase:?} of TLS between servers; delete the pod if it does \
-                 not within five minutes"
-            ),
-            _ => "TLS between servers needs a usable certificate and tls.peer.mode Require"
-                .to_owned(),
-        };
-        let status = match kind == condition_type::PROGRESSING {
-            true => ConditionStatus::True,
-            false => ConditionStatus::False,
-        };
-        Some(Condition::new(kind, status, "EnablingPeerTls", message))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use PeerTlsPhase::{Accept, Disabled, Prefer, Require};
+    use quorate_crd::condition_type;
 
     use super::*;
     use crate::ensemble::certificates::{CertificateInfo, Certificates, Leaf, SecretState};

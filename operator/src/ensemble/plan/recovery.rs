@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use quorate_crd::Recovery;
-use quorate_crd::recovery_request::{Request, parse_zxid};
+use quorate_crd::recovery_request::{ParseRequestError, Request, parse_zxid};
 
 use super::data_loss::{self, VotersByData};
 use super::quorum::report_of;
@@ -32,6 +32,54 @@ pub(super) struct RecoveryPlan {
     /// The forced single-voter membership, if a recovery request was accepted in this reconcile.
     pub(super) forced: Option<Membership>,
     pub(super) step: Option<Step>,
+}
+
+/// The reason for refusing a recovery request, with advice. The message is recorded in `status.recovery.refused`.
+#[derive(Debug, thiserror::Error)]
+enum RecoveryRefusal {
+    #[error(transparent)]
+    Malformed(#[from] ParseRequestError),
+    #[error("the ensemble is suspended; set spec.suspend to false first")]
+    Suspended,
+    #[error("the ensemble was never bootstrapped, so there is nothing to recover")]
+    NotBootstrapped,
+    #[error("{0} is the leader, with a quorum: there is nothing to recover")]
+    HasLeader(String),
+    #[error("{0} serves clients, so there is a leader: there is nothing to recover")]
+    Serving(String),
+    #[error("the epochs are used up; restore a backup into a new ensemble")]
+    EpochsExhausted,
+    #[error("{from} is not a voter; the voters are {voters}")]
+    NotAVoter { from: String, voters: String },
+    #[error("{0} does not answer; wait until its server runs, and try again")]
+    Unreachable(String),
+    #[error("the volume of {0} is empty or damaged; choose a voter that has data")]
+    NoData(String),
+    #[error(
+        "the last transaction of {from} is {logged}, not {requested:#x}; look again, and repeat the request"
+    )]
+    ZxidChanged {
+        from: String,
+        logged: String,
+        requested: u64,
+    },
+    #[error("{pod} has more: its last transaction is {logged} in epoch {epoch}; recover from it")]
+    NewerHistory {
+        pod: String,
+        logged: String,
+        epoch: u32,
+    },
+    #[error("{0} is not a voter that does not answer; repeat the request without --abandon {0}")]
+    NotAbandonable(String),
+    #[error("the voters that have data are a quorum; wait until they elect a leader")]
+    QuorumHasData,
+    #[error(
+        "{} may still have data and bring the quorum back: bring them back; only if their volumes are lost for good, \
+         repeat the request with --abandon {}",
+        .0.join(", "),
+        .0.join(" --abandon ")
+    )]
+    QuorumMayReturn(Vec<String>),
 }
 
 /// Accepts or refuses a new recovery request, and restarts servers that still use a config from before the last
@@ -71,7 +119,7 @@ pub(super) fn plan(
         Err(why) => {
             let record = Recovery {
                 request: request.clone(),
-                refused: Some(why),
+                refused: Some(why.to_string()),
                 ..record.cloned().unwrap_or_default()
             };
             RecoveryPlan {
@@ -91,37 +139,28 @@ fn decide(
     observed: &Observed,
     quorum: &Quorum,
     request: &str,
-) -> Result<(String, u64, Membership), String> {
-    let request = request.parse::<Request>().map_err(|e| e.to_string())?;
+) -> Result<(String, u64, Membership), RecoveryRefusal> {
+    let request = request.parse::<Request>()?;
     if ensemble.suspend {
-        return Err("the ensemble is suspended; set spec.suspend to false first".to_owned());
+        return Err(RecoveryRefusal::Suspended);
     }
     if !ensemble.formation.complete {
-        return Err(
-            "the ensemble was never bootstrapped, so there is nothing to recover".to_owned(),
-        );
+        return Err(RecoveryRefusal::NotBootstrapped);
     }
     if let Some(leader) = quorum.leader {
-        let pod = ensemble.pod_of(leader);
-        return Err(format!(
-            "{pod} is the leader, with a quorum: there is nothing to recover"
-        ));
+        return Err(RecoveryRefusal::HasLeader(ensemble.pod_of(leader)));
     }
     let mut voters = VotersByData::classify(observed, &quorum.members);
     voters
         .unreachable
         .extend(unreachable_non_members(observed, quorum));
     if let Some(id) = voters.serving {
-        let pod = ensemble.pod_of(id);
-        return Err(format!(
-            "{pod} serves clients, so there is a leader: there is nothing to recover"
-        ));
+        return Err(RecoveryRefusal::Serving(ensemble.pod_of(id)));
     }
     let (id, report) = survivor(ensemble, observed, quorum, &request)?;
     check_newest_history(ensemble, observed, &voters, (id, report))?;
     check_quorum_cannot_return(ensemble, quorum, &voters, &request)?;
-    let version = next_version(observed, quorum)
-        .ok_or("the epochs are used up; restore a backup into a new ensemble")?;
+    let version = next_version(observed, quorum).ok_or(RecoveryRefusal::EpochsExhausted)?;
     let own = format!("server.{id}=");
     let lines = quorum.members.lines.iter();
     let forced = Membership {
@@ -142,28 +181,25 @@ fn survivor<'a>(
     observed: &'a Observed,
     quorum: &Quorum,
     request: &Request,
-) -> Result<(u8, &'a MemberReport), String> {
-    let from = &request.from;
+) -> Result<(u8, &'a MemberReport), RecoveryRefusal> {
+    let from = request.from.clone();
     let mut members = quorum.members.voters.iter();
-    let Some(id) = members.find(|id| ensemble.pod_of(**id) == *from) else {
-        let voters = pods(ensemble, &quorum.members.voters);
-        return Err(format!("{from} is not a voter; the voters are {voters}"));
+    let Some(id) = members.find(|id| ensemble.pod_of(**id) == from) else {
+        let voters = data_loss::pod_names(ensemble, &quorum.members.voters);
+        return Err(RecoveryRefusal::NotAVoter { from, voters });
     };
     let Some(report) = report_of(observed, *id) else {
-        return Err(format!(
-            "{from} does not answer; wait until its server runs, and try again"
-        ));
+        return Err(RecoveryRefusal::Unreachable(from));
     };
     if report.history != ReportedHistory::Whole {
-        return Err(format!(
-            "the volume of {from} is empty or damaged; choose a voter that has data"
-        ));
+        return Err(RecoveryRefusal::NoData(from));
     }
     if parse_zxid(&report.zxid_logged) != Some(request.zxid) {
-        return Err(format!(
-            "the last transaction of {from} is {}, not {:#x}; look again, and repeat the request",
-            report.zxid_logged, request.zxid
-        ));
+        return Err(RecoveryRefusal::ZxidChanged {
+            from,
+            logged: report.zxid_logged.clone(),
+            requested: request.zxid,
+        });
     }
     Ok((*id, report))
 }
@@ -182,17 +218,16 @@ fn check_newest_history(
     observed: &Observed,
     voters: &VotersByData,
     (id, report): (u8, &MemberReport),
-) -> Result<(), String> {
+) -> Result<(), RecoveryRefusal> {
     let history = |report: &MemberReport| (report.epoch, parse_zxid(&report.zxid_logged));
     let others = voters.with_data.iter().filter(|other| **other != id);
     let mut others = others.filter_map(|other| Some((*other, report_of(observed, *other)?)));
     match others.find(|(_, other)| history(other) > history(report)) {
-        Some((other, has)) => Err(format!(
-            "{} has more: its last transaction is {} in epoch {}; recover from it",
-            ensemble.pod_of(other),
-            has.zxid_logged,
-            has.epoch
-        )),
+        Some((other, has)) => Err(RecoveryRefusal::NewerHistory {
+            pod: ensemble.pod_of(other),
+            logged: has.zxid_logged.clone(),
+            epoch: has.epoch,
+        }),
         None => Ok(()),
     }
 }
@@ -204,37 +239,21 @@ fn check_quorum_cannot_return(
     quorum: &Quorum,
     voters: &VotersByData,
     request: &Request,
-) -> Result<(), String> {
+) -> Result<(), RecoveryRefusal> {
     let names =
         |ids: &[u8]| -> BTreeSet<String> { ids.iter().map(|id| ensemble.pod_of(*id)).collect() };
     let silent = names(&voters.unreachable);
     if let Some(pod) = request.abandoned.difference(&silent).next() {
-        return Err(format!(
-            "{pod} is not a voter that does not answer; repeat the request without --abandon {pod}"
-        ));
+        return Err(RecoveryRefusal::NotAbandonable(pod.clone()));
     }
-    let hoped_for: Vec<&String> = silent.difference(&request.abandoned).collect();
+    let hoped_for: Vec<String> = silent.difference(&request.abandoned).cloned().collect();
     if voters.with_data.len() + hoped_for.len() < quorum.members.quorum() {
         return Ok(());
     }
     if hoped_for.is_empty() {
-        return Err(
-            "the voters that have data are a quorum; wait until they elect a leader".to_owned(),
-        );
+        return Err(RecoveryRefusal::QuorumHasData);
     }
-    let each = |before: &str| {
-        let words: Vec<String> = hoped_for
-            .iter()
-            .map(|pod| format!("{before}{pod}"))
-            .collect();
-        words.join(if before.is_empty() { ", " } else { " " })
-    };
-    Err(format!(
-        "{} may still have data and bring the quorum back: bring them back; only if their volumes are lost for \
-         good, repeat the request with {}",
-        each(""),
-        each("--abandon ")
-    ))
+    Err(RecoveryRefusal::QuorumMayReturn(hoped_for))
 }
 
 /// Returns a config version above any that was ever committed, even on unreachable servers; `None` if the epochs are
@@ -284,10 +303,6 @@ fn restart_stale_server(
         reason: RestartReason::Recovering,
         changes: Vec::new(),
     })
-}
-
-fn pods<'a>(ensemble: &ValidatedEnsemble, ids: impl IntoIterator<Item = &'a u8>) -> String {
-    data_loss::pod_names(ensemble, ids)
 }
 
 #[cfg(test)]

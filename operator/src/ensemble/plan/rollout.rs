@@ -12,8 +12,9 @@ use std::collections::BTreeSet;
 use k8s_openapi::jiff::Timestamp;
 
 use super::quorum::reported_leader;
+use super::wait::split;
 use super::{
-    ObserverRollout, PROGRESS_DEADLINE_S, Quorum, RestartReason, START_GRACE_S, Step,
+    ObserverRollout, PROGRESS_DEADLINE_S, Quorum, RestartReason, START_GRACE_S, Step, Wait,
     check_voter_stable, seconds_since, serves,
 };
 use crate::ensemble::observe::{Observed, ServerPod};
@@ -26,11 +27,8 @@ pub(crate) enum Rollout {
     ObjectsPending,
     /// Every existing voter pod has the desired template.
     Done,
-    /// The pods of the servers `ids` are outdated. `wait_reason` says why none of them can be restarted now.
-    Outdated {
-        ids: Vec<u8>,
-        wait_reason: Option<String>,
-    },
+    /// The pods of the servers `ids` are outdated. `wait` says why none of them can be restarted now.
+    Outdated { ids: Vec<u8>, wait: Option<Wait> },
 }
 
 pub(super) fn plan(
@@ -59,30 +57,14 @@ pub(super) fn plan(
         return (Rollout::Done, None);
     }
     let ids = outdated.iter().map(|(id, _)| *id).collect();
-    match choose(ensemble, observed, quorum, (&outdated, observers), now) {
-        Ok(step) => (
-            Rollout::Outdated {
-                ids,
-                wait_reason: None,
-            },
-            Some(step),
-        ),
-        Err(hold) => {
-            let hold = Some(hold);
-            (
-                Rollout::Outdated {
-                    ids,
-                    wait_reason: hold,
-                },
-                None,
-            )
-        }
-    }
-}
-
-/// Whether the pod is failing to run: it crashes, Kubernetes reports a problem, or it has no IP address.
-pub(super) fn is_stuck(voter: &ServerPod) -> bool {
-    voter.crashing || voter.problem.is_some() || voter.ip.is_none()
+    let (wait, step) = split(choose(
+        ensemble,
+        observed,
+        quorum,
+        (&outdated, observers),
+        now,
+    ));
+    (Rollout::Outdated { ids, wait }, step)
 }
 
 /// Finds a voter in `absent`, other than `candidate`, that appears to be starting normally, and returns its pod name.
@@ -107,7 +89,7 @@ fn starting_voter(
             && observed.voters.get(id).is_none_or(|voter| {
                 let since = voter.unready_since.or(voter.created);
                 let late = since.is_some_and(|since| seconds_since(since, now) > grace_s);
-                !is_stuck(voter) && !late
+                !voter.is_stuck() && !late
             })
     };
     let coming = absent.iter().find(comes);
@@ -115,24 +97,24 @@ fn starting_voter(
 }
 
 /// Checks that every voter is in sync and has been ready for `STABILIZATION_S`, and that no reconfiguration is in
-/// progress. The error describes what to wait for.
+/// progress.
 pub(super) fn check_all_stable(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
     now: Timestamp,
-) -> Result<(), String> {
+) -> Result<(), Wait> {
     if quorum.leader.is_none() {
-        return Err("waiting for a leader".to_owned());
+        return Err(Wait::Leader);
     }
     if quorum.is_reconfiguring {
-        return Err("waiting for a reconfiguration in progress".to_owned());
+        return Err(Wait::Reconfiguration);
     }
     for id in &quorum.members.voters {
         let pod = ensemble.pod_of(*id);
         check_voter_stable(observed.voters.get(id), &pod, now)?;
         if !quorum.synced_voters.contains(id) {
-            return Err(format!("waiting for {pod} to follow the leader"));
+            return Err(Wait::Following(vec![pod]));
         }
     }
     Ok(())
@@ -158,16 +140,16 @@ fn check_others_stable(
     quorum: &Quorum,
     (present, unready): (&BTreeSet<u8>, &BTreeSet<u8>),
     now: Timestamp,
-) -> Result<(), String> {
+) -> Result<(), Wait> {
     let mut reports = observed.voters.values().filter_map(|v| v.report.as_ref());
     if reports.any(|report| report.config.proposed) {
-        return Err("waiting for a reconfiguration in progress".to_owned());
+        return Err(Wait::Reconfiguration);
     }
     for id in quorum.members.voters.difference(unready) {
         let pod = ensemble.pod_of(*id);
         check_voter_stable(observed.voters.get(id), &pod, now)?;
         if !present.contains(id) {
-            return Err(format!("waiting for {pod} to follow the leader"));
+            return Err(Wait::Following(vec![pod]));
         }
     }
     Ok(())
@@ -196,17 +178,17 @@ fn choose_unready<'a>(
     Some((next, why))
 }
 
-/// Picks the next pod to restart from `outdated`. The error describes what to wait for.
+/// Picks the next pod to restart from `outdated`.
 pub(super) fn choose(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
     (outdated, observers): (&[(u8, &ServerPod)], &ObserverRollout),
     now: Timestamp,
-) -> Result<Step, String> {
+) -> Result<Step, Wait> {
     let restart = |(id, voter): &(u8, &ServerPod), why| Step::restart(*id, voter, why);
     if let Some(voter) = observed.voters.values().find(|voter| voter.terminating) {
-        return Err(format!("waiting for {} to stop", voter.pod));
+        return Err(Wait::PodStopped(voter.pod.clone()));
     }
     let present = known_synced_voters(observed, quorum);
     let takes_no_part = |(id, voter): &&(u8, &ServerPod)| {
@@ -216,22 +198,22 @@ pub(super) fn choose(
     let absent = outdated
         .iter()
         .filter(takes_no_part)
-        .max_by_key(|(_, voter)| is_stuck(voter));
+        .max_by_key(|(_, voter)| voter.is_stuck());
     if let Some(absent) = absent {
         let is_outdated = |id: &u8| outdated.iter().any(|(other, _)| other == id);
         let mut updated = observed.voters.iter().filter(|(id, _)| !is_outdated(id));
-        let failed = updated.find(|(_, voter)| is_stuck(voter));
+        let failed = updated.find(|(_, voter)| voter.is_stuck());
         let failed = failed.map(|(_, voter)| &voter.pod);
         if let Some(failed) = failed.or(observers.failed.as_ref()) {
             // An updated pod is failing, so the new template may be bad. Do not roll it out further.
-            return Err(format!("waiting for {failed} to run with the new spec"));
+            return Err(Wait::NewSpecRuns(failed.clone()));
         }
         // The candidate may have rejoined since it was observed. So unless it is stuck, do not restart it while another
         // voter is starting.
         let others = &quorum.members.voters - &present;
         let way = starting_voter(ensemble, observed, &others, absent.0, now);
-        if let Some(pod) = way.filter(|_| !is_stuck(absent.1)) {
-            return Err(format!("waiting for {pod}, which is starting"));
+        if let Some(pod) = way.filter(|_| !absent.1.is_stuck()) {
+            return Err(Wait::PodStarted(pod));
         }
         return Ok(restart(absent, RestartReason::OutdatedAndAbsent));
     }
@@ -240,7 +222,7 @@ pub(super) fn choose(
     let unready: Vec<_> = outdated.iter().filter(unready).collect();
     if !unready.is_empty() {
         if let Some(failed) = &observers.failed {
-            return Err(format!("waiting for {failed} to run with the new spec"));
+            return Err(Wait::NewSpecRuns(failed.clone()));
         }
         let ids = unready.iter().map(|(id, _)| *id).collect();
         check_others_stable(ensemble, observed, quorum, (&present, &ids), now)?;
@@ -248,10 +230,7 @@ pub(super) fn choose(
     if let Some((next, why)) = choose_unready(observed, quorum, &unready, now) {
         return Ok(restart(next, why));
     }
-    if let Some(why) = observers
-        .voter_wait_reason()
-        .filter(|_| quorum.leader.is_some())
-    {
+    if let Some(why) = observers.voter_wait().filter(|_| quorum.leader.is_some()) {
         return Err(why);
     }
     check_all_stable(ensemble, observed, quorum, now)?;
@@ -268,8 +247,6 @@ pub(super) fn choose(
     if let Some(follower) = follower {
         return Ok(restart(follower, RestartReason::OutdatedFollower));
     }
-    let last = outdated
-        .first()
-        .ok_or_else(|| "nothing to wait for".to_owned())?;
+    let last = outdated.first().ok_or(Wait::Nothing)?;
     Ok(restart(last, RestartReason::OutdatedLeader))
 }

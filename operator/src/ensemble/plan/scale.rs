@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use k8s_openapi::jiff::Timestamp;
 
 use super::quorum::{learner_of, report_of};
+use super::wait::{Wait, split};
 use super::{Quorum, Step, TargetServer, check_voter_stable, replace};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -22,21 +23,12 @@ const LAG_MAX: u64 = 1000;
 pub(crate) enum Scaling {
     /// The membership and the replica count match the spec.
     Done,
-    /// Voters have to be added. `wait_reason` says why none can be added now.
-    Up {
-        missing: usize,
-        wait_reason: Option<String>,
-    },
-    /// Voters have to be replaced by other servers. `wait_reason` says why none can be replaced now.
-    Replacing {
-        number: usize,
-        wait_reason: Option<String>,
-    },
-    /// Voters, or the pods of former voters, have to be removed. `wait_reason` says why none can be removed now.
-    Down {
-        to_prune: usize,
-        wait_reason: Option<String>,
-    },
+    /// Voters have to be added. `wait` says why none can be added now.
+    Up { missing: usize, wait: Option<Wait> },
+    /// Voters have to be replaced by other servers. `wait` says why none can be replaced now.
+    Replacing { number: usize, wait: Option<Wait> },
+    /// Voters, or the pods of former voters, have to be removed. `wait` says why none can be removed now.
+    Down { to_prune: usize, wait: Option<Wait> },
 }
 
 /// The replica count for the voters' StatefulSet, the scaling state, and the next reconfiguration.
@@ -81,38 +73,29 @@ pub(super) fn plan(
     }
     if let Some(next) = missing.first().filter(|_| !to_prune.is_empty()) {
         let chosen = choose_replacement(ensemble, observed, quorum, (*next, &to_prune), now);
-        let (hold, step) = split(chosen);
+        let (wait, step) = split(chosen);
         let number = missing.len().min(to_prune.len());
         return ScalePlan {
             voter_replicas: kept.max(voter_replicas),
-            state: Scaling::Replacing {
-                number,
-                wait_reason: hold,
-            },
+            state: Scaling::Replacing { number, wait },
             step,
         };
     }
     if let Some(victim) = to_prune.last() {
-        let (hold, step) = split(choose_removal(ensemble, observed, quorum, *victim));
+        let (wait, step) = split(choose_removal(ensemble, observed, quorum, *victim));
         let to_prune = to_prune.len();
         return ScalePlan {
             voter_replicas: kept,
-            state: Scaling::Down {
-                to_prune,
-                wait_reason: hold,
-            },
+            state: Scaling::Down { to_prune, wait },
             step,
         };
     }
     if let Some(next) = missing.first() {
-        let (hold, step) = split(choose_addition(ensemble, observed, quorum, *next, now));
+        let (wait, step) = split(choose_addition(ensemble, observed, quorum, *next, now));
         let missing = missing.len();
         return ScalePlan {
             voter_replicas: kept.max(voter_replicas),
-            state: Scaling::Up {
-                missing,
-                wait_reason: hold,
-            },
+            state: Scaling::Up { missing, wait },
             step,
         };
     }
@@ -126,17 +109,11 @@ fn without_leader(
     to_prune: usize,
     missing: usize,
 ) -> ScalePlan {
-    let hold = Some("waiting for a leader".to_owned());
+    let wait = Some(Wait::Leader);
     let state = match (ensemble.formation.complete, to_prune, missing) {
         (false, _, _) | (true, 0, 0) => Scaling::Done,
-        (true, 0, missing) => Scaling::Up {
-            missing,
-            wait_reason: hold,
-        },
-        (true, to_prune, _) => Scaling::Down {
-            to_prune,
-            wait_reason: hold,
-        },
+        (true, 0, missing) => Scaling::Up { missing, wait },
+        (true, to_prune, _) => Scaling::Down { to_prune, wait },
     };
     ScalePlan {
         voter_replicas: kept,
@@ -157,28 +134,9 @@ fn shrink(
     let (voter_replicas, state) = if to_prune == 0 {
         (wanted, Scaling::Done)
     } else {
-        match check_config_propagated(ensemble, observed, quorum) {
-            Ok(()) => {
-                let hold = None;
-                (
-                    wanted,
-                    Scaling::Down {
-                        to_prune,
-                        wait_reason: hold,
-                    },
-                )
-            }
-            Err(why) => {
-                let hold = Some(why);
-                (
-                    kept,
-                    Scaling::Down {
-                        to_prune,
-                        wait_reason: hold,
-                    },
-                )
-            }
-        }
+        let wait = check_config_propagated(ensemble, observed, quorum).err();
+        let replicas = if wait.is_some() { kept } else { wanted };
+        (replicas, Scaling::Down { to_prune, wait })
     };
     ScalePlan {
         voter_replicas,
@@ -187,20 +145,13 @@ fn shrink(
     }
 }
 
-fn split(chosen: Result<Step, String>) -> (Option<String>, Option<Step>) {
-    match chosen {
-        Ok(step) => (None, Some(step)),
-        Err(hold) => (Some(hold), None),
-    }
-}
-
 /// Returns the leader as the target of a reconfiguration. Fails if it is unreachable or another reconfiguration is in
 /// progress.
-fn reconfig_target(observed: &Observed, quorum: &Quorum) -> Result<TargetServer, String> {
+fn reconfig_target(observed: &Observed, quorum: &Quorum) -> Result<TargetServer, Wait> {
     if quorum.is_reconfiguring {
-        return Err("waiting for a reconfiguration in progress".to_owned());
+        return Err(Wait::Reconfiguration);
     }
-    let leader = quorum.leader.ok_or("waiting for a leader")?;
+    let leader = quorum.leader.ok_or(Wait::Leader)?;
     let voter = observed.voters.get(&leader).filter(|v| !v.terminating);
     let place = voter.and_then(|voter| {
         Some(TargetServer {
@@ -210,7 +161,7 @@ fn reconfig_target(observed: &Observed, quorum: &Quorum) -> Result<TargetServer,
             instance_id: voter.report.as_ref()?.instance_id.clone(),
         })
     });
-    place.ok_or_else(|| "waiting until the operator can reach the leader".to_owned())
+    place.ok_or(Wait::LeaderReachable)
 }
 
 /// Plans the removal of `victim`, if the remaining in-sync voters form a quorum of the new config. An in-sync voter is
@@ -220,7 +171,7 @@ fn choose_removal(
     observed: &Observed,
     quorum: &Quorum,
     victim: u8,
-) -> Result<Step, String> {
+) -> Result<Step, Wait> {
     let via = reconfig_target(observed, quorum)?;
     let mut rest = quorum.members.voters.clone();
     rest.remove(&victim);
@@ -231,19 +182,15 @@ fn choose_removal(
         .collect();
     let after = quorum.members.with_voters(rest);
     if present < after.quorum() {
-        return Err(format!(
-            "only {present} of the {} remaining voters follow the leader, and a quorum needs {}; waiting for \
-             {}",
-            after.voters.len(),
-            after.quorum(),
-            absent.join(", ")
-        ));
+        return Err(Wait::RemainingQuorum {
+            present,
+            voters: after.voters.len(),
+            needed: after.quorum(),
+            absent,
+        });
     }
     if !absent.is_empty() && quorum.synced_voters.contains(&victim) {
-        return Err(format!(
-            "waiting for {} to follow the leader",
-            absent.join(", ")
-        ));
+        return Err(Wait::Following(absent));
     }
     Ok(Step::RemoveVoter {
         via,
@@ -261,19 +208,16 @@ fn choose_replacement(
     quorum: &Quorum,
     (joining, to_prune): (u8, &BTreeSet<u8>),
     now: Timestamp,
-) -> Result<Step, String> {
+) -> Result<Step, Wait> {
     let via = reconfig_target(observed, quorum)?;
     let absent = quorum.absent();
     if let Some(other) = absent.difference(to_prune).next() {
-        return Err(format!(
-            "waiting for {} to follow the leader",
-            ensemble.pod_of(*other)
-        ));
+        return Err(Wait::Following(vec![ensemble.pod_of(*other)]));
     }
     check_in_sync(ensemble, observed, quorum, joining, now)?;
     let away = absent.intersection(to_prune).next();
     let leaving = away.or(to_prune.last()).copied();
-    let leaving = leaving.ok_or("nothing to wait for")?;
+    let leaving = leaving.ok_or(Wait::Nothing)?;
     Ok(Step::ReplaceVoter {
         via,
         from: quorum.members.version,
@@ -290,13 +234,10 @@ fn choose_addition(
     quorum: &Quorum,
     id: u8,
     now: Timestamp,
-) -> Result<Step, String> {
+) -> Result<Step, Wait> {
     let via = reconfig_target(observed, quorum)?;
     if let Some(absent) = quorum.absent().first() {
-        return Err(format!(
-            "waiting for {} to follow the leader",
-            ensemble.pod_of(*absent)
-        ));
+        return Err(Wait::Following(vec![ensemble.pod_of(*absent)]));
     }
     check_in_sync(ensemble, observed, quorum, id, now)?;
     Ok(Step::AddVoter {
@@ -307,22 +248,21 @@ fn choose_addition(
     })
 }
 
-/// Checks that the joining server `id` is stable, has a complete history, and lags by at most `LAG_MAX` proposals. The
-/// error describes what to wait for.
+/// Checks that the joining server `id` is stable, has a complete history, and lags by at most `LAG_MAX` proposals.
 fn check_in_sync(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
     id: u8,
     now: Timestamp,
-) -> Result<(), String> {
+) -> Result<(), Wait> {
     let pod = ensemble.pod_of(id);
     check_voter_stable(observed.voters.get(&id), &pod, now)?;
     let whole = report_of(observed, id).is_some_and(|r| r.history == ReportedHistory::Whole);
     let level = learner_of(observed, quorum, id)
         .is_some_and(|learner| learner.synced && learner.lag <= LAG_MAX);
     if !whole || !level {
-        return Err(format!("waiting for {pod} to be in sync with the leader"));
+        return Err(Wait::CaughtUp(pod));
     }
     Ok(())
 }
@@ -334,9 +274,9 @@ fn check_config_propagated(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
-) -> Result<(), String> {
+) -> Result<(), Wait> {
     if quorum.is_reconfiguring {
-        return Err("waiting for a reconfiguration in progress".to_owned());
+        return Err(Wait::Reconfiguration);
     }
     let version = quorum.members.version;
     let knows = |id: u8| report_of(observed, id).map(|report| report.config.version >= version);
@@ -346,7 +286,7 @@ fn check_config_propagated(
         .filter(|id| knows(**id) == Some(true))
         .count();
     if informed < quorum.members.quorum() {
-        return Err("waiting until a quorum has the config without the removed voters".to_owned());
+        return Err(Wait::ConfigAtQuorum);
     }
     let slow = observed
         .voters
@@ -354,10 +294,7 @@ fn check_config_propagated(
         .filter(|(_, voter)| !voter.terminating && super::serves(voter))
         .find(|(id, _)| knows(**id) == Some(false));
     match slow {
-        Some((id, _)) => Err(format!(
-            "waiting until {} has the new config",
-            ensemble.pod_of(*id)
-        )),
+        Some((id, _)) => Err(Wait::ConfigAt(ensemble.pod_of(*id))),
         None => Ok(()),
     }
 }

@@ -10,18 +10,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::jiff::Timestamp;
 use quorate_admin::RUNTIME_KEYS;
 use quorate_admin::status::SettingsPage;
-use quorate_crd::{condition_type, normalize_key, operation_type};
+use quorate_crd::{normalize_key, operation_type};
 
-use super::conditions::{ConditionInputs, join_truncated};
 use super::seconds_since;
 use crate::ensemble::build::{ConfigHashes, ServerGroup, settings_revision, template_fingerprint};
-use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{Observed, ServerPod, ServerSet};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::backup::BACKUP_ID;
 
 /// Seconds that servers may take to apply changed settings. A kubelet delivers a changed ConfigMap within two minutes.
-const APPLY_DEADLINE_S: i64 = 300;
+pub(super) const APPLY_DEADLINE_S: i64 = 300;
 
 /// The servers' progress in applying the runtime settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -194,50 +192,6 @@ fn change_started_at(ensemble: &ValidatedEnsemble) -> Option<Timestamp> {
     operation
         .and_then(|o| o.started_at.as_ref())
         .map(|time| time.0)
-}
-
-impl ConditionInputs<'_> {
-    /// Returns the condition of type `kind` as determined by pending or rejected settings; `None` if the settings do
-    /// not affect it.
-    pub(super) fn settings(&self, kind: &'static str) -> Option<Condition> {
-        let status = |holds: &str| match kind == holds {
-            true => ConditionStatus::True,
-            false => ConditionStatus::False,
-        };
-        match self.settings {
-            SettingsState::Applied => None,
-            SettingsState::Refused(who) => {
-                let message = format!(
-                    "{}; the previous settings stay in force, and running servers are not restarted; correct \
-                     spec.config",
-                    join_truncated(who.clone())
-                );
-                let status = status(condition_type::DEGRADED);
-                Some(Condition::new(kind, status, "SettingsRefused", message))
-            }
-            SettingsState::Pending { pods, late: false } => {
-                let message = format!("waiting for {} to apply its settings", list(pods));
-                let status = status(condition_type::PROGRESSING);
-                let holds = kind != condition_type::DEGRADED;
-                holds.then(|| Condition::new(kind, status, "ChangingSettings", message))
-            }
-            SettingsState::Pending { pods, late: true } => {
-                let message = format!(
-                    "{} has not applied its settings within {} min; check the kubelet of its node, or restart \
-                     the pod",
-                    list(pods),
-                    APPLY_DEADLINE_S / 60
-                );
-                let status = status(condition_type::DEGRADED);
-                Some(Condition::new(kind, status, "SettingsNotTaken", message))
-            }
-        }
-    }
-}
-
-/// Joins pod names with commas, truncating a long list.
-fn list(pods: &[String]) -> String {
-    join_truncated(pods.to_vec()).replace("; ", ", ")
 }
 
 #[cfg(test)]

@@ -4,16 +4,16 @@
 //! No state is kept between reconciles: the sizes in the claims and in the StatefulSet show the progress.
 
 use k8s_openapi::jiff::Timestamp;
-use quorate_crd::{Retention, condition_type};
+use quorate_crd::Retention;
 
-use super::conditions::{ConditionInputs, counted};
+use super::wait::{Wait, split};
 use super::{
     ObserverRollout, Quorum, RestartReason, Rollout, Scaling, Step, rollout, seconds_since,
 };
 use crate::ensemble::build::ClaimSettings;
-use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{Observed, ServerSet, ServerVolume};
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::quantity::Size;
 
 /// Seconds that a kubelet may take to resize a mounted file system, before the pod is restarted to finish the resize.
 const ONLINE_GRACE_S: i64 = 300;
@@ -23,12 +23,9 @@ const ONLINE_GRACE_S: i64 = 300;
 pub(crate) enum VolumeExpansion {
     /// All volumes and the StatefulSet's claim templates have the desired size.
     Done,
-    /// `left` volumes are still too small; at 0, only the StatefulSet remains to be recreated. `wait_reason` says why
+    /// `left` volumes are still too small; at 0, only the StatefulSet remains to be recreated. `wait` says why
     /// there is no step now.
-    InProgress {
-        left: usize,
-        wait_reason: Option<String>,
-    },
+    InProgress { left: usize, wait: Option<Wait> },
     /// A volume cannot be expanded. The message has the reason and the remedy.
     Refused(String),
 }
@@ -70,6 +67,20 @@ pub(super) fn plan(
     }
 }
 
+/// Takes the volume sizes from the existing StatefulSet, where they are immutable, and everything else from the spec.
+pub(super) fn existing_claims(
+    ensemble: &ValidatedEnsemble,
+    set: Option<&ServerSet>,
+) -> ClaimSettings {
+    let wanted = ClaimSettings::from_spec(ensemble);
+    let quantity = |size: &Option<Size>| size.as_ref().map(|size| size.quantity().clone());
+    ClaimSettings {
+        size: (set.and_then(|set| quantity(&set.claim_size))).unwrap_or(wanted.size),
+        log_size: (set.and_then(|set| quantity(&set.log_claim_size))).or(wanted.log_size),
+        when_deleted: wanted.when_deleted,
+    }
+}
+
 /// Returns the claim settings for the StatefulSet. The sizes are immutable, so they stay as they are until the
 /// StatefulSet is recreated.
 fn claims(
@@ -77,7 +88,7 @@ fn claims(
     set: Option<&ServerSet>,
     state: &VolumeExpansion,
 ) -> ClaimSettings {
-    let mut claims = ClaimSettings::from_existing(ensemble, set);
+    let mut claims = existing_claims(ensemble, set);
     if matches!(state, VolumeExpansion::InProgress { left: 0, .. }) {
         // The StatefulSet is about to be deleted. Retain the claims, so that the garbage collector does not delete them
         // with it.
@@ -100,24 +111,9 @@ fn plan_expansion(
         .partition(|(_, volume, _)| is_expanding(volume));
     small.retain(|(_, volume, spec)| volume.requested < spec.size);
     let left = growing.len() + small.len();
-    let going = |chosen: Result<Step, String>| match chosen {
-        Ok(step) => (
-            VolumeExpansion::InProgress {
-                left,
-                wait_reason: None,
-            },
-            Some(step),
-        ),
-        Err(why) => {
-            let hold = Some(why);
-            (
-                VolumeExpansion::InProgress {
-                    left,
-                    wait_reason: hold,
-                },
-                None,
-            )
-        }
+    let going = |chosen: Result<Step, Wait>| {
+        let (wait, step) = split(chosen);
+        (VolumeExpansion::InProgress { left, wait }, step)
     };
     if let Some((id, volume, _)) = growing.first() {
         return going(wait_for_volume(
@@ -135,7 +131,7 @@ fn plan_expansion(
         // Expand the volume of a voter that is down first: that risks nothing, and a full volume may be why it is down.
         let present = |id: &u8| others.quorum.synced_voters.contains(id);
         let Some((id, volume, spec)) = bound.min_by_key(|(id, ..)| (present(id), *id)) else {
-            return going(Err("waiting for volumes to be provisioned".to_owned()));
+            return going(Err(Wait::VolumesProvisioned));
         };
         let pod = ensemble.pod_of(*id);
         return match refusal(&pod, volume) {
@@ -191,12 +187,12 @@ fn wait_for_volume(
     others: OtherOperations<'_>,
     (id, volume): (u8, &ServerVolume),
     now: Timestamp,
-) -> Result<Step, String> {
-    let pod = ensemble.pod_of(id);
-    let size = &volume.requested;
-    let why = |what: &str| match &volume.resize_error {
-        Some(trouble) => format!("waiting for the {what} of {pod} to grow to {size}: {trouble}"),
-        None => format!("waiting for the {what} of {pod} to grow to {size}"),
+) -> Result<Step, Wait> {
+    let why = |layer| Wait::Expansion {
+        layer,
+        pod: ensemble.pod_of(id),
+        size: volume.requested.clone(),
+        error: volume.resize_error.clone(),
     };
     let Some(since) = volume.resize_pending_since else {
         return Err(why("volume"));
@@ -229,78 +225,30 @@ fn recreate(
     set: &ServerSet,
     others: OtherOperations<'_>,
     now: Timestamp,
-) -> Result<Step, String> {
+) -> Result<Step, Wait> {
     if set.terminating {
-        return Err("waiting until the StatefulSet with the old size is deleted".to_owned());
+        return Err(Wait::SetDeleted);
     }
     if *others.rollout != Rollout::Done {
-        return Err("waiting until all voters run with the new spec".to_owned());
+        return Err(Wait::RolloutDone);
     }
     if *others.scaling != Scaling::Done {
-        return Err("waiting until voters are added or removed".to_owned());
+        return Err(Wait::ScalingDone);
     }
     if let Some(voter) = observed.voters.values().find(|voter| voter.terminating) {
-        return Err(format!("waiting for {} to stop", voter.pod));
+        return Err(Wait::PodStopped(voter.pod.clone()));
     }
     rollout::check_all_stable(ensemble, observed, others.quorum, now)?;
     let mut volumes = observed.all_volumes(ensemble);
     if let Some((_, owned, _)) = volumes.find(|(id, v, _)| *id <= set.replicas && v.owned) {
-        let claim = &owned.claim;
-        return Err(format!(
-            "waiting until {claim} would survive the deletion of the StatefulSet"
-        ));
+        let claim = owned.claim.clone();
+        return Err(Wait::ClaimRetained { claim });
     }
     Ok(Step::RecreateSet {
         name: ensemble.voter_set_name(),
         uid: set.identity.uid.clone(),
         version: set.identity.version.clone(),
     })
-}
-
-impl ConditionInputs<'_> {
-    /// Returns the condition of type `kind` as determined by a volume expansion; `None` if the volumes do not affect
-    /// it.
-    pub(super) fn volumes(&self, kind: &'static str) -> Option<Condition> {
-        let size = match (&self.ensemble.storage.size, &self.ensemble.log_storage) {
-            (data, None) => data.to_string(),
-            (data, Some(log)) => format!("{data} for data and {} for the log", log.size),
-        };
-        match self.growth {
-            VolumeExpansion::Done => None,
-            VolumeExpansion::Refused(why) => {
-                let holds = kind == condition_type::DEGRADED;
-                let status = if holds {
-                    ConditionStatus::True
-                } else {
-                    ConditionStatus::False
-                };
-                Some(Condition::new(
-                    kind,
-                    status,
-                    "VolumesCannotGrow",
-                    why.clone(),
-                ))
-            }
-            VolumeExpansion::InProgress { .. } if kind == condition_type::DEGRADED => None,
-            VolumeExpansion::InProgress {
-                left,
-                wait_reason: hold,
-            } => {
-                let holds = kind == condition_type::PROGRESSING;
-                let status = if holds {
-                    ConditionStatus::True
-                } else {
-                    ConditionStatus::False
-                };
-                let hold = hold.as_deref().unwrap_or("in progress");
-                let message = match left {
-                    0 => format!("all volumes have {size}, and the StatefulSet is next; {hold}"),
-                    left => format!("{} to grow to {size}; {hold}", counted(*left, "volume")),
-                };
-                Some(Condition::new(kind, status, "GrowingVolumes", message))
-            }
-        }
-    }
 }
 
 #[cfg(test)]

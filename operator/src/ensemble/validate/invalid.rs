@@ -2,7 +2,7 @@
 
 use quorate_crd::{BACKUP_SUFFIX, FILES_SUFFIX};
 
-use super::pods::Permission;
+use super::permission::Permission;
 
 /// The reason why a spec is invalid; shown in the Degraded condition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

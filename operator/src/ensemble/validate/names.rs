@@ -6,6 +6,15 @@ use super::ValidatedEnsemble;
 use super::observers::ObserverGroup;
 use super::tls::CertificateSource;
 
+/// Name of the container that runs the server.
+pub(in crate::ensemble) const SERVER_CONTAINER: &str = "quorate";
+
+/// Name of the sidecar container that runs the backup agent.
+pub(in crate::ensemble) const BACKUP_CONTAINER: &str = "backup";
+
+/// Name of the init container that restores a backup.
+pub(in crate::ensemble) const RESTORE_CONTAINER: &str = "restore";
+
 impl ValidatedEnsemble {
     /// Name of a voter's pod, whose ordinal is the server id minus one.
     pub fn pod_of(&self, server_id: u8) -> String {

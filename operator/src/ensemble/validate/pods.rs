@@ -9,31 +9,13 @@ use std::collections::BTreeSet;
 use quorate_crd::{FILES_SUFFIX, Storage, Template, Variable, VariableSource, ZkEnsembleSpec};
 
 use super::InvalidSpec;
+use super::names::{BACKUP_CONTAINER, RESTORE_CONTAINER, SERVER_CONTAINER};
 use super::network::is_label_key;
-use crate::ensemble::build::{BACKUP_CONTAINER, RESTORE_CONTAINER, SERVER_CONTAINER};
+use super::permission::Permission;
 
 /// Reserved environment variables, which would override the operator's configuration of the server.
 const OWN_VARIABLES: [&str; 3] = ["POD_NAME", "JVMFLAGS", "SERVER_JVMFLAGS"];
 const OWN_PREFIX: &str = "QUORATE_";
-
-/// A group of template fields that an administrator can allow.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-#[value(rename_all = "camelCase")]
-pub enum Permission {
-    /// Sidecars and init containers
-    Containers,
-    /// Environment variables from Secrets and ConfigMaps
-    EnvReferences,
-    /// The user and group ids of the pod
-    SecurityContext,
-}
-
-impl std::fmt::Display for Permission {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let value = clap::ValueEnum::to_possible_value(self);
-        f.write_str(value.as_ref().map_or("", |value| value.get_name()))
-    }
-}
 
 /// The operator's rules for the pods of all ensembles.
 #[derive(Clone, Debug, Default)]

@@ -4,21 +4,28 @@ use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{MemberState, condition_type};
 
 use super::{ConditionInputs, join_truncated};
-use crate::ensemble::build::{RESTORE_CONTAINER, SERVER_CONTAINER};
 use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{Fault, ServerPod};
 use crate::ensemble::plan::{START_GRACE_S, member_state, seconds_since};
+use crate::ensemble::validate::{RESTORE_CONTAINER, SERVER_CONTAINER};
 
 /// Seconds that a pod may stay unscheduled before that is reported as a fault. Its volume may still be being
 /// provisioned.
 const SCHEDULING_GRACE_S: i64 = 10;
 
-/// Describes a server that does not serve, has a fault, or has been unready for too long. Returns `None` for a healthy
-/// server.
+/// Whether the server does not serve, has a fault, or has been unready for too long.
+pub(in crate::ensemble) fn is_unhealthy(server: &ServerPod, now: Timestamp) -> bool {
+    member_state(Some(server)) != MemberState::Serving
+        || server.fault.is_some()
+        || is_unready_too_long(server, now)
+}
+
+/// Describes a missing or unhealthy server. Returns `None` for a healthy one.
 fn describe_unhealthy(pod: &str, server: Option<&ServerPod>, now: Timestamp) -> Option<String> {
-    let is_wrong = |server: &ServerPod| server.fault.is_some() || is_unready_too_long(server, now);
+    if server.is_some_and(|server| !is_unhealthy(server, now)) {
+        return None;
+    }
     let what = match member_state(server) {
-        MemberState::Serving if !server.is_some_and(is_wrong) => return None,
         MemberState::Serving => "serves clients, but its pod is not ready",
         _ if server.is_some_and(|server| server.terminating) => "is stopping",
         MemberState::Missing => "has no pod",
@@ -42,18 +49,6 @@ fn describe_unhealthy(pod: &str, server: Option<&ServerPod>, now: Timestamp) -> 
 pub(super) fn is_unready_too_long(server: &ServerPod, now: Timestamp) -> bool {
     let since = server.unready_since;
     since.is_some_and(|since| seconds_since(since, now) > START_GRACE_S)
-}
-
-/// If the server refuses to start because its volume belongs to another ensemble, extracts that ensemble's id from the
-/// termination message.
-fn foreign_ensemble_id(server: &ServerPod) -> Option<&str> {
-    let (_, rest) = server
-        .problem
-        .as_ref()?
-        .split_once("belongs to ensemble ")?;
-    let id = rest.split([',', ' ']).next()?;
-    let is_plain = id.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
-    (is_plain && !id.is_empty()).then_some(id)
 }
 
 impl ConditionInputs<'_> {
@@ -128,7 +123,7 @@ impl ConditionInputs<'_> {
         let (pod, namespace) = (&server.pod, &self.ensemble.namespace);
         let votes = self.observed.voters.values().any(|voter| voter.pod == *pod);
         let group = if votes { "voters" } else { "observers" };
-        if let Some(id) = foreign_ensemble_id(server) {
+        if let Some(id) = &server.foreign_ensemble_id {
             let name = &self.ensemble.name;
             return format!(
                 "the volumes are from an earlier ensemble; to continue with their data, run kubectl patch zke {name} \

@@ -2,10 +2,11 @@
 
 use quorate_crd::{Operation, condition_type, operation_type};
 
-use super::{ConditionInputs, DATA_LOST, counted};
+use super::{ConditionInputs, DATA_LOST, counted, wait_message};
 use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::plan::{
     BootstrapState, PROGRESS_DEADLINE_S, Rollout, Scaling, SettingsState, Step, VolumeExpansion,
+    Wait,
 };
 
 impl ConditionInputs<'_> {
@@ -38,7 +39,11 @@ impl ConditionInputs<'_> {
             return progressing;
         }
         if let BootstrapState::Waiting(why) = self.forming {
-            return condition(ConditionStatus::True, "Forming", self.with_faults(why));
+            return condition(
+                ConditionStatus::True,
+                "Forming",
+                self.with_faults(&why.to_string()),
+            );
         }
         if self.serving_count() < self.voter_count() {
             return condition(
@@ -48,7 +53,7 @@ impl ConditionInputs<'_> {
             );
         }
         if self.quorum.leader.is_none() {
-            let message = "waiting for a leader".to_owned();
+            let message = Wait::Leader.to_string();
             return condition(ConditionStatus::True, "WaitingForLeader", message);
         }
         let moves = self.observers_progressing(&condition);
@@ -82,12 +87,9 @@ impl ConditionInputs<'_> {
                     "writing the new spec to the StatefulSet and other objects".to_owned();
                 Some(condition(ConditionStatus::True, "UpdatingObjects", message))
             }
-            Rollout::Outdated {
-                ids,
-                wait_reason: hold,
-            } => {
-                let (reason, hold) = self.rollout_wait_reason(hold.as_deref());
-                let message = format!("{} to restart; {hold}", counted(ids.len(), "voter"));
+            Rollout::Outdated { ids, wait } => {
+                let (reason, wait) = self.rollout_wait_reason(wait.as_ref());
+                let message = format!("{} to restart; {wait}", counted(ids.len(), "voter"));
                 Some(condition(ConditionStatus::True, reason, message))
             }
             Rollout::Done => None,
@@ -95,11 +97,11 @@ impl ConditionInputs<'_> {
     }
 
     /// Returns the reason and the message of a waiting rollout. A hold on all restarts takes precedence over the
-    /// rollout's own `hold`.
-    fn rollout_wait_reason<'a>(&'a self, hold: Option<&'a str>) -> (&'static str, &'a str) {
+    /// rollout's own `wait`.
+    fn rollout_wait_reason(&self, wait: Option<&Wait>) -> (&'static str, String) {
         match self.restart_hold {
-            Some((reason, why)) => (*reason, why.as_str()),
-            None => ("RollingOut", hold.unwrap_or("in progress")),
+            Some((reason, why)) => (*reason, why.clone()),
+            None => ("RollingOut", wait_message(wait)),
         }
     }
 
@@ -109,28 +111,19 @@ impl ConditionInputs<'_> {
         condition: &impl Fn(ConditionStatus, &'static str, String) -> Condition,
     ) -> Option<Condition> {
         match self.scaling {
-            Scaling::Up {
-                missing,
-                wait_reason: hold,
-            } => {
-                let hold = hold.as_deref().unwrap_or("in progress");
-                let message = format!("{} to add; {hold}", counted(*missing, "voter"));
+            Scaling::Up { missing, wait } => {
+                let wait = wait_message(wait.as_ref());
+                let message = format!("{} to add; {wait}", counted(*missing, "voter"));
                 Some(condition(ConditionStatus::True, "ScalingUp", message))
             }
-            Scaling::Replacing {
-                number,
-                wait_reason: hold,
-            } => {
-                let hold = hold.as_deref().unwrap_or("in progress");
-                let message = format!("{} to be replaced; {hold}", counted(*number, "voter"));
+            Scaling::Replacing { number, wait } => {
+                let wait = wait_message(wait.as_ref());
+                let message = format!("{} to be replaced; {wait}", counted(*number, "voter"));
                 Some(condition(ConditionStatus::True, "ReplacingVoter", message))
             }
-            Scaling::Down {
-                to_prune,
-                wait_reason: hold,
-            } => {
-                let hold = hold.as_deref().unwrap_or("in progress");
-                let message = format!("{} to remove; {hold}", counted(*to_prune, "voter"));
+            Scaling::Down { to_prune, wait } => {
+                let wait = wait_message(wait.as_ref());
+                let message = format!("{} to remove; {wait}", counted(*to_prune, "voter"));
                 Some(condition(ConditionStatus::True, "ScalingDown", message))
             }
             Scaling::Done => None,
@@ -148,9 +141,9 @@ impl ConditionInputs<'_> {
             return Some(condition(ConditionStatus::True, "UpdatingObjects", message));
         }
         if observers.outdated > 0 {
-            let (reason, hold) = self.rollout_wait_reason(observers.wait_reason.as_deref());
+            let (reason, wait) = self.rollout_wait_reason(observers.wait.as_ref());
             let message = format!(
-                "{} to restart; {hold}",
+                "{} to restart; {wait}",
                 counted(observers.outdated, "observer")
             );
             return Some(condition(ConditionStatus::True, reason, message));

@@ -3,6 +3,7 @@
 
 use quorate_crd::condition_type::{DEGRADED, QUORUM_AVAILABLE, READY};
 
+use crate::ensemble::observe::foreign_ensemble_id;
 use crate::ensemble::observe::{Fault, Observed, ServerPod};
 use crate::ensemble::plan::tests::condition;
 use crate::ensemble::plan::{Plan, plan};
@@ -76,10 +77,12 @@ fn a_volume_of_an_earlier_ensemble_is_named_with_the_way_to_use_it() {
     let words = "ended with code 2: /data/quorate.identity says that this directory belongs to ensemble \
                  0f-1e, but the configuration says uid-of-demo";
     observed.voter_mut(3).problem = Some(words.to_owned());
+    observed.voter_mut(3).foreign_ensemble_id = foreign_ensemble_id(words);
     let patch = "kubectl patch zke demo -n default --subresource=status --type merge -p \
                  '{\"status\":{\"ensembleId\":\"0f-1e\"}}'";
     says(&three, &observed, DEGRADED, patch);
     let odd = words.replace("0f-1e", "$(reboot)");
+    observed.voter_mut(3).foreign_ensemble_id = foreign_ensemble_id(&odd);
     observed.voter_mut(3).problem = Some(odd);
     says(&three, &observed, DEGRADED, "kubectl logs demo-voter-2");
 }

@@ -182,7 +182,7 @@ fn progressing(
             condition(ConditionStatus::False, "Suspended", message)
         }
         (Ok(Some(step)), _) => condition(ConditionStatus::True, step.reason(), step.text()),
-        (Err(awaited), _) => condition(ConditionStatus::True, reason, awaited.clone()),
+        (Err(awaited), _) => condition(ConditionStatus::True, reason, awaited.to_string()),
         (Ok(None), MigrationState::Following) => {
             let message = format!(
                 "the new servers follow {set} without a vote; to switch, run kubectl quorate migrate {name}"

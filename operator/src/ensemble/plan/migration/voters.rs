@@ -3,15 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use quorate_crd::{
-    MIGRATE_TO_ANNOTATION, MigrationStage, MigrationState, MigrationStatus, OldServer, Risk,
-};
+use quorate_crd::{MigrationStage, MigrationState, MigrationStatus, OldServer, Risk};
 use quorate_preflight::Blocker;
 
 use super::{NextStep, tls};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::plan::quorum::{report_of, reported_leader};
-use crate::ensemble::plan::{Step, TargetServer};
+use crate::ensemble::plan::{Step, TargetServer, Wait};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
 use crate::members::{MemberReport, OldReport, ReportedMigration, VoteAction};
@@ -213,11 +211,7 @@ impl<'a> MigrationVoters<'a> {
             obstacles.extend(tls::obstacles(self.ensemble, self.spec, self.observed));
         }
         if !set.is_authorized {
-            obstacles.push(format!(
-                "the operator may not stop the old pods; pause whatever manages them, then run kubectl annotate \
-                 statefulset {name} -n {namespace} {MIGRATE_TO_ANNOTATION}={}",
-                self.ensemble.name
-            ));
+            obstacles.push(Blocker::not_authorized(name, namespace, &self.ensemble.name).text);
         }
         obstacles
     }
@@ -310,11 +304,11 @@ impl<'a> MigrationVoters<'a> {
     }
 
     /// Returns the address and the status report of the new server `id`. Fails if the server did not answer.
-    pub(super) fn target(&self, id: u8) -> Result<(TargetServer, &'a MemberReport), String> {
+    pub(super) fn target(&self, id: u8) -> Result<(TargetServer, &'a MemberReport), Wait> {
         let pod = self.ensemble.pod_of(id);
         let found = self.observed.voters.get(&id);
         let found = found.and_then(|voter| Some((voter.ip?, voter.report.as_ref()?)));
-        let (ip, report) = found.ok_or_else(|| format!("{pod} does not answer"))?;
+        let (ip, report) = found.ok_or_else(|| Wait::NewServerReachable(pod.clone()))?;
         let place = TargetServer {
             server_id: id,
             pod,
@@ -328,10 +322,7 @@ impl<'a> MigrationVoters<'a> {
     pub(super) fn move_vote(&self, id: u8, action: VoteAction) -> NextStep {
         let (server, report) = self.target(id)?;
         if !report.serving {
-            return Err(format!(
-                "waiting for {} to be in sync with a leader",
-                server.pod
-            ));
+            return Err(Wait::NewServerInSync(server.pod));
         }
         Ok(Some(Step::MoveVote {
             server,

@@ -1,7 +1,10 @@
 //! Tests how the planner rolls out changed settings, with or without restarts, based on the settings that servers
 //! report.
 
+use quorate_crd::condition_type;
+
 use super::*;
+use crate::ensemble::condition::ConditionStatus;
 use crate::ensemble::plan::{Plan, plan as whole};
 use crate::fixtures::{healthy, now, seconds_ago, valid, valid_with_observers, valid_with_tls};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -4,6 +4,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_crd::condition_type::{DEGRADED, PROGRESSING, READY};
 
 use super::*;
+use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::plan::tests::said;
 use crate::ensemble::plan::{Plan, plan as whole};
 use crate::fixtures::{healthy, now, seconds_ago, valid, voter};

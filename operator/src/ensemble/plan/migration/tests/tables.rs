@@ -8,6 +8,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use super::*;
 use crate::ensemble::condition::ConditionStatus;
 use crate::ensemble::plan::START_GRACE_S;
+use crate::ensemble::plan::bootstrap::is_migration_finished;
 use crate::ensemble::plan::tests::said;
 use crate::ensemble::validate::windows::UpdateSchedule;
 use crate::quantity::Size;
@@ -285,7 +286,11 @@ fn a_migration_is_finished_when_a_server_has_left_it_with_new_members() {
         let report = observed.voter_mut(1).report.as_mut().unwrap();
         report.migration.take_if(|_| !migrates);
         report.config.version = ConfigVersion(version);
-        assert_eq!(is_finished(&observed), expected, "{migrates} {version}");
+        assert_eq!(
+            is_migration_finished(&observed),
+            expected,
+            "{migrates} {version}"
+        );
     }
 }
 

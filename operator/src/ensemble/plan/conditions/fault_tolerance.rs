@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crd::condition_type;
 
-use super::conditions::ConditionInputs;
+use super::ConditionInputs;
 use crate::ensemble::condition::{Condition, ConditionStatus};
 
 impl ConditionInputs<'_> {

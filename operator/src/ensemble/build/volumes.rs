@@ -1,0 +1,55 @@
+//! The data directories of a server pod, and builders for its volumes and mounts.
+
+use k8s_openapi::api::core::v1::{KeyToPath, SecretVolumeSource, Volume, VolumeMount};
+
+use super::servers::ServerGroup;
+use crate::ensemble::validate::{DATA_VOLUME, LOG_VOLUME, ValidatedEnsemble};
+
+/// Mount path of the data volume.
+pub(super) const DATA_DIR: &str = "/data";
+
+/// Mount path of the separate transaction log volume. All servers share one `zoo.cfg`, so on zone observers this is a
+/// plain subdirectory of the data volume.
+pub(super) const LOG_DIR: &str = "/data/txlog";
+
+/// Returns the mounts of the data volume and, if the group has one, the transaction log volume.
+pub(super) fn data_mounts(
+    ensemble: &ValidatedEnsemble,
+    servers: ServerGroup<'_>,
+) -> Vec<VolumeMount> {
+    let has_log = ensemble.log_storage.is_some() && !matches!(servers, ServerGroup::Observers(_));
+    let log = has_log.then(|| mount(LOG_VOLUME, LOG_DIR, None));
+    [mount(DATA_VOLUME, DATA_DIR, None)]
+        .into_iter()
+        .chain(log)
+        .collect()
+}
+
+pub(super) fn mount(name: &str, path: &str, read_only: Option<bool>) -> VolumeMount {
+    VolumeMount {
+        name: name.to_owned(),
+        mount_path: path.to_owned(),
+        read_only,
+        ..VolumeMount::default()
+    }
+}
+
+/// Builds a volume with the given `keys` of a Secret, or with all of its keys for `None`.
+pub(super) fn secret_volume(name: &str, secret: &str, keys: Option<&[&str]>) -> Volume {
+    let item = |key: &&str| KeyToPath {
+        key: (*key).to_owned(),
+        path: (*key).to_owned(),
+        mode: None,
+    };
+    Volume {
+        name: name.to_owned(),
+        secret: Some(SecretVolumeSource {
+            secret_name: Some(secret.to_owned()),
+            // Not world-readable: the server reads the files through the pod's `fsGroup`.
+            default_mode: Some(0o440),
+            items: keys.map(|keys| keys.iter().map(item).collect()),
+            optional: None,
+        }),
+        ..Volume::default()
+    }
+}

@@ -1,0 +1,132 @@
+//! The reasons why a planner rule proposes no step yet. Their messages appear in the status conditions.
+
+use super::STABILIZATION_S;
+use super::wording::counted;
+use crate::quantity::Size;
+
+/// An unmet precondition of a step. Unless noted otherwise, a `String` is the name of a pod.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Wait {
+    // Pods and servers.
+    #[error("waiting for {0} to be created")]
+    PodCreated(String),
+    #[error("waiting for {0} to stop")]
+    PodStopped(String),
+    #[error("waiting for {0}, which is starting")]
+    PodStarted(String),
+    #[error("waiting for {0} to become ready")]
+    PodReady(String),
+    #[error("waiting until {0} has been ready for {STABILIZATION_S} s")]
+    PodStable(String),
+    #[error("waiting for {0} to run with the new spec")]
+    NewSpecRuns(String),
+    #[error("waiting for {0} to answer")]
+    Answer(String),
+    #[error("waiting for {0} to serve clients")]
+    Serving(String),
+    #[error("waiting for {} to follow the leader", .0.join(", "))]
+    Following(Vec<String>),
+    #[error("waiting for {0} to be in sync with the leader")]
+    CaughtUp(String),
+    /// The rule has no candidate. The callers' checks make this unreachable.
+    #[error("nothing to wait for")]
+    Nothing,
+
+    // The quorum and its membership.
+    #[error("waiting for a leader")]
+    Leader,
+    #[error("waiting until the operator can reach the leader")]
+    LeaderReachable,
+    #[error("waiting for a reconfiguration in progress")]
+    Reconfiguration,
+    #[error(
+        "only {present} of the {voters} remaining voters follow the leader, and a quorum needs {needed}; waiting for {}",
+        absent.join(", ")
+    )]
+    RemainingQuorum {
+        present: usize,
+        voters: usize,
+        needed: usize,
+        absent: Vec<String>,
+    },
+    #[error("waiting until a quorum has the config without the removed voters")]
+    ConfigAtQuorum,
+    #[error("waiting until {0} has the new config")]
+    ConfigAt(String),
+
+    // Observers.
+    #[error("waiting until the StatefulSets of observers are written")]
+    ObserverSets,
+    #[error("waiting for {} to be created", counted(*.0, "observer"))]
+    ObserversCreated(usize),
+    #[error("waiting for {} to be restarted", counted(*.0, "observer"))]
+    ObserversRestarted(usize),
+    #[error("waiting for observers to stop")]
+    ObserversStopped,
+
+    // The bootstrap.
+    #[error("waiting for the first election")]
+    FirstElection,
+    #[error("waiting until {0} has restored the backup")]
+    Restored(String),
+    #[error("{0} has neither data nor a restored backup; delete this pod to restore again")]
+    NothingRestored(String),
+    #[error(
+        "{0} has old data on its volume, so the ensemble cannot be bootstrapped with empty servers"
+    )]
+    OldData(String),
+    #[error("the volume of {0} is damaged")]
+    DamagedVolume(String),
+    #[error(
+        "the volumes {} of an earlier ensemble of this name may have newer data than the backup, and {pod} has none; \
+         delete these claims to begin with the backup",
+        claims.join(", ")
+    )]
+    EarlierVolumes { claims: Vec<String>, pod: String },
+
+    // Volume expansion.
+    #[error("waiting for volumes to be provisioned")]
+    VolumesProvisioned,
+    /// `layer` is "volume" or "file system", and `error` is the storage driver's.
+    #[error(
+        "waiting for the {layer} of {pod} to grow to {size}{}",
+        error.as_ref().map_or_else(String::new, |error| format!(": {error}"))
+    )]
+    Expansion {
+        layer: &'static str,
+        pod: String,
+        size: Size,
+        error: Option<String>,
+    },
+    #[error("waiting until the StatefulSet with the old size is deleted")]
+    SetDeleted,
+    #[error("waiting until all voters run with the new spec")]
+    RolloutDone,
+    #[error("waiting until voters are added or removed")]
+    ScalingDone,
+    #[error("waiting until {claim} would survive the deletion of the StatefulSet")]
+    ClaimRetained { claim: String },
+
+    // Migration.
+    /// Holds entries of `status.migration.blockers`.
+    #[error("{}", .0.join("; "))]
+    MigrationBlocked(Vec<String>),
+    #[error("{0} does not answer")]
+    NewServerReachable(String),
+    #[error("waiting for {0} to be in sync with a leader")]
+    NewServerInSync(String),
+    #[error("no old server can be started")]
+    OldServerStartable,
+    #[error(
+        "waiting until the old servers have been ready for {seconds} s, so that DNS caches have their addresses"
+    )]
+    DnsCaches { seconds: i64 },
+}
+
+/// Splits the result of a rule into its reason for waiting and its step, of which exactly one is present.
+pub(super) fn split<S>(chosen: Result<S, Wait>) -> (Option<Wait>, Option<S>) {
+    match chosen {
+        Ok(step) => (None, Some(step)),
+        Err(wait) => (Some(wait), None),
+    }
+}
