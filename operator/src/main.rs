@@ -30,9 +30,9 @@ use quorate_operator::members::{HttpMembers, Members};
 use quorate_operator::metrics::Metrics;
 use quorate_operator::scope::{self, Scope};
 use quorate_operator::traces::{ReconcileTraces, TracedMembers};
-use quorate_operator::{key, log_levels, read_retry};
+use quorate_operator::{key, log_levels, log_targets, read_retry};
 use quorate_telemetry::traces::{Collector, Endpoint};
-use quorate_telemetry::{Levels, Log, LogFormat, MovedModules, Targets};
+use quorate_telemetry::{Levels, Log, LogFormat, Targets};
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
@@ -259,12 +259,7 @@ fn start_log(json: bool) -> Log {
         true => LogFormat::Json,
         false => LogFormat::Text,
     };
-    Log::start(
-        format,
-        Targets::Shown,
-        &Levels::info(),
-        MovedModules::default(),
-    )
+    Log::start(format, Targets::Shown, &Levels::info(), log_targets::MOVED)
 }
 
 async fn run(arguments: RunArguments, log: Log) -> anyhow::Result<()> {

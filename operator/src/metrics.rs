@@ -14,8 +14,8 @@ use prometheus::{
 use quorate_crd::{Operation, ZkEnsemble, ZkEnsembleStatus, operation_type};
 
 use self::ensembles::EnsembleCollector;
-pub(crate) use self::ensembles::MetricInputs;
-use crate::ensemble::error::ReconcileError;
+pub(crate) use self::ensembles::{MetricInputs, ObserverInfo};
+use crate::error::ReconcileError;
 
 /// The operator's metrics and their Prometheus registry.
 #[derive(Clone, Debug)]
@@ -120,7 +120,7 @@ impl Metrics {
         &self,
         object: &ZkEnsemble,
         status: &ZkEnsembleStatus,
-        view: &MetricInputs<'_>,
+        inputs: &MetricInputs<'_>,
         now: Timestamp,
     ) {
         let (Some(namespace), Some(name)) = (&object.metadata.namespace, &object.metadata.name)
@@ -134,7 +134,7 @@ impl Metrics {
                 .record_operation(namespace, name, operation, seconds);
         }
         self.ensembles
-            .update(namespace, name, object.spec.suspend, status, view);
+            .update(namespace, name, object.spec.suspend, status, inputs);
     }
 
     /// Records the start of a reconcile. Only an ensemble's first reconcile sets `zke_looked_at_seconds` here.

@@ -1,5 +1,9 @@
 //! The clients, settings and in-memory state shared by all reconciles.
 
+mod cache;
+pub(super) mod ownership_tracker;
+mod rollout_gate;
+
 use std::sync::Arc;
 
 use k8s_openapi::jiff::Timestamp;
@@ -7,12 +11,13 @@ use kube::Client;
 use kube::runtime::events::Recorder;
 use quorate_crd::{ZkEnsemble, ZkEnsembleStatus};
 
-use super::apply::ReconcileCache;
-use super::error::ReconcileError;
-use super::neighbours::OwnershipTracker;
+pub use self::cache::ReconcileCache;
+pub use self::ownership_tracker::OwnershipTracker;
+pub(super) use self::rollout_gate::PermitHolder;
+pub use self::rollout_gate::RolloutGate;
 use super::status;
-use super::turns::RolloutGate;
 use super::validate::OperatorSettings;
+use crate::error::ReconcileError;
 use crate::leadership::Leadership;
 use crate::members::Members;
 use crate::metrics::Metrics;
@@ -45,6 +50,15 @@ pub struct Context<M> {
     pub traces: ReconcileTraces,
 }
 
+impl<M> Context<M> {
+    /// Drops the metrics and in-memory state of an ensemble that was deleted or is managed by another operator.
+    pub(super) fn forget(&self, namespace: &str, name: &str) {
+        self.metrics.forget(namespace, name);
+        self.rollout_gate.forget(namespace, name);
+        self.cache.forget_reported(namespace, name);
+    }
+}
+
 /// Returns the namespace and the name of a `ZkEnsemble`.
 pub(super) fn name_of(object: &ZkEnsemble) -> Result<(&str, &str), ReconcileError> {
     let metadata = &object.metadata;
@@ -60,10 +74,9 @@ pub(super) fn name_of(object: &ZkEnsemble) -> Result<(&str, &str), ReconcileErro
 pub(super) async fn write_status<M: Members>(
     context: &Context<M>,
     object: ZkEnsemble,
-    namespace: &str,
-    name: &str,
     status: &ZkEnsembleStatus,
 ) -> Result<ZkEnsemble, ReconcileError> {
+    let (namespace, name) = name_of(&object)?;
     let written = status::write(&context.client, &object, namespace, name, status).await?;
     if written.is_some() {
         context.metrics.status_written();

@@ -17,8 +17,8 @@ use kube::runtime::watcher;
 use quorate_crd::{ENSEMBLE_LABEL, ZkEnsemble};
 
 use super::build::MANAGED_BY_SELECTOR;
-use super::error::ReconcileError;
 use super::{Context, reconcile};
+use crate::error::ReconcileError;
 use crate::members::Members;
 use crate::metrics::Metrics;
 use crate::scope::{Scope, api};

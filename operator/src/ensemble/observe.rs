@@ -6,6 +6,7 @@
 
 mod changes;
 mod containers;
+mod exposure;
 mod fence;
 mod old;
 mod old_services;
@@ -14,6 +15,7 @@ mod pods;
 mod prune;
 mod sets;
 mod volumes;
+mod zones;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,8 +35,7 @@ use serde::de::DeserializeOwned;
 pub use self::containers::Fault;
 #[cfg(test)]
 pub(super) use self::containers::foreign_ensemble_id;
-#[cfg(test)]
-pub(super) use self::fence::REFUSAL as FENCE_REFUSAL;
+pub use self::exposure::{ClientPort, Exposure};
 pub use self::old::{OldEnsemble, OldPod, OldSet};
 #[cfg(test)]
 pub(super) use self::old_services::old_services;
@@ -46,17 +47,17 @@ use self::prune::to_prune;
 pub use self::prune::{Prunable, PrunableKind};
 pub use self::sets::{ServerSet, SetIdentity};
 pub use self::volumes::{ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, ServerVolume, VolumeOrigin};
+pub use self::zones::zones_of;
 use super::build::ensemble_selector;
 use super::certificates;
 use super::certificates::Certificates;
-use super::endpoints::Exposure;
-use super::error::{ApiResultExt, ReconcileError};
 use super::membership::VOTER_ID_MAX;
 use super::validate::ValidatedEnsemble;
 use super::validate::backup::BACKUP_ID;
 use super::validate::observers::ObserverGroup;
 use super::validate::tls::CertificateSource;
 use super::validate::volumes::VolumeSpec;
+use crate::error::{ApiResultExt, ReconcileError};
 use crate::members::{MemberReport, Members};
 
 /// Well-known zone label of nodes. Newer Kubernetes versions also copy it to pods.

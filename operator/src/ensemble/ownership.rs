@@ -1,38 +1,48 @@
 //! Reads and writes the ownership claim in `status.operator`, to determine whether this operator manages an ensemble.
-//! The decision logic is in `neighbours.rs`.
+//! The decision logic is in `context/ownership_tracker.rs`.
 
 use std::time::Duration;
 
+use kube::runtime::controller::Action;
 use quorate_crd::{ManagingOperator, ZkEnsemble};
 
-use super::context::{Context, name_of, write_status};
-use super::error::ReconcileError;
-use super::events;
-use super::neighbours::{CHALLENGE_TIMEOUT_S, OwnershipAction, OwnershipState, decide};
+use super::context::ownership_tracker::{
+    CHALLENGE_TIMEOUT_S, OwnershipAction, OwnershipState, decide,
+};
+use super::context::{Context, write_status};
+use super::{events, observe};
+use crate::error::ReconcileError;
 use crate::members::Members;
 
 /// Reason used in Events, logs and metrics when another operator manages the ensemble.
 const REASON: &str = "AnotherOperator";
 
-/// Whether this operator or another installation manages an ensemble.
+/// Whether this operator manages an ensemble.
 pub(super) enum Ownership {
     /// This operator manages the ensemble. Holds the object as of the latest status write.
     Owned(Box<ZkEnsemble>),
-    /// Another operator manages the ensemble. Holds the delay until the next check.
-    Foreign(Duration),
+    /// The ensemble was deleted, or another operator manages it. Holds when to check again.
+    Unmanaged(Action),
 }
 
-/// Determines which operator manages the ensemble, writing a claim or a challenge to its status if needed.
+/// Reads the `ZkEnsemble` and determines which operator manages it, writing a claim or a challenge to its status if
+/// needed.
 ///
 /// # Errors
 ///
-/// Fails if the status write fails, for example because another operator wrote first.
+/// Fails if the read or the status write fails, for example because another operator wrote first.
 pub(super) async fn resolve<M: Members>(
     context: &Context<M>,
-    object: ZkEnsemble,
+    namespace: &str,
+    name: &str,
 ) -> Result<Ownership, ReconcileError> {
-    let (namespace, name) = name_of(&object)?;
-    let (namespace, name) = (namespace.to_owned(), name.to_owned());
+    let Some(object) = observe::object(&context.client, namespace, name).await? else {
+        // Kubernetes garbage-collects the objects of a deleted ensemble through their owner references.
+        return Ok(Ownership::Unmanaged(Action::await_change()));
+    };
+    context
+        .metrics
+        .reconcile_started(namespace, name, (context.clock)());
     let uid = object.metadata.uid.clone().unwrap_or_default();
     let me = context.leadership.lease_name();
     let mark = object.status.as_ref().and_then(|s| s.operator.clone());
@@ -71,13 +81,10 @@ pub(super) async fn resolve<M: Members>(
                 "asking whether the operators of another Lease manage this ensemble"
             );
             write_claim(context, object, mark).await?;
-            Ok(Ownership::Foreign(seconds(CHALLENGE_TIMEOUT_S)))
+            Ok(check_again_after(CHALLENGE_TIMEOUT_S))
         }
-        OwnershipAction::Wait {
-            seconds: s,
-            is_new: news,
-        } => {
-            if news {
+        OwnershipAction::Wait { seconds, is_new } => {
+            if is_new {
                 let other = mark.map_or_else(
                     || "an earlier version with another Lease".to_owned(),
                     |mark| format!("the Lease {}", mark.lease),
@@ -96,7 +103,7 @@ pub(super) async fn resolve<M: Members>(
                 context.metrics.count_refusal(REASON);
                 events::publish_blocked(&context.recorder, &object, REASON, &message).await;
             }
-            Ok(Ownership::Foreign(seconds(s)))
+            Ok(check_again_after(seconds))
         }
     }
 }
@@ -107,13 +114,12 @@ async fn write_claim<M: Members>(
     object: ZkEnsemble,
     claim: ManagingOperator,
 ) -> Result<ZkEnsemble, ReconcileError> {
-    let (namespace, name) = name_of(&object)?;
-    let (namespace, name) = (namespace.to_owned(), name.to_owned());
     let mut status = object.status.clone().unwrap_or_default();
     status.operator = Some(claim);
-    write_status(context, object, &namespace, &name, &status).await
+    write_status(context, object, &status).await
 }
 
-fn seconds(seconds: i64) -> Duration {
-    Duration::from_secs(u64::try_from(seconds).unwrap_or(0))
+fn check_again_after(seconds: i64) -> Ownership {
+    let delay = Duration::from_secs(u64::try_from(seconds).unwrap_or(0));
+    Ownership::Unmanaged(Action::requeue(delay))
 }

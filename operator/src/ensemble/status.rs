@@ -1,5 +1,6 @@
 //! Builds the `ZkEnsemble` status from the plan and the observed state, and writes it only if it changed.
 
+mod endpoints;
 mod incidents;
 
 use std::collections::BTreeSet;
@@ -13,15 +14,15 @@ use quorate_crd::{
     VoterCounts, ZkEnsemble, ZkEnsembleStatus, condition_type,
 };
 
-pub use self::incidents::{Incident, new_incidents};
+pub use self::incidents::{Incident, incidents, new_incidents};
+use super::backup;
 use super::build::{FIELD_MANAGER, observer_selector};
 use super::condition::{Condition, ConditionStatus};
-use super::error::{ApiResultExt, ReconcileError};
 use super::observe::Observed;
 use super::plan::{Plan, member_state};
 use super::validate::ValidatedEnsemble;
 use super::validate::tls::TlsSpec;
-use super::{backup, endpoints};
+use crate::error::{ApiResultExt, ReconcileError};
 
 /// Returns the previous status updated with the decisions that must be persisted before the plan is executed: ids,
 /// bootstrap state, membership, peer TLS phase, recovery and migration.

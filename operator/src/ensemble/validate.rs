@@ -42,8 +42,8 @@ use self::tls::TlsSpec;
 use self::volumes::VolumeSpec;
 pub(super) use self::volumes::{DATA_VOLUME, LOG_VOLUME};
 use self::windows::UpdateSchedule;
-use super::error::ReconcileError;
 use super::membership::Membership;
+use crate::error::ReconcileError;
 use crate::key::OperatorKey;
 use crate::members::ConfigVersion;
 

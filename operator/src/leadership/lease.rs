@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::candidate::{
     Candidate, ElectionRecord, LEASE_DURATION, LeaseAction, RENEW_DEADLINE, RENEW_INTERVAL,
 };
-use crate::ensemble::error::{ApiResultExt, ReconcileError};
+use crate::error::{ApiResultExt, ReconcileError};
 
 /// Timeout of one attempt to acquire or renew the Lease, short enough for a retry within `RENEW_DEADLINE`.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);

@@ -10,10 +10,6 @@ use prometheus::proto::MetricFamily;
 use prometheus::{GaugeVec, HistogramOpts, HistogramVec, Opts};
 use quorate_crd::{ZkEnsembleStatus, condition_type, operation_type};
 
-use crate::ensemble::certificates::{CertificateInfo, SecretState};
-use crate::ensemble::observe::Observed;
-use crate::ensemble::validate::ValidatedEnsemble;
-
 /// Histogram buckets for operation durations, in seconds: from one server's restart to a rollout that has to refill
 /// volumes.
 const OPERATION_BUCKETS_S: [f64; 12] = [
@@ -116,13 +112,27 @@ impl Family {
     }
 }
 
-/// Inputs to an ensemble's metrics that are not part of its status.
-#[derive(Clone, Copy, Debug, Default)]
+/// Inputs to an ensemble's metrics that are not part of its status. Empty if the reconcile was blocked, e.g. by an
+/// invalid spec.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct MetricInputs<'a> {
     /// Whether this reconcile attempted a step, in which case `zke_waiting` is not exported.
     pub(crate) step_attempted: bool,
-    /// The validated spec and observed state; `None` if the reconcile was blocked, e.g. by an invalid spec.
-    pub(crate) found: Option<(&'a ValidatedEnsemble, &'a Observed)>,
+    pub(crate) observers: Vec<ObserverInfo<'a>>,
+    /// Start and end of the validity of the servers' certificate; `None` without a usable certificate.
+    pub(crate) certificate_validity: Option<(Timestamp, Timestamp)>,
+    /// The archive time from the backup agent's report, which is more recent than the one in the status.
+    pub(crate) backup_archived_at: Option<Timestamp>,
+    /// Creation time of the backup StatefulSet.
+    pub(crate) backup_created_at: Option<Timestamp>,
+}
+
+/// The labels of an observer's `zke_member_info` series.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ObserverInfo<'a> {
+    pub(crate) id: u8,
+    pub(crate) pod: &'a str,
+    pub(crate) zone: &'a str,
 }
 
 /// The gauge samples of one ensemble, as (family, label values, value).
@@ -194,17 +204,17 @@ impl EnsembleCollector {
         }
     }
 
-    /// Replaces the ensemble's gauge samples with those derived from `status` and `view`.
+    /// Replaces the ensemble's gauge samples with those derived from `status` and `inputs`.
     pub(super) fn update(
         &self,
         namespace: &str,
         name: &str,
         suspended: bool,
         status: &ZkEnsembleStatus,
-        view: &MetricInputs<'_>,
+        inputs: &MetricInputs<'_>,
     ) {
-        let mut samples = status_samples(suspended, status, view);
-        samples.extend(backup_samples(status, view));
+        let mut samples = status_samples(suspended, status, inputs);
+        samples.extend(backup_samples(status, inputs));
         self.lock()
             .insert([namespace.to_owned(), name.to_owned()], samples);
     }
@@ -287,7 +297,7 @@ impl Collector for EnsembleCollector {
 fn status_samples(
     suspended: bool,
     status: &ZkEnsembleStatus,
-    view: &MetricInputs<'_>,
+    inputs: &MetricInputs<'_>,
 ) -> GaugeSamples {
     let mut samples: GaugeSamples = Vec::new();
     let mut add = |family, labels: &[&str], value: f64| {
@@ -297,7 +307,7 @@ fn status_samples(
     for c in &status.conditions {
         add(Family::Condition, &[&c.type_, &c.status, &c.reason], 1.0);
     }
-    if let Some(reason) = waiting_reason(status).filter(|_| !view.step_attempted) {
+    if let Some(reason) = waiting_reason(status).filter(|_| !inputs.step_attempted) {
         add(Family::Waiting, &[reason], 1.0);
     }
     add(Family::Suspended, &[], f64::from(u8::from(suspended)));
@@ -324,33 +334,33 @@ fn status_samples(
         let labels = [&id, &member.pod, role, zone.unwrap_or_default()];
         add(Family::MemberInfo, &labels, 1.0);
     }
-    if let Some((ensemble, observed)) = view.found {
-        for group in &ensemble.observers.groups {
-            let found = observed.observers.get(&group.zone);
-            for (id, server) in found.iter().flat_map(|found| &found.pods) {
-                let labels = [&id.to_string(), &server.pod, "observer", &group.zone];
-                add(Family::MemberInfo, &labels, 1.0);
-            }
-        }
-        if let Some(certificate) = certificate(observed) {
-            let (from, until) = (certificate.not_before, certificate.not_after);
-            add(Family::CertificateNotBefore, &[], unix_s(from));
-            add(Family::CertificateNotAfter, &[], unix_s(until));
-        }
+    for observer in &inputs.observers {
+        let labels = [
+            &observer.id.to_string(),
+            observer.pod,
+            "observer",
+            observer.zone,
+        ];
+        add(Family::MemberInfo, &labels, 1.0);
+    }
+    if let Some((from, until)) = inputs.certificate_validity {
+        add(Family::CertificateNotBefore, &[], unix_s(from));
+        add(Family::CertificateNotAfter, &[], unix_s(until));
     }
     samples
 }
 
 /// Builds the backup gauge samples. Before the first snapshot, the archive time is the backup StatefulSet's creation
 /// time, so that a backup that never works also shows as late.
-fn backup_samples(status: &ZkEnsembleStatus, view: &MetricInputs<'_>) -> GaugeSamples {
+fn backup_samples(status: &ZkEnsembleStatus, inputs: &MetricInputs<'_>) -> GaugeSamples {
     let Some(on_record) = &status.backup else {
         return Vec::new();
     };
-    let found = view.found.map(|(_, observed)| &observed.backup);
-    let archived = found.and_then(|backup| backup.report.as_ref()?.archived_at);
-    let archived = archived.or_else(|| Some(on_record.archived_until.as_ref()?.0));
-    let archived = archived.or_else(|| found?.set.as_ref()?.created);
+    let recorded = on_record.archived_until.as_ref().map(|time| time.0);
+    let archived = inputs
+        .backup_archived_at
+        .or(recorded)
+        .or(inputs.backup_created_at);
     let proven = on_record.proven_at.as_ref().map(|time| time.0);
     [
         (Family::BackupArchived, archived),
@@ -368,14 +378,6 @@ fn waiting_reason(status: &ZkEnsembleStatus) -> Option<&str> {
     let too_long = ["DeadlineExceeded", "SettingsNotTaken"];
     let waits = progressing.status == "True" || too_long.contains(&progressing.reason.as_str());
     waits.then_some(progressing.reason.as_str())
-}
-
-/// Returns the servers' TLS certificate, if there is a usable one.
-fn certificate(observed: &Observed) -> Option<&CertificateInfo> {
-    match &observed.certificates.as_ref()?.leaf {
-        SecretState::Usable(leaf) => Some(&leaf.certificate),
-        SecretState::Absent | SecretState::Unusable(_) => None,
-    }
 }
 
 /// Converts to Unix seconds, which an `f64` represents exactly for any realistic date.

@@ -3,6 +3,7 @@
 use super::*;
 use crate::ensemble::observe::Observed;
 use crate::ensemble::plan::{Plan, plan};
+use crate::ensemble::report::metric_inputs;
 use crate::ensemble::status::{compose, compose_blocked, with_decisions};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::fixtures::{ensemble, healthy, now, seconds_ago, valid, valid_with_observers};
@@ -25,11 +26,8 @@ fn shown(
     let plan = plan(ensemble, observed, when);
     let latched = with_decisions(object.status.as_ref(), ensemble, &plan);
     let status = compose(Some(&latched), ensemble, observed, &plan, None, when);
-    let view = MetricInputs {
-        step_attempted: plan.step.is_some(),
-        found: Some((ensemble, observed)),
-    };
-    metrics.update_ensemble(&object, &status, &view, when);
+    let inputs = metric_inputs(ensemble, observed, plan.step.is_some());
+    metrics.update_ensemble(&object, &status, &inputs, when);
     object.status = Some(status);
     (object, plan)
 }

@@ -6,7 +6,7 @@ use quorate_crd::ZkEnsembleStatus;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::ensemble::zones::zones_of;
+use crate::ensemble::observe::zones_of;
 use crate::fixtures::{healthy, valid, valid_with_observers, valid_with_tls};
 use crate::members::ConfigVersion;
 

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::names;
 use crate::ensemble::build;
-use crate::ensemble::error::{ApiResultExt, ReconcileError};
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::error::{ApiResultExt, ReconcileError};
 
 /// Maximum number of characters of a cert-manager message that are copied into the ensemble's status.
 const MESSAGE_LEN_MAX: usize = 512;

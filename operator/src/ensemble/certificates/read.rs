@@ -12,8 +12,8 @@ use rustls_pki_types::{CertificateDer, UnixTime};
 use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 
 use super::cert_manager::CertManagerState;
-use crate::ensemble::error::SecretError;
 use crate::ensemble::validate::tls::{CA_BUNDLE, CERTIFICATE, KEY};
+use crate::error::SecretError;
 
 /// Annotation of the TLS Secret with the time at which the operator last wrote its CA bundle.
 pub(super) const TRUSTED_SINCE_ANNOTATION: &str = "quorate.dev/trusted-since";

@@ -21,9 +21,9 @@ use super::read::{Certificates, SecretState, TRUSTED_SINCE_ANNOTATION, text};
 use super::{cert_manager, issue, names, secret_guard};
 use crate::ensemble::build;
 use crate::ensemble::build::FIELD_MANAGER;
-use crate::ensemble::error::{ApiResultExt, IssueError, ReconcileError};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::tls::{CA_BUNDLE, CERTIFICATE, KEY};
+use crate::error::{ApiResultExt, IssueError, ReconcileError};
 
 /// The Kubernetes Secret type for a certificate and its key.
 const TYPE: &str = "kubernetes.io/tls";

@@ -9,12 +9,10 @@ use kube::Client;
 use kube::api::{Api, PostParams};
 use serde_json::json;
 
-use crate::ensemble::error::{ApiResultExt, ReconcileError};
+use crate::api_error::ApiError;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
-
-/// Substring that identifies a rejection by the migration's admission policy.
-pub(in crate::ensemble) const REFUSAL: &str = "has the vote of this server";
+use crate::error::{ApiResultExt, ReconcileError};
 
 /// The admission policy always rejects a pod named after the old StatefulSet with this suffix, so that the policy can
 /// be tested before any vote has moved.
@@ -61,7 +59,7 @@ pub(super) async fn gap(
             .map_err(kube::Error::SerdeError)
             .api_context(CALL)?;
         let why = match pods.create(&params, &pod).await {
-            Err(kube::Error::Api(status)) if status.message.contains(REFUSAL) => continue,
+            Err(kube::Error::Api(status)) if ApiError::parse(&status).is_fenced => continue,
             Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 422) => {
                 format!(
                     "the admission policy for migrations cannot be tested ({})",

@@ -18,11 +18,11 @@ use quorate_preflight::{
 
 use super::fence;
 use crate::ensemble::build::voter_pod_labels;
-use crate::ensemble::error::{ApiResultExt, ReconcileError};
 use crate::ensemble::observe::old_services::{OldService, old_services};
 use crate::ensemble::observe::pods::read_pod;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
+use crate::error::{ApiResultExt, ReconcileError};
 use crate::members::{Members, OldReport};
 
 /// The observed state of the source ensemble of a migration.

@@ -11,10 +11,10 @@ use kube::{Client, ResourceExt};
 
 use super::containers::shorten;
 use crate::ensemble::build::voter_selector;
-use crate::ensemble::error::{ApiResultExt, ReconcileError};
 use crate::ensemble::membership::VOTER_ID_MAX;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::volumes::VolumeSpec;
+use crate::error::{ApiResultExt, ReconcileError};
 use crate::quantity::Size;
 
 /// Claim annotation with the id of the ensemble whose data is on the volume.

@@ -84,7 +84,7 @@ impl AdmissionControl {
                 return Some(Err(refusal(
                     403,
                     "Forbidden",
-                    crate::ensemble::observe::FENCE_REFUSAL,
+                    crate::api_error::FENCE_MESSAGE,
                     &[],
                 )));
             }

@@ -9,12 +9,12 @@ use kube::Client;
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
 use tokio::time::timeout;
 
-use super::build::server_line;
-use super::context::Context;
 use super::delete::{DELETE_TIMEOUT, Deletion, delete};
-use super::error::{ApiResultExt, ReconcileError};
-use super::plan::{Step, TargetServer};
-use super::validate::ValidatedEnsemble;
+use crate::ensemble::build::server_line;
+use crate::ensemble::context::Context;
+use crate::ensemble::plan::{Step, TargetServer};
+use crate::ensemble::validate::ValidatedEnsemble;
+use crate::error::{ApiResultExt, ReconcileError};
 use crate::members::{
     BootstrapRequest, ConfigVersion, Credential, Members, MembershipChange, VoteRequest,
 };
@@ -106,7 +106,7 @@ pub(super) async fn execute_step<M: Members>(
                 .await
             {
                 Ok(()) => StepOutcome::Done,
-                Err(undone) => StepOutcome::Failed(format!("{}: {undone}", server.pod)),
+                Err(error) => StepOutcome::Failed(format!("{}: {error}", server.pod)),
             }
         }
         Step::FinishMigration { via, from, leaving } => {
@@ -151,17 +151,17 @@ async fn bootstrap<M: Members>(
         };
         let members = &context.members;
         let reported = members.bootstrap(server.ip, credential, request).await;
-        reported.map_err(|undone| format!("{}: {undone}", server.pod))
+        reported.map_err(|error| format!("{}: {error}", server.pod))
     });
-    let refusals: Vec<String> = join_all(reported)
+    let failures: Vec<String> = join_all(reported)
         .await
         .into_iter()
         .filter_map(Result::err)
         .collect();
-    if refusals.is_empty() {
+    if failures.is_empty() {
         StepOutcome::Done
     } else {
-        StepOutcome::Failed(refusals.join("; "))
+        StepOutcome::Failed(failures.join("; "))
     }
 }
 
@@ -181,7 +181,7 @@ async fn reconfigure<M: Members>(
     let members = &context.members;
     match members.reconfigure(via.ip, credential, &change).await {
         Ok(()) => StepOutcome::Done,
-        Err(undone) => StepOutcome::Failed(format!("{}: {undone}", via.pod)),
+        Err(error) => StepOutcome::Failed(format!("{}: {error}", via.pod)),
     }
 }
 

@@ -3,24 +3,23 @@
 //! Quotas and pod policies are enforced only when a pod is created, and some API servers validate a template only then.
 //! A working server must not be deleted if its replacement would be rejected.
 
-use std::collections::BTreeMap;
 use std::sync::Once;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{
     PersistentVolumeClaimVolumeSource, Pod, ResourceRequirements, Volume,
 };
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::Client;
 use kube::api::{Api, ListParams, PostParams};
 use kube::core::Status;
 
-use super::build::FIELD_MANAGER;
-use super::error::{ApiResultExt, ReconcileError};
-use super::observe::{Observed, ServerSet};
-use super::refusals::{Refusal, is_rbac_denial};
-use super::validate::ValidatedEnsemble;
+use crate::api_error::{ApiError, Cause, QuotaAmounts};
+use crate::ensemble::build::FIELD_MANAGER;
+use crate::ensemble::observe::{Observed, ServerSet};
+use crate::ensemble::rejection::Rejection;
+use crate::ensemble::validate::ValidatedEnsemble;
+use crate::error::{ApiResultExt, ReconcileError};
 use crate::quantity::Size;
 
 /// Ensures that the warning about unavailable dry runs is logged only once.
@@ -105,11 +104,11 @@ pub(super) fn outdated_pods(
     outdated.collect()
 }
 
-/// Reports a pod's missing PersistentVolumeClaim as a `Refusal`. If the pod passes a dry run, the StatefulSet
+/// Reports a pod's missing PersistentVolumeClaim as a `Rejection`. If the pod passes a dry run, the StatefulSet
 /// controller must be failing to create the claim, which it does first.
-pub(super) fn missing_claim_refusal(wanted: &DryRunTarget) -> Option<Refusal> {
+pub(super) fn missing_claim_rejection(wanted: &DryRunTarget) -> Option<Rejection> {
     let (name, set) = (wanted.claim.as_ref()?, &wanted.set);
-    Some(Refusal {
+    Some(Rejection {
         kind: "PersistentVolumeClaim".to_owned(),
         name: name.clone(),
         reason: "VolumeClaimMissing",
@@ -121,7 +120,7 @@ pub(super) fn missing_claim_refusal(wanted: &DryRunTarget) -> Option<Refusal> {
     })
 }
 
-/// Dry-runs the creation of a pod, and returns the `Refusal` if it is rejected. With `replaces_existing`, the current
+/// Dry-runs the creation of a pod, and returns the `Rejection` if it is rejected. With `replaces_existing`, the current
 /// pod of that name will be deleted first, so its quota usage counts as free.
 ///
 /// # Errors
@@ -132,7 +131,7 @@ pub(super) async fn dry_run_pod(
     namespace: &str,
     wanted: &DryRunTarget,
     replaces_existing: bool,
-) -> Result<Option<Refusal>, ReconcileError> {
+) -> Result<Option<Rejection>, ReconcileError> {
     let sets: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
     let set = sets.get_opt(&wanted.set).await;
     let set = set.api_context("get a StatefulSet")?;
@@ -154,7 +153,7 @@ pub(super) async fn dry_run_pod(
     if status.code == 409 || is_dry_run_unavailable(status) {
         return Ok(None);
     }
-    let Some(refusal) = Refusal::from_status("Pod", &wanted.pod, status) else {
+    let Some(rejection) = Rejection::from_status("Pod", &wanted.pod, status) else {
         return Err(error).api_context("validate a pod by a dry run");
     };
     let named = ListParams::default().fields(&format!("metadata.name={}", wanted.pod));
@@ -162,18 +161,19 @@ pub(super) async fn dry_run_pod(
     let mut found = found.into_iter();
     let there = found.find(|pod| pod.metadata.name.as_ref() == Some(&wanted.pod));
     let is_admissible = match there {
-        Some(there) if replaces_existing => has_room(&status.message, &there).unwrap_or(false),
+        Some(there) if replaces_existing => has_room(status, &there).unwrap_or(false),
         // The missing pod has been created in the meantime.
         Some(_) => true,
         None => false,
     };
-    Ok((!is_admissible).then_some(refusal))
+    Ok((!is_admissible).then_some(rejection))
 }
 
 /// Whether the dry run itself is unavailable, because RBAC forbids it or a webhook does not support it. Warns once if
 /// so.
 fn is_dry_run_unavailable(status: &Status) -> bool {
-    let unavailable = is_rbac_denial(status) || status.message.contains("does not support dry run");
+    let error = ApiError::parse(status);
+    let unavailable = error.cause == Cause::Rbac || error.is_dry_run_unsupported;
     if unavailable {
         DRY_RUN_WARNING.call_once(|| {
             tracing::warn!(
@@ -237,14 +237,17 @@ fn pod_of(set: &StatefulSet, name: &str) -> Option<Pod> {
     })
 }
 
-/// Whether the ResourceQuota exceeded in `message` has enough room once the pod `replaced` is deleted. Returns `None`
-/// if `message` is not a quota error.
-fn has_room(message: &str, replaced: &Pod) -> Option<bool> {
-    let (_, amounts) = message.split_once("exceeded quota: ")?;
-    let (_, amounts) = amounts.split_once(", requested: ")?;
-    let (requested, amounts) = amounts.split_once(", used: ")?;
-    let (used, limited) = amounts.split_once(", limited: ")?;
-    let [requested, used, limited] = [requested, used, limited].map(parse_amounts);
+/// Whether the ResourceQuota that caused the error `status` has enough room once the pod `replaced` is deleted.
+/// Returns `None` if `status` is not a quota error.
+fn has_room(status: &Status, replaced: &Pod) -> Option<bool> {
+    let Cause::QuotaExceeded { amounts, .. } = ApiError::parse(status).cause else {
+        return None;
+    };
+    let QuotaAmounts {
+        requested,
+        used,
+        limited,
+    } = amounts?;
     let fits = |(name, requested): (&&str, &u128)| {
         let (used, limited) = (used.get(name)?, limited.get(name)?);
         let stays = used.saturating_sub(quota_usage(replaced, name));
@@ -256,21 +259,10 @@ fn has_room(message: &str, replaced: &Pod) -> Option<bool> {
         .try_fold(true, |all, fits| Some(all && fits?))
 }
 
-/// Parses the `name=quantity,...` list of a quota error into amounts in billionths of a unit.
-fn parse_amounts(text: &str) -> BTreeMap<&str, u128> {
-    let pairs = text
-        .split(',')
-        .filter_map(|pair| pair.trim().split_once('='));
-    let amount = |text: &str| Some(Size::parse(&Quantity(text.to_owned()))?.nanos());
-    pairs
-        .filter_map(|(name, text)| Some((name, amount(text)?)))
-        .collect()
-}
-
 /// Returns the pod's usage of the quota resource `name`, in billionths of a unit.
 fn quota_usage(pod: &Pod, name: &str) -> u128 {
     if matches!(name, "pods" | "count/pods") {
-        return parse_amounts("pods=1").into_values().sum();
+        return 1_000_000_000;
     }
     let (of_limits, name) = match name.split_once('.') {
         Some(("limits", name)) => (true, name),
@@ -295,15 +287,20 @@ mod tests {
 
     use super::*;
 
+    fn forbidden(message: &str) -> Status {
+        let status = json!({"status": "Failure", "reason": "", "code": 403, "message": message});
+        serde_json::from_value(status).unwrap()
+    }
+
     #[test]
-    fn a_pod_that_goes_makes_room_in_a_quota() {
-        let goes = json!({"spec": {"containers": [{"name": "quorate", "resources": {
+    fn the_replaced_pod_makes_room_in_a_quota() {
+        let replaced = json!({"spec": {"containers": [{"name": "quorate", "resources": {
             "requests": {"cpu": "500m", "memory": "1Gi"}, "limits": {"memory": "2Gi"},
         }}]}});
-        let goes: Pod = serde_json::from_value(goes).unwrap();
+        let replaced: Pod = serde_json::from_value(replaced).unwrap();
         let room = |amounts: &str| {
             let text = format!("pods \"x\" is forbidden: exceeded quota: small, {amounts}");
-            has_room(&text, &goes)
+            has_room(&forbidden(&text), &replaced)
         };
         for (amounts, fits) in [
             ("requested: pods=1, used: pods=3, limited: pods=3", true),
@@ -321,6 +318,9 @@ mod tests {
         ] {
             assert_eq!(room(amounts), Some(fits), "{amounts}");
         }
-        assert_eq!(has_room("violates PodSecurity", &goes), None);
+        assert_eq!(
+            has_room(&forbidden("violates PodSecurity"), &replaced),
+            None
+        );
     }
 }

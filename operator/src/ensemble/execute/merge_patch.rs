@@ -7,10 +7,10 @@ use kube::api::{Api, Patch, PatchParams};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::error::{ApiResultExt, ReconcileError};
-use super::refusals::Refusal;
+use crate::ensemble::rejection::Rejection;
+use crate::error::{ApiResultExt, ReconcileError};
 
-/// Sends a JSON merge patch, and returns the `Refusal` if the API server rejects it. A deleted object is ignored.
+/// Sends a JSON merge patch, and returns the `Rejection` if the API server rejects it. A deleted object is ignored.
 ///
 /// # Errors
 ///
@@ -20,7 +20,7 @@ pub(super) async fn merge_patch<K>(
     name: &str,
     patch: Value,
     call: &'static str,
-) -> Result<Option<Refusal>, ReconcileError>
+) -> Result<Option<Rejection>, ReconcileError>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
 {
@@ -31,6 +31,6 @@ where
     }
     match patched.api_context(call) {
         Ok(_) => Ok(None),
-        Err(error) => Refusal::from_error(error, &K::kind(&()), name).map(Some),
+        Err(error) => Rejection::from_error(error, &K::kind(&()), name).map(Some),
     }
 }

@@ -6,7 +6,8 @@ use kube::core::Status;
 use quorate_crd::condition_type;
 
 use super::condition::{Condition, ConditionStatus};
-use super::error::{ReconcileError, is_terminating};
+use crate::api_error::{ApiError, Cause};
+use crate::error::ReconcileError;
 
 /// Maximum length of a quoted API server error, in bytes, chosen so that the message fits in an Event note.
 const API_MESSAGE_LEN_MAX: usize = 640;
@@ -29,38 +30,39 @@ const FIELDS_OF_PODS: [(&str, &str); 9] = [
 
 /// An object that the API server rejected, e.g. by validation, a quota, RBAC or an admission policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub(super) struct Rejection {
     /// Kubernetes kind of the rejected object.
-    pub kind: String,
+    pub(super) kind: String,
     /// Name of the rejected object.
-    pub name: String,
+    pub(super) name: String,
     /// Machine-readable reason for conditions and Events, e.g. `QuotaExceeded`.
-    pub reason: &'static str,
+    pub(super) reason: &'static str,
     /// The `ZkEnsemble` spec field that caused the rejection, if known.
-    pub field: Option<String>,
+    pub(super) field: Option<String>,
     /// Human-readable explanation, including the remedy.
-    pub message: String,
+    pub(super) message: String,
 }
 
-impl Refusal {
+impl Rejection {
     /// Classifies an API server error for the given object. Returns `None` if it is transient or caused by a
     /// terminating namespace.
-    pub fn from_status(kind: &str, name: &str, status: &Status) -> Option<Self> {
-        let text = status.message.as_str();
+    pub(super) fn from_status(kind: &str, name: &str, status: &Status) -> Option<Self> {
+        let error = ApiError::parse(status);
         let is_transient = match status.code {
-            400 | 403 | 405 | 413 | 415 | 422 => is_terminating(status),
-            500 => !text.contains("failed calling webhook"),
+            400 | 403 | 405 | 413 | 415 | 422 => error.is_namespace_terminating,
+            500 => error.cause != Cause::WebhookUnavailable,
             _ => true,
         };
         if is_transient {
             return None;
         }
         let causes = status.details.iter().flat_map(|details| &details.causes);
-        let mut fields = causes.map(|cause| cause.field.as_str());
-        let field = fields
-            .find_map(|said| field_of(kind, name, said))
-            .or_else(|| field_of(kind, name, priority_class(text)?));
-        let (reason, remedy) = classify(status, field.as_deref());
+        let priority_class = error.concerns_priority_class.then_some("priorityClassName");
+        let mut paths = causes
+            .map(|cause| cause.field.as_str())
+            .chain(priority_class);
+        let field = paths.find_map(|path| field_of(kind, name, path));
+        let (reason, remedy) = reason_and_remedy(&error.cause, field.as_deref());
         let words = api_message(status);
         Some(Self {
             kind: kind.to_owned(),
@@ -71,23 +73,20 @@ impl Refusal {
         })
     }
 
-    /// Converts `error` into a `Refusal` of the given object.
+    /// Converts `error` into a `Rejection` of the given object.
     ///
     /// # Errors
     ///
     /// Returns `error` unchanged if it is not a rejection by the API server.
-    pub fn from_error(
+    pub(super) fn from_error(
         error: ReconcileError,
         kind: &str,
         name: &str,
     ) -> Result<Self, ReconcileError> {
-        if let ReconcileError::Api { source, .. } = &error
-            && let kube::Error::Api(status) = source.as_ref()
-            && let Some(refusal) = Self::from_status(kind, name, status)
-        {
-            return Ok(refusal);
-        }
-        Err(error)
+        let status = error.api_status();
+        status
+            .and_then(|status| Self::from_status(kind, name, status))
+            .ok_or(error)
     }
 
     /// Whether servers depend on the rejected object: everything except PodDisruptionBudgets and client-facing
@@ -99,44 +98,40 @@ impl Refusal {
 }
 
 /// Returns the machine-readable reason and the suggested remedy for a rejection.
-fn classify(status: &Status, field: Option<&str>) -> (&'static str, String) {
-    let text = status.message.as_str();
-    let quota = |mark| Some(text.split_once(mark)?.1.split([',', ':']).next()?.trim());
-    if text.contains("failed calling webhook") {
-        let remedy = "repair the webhook in the answer, or remove its configuration";
-        return ("WebhookUnavailable", remedy.to_owned());
+fn reason_and_remedy(cause: &Cause<'_>, field: Option<&str>) -> (&'static str, String) {
+    match cause {
+        Cause::WebhookUnavailable => (
+            "WebhookUnavailable",
+            "repair the webhook in the answer, or remove its configuration".to_owned(),
+        ),
+        Cause::QuotaExceeded { quota, .. } => (
+            "QuotaExceeded",
+            format!("raise the ResourceQuota {quota}, or ask for less in the ZkEnsemble"),
+        ),
+        Cause::QuotaIncomplete { quota } => (
+            "QuotaExceeded",
+            format!("set the resources that the ResourceQuota {quota} requires"),
+        ),
+        Cause::Rbac => {
+            let remedy = "the operator lacks the permission; upgrade the operator's Helm chart, including its \
+                          roles";
+            ("NotPermitted", remedy.to_owned())
+        }
+        Cause::Policy => {
+            let field = field.unwrap_or("the ZkEnsemble");
+            let remedy = format!(
+                "change {field} to comply with the cluster's policy, or have the policy changed"
+            );
+            ("PolicyRefused", remedy)
+        }
+        Cause::Invalid => match field {
+            Some(field) => (
+                "ObjectInvalid",
+                format!("correct {field} in the ZkEnsemble"),
+            ),
+            None => ("ObjectInvalid", "correct the ZkEnsemble".to_owned()),
+        },
     }
-    if let Some(name) = quota("exceeded quota: ") {
-        let remedy = format!("raise the ResourceQuota {name}, or ask for less in the ZkEnsemble");
-        return ("QuotaExceeded", remedy);
-    }
-    if let Some(name) = quota("failed quota: ") {
-        let remedy = format!("set the resources that the ResourceQuota {name} requires");
-        return ("QuotaExceeded", remedy);
-    }
-    if is_rbac_denial(status) {
-        let remedy = "the operator lacks the permission; upgrade the operator's Helm chart, including its \
-                      roles";
-        return ("NotPermitted", remedy.to_owned());
-    }
-    let policy = ["denied", "PodSecurity", "forbidden"];
-    if policy.iter().any(|word| text.contains(word)) {
-        let field = field.unwrap_or("the ZkEnsemble");
-        let remedy = format!(
-            "change {field} to comply with the cluster's policy, or have the policy changed"
-        );
-        return ("PolicyRefused", remedy);
-    }
-    let remedy = match field {
-        Some(field) => format!("correct {field} in the ZkEnsemble"),
-        None => "correct the ZkEnsemble".to_owned(),
-    };
-    ("ObjectInvalid", remedy)
-}
-
-/// Whether the API server denied the request because the operator lacks an RBAC permission.
-pub(super) fn is_rbac_denial(status: &Status) -> bool {
-    status.code == 403 && status.message.contains("User \"") && status.message.contains(" cannot ")
 }
 
 /// Maps `path`, a field of a generated object, to the `ZkEnsemble` spec field that it derives from.
@@ -163,12 +158,6 @@ fn field_of(kind: &str, name: &str, path: &str) -> Option<String> {
     }
 }
 
-/// Detects a missing PriorityClass from the error text, because the API server does not attribute it to a field.
-fn priority_class(text: &str) -> Option<&str> {
-    text.contains("PriorityClass")
-        .then_some("priorityClassName")
-}
-
 /// Returns the API server's error text, truncated. Causes are sorted, because their order varies between responses.
 fn api_message(status: &Status) -> String {
     let causes = status.details.iter().flat_map(|details| &details.causes);
@@ -189,18 +178,18 @@ fn api_message(status: &Status) -> String {
 
 /// Reports rejected objects in the `Degraded`, `Ready` and `Progressing` conditions. An existing fault message is kept,
 /// after the rejections.
-pub(super) fn update_conditions(refusals: &[Refusal], conditions: &mut [Condition]) {
-    let Some(first) = refusals.first() else {
+pub(super) fn update_conditions(rejections: &[Rejection], conditions: &mut [Condition]) {
+    let Some(first) = rejections.first() else {
         return;
     };
-    let mut reported: Vec<&str> = refusals.iter().map(|r| r.message.as_str()).collect();
+    let mut reported: Vec<&str> = rejections.iter().map(|r| r.message.as_str()).collect();
     let more = reported.len().saturating_sub(REPORTED_MAX);
     reported.truncate(REPORTED_MAX);
     let mut message = reported.join("; ");
     if more > 0 {
         message = format!("{message}; and {more} more");
     }
-    let blocked = refusals.iter().any(Refusal::blocks_servers);
+    let blocked = rejections.iter().any(Rejection::blocks_servers);
     for condition in conditions {
         let waits = matches!(condition.reason, "Creating" | "UpdatingObjects");
         let (status, is_good) = match condition.kind {
@@ -234,12 +223,18 @@ mod tests {
 
     use super::*;
 
-    fn refusal(kind: &str, name: &str, code: u16, message: &str, field: &str) -> Option<Refusal> {
+    fn rejection(
+        kind: &str,
+        name: &str,
+        code: u16,
+        message: &str,
+        field: &str,
+    ) -> Option<Rejection> {
         let status = json!({
             "status": "Failure", "reason": "", "code": code, "message": message,
             "details": {"causes": [{"reason": "", "message": "wrong", "field": field}]},
         });
-        Refusal::from_status(kind, name, &serde_json::from_value(status).unwrap())
+        Rejection::from_status(kind, name, &serde_json::from_value(status).unwrap())
     }
 
     #[test]
@@ -262,22 +257,26 @@ mod tests {
             let [kind, name, code, text, field, reason, remedy] = parts[..] else {
                 panic!("seven parts: {case}");
             };
-            let found = refusal(kind, name, code.parse().unwrap(), text, field).unwrap();
+            let found = rejection(kind, name, code.parse().unwrap(), text, field).unwrap();
             assert_eq!(found.reason, reason, "{found:?}");
             assert!(found.message.contains(remedy), "{found:?}");
         }
     }
 
     #[test]
-    fn what_may_be_taken_the_next_time_is_no_refusal() {
+    fn what_may_be_taken_the_next_time_is_no_rejection() {
         for code in [401, 404, 409, 429, 500, 503, 504] {
-            assert_eq!(refusal("Service", "a-client", code, "", ""), None, "{code}");
+            assert_eq!(
+                rejection("Service", "a-client", code, "", ""),
+                None,
+                "{code}"
+            );
         }
     }
 
     #[test]
     fn what_was_wrong_before_stays_said() {
-        let found = [refusal("Service", "a-client", 422, "", "spec").unwrap()];
+        let found = [rejection("Service", "a-client", 422, "", "spec").unwrap()];
         let condition =
             |kind, status, text: &str| Condition::new(kind, status, "VoterCrashing", text);
         let mut conditions = [

@@ -1,25 +1,18 @@
 //! Lets a deleted and recreated `ZkEnsemble` continue with its retained volumes. The operator annotates each volume
-//! claim with the ensemble id and membership, and a new object adopts both.
+//! claim with the ensemble id and membership (`execute/claims.rs`), and a new object adopts both.
 //!
 //! The id is needed because servers refuse a volume of another ensemble (`quorate.identity`). The membership is needed
 //! so that an empty volume among the others counts as lost data, and its server starts without a vote.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use kube::Client;
-use kube::api::Api;
 use quorate_crd::Formation;
 
-use super::error::ReconcileError;
-use super::membership::Membership;
-use super::merge_patch::merge_patch;
-use super::observe::{
-    ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, Observed, ServerVolume, VolumeOrigin,
+use crate::ensemble::membership::Membership;
+use crate::ensemble::observe::{
+    ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, Observed, ServerVolume,
 };
-use super::refusals::Refusal;
-use super::validate::ValidatedEnsemble;
-use super::validate::volumes::VolumeSpec;
+use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Maximum length, in bytes, of a `server.N=...` line adopted from a claim annotation.
 const LINE_LEN_MAX: usize = 1024;
@@ -151,100 +144,6 @@ fn conflict_message(ensemble: &ValidatedEnsemble, observed: &Observed) -> String
         volumes.join(", "),
         ensemble.namespace
     )
-}
-
-/// A volume claim whose ensemble id or membership annotation is missing or outdated, with the values to write.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct OriginUpdate {
-    claim: String,
-    version: String,
-    origin: VolumeOrigin,
-}
-
-/// Returns the volume claims whose origin annotations need updating.
-///
-/// A claim qualifies if it already carries this ensemble's id, or if its server is a member or has responded: that
-/// server's disk holds either this id or nothing.
-pub(super) fn pending_updates(
-    ensemble: &ValidatedEnsemble,
-    observed: &Observed,
-    members: &Membership,
-    is_formed: bool,
-) -> Vec<OriginUpdate> {
-    let id = &ensemble.ensemble_id;
-    let record = is_formed.then(|| members.to_record());
-    let members_now = record.and_then(|record| serde_json::to_string(&record).ok());
-    let wanted = |volume: &ServerVolume| VolumeOrigin {
-        ensemble_id: Some(id.clone()),
-        members: members_now
-            .clone()
-            .or_else(|| volume.origin.members.clone()),
-    };
-    let answered = |server: &u8| {
-        let voter = observed.voters.get(server);
-        voter.is_some_and(|voter| voter.report.is_some())
-    };
-    let is_ours = |server: &u8, volume: &ServerVolume| {
-        let is_member = is_formed && members.voters.contains(server);
-        is_member || answered(server) || volume.origin.ensemble_id.as_ref() == Some(id)
-    };
-    let volumes = observed.volumes.iter();
-    volumes
-        .filter(|(server, volume)| volume.origin != wanted(volume) && is_ours(server, volume))
-        .map(|(_, volume)| OriginUpdate {
-            claim: volume.claim.clone(),
-            version: volume.version.clone(),
-            origin: wanted(volume),
-        })
-        .collect()
-}
-
-/// Writes the origin annotations to a volume claim, with its observed `resourceVersion` as a precondition. Returns the
-/// `Refusal` if the patch is rejected.
-///
-/// # Errors
-///
-/// Fails if the API server is unavailable or the claim has changed.
-pub(super) async fn annotate(
-    client: &Client,
-    namespace: &str,
-    due: &OriginUpdate,
-) -> Result<Option<Refusal>, ReconcileError> {
-    let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
-    let OriginUpdate {
-        claim,
-        version,
-        origin,
-    } = due;
-    let notes = [
-        (ENSEMBLE_ID_ANNOTATION, &origin.ensemble_id),
-        (MEMBERS_ANNOTATION, &origin.members),
-    ];
-    let notes = notes.into_iter();
-    let notes: BTreeMap<&str, &String> = notes
-        .filter_map(|(key, note)| Some((key, note.as_ref()?)))
-        .collect();
-    let patch =
-        serde_json::json!({ "metadata": { "resourceVersion": version, "annotations": notes } });
-    merge_patch(&api, claim, patch, "annotate the claim of a volume").await
-}
-
-/// Patches the spec's labels and annotations onto an existing claim, because a StatefulSet's claim template is
-/// immutable.
-///
-/// # Errors
-///
-/// Fails if the API server is unavailable.
-pub(super) async fn add_metadata(
-    client: &Client,
-    namespace: &str,
-    claim: &str,
-    spec: &VolumeSpec,
-) -> Result<Option<Refusal>, ReconcileError> {
-    let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
-    let (labels, annotations) = (&spec.labels, &spec.annotations);
-    let patch = serde_json::json!({ "metadata": { "labels": labels, "annotations": annotations } });
-    merge_patch(&api, claim, patch, "label the claim of a volume").await
 }
 
 #[cfg(test)]

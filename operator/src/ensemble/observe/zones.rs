@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use quorate_crd::ZkEnsembleStatus;
 
-use super::build::Zones;
-use super::observe::Observed;
-use super::validate::ValidatedEnsemble;
+use super::Observed;
+use crate::ensemble::build::Zones;
+use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Returns the zone of every server. A voter without a node keeps the zone recorded in the status, so that the admin
 /// page shows where it was and the config does not change with each restart.

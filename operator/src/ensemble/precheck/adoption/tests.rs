@@ -1,6 +1,7 @@
 //! Tests how a recreated ensemble adopts the volumes that were retained from a deleted ensemble.
 
 use super::*;
+use crate::ensemble::observe::VolumeOrigin;
 use crate::fixtures::{ensemble, healthy, valid, volume};
 use crate::members::ConfigVersion;
 
@@ -157,34 +158,4 @@ fn what_the_last_ensemble_left_is_waited_for() {
             other => panic!("{other:?}"),
         }
     }
-}
-
-#[test]
-fn volumes_are_noted_once_and_only_where_the_servers_took_them() {
-    let three = valid(3);
-    let claims = |due: Vec<OriginUpdate>| due.into_iter().map(|due| due.claim).collect::<Vec<_>>();
-    let mut observed = healthy(&three, 1).silent(2);
-    let members = three.initial_membership();
-    let former = left(&[(4, VolumeOrigin::default())]).volumes;
-    observed.volumes.extend(former);
-    let due =
-        |observed: &Observed, is_formed| pending_updates(&three, observed, &members, is_formed);
-    let voters = [
-        "data-demo-voter-0",
-        "data-demo-voter-1",
-        "data-demo-voter-2",
-    ];
-    assert_eq!(claims(due(&observed, true)), voters);
-    // Before there was a leader, a silent server may have been refused a volume of somebody else.
-    assert_eq!(claims(due(&observed, false)), [voters[0], voters[2]]);
-    for noted in due(&observed, true) {
-        let mut volumes = observed.volumes.values_mut();
-        let volume = volumes.find(|volume| volume.claim == noted.claim).unwrap();
-        volume.origin = noted.origin;
-    }
-    assert_eq!(due(&observed, true), []);
-    assert_eq!(
-        observed.volumes[&1].origin,
-        origin("uid-of-demo", 0, &[1, 2, 3])
-    );
 }

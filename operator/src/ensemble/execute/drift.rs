@@ -6,13 +6,13 @@ use serde_json::Value;
 
 /// Another writer's change to a managed object, which the operator reverted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RevertedChange {
+pub(super) struct RevertedChange {
     /// Kubernetes kind of the changed object.
-    pub kind: String,
+    pub(super) kind: String,
     /// Name of the changed object.
-    pub name: String,
+    pub(super) name: String,
     /// Each reverted field's path, with a description of the change.
-    pub fields: Vec<(String, String)>,
+    pub(super) fields: Vec<(String, String)>,
 }
 
 /// Extracts the field manager conflicts from a server-side apply error, as pairs of field path and message.

@@ -1,10 +1,8 @@
 //! Writes an ensemble's objects with server-side apply, skipping those that are unchanged since the last write.
 //!
-//! `Resources` is destructured without `..`, so that a new kind of object cannot be forgotten.
+//! `DesiredObjects` is destructured without `..`, so that a new kind of object cannot be forgotten.
 
-use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -12,105 +10,54 @@ use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, DeleteParams, Patch, PatchParams};
 use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::build::FIELD_MANAGER;
-use super::build::{DesiredObjects, fingerprint_of};
 use super::delete::{Deletion, delete};
-use super::error::{ApiResultExt, ReconcileError};
-use super::observe::{Observed, Prunable, PrunableKind};
-use super::refusals::Refusal;
-use super::undone::{RevertedChange, conflicting_fields, removed_fields};
+use super::drift::{RevertedChange, conflicting_fields, removed_fields};
+use super::{Outcome, old_services};
+use crate::ensemble::build::{self, DesiredObjects, FIELD_MANAGER, fingerprint_of};
+use crate::ensemble::context::{Context, ReconcileCache};
+use crate::ensemble::observe::{Observed, Prunable, PrunableKind, zones_of};
+use crate::ensemble::persist::PersistedPlan;
+use crate::ensemble::rejection::Rejection;
+use crate::error::{ApiResultExt, ReconcileError};
+use crate::members::Members;
 
-/// In-memory state kept between reconciles, mainly the fingerprint and `resourceVersion` of each applied object, to
-/// skip redundant writes. After an operator restart every object is applied once more.
-#[derive(Debug, Default)]
-pub struct ReconcileCache {
-    entries: Mutex<BTreeMap<String, Entry>>,
-    /// For each missing pod, the first and the latest time at which it was observed missing.
-    missing: Mutex<BTreeMap<String, [Timestamp; 2]>>,
-    /// For each StatefulSet, the latest revision whose pod passed a dry-run create.
-    dry_runs_passed: Mutex<BTreeMap<String, String>>,
-}
-
-/// Seconds after which a pod that was not observed missing again is assumed to exist, and its entry is dropped.
-const MISSING_EXPIRY_S: i64 = 60;
-
-/// Record of the last successful apply of one object.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Entry {
-    /// Fingerprint of the desired object that was applied.
-    fingerprint: String,
-    /// The `resourceVersion` that the API server returned for the apply.
-    resource_version: Option<String>,
-}
-
-impl ReconcileCache {
-    fn entries(&self) -> MutexGuard<'_, BTreeMap<String, Entry>> {
-        // Ignore poisoning: a panic cannot leave the map inconsistent.
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+/// Builds and applies the desired objects, then prunes obsolete objects unless anything was rejected.
+pub(super) async fn apply_and_prune<M: Members>(
+    context: &Context<M>,
+    persisted: &PersistedPlan<'_>,
+    outcome: &mut Outcome,
+) -> Result<(), ReconcileError> {
+    let (ensemble, observed, plan) = (&persisted.ensemble, persisted.observed, &persisted.plan);
+    let (client, namespace, cache) = (&context.client, &ensemble.namespace, &context.cache);
+    let mut wanted = build::build(
+        ensemble,
+        &plan.members,
+        plan.voter_replicas,
+        &plan.claims,
+        &plan.config_hashes,
+        &zones_of(ensemble, &persisted.status, observed),
+    );
+    let record = plan.migration.as_ref();
+    let rejections = old_services::patch_selectors(client, ensemble, observed, record).await?;
+    let rejected: Vec<&str> = rejections.iter().map(|r| r.name.as_str()).collect();
+    wanted.old_services = old_services::endpoint_slices(ensemble, observed, record, &rejected);
+    Box::pin(objects(client, namespace, cache, wanted, observed, outcome)).await?;
+    // Added only after the apply, so that a rejected selector patch does not block the servers from starting.
+    outcome.rejections.extend(rejections);
+    if !outcome.rejections.is_empty() {
+        return Ok(());
     }
-
-    /// Whether a pod of this StatefulSet revision has already passed a dry-run create.
-    pub(super) fn has_passed_dry_run(&self, set: &str, revision: &str) -> bool {
-        let tried = self
-            .dry_runs_passed
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        tried.get(set).is_some_and(|found| found == revision)
+    for object in &observed.to_prune {
+        context.leadership.confirm().await?;
+        remove(client, namespace, cache, object).await?;
     }
-
-    /// Records that a pod of this StatefulSet revision passed a dry-run create.
-    pub(super) fn record_dry_run(&self, set: String, revision: String) {
-        let mut tried = self
-            .dry_runs_passed
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        tried.insert(set, revision);
-    }
-
-    /// Records that `pod` is missing at `now`, and returns for how many seconds it has been missing.
-    pub(super) fn missing_for(&self, pod: &str, now: Timestamp) -> i64 {
-        let missing = self.missing.lock();
-        let mut missing = missing.unwrap_or_else(PoisonError::into_inner);
-        missing.retain(|_, [_, seen]| now.as_second() - seen.as_second() < MISSING_EXPIRY_S);
-        let [since, seen] = missing.entry(pod.to_owned()).or_insert([now; 2]);
-        *seen = now;
-        now.as_second() - since.as_second()
-    }
-
-    /// Whether the last apply of the object had this fingerprint, even if the object was changed or deleted since.
-    fn was_applied(&self, key: &str, fingerprint: &str) -> bool {
-        let entries = self.entries();
-        entries
-            .get(key)
-            .is_some_and(|entry| entry.fingerprint == fingerprint)
-    }
-
-    fn is_up_to_date(&self, key: &str, fingerprint: &str, seen: Option<&String>) -> bool {
-        self.entries().get(key).is_some_and(|entry| {
-            entry.fingerprint == fingerprint
-                && seen.is_some()
-                && entry.resource_version.as_ref() == seen
-        })
-    }
-}
-
-/// Result of applying an ensemble's objects.
-#[derive(Debug, Default)]
-pub struct ApplyOutcome {
-    /// Objects that the API server rejected.
-    pub refusals: Vec<Refusal>,
-    /// Changes by other writers that the apply reverted.
-    pub reverted: Vec<RevertedChange>,
-    /// Whether an object that servers need in order to start was rejected: the ConfigMap, the peer Service or the
-    /// NetworkPolicy.
-    pub blocks_servers: bool,
+    Ok(())
 }
 
 /// Applies all objects that differ from the desired state, starting with those that pods depend on. A rejected object
@@ -123,13 +70,13 @@ pub struct ApplyOutcome {
 ///
 /// Fails if the API server is unavailable or an object changed since it was observed. Earlier writes remain, and the
 /// next reconcile continues from there.
-pub async fn objects(
+async fn objects(
     client: &Client,
     namespace: &str,
     cache: &ReconcileCache,
     wanted: DesiredObjects,
     seen: &Observed,
-    applied: &mut ApplyOutcome,
+    outcome: &mut Outcome,
 ) -> Result<(), ReconcileError> {
     let DesiredObjects {
         config,
@@ -150,15 +97,15 @@ pub async fn objects(
         namespace,
         cache,
         seen,
-        applied,
+        outcome,
     };
     to.apply(config, "apply the ConfigMap").await?;
     to.apply(peers, "apply the Service of the servers").await?;
     if let Some(policy) = network_policy {
         to.apply(policy, "apply the NetworkPolicy").await?;
     }
-    to.applied.blocks_servers = !to.applied.refusals.is_empty();
-    let blocks_servers = to.applied.blocks_servers;
+    to.outcome.blocks_servers = !to.outcome.rejections.is_empty();
+    let blocks_servers = to.outcome.blocks_servers;
     to.apply(clients, "apply the Service for clients").await?;
     for slice in old_services {
         to.apply(slice, "apply the EndpointSlice of an old Service")
@@ -200,14 +147,14 @@ pub async fn objects(
 /// # Errors
 ///
 /// Fails if the API server rejects the request or is unreachable. An object that is already gone is not an error.
-pub async fn remove(
+async fn remove(
     client: &Client,
     namespace: &str,
     cache: &ReconcileCache,
     object: &Prunable,
 ) -> Result<(), ReconcileError> {
     let key = format!("{:?} {namespace}/{}", object.kind, object.name);
-    cache.entries().remove(&key);
+    cache.forget_apply(&key);
     let deletion = match object.kind {
         PrunableKind::StatefulSet => remove_one::<StatefulSet>(client, namespace, object).await?,
         PrunableKind::Service => remove_one::<Service>(client, namespace, object).await?,
@@ -257,7 +204,7 @@ struct Applier<'a> {
     namespace: &'a str,
     cache: &'a ReconcileCache,
     seen: &'a Observed,
-    applied: &'a mut ApplyOutcome,
+    outcome: &'a mut Outcome,
 }
 
 impl Applier<'_> {
@@ -297,8 +244,8 @@ impl Applier<'_> {
             Err(error) => {
                 let source = Box::new(error);
                 let error = ReconcileError::Api { call, source };
-                let refusal = Refusal::from_error(error, &kind, &name)?;
-                self.applied.refusals.push(refusal);
+                let rejection = Rejection::from_error(error, &kind, &name)?;
+                self.outcome.rejections.push(rejection);
                 return Ok(());
             }
         };
@@ -315,42 +262,12 @@ impl Applier<'_> {
         }
         if !fields.is_empty() {
             let (kind, name) = (kind.to_string(), name.clone());
-            self.applied
+            self.outcome
                 .reverted
                 .push(RevertedChange { kind, name, fields });
         }
-        let entry = Entry {
-            fingerprint,
-            resource_version: written.resource_version(),
-        };
-        self.cache.entries().insert(key, entry);
+        self.cache
+            .record_apply(key, fingerprint, written.resource_version());
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_what_was_written_last_counts_as_written() {
-        let cache = ReconcileCache::default();
-        let version = Some("7".to_owned());
-        assert!(!cache.is_up_to_date("a", "x", version.as_ref()));
-        let entry = Entry {
-            fingerprint: "x".to_owned(),
-            resource_version: version.clone(),
-        };
-        cache.entries().insert("a".to_owned(), entry);
-        assert!(cache.is_up_to_date("a", "x", version.as_ref()));
-        assert!(
-            !cache.is_up_to_date("a", "y", version.as_ref()),
-            "something else is wanted"
-        );
-        assert!(
-            !cache.is_up_to_date("a", "x", Some(&"8".to_owned())),
-            "somebody changed it"
-        );
-        assert!(!cache.is_up_to_date("a", "x", None), "somebody deleted it");
     }
 }

@@ -2,67 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::Service;
 use quorate_crd::{Endpoint, ListenerType};
 
-use super::build::SECURE_CLIENT;
-use super::validate::ValidatedEnsemble;
-
-/// The ports and external addresses at which clients can reach a Service.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Exposure {
-    ports: Vec<ClientPort>,
-    /// IP addresses and host names from the Service's load balancer status.
-    external_hosts: Vec<String>,
-}
-
-/// One client port of a Service, plaintext or TLS.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct ClientPort {
-    tls: bool,
-    number: i32,
-    /// The `nodePort` that routes to this port, if one is allocated.
-    node_port: Option<i32>,
-}
-
-impl Exposure {
-    /// Returns the name of a Service together with its ports and external addresses.
-    pub(super) fn from_service(service: &Service) -> Option<(String, Self)> {
-        let name = service.metadata.name.clone()?;
-        let ports = service.spec.as_ref()?.ports.iter().flatten();
-        let ports = ports.map(|port| ClientPort {
-            tls: port.name.as_deref() == Some(SECURE_CLIENT),
-            number: port.port,
-            node_port: port.node_port.filter(|number| *number > 0),
-        });
-        let balancer = service
-            .status
-            .as_ref()
-            .and_then(|s| s.load_balancer.as_ref());
-        let given = balancer.and_then(|balancer| balancer.ingress.as_ref());
-        // Put IPv6 addresses in brackets, because a port is appended later.
-        let bracketed = |ip: &String| match ip.contains(':') {
-            true => format!("[{ip}]"),
-            false => ip.clone(),
-        };
-        let outside = given.into_iter().flatten();
-        let outside =
-            outside.filter_map(|one| one.hostname.clone().or(one.ip.as_ref().map(bracketed)));
-        let ports = ports.collect();
-        let outside = outside.collect();
-        Some((
-            name,
-            Self {
-                ports,
-                external_hosts: outside,
-            },
-        ))
-    }
-
-    fn port(&self, tls: bool) -> Option<ClientPort> {
-        self.ports.iter().copied().find(|port| port.tls == tls)
-    }
-}
+use crate::ensemble::observe::{ClientPort, Exposure};
+use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Lists the client endpoints: the voters' Service, each observer zone's Service, and the listeners.
 pub(super) fn endpoints(
@@ -118,6 +61,7 @@ fn endpoint(service: String, hosts: &[String], exposure: &Exposure) -> Endpoint 
 
 #[cfg(test)]
 mod tests {
+    use k8s_openapi::api::core::v1::Service;
     use serde_json::json;
 
     use super::*;

@@ -17,7 +17,7 @@ use quorate_crd::ManagingOperator;
 
 /// Seconds that an ensemble's owner has to respond to a challenge before another operator takes over. Longer than a
 /// reconcile, and than a Lease failover between the owner's replicas.
-pub(super) const CHALLENGE_TIMEOUT_S: i64 = 90;
+pub(in crate::ensemble) const CHALLENGE_TIMEOUT_S: i64 = 90;
 
 /// Seconds to wait, after finding another operator active, before challenging it again.
 const CHALLENGE_INTERVAL_S: i64 = 300;
@@ -29,7 +29,7 @@ pub struct OwnershipTracker(Mutex<BTreeMap<String, OwnershipState>>);
 
 /// This operator's latest knowledge of who manages one ensemble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum OwnershipState {
+pub(in crate::ensemble) enum OwnershipState {
     /// `status.operator` names this operator.
     Owned,
     /// This operator's challenge to the owner has been pending since the given time.
@@ -42,7 +42,7 @@ pub(super) enum OwnershipState {
 
 /// The action to take after reading the claim in `status.operator`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum OwnershipAction {
+pub(in crate::ensemble) enum OwnershipAction {
     /// Reconcile the ensemble; no claim needs to be written.
     Manage,
     /// Write this claim to `status.operator`, then reconcile the ensemble.
@@ -53,7 +53,7 @@ pub(super) enum OwnershipAction {
     Wait { seconds: i64, is_new: bool },
 }
 
-pub(super) fn decide(
+pub(in crate::ensemble) fn decide(
     me: &str,
     claim: Option<&ManagingOperator>,
     seen: &mut Option<OwnershipState>,
@@ -130,7 +130,9 @@ pub(super) fn decide(
 }
 
 impl OwnershipTracker {
-    pub(super) fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, OwnershipState>> {
+    pub(in crate::ensemble) fn lock(
+        &self,
+    ) -> std::sync::MutexGuard<'_, BTreeMap<String, OwnershipState>> {
         // Ignore poisoning: a panic cannot leave the map inconsistent.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

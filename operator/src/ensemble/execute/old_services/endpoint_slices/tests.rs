@@ -5,7 +5,7 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::ensemble::migration::selector_patches;
+use crate::ensemble::execute::old_services::selector_patches;
 use crate::ensemble::observe::{OldPod, old_services};
 use crate::fixtures::{healthy, valid_from_ensemble};
 

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use kube::core::Status;
 
-/// Cause reason with which the API server rejects creating objects in a namespace that is being deleted.
-const TERMINATING: &str = "NamespaceTerminating";
+use crate::api_error::ApiError;
 
 /// A failure that aborts a reconcile, which is then retried.
 #[derive(Debug, thiserror::Error)]
@@ -83,31 +82,31 @@ pub enum SecretError {
 }
 
 impl ReconcileError {
+    /// Returns the API server's error response, if the error is one.
+    pub(crate) fn api_status(&self) -> Option<&Status> {
+        if let Self::Api { source, .. } = self
+            && let kube::Error::Api(status) = source.as_ref()
+        {
+            return Some(status);
+        }
+        None
+    }
+
     /// Whether the API server returned 409 Conflict, usually because the object changed after it was read.
     pub fn is_conflict(&self) -> bool {
-        self.kind() == "conflict"
+        self.api_status().is_some_and(|status| status.code == 409)
     }
 
     /// Whether the call failed because the namespace is being deleted and accepts no new objects.
     pub fn is_namespace_terminating(&self) -> bool {
-        let Self::Api { source, .. } = self else {
-            return false;
-        };
-        let kube::Error::Api(status) = source.as_ref() else {
-            return false;
-        };
-        is_terminating(status)
+        self.api_status()
+            .is_some_and(|status| ApiError::parse(status).is_namespace_terminating)
     }
 
     /// Whether the write failed because the installed CRD is too old to declare one of the written fields.
     pub fn is_crd_outdated(&self) -> bool {
-        let Self::Api { source, .. } = self else {
-            return false;
-        };
-        let kube::Error::Api(status) = source.as_ref() else {
-            return false;
-        };
-        status.message.contains("field not declared in schema")
+        self.api_status()
+            .is_some_and(|status| ApiError::parse(status).has_undeclared_field)
     }
 
     /// Whether the status may still be written after this error: there is no sign of a lost Lease, stale observations
@@ -139,12 +138,6 @@ impl ReconcileError {
             _ => "api",
         }
     }
-}
-
-/// Whether the API server rejected a request because the namespace is being deleted.
-pub(super) fn is_terminating(status: &Status) -> bool {
-    let mut causes = status.details.iter().flat_map(|details| &details.causes);
-    causes.any(|cause| cause.reason == TERMINATING)
 }
 
 /// Extension trait that converts a `kube::Error` into a `ReconcileError` naming the failed call.

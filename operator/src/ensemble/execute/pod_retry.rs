@@ -9,9 +9,9 @@ use k8s_openapi::jiff::Timestamp;
 use kube::Client;
 use kube::api::Api;
 
-use super::error::ReconcileError;
 use super::merge_patch::merge_patch;
-use super::refusals::Refusal;
+use crate::ensemble::rejection::Rejection;
+use crate::error::ReconcileError;
 
 /// StatefulSet annotation with the time of the last forced retry, in Unix seconds. It is outside the pod template, so
 /// it restarts no pods.
@@ -32,7 +32,7 @@ pub(super) async fn retry_pods(
     namespace: &str,
     set: &str,
     now: Timestamp,
-) -> Result<Option<Refusal>, ReconcileError> {
+) -> Result<Option<Rejection>, ReconcileError> {
     let api: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
     let at = now.as_second() / INTERVAL_S * INTERVAL_S;
     let patch = serde_json::json!({ "metadata": { "annotations": { RETRIED_ANNOTATION: at.to_string() } } });

@@ -8,8 +8,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::plan::{RestartReason, Step};
-use super::validate::ValidatedEnsemble;
+use crate::ensemble::plan::{RestartReason, Step};
+use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Seconds after an ensemble's last pod restart at which its rollout permit expires. A rollout that stalls, on a closed
 /// update window or a failing pod, is reported separately and must not block other ensembles forever.
@@ -26,6 +26,10 @@ struct State {
     /// The ensemble that holds the rollout permit, and the time of its last pod restart.
     holder: Option<(String, Timestamp)>,
 }
+
+/// The `namespace/name` of the ensemble that holds the rollout permit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::ensemble) struct PermitHolder(pub(in crate::ensemble) String);
 
 /// The latest change that a user requested for an ensemble: its spec generation and restart annotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +71,7 @@ impl RolloutGate {
 
     /// Tracks whether a user's change to the ensemble is pending, and releases the ensemble's rollout permit once it
     /// has converged. `reported` is the `observedGeneration` of the previous status.
-    pub(super) fn observe(
+    pub(in crate::ensemble) fn observe(
         &self,
         ensemble: &ValidatedEnsemble,
         reported: Option<i64>,
@@ -94,14 +98,13 @@ impl RolloutGate {
         }
     }
 
-    /// Acquires or extends the rollout permit if `step` needs it. Fails with the `namespace/name` of the ensemble that
-    /// holds it.
-    pub(super) fn try_acquire(
+    /// Acquires or extends the rollout permit if `step` needs it. Fails if another ensemble holds it.
+    pub(in crate::ensemble) fn try_acquire(
         &self,
         ensemble: &ValidatedEnsemble,
         step: &Step,
         now: Timestamp,
-    ) -> Result<(), String> {
+    ) -> Result<(), PermitHolder> {
         let key = key(&ensemble.namespace, &ensemble.name);
         let mut state = self.lock();
         if !needs_permit(step) || state.changes.get(&key).is_some_and(|change| change.pending) {
@@ -111,20 +114,20 @@ impl RolloutGate {
             && *who != key
             && now.as_second() - since.as_second() < PERMIT_TIMEOUT_S
         {
-            return Err(who.clone());
+            return Err(PermitHolder(who.clone()));
         }
         state.holder = Some((key, now));
         Ok(())
     }
 
     /// Releases the ensemble's rollout permit when the restart did not happen after all.
-    pub(super) fn release(&self, ensemble: &ValidatedEnsemble) {
+    pub(in crate::ensemble) fn release(&self, ensemble: &ValidatedEnsemble) {
         let key = key(&ensemble.namespace, &ensemble.name);
         self.lock().holder.take_if(|(who, _)| *who == key);
     }
 
     /// Drops the state and rollout permit of an ensemble that was deleted or is managed by another operator.
-    pub(super) fn forget(&self, namespace: &str, name: &str) {
+    pub(in crate::ensemble) fn forget(&self, namespace: &str, name: &str) {
         let key = key(namespace, name);
         let mut state = self.lock();
         state.changes.remove(&key);
@@ -168,7 +171,7 @@ mod tests {
         assert_eq!(gate.try_acquire(&a, &follower, now()), Ok(()));
         assert_eq!(
             gate.try_acquire(&b, &follower, now()),
-            Err("default/a".to_owned())
+            Err(PermitHolder("default/a".to_owned()))
         );
         // Neither the restart of an absent server nor a user's spec change needs the rollout permit.
         let absent = restart(RestartReason::OutdatedAndAbsent);
@@ -186,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ensemble_that_comes_to_no_rest_does_not_hold_up_the_others_for_ever() {
+    fn the_permit_of_a_stalled_rollout_expires() {
         let (gate, leader) = (
             RolloutGate::default(),
             restart(RestartReason::OutdatedLeader),

@@ -1,0 +1,164 @@
+//! In-memory results of earlier reconciles, which avoid repeated writes, dry runs and reports.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use k8s_openapi::jiff::Timestamp;
+
+use crate::ensemble::rejection::Rejection;
+use crate::ensemble::status::Incident;
+
+/// Seconds after which a pod that was not observed missing again is assumed to exist, and its entry is dropped.
+const MISSING_EXPIRY_S: i64 = 60;
+
+/// In-memory state kept between reconciles, mainly the fingerprint and `resourceVersion` of each applied object, to
+/// skip redundant writes. After an operator restart every object is applied once more, and every ongoing rejection
+/// and incident is reported once more.
+#[derive(Debug, Default)]
+pub struct ReconcileCache {
+    entries: Mutex<BTreeMap<String, Entry>>,
+    /// For each missing pod, the first and the latest time at which it was observed missing.
+    missing: Mutex<BTreeMap<String, [Timestamp; 2]>>,
+    /// For each StatefulSet, the latest revision whose pod passed a dry-run create.
+    dry_runs_passed: Mutex<BTreeMap<String, String>>,
+    /// The problems found by each ensemble's latest reconcile, by `namespace/name`.
+    reported: Mutex<BTreeMap<String, Reported>>,
+}
+
+/// The ongoing problems of one ensemble that have already been reported.
+#[derive(Debug, Default)]
+struct Reported {
+    rejections: Vec<Rejection>,
+    incidents: Vec<Incident>,
+}
+
+/// Record of the last successful apply of one object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Entry {
+    /// Fingerprint of the desired object that was applied.
+    fingerprint: String,
+    /// The `resourceVersion` that the API server returned for the apply.
+    resource_version: Option<String>,
+}
+
+impl ReconcileCache {
+    /// Records the ensemble's current rejections, and returns those of its previous reconcile.
+    pub(in crate::ensemble) fn replace_rejections(
+        &self,
+        namespace: &str,
+        name: &str,
+        current: Vec<Rejection>,
+    ) -> Vec<Rejection> {
+        let mut reported = lock(&self.reported);
+        let reported = reported.entry(format!("{namespace}/{name}")).or_default();
+        std::mem::replace(&mut reported.rejections, current)
+    }
+
+    /// Records the ensemble's current incidents, and returns those of its previous reconcile.
+    pub(in crate::ensemble) fn replace_incidents(
+        &self,
+        namespace: &str,
+        name: &str,
+        current: Vec<Incident>,
+    ) -> Vec<Incident> {
+        let mut reported = lock(&self.reported);
+        let reported = reported.entry(format!("{namespace}/{name}")).or_default();
+        std::mem::replace(&mut reported.incidents, current)
+    }
+
+    /// Drops the ensemble's recorded rejections and incidents.
+    pub(super) fn forget_reported(&self, namespace: &str, name: &str) {
+        lock(&self.reported).remove(&format!("{namespace}/{name}"));
+    }
+
+    /// Records a successful apply of the object `key`, with the `resourceVersion` that the API server returned.
+    pub(in crate::ensemble) fn record_apply(
+        &self,
+        key: String,
+        fingerprint: String,
+        resource_version: Option<String>,
+    ) {
+        lock(&self.entries).insert(
+            key,
+            Entry {
+                fingerprint,
+                resource_version,
+            },
+        );
+    }
+
+    /// Drops the record of an object that is about to be deleted.
+    pub(in crate::ensemble) fn forget_apply(&self, key: &str) {
+        lock(&self.entries).remove(key);
+    }
+
+    /// Whether a pod of this StatefulSet revision has already passed a dry-run create.
+    pub(in crate::ensemble) fn has_passed_dry_run(&self, set: &str, revision: &str) -> bool {
+        let tried = lock(&self.dry_runs_passed);
+        tried.get(set).is_some_and(|found| found == revision)
+    }
+
+    /// Records that a pod of this StatefulSet revision passed a dry-run create.
+    pub(in crate::ensemble) fn record_dry_run(&self, set: String, revision: String) {
+        lock(&self.dry_runs_passed).insert(set, revision);
+    }
+
+    /// Records that `pod` is missing at `now`, and returns for how many seconds it has been missing.
+    pub(in crate::ensemble) fn missing_for(&self, pod: &str, now: Timestamp) -> i64 {
+        let mut missing = lock(&self.missing);
+        missing.retain(|_, [_, seen]| now.as_second() - seen.as_second() < MISSING_EXPIRY_S);
+        let [since, seen] = missing.entry(pod.to_owned()).or_insert([now; 2]);
+        *seen = now;
+        now.as_second() - since.as_second()
+    }
+
+    /// Whether the last apply of the object had this fingerprint, even if the object was changed or deleted since.
+    pub(in crate::ensemble) fn was_applied(&self, key: &str, fingerprint: &str) -> bool {
+        let entries = lock(&self.entries);
+        entries
+            .get(key)
+            .is_some_and(|entry| entry.fingerprint == fingerprint)
+    }
+
+    /// Whether the object was last applied with this fingerprint, and still has the resulting `resourceVersion`.
+    pub(in crate::ensemble) fn is_up_to_date(
+        &self,
+        key: &str,
+        fingerprint: &str,
+        seen: Option<&String>,
+    ) -> bool {
+        lock(&self.entries).get(key).is_some_and(|entry| {
+            entry.fingerprint == fingerprint
+                && seen.is_some()
+                && entry.resource_version.as_ref() == seen
+        })
+    }
+}
+
+/// Locks one of the cache's maps. Ignores poisoning: a panic cannot leave a map inconsistent.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_object_is_up_to_date_only_while_it_matches_the_last_apply() {
+        let cache = ReconcileCache::default();
+        let version = Some("7".to_owned());
+        assert!(!cache.is_up_to_date("a", "x", version.as_ref()));
+        cache.record_apply("a".to_owned(), "x".to_owned(), version.clone());
+        assert!(cache.is_up_to_date("a", "x", version.as_ref()));
+        assert!(
+            !cache.is_up_to_date("a", "y", version.as_ref()),
+            "something else is wanted"
+        );
+        assert!(
+            !cache.is_up_to_date("a", "x", Some(&"8".to_owned())),
+            "somebody changed it"
+        );
+        assert!(!cache.is_up_to_date("a", "x", None), "somebody deleted it");
+    }
+}

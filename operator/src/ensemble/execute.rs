@@ -1,0 +1,95 @@
+//! The write stage of a reconcile: issues certificates, applies objects and executes at most one step.
+//!
+//! Objects are written with their observed `resourceVersion` as a precondition. Rejections by the API server are
+//! collected instead of returned as errors, so that the status can report them.
+
+mod apply;
+mod certificate;
+mod claims;
+mod delete;
+mod drift;
+mod dry_run;
+mod events;
+mod merge_patch;
+mod old_services;
+mod pod_checks;
+mod pod_retry;
+mod step;
+mod step_guard;
+
+use self::drift::RevertedChange;
+use super::certificates;
+use super::context::{Context, PermitHolder};
+use super::persist::PersistedPlan;
+use super::rejection::Rejection;
+use crate::error::ReconcileError;
+use crate::members::Members;
+
+/// The writes that a reconcile made, skipped or had rejected.
+#[derive(Debug, Default)]
+pub(super) struct Outcome {
+    /// Whether a certificate was issued. The observed state is then stale, so the reconcile stops and requeues.
+    pub(super) certificate_issued: bool,
+    /// Objects that the API server rejected. The cause can disappear without a watch event.
+    pub(super) rejections: Vec<Rejection>,
+    /// The ensemble whose rollout must finish before this ensemble may restart a pod.
+    pub(super) waiting_for: Option<PermitHolder>,
+    /// Whether the plan's step was attempted.
+    pub(super) step_attempted: bool,
+    /// Error message from a server or the API server, if the plan's step failed.
+    pub(super) step_failure: Option<String>,
+    /// The error that interrupted the writes, if the status may still be written after it.
+    pub(super) error: Option<ReconcileError>,
+    /// Changes by other writers that the apply reverted.
+    reverted: Vec<RevertedChange>,
+    /// Whether an object that servers need in order to start was rejected: the ConfigMap, the peer Service or the
+    /// NetworkPolicy.
+    blocks_servers: bool,
+    /// Whether the API server rejected recording the current membership on a volume claim.
+    claim_annotation_failed: bool,
+}
+
+/// Executes a persisted plan, and publishes Events for reverted changes and rejected objects.
+///
+/// # Errors
+///
+/// Fails if the status must not be written either: an object changed since it was observed, the Lease is lost, or the
+/// namespace is being deleted. Any other error is returned in the `Outcome`.
+pub(super) async fn execute<M: Members>(
+    context: &Context<M>,
+    persisted: &PersistedPlan<'_>,
+) -> Result<Outcome, ReconcileError> {
+    let mut outcome = Outcome::default();
+    match write(context, persisted, &mut outcome).await {
+        Ok(()) if outcome.certificate_issued => return Ok(outcome),
+        Ok(()) => {}
+        Err(error) if error.allows_status_write() => outcome.error = Some(error),
+        Err(error) => return Err(error),
+    }
+    events::publish_outcome(context, persisted, &outcome).await;
+    Ok(outcome)
+}
+
+/// Makes the writes in order. Results recorded in `outcome` before an error are kept.
+async fn write<M: Members>(
+    context: &Context<M>,
+    persisted: &PersistedPlan<'_>,
+    outcome: &mut Outcome,
+) -> Result<(), ReconcileError> {
+    let (ensemble, observed) = (&persisted.ensemble, persisted.observed);
+    certificate::issue_if_due(context, persisted, outcome).await?;
+    if outcome.certificate_issued || ensemble.suspend {
+        return Ok(());
+    }
+    // Apply nothing while the TLS Secret is unusable: new pods could not start.
+    if certificates::usable(ensemble, observed.certificates.as_ref()) {
+        apply::apply_and_prune(context, persisted, outcome).await?;
+    }
+    claims::update(&context.client, persisted, outcome).await?;
+    if outcome.blocks_servers {
+        return Ok(());
+    }
+    pod_checks::check_missing(context, persisted, outcome).await?;
+    pod_checks::check_new_templates(context, persisted, outcome).await?;
+    step_guard::try_step(context, persisted, outcome).await
+}

@@ -1,0 +1,64 @@
+//! Writes the plan's decisions to the status before they are acted on, so that an operator that restarts acts on the
+//! same ones.
+
+use k8s_openapi::jiff::Timestamp;
+use quorate_crd::{ZkEnsemble, ZkEnsembleStatus};
+
+use super::context::{Context, write_status};
+use super::observe::Observed;
+use super::plan::Plan;
+use super::validate::ValidatedEnsemble;
+use super::{events, status};
+use crate::error::ReconcileError;
+use crate::members::Members;
+
+/// A plan whose decisions are persisted, together with the state that it was made from.
+pub(super) struct PersistedPlan<'a> {
+    /// The `ZkEnsemble` as of the latest status write.
+    pub(super) object: ZkEnsemble,
+    /// The validated spec, with the plan's bootstrap state and peer TLS phase.
+    pub(super) ensemble: ValidatedEnsemble,
+    pub(super) observed: &'a Observed,
+    pub(super) plan: Plan,
+    pub(super) planned_at: Timestamp,
+    /// The status before the decisions were written; `None` for a new ensemble.
+    pub(super) previous: Option<ZkEnsembleStatus>,
+    /// The status with the decisions.
+    pub(super) status: ZkEnsembleStatus,
+}
+
+/// Persists the plan's decisions, and publishes an Event if they answer a recovery request.
+///
+/// # Errors
+///
+/// Fails if the status write fails, for example because the object changed after it was read.
+pub(super) async fn decisions<'a, M: Members>(
+    context: &Context<M>,
+    object: ZkEnsemble,
+    mut ensemble: ValidatedEnsemble,
+    observed: &'a Observed,
+    plan: Plan,
+    planned_at: Timestamp,
+) -> Result<PersistedPlan<'a>, ReconcileError> {
+    let previous = object.status.clone();
+    let reported = previous.as_ref().and_then(|s| s.observed_generation);
+    context
+        .rollout_gate
+        .observe(&ensemble, reported, plan.is_converged);
+    (ensemble.formation, ensemble.tls.peer_phase) = (plan.formation.clone(), plan.peer_tls);
+    let status = status::with_decisions(previous.as_ref(), &ensemble, &plan);
+    let object = write_status(context, object, &status).await?;
+    let known = previous.as_ref().and_then(|s| s.recovery.as_ref());
+    if let Some(decided) = status.recovery.as_ref().filter(|new| Some(*new) != known) {
+        events::publish_recovery(&context.recorder, &object, decided).await;
+    }
+    Ok(PersistedPlan {
+        object,
+        ensemble,
+        observed,
+        plan,
+        planned_at,
+        previous,
+        status,
+    })
+}

@@ -1,0 +1,164 @@
+//! The last stage of a reconcile: publishes its result as the status, Events, log lines and metrics.
+
+use kube::runtime::controller::Action;
+use quorate_crd::{ZkEnsemble, ZkEnsembleStatus, condition_type};
+
+use super::certificates::SecretState;
+use super::condition::{Condition, ConditionStatus};
+use super::context::{Context, PermitHolder, name_of, write_status};
+use super::execute::Outcome;
+use super::observe::Observed;
+use super::persist::PersistedPlan;
+use super::plan::Plan;
+use super::precheck::Blocked;
+use super::validate::ValidatedEnsemble;
+use super::{events, rejection, requeue, status};
+use crate::error::ReconcileError;
+use crate::members::Members;
+use crate::metrics::{MetricInputs, ObserverInfo};
+
+/// Reports an executed plan, and returns when to reconcile again.
+///
+/// # Errors
+///
+/// Fails with the error that interrupted the execution, or else if the status write fails.
+pub(super) async fn outcome<M: Members>(
+    context: &Context<M>,
+    persisted: PersistedPlan<'_>,
+    outcome: Outcome,
+) -> Result<Action, ReconcileError> {
+    if outcome.certificate_issued {
+        return Ok(Action::requeue(requeue::CONFLICT));
+    }
+    let (ensemble, observed) = (&persisted.ensemble, persisted.observed);
+    let (mut plan, now) = (persisted.plan, persisted.planned_at);
+    if let Some(holder) = &outcome.waiting_for {
+        add_permit_wait(holder, &mut plan.conditions);
+    }
+    rejection::update_conditions(&outcome.rejections, &mut plan.conditions);
+    let status = status::compose(
+        Some(&persisted.status),
+        ensemble,
+        observed,
+        &plan,
+        outcome.step_failure,
+        now,
+    );
+    let incidents = status::incidents(observed, now);
+    let known =
+        context
+            .cache
+            .replace_incidents(&ensemble.namespace, &ensemble.name, incidents.clone());
+    let incidents = status::new_incidents(&known, incidents);
+    events::publish_incidents(&context.recorder, &persisted.object, &incidents).await;
+    log_changes(ensemble, persisted.previous.as_ref(), &plan);
+    let inputs = metric_inputs(ensemble, observed, outcome.step_attempted);
+    let published = publish_status(context, &persisted.object, &status, &inputs).await;
+    outcome.error.map_or(published, Err)?;
+    Ok(Action::requeue(match outcome.rejections.is_empty() {
+        true => plan.requeue_after,
+        false => plan.requeue_after.min(requeue::REJECTED),
+    }))
+}
+
+/// Reports why the ensemble is left unchanged, and returns when to reconcile again.
+///
+/// # Errors
+///
+/// Fails if the status write fails.
+pub(super) async fn blocked<M: Members>(
+    context: &Context<M>,
+    object: &ZkEnsemble,
+    blocked: Blocked,
+) -> Result<Action, ReconcileError> {
+    let (namespace, name) = name_of(object)?;
+    let (reason, message) = (blocked.reason, blocked.message.as_str());
+    tracing::warn!(
+        ensemble = name,
+        namespace,
+        reason,
+        message,
+        "the ensemble is not changed"
+    );
+    let status = status::compose_blocked(object, reason, message, (context.clock)());
+    if object.status.as_ref() != Some(&status) {
+        events::publish_blocked(&context.recorder, object, reason, message).await;
+        context.metrics.count_refusal(reason);
+    }
+    publish_status(context, object, &status, &MetricInputs::default()).await?;
+    Ok(Action::requeue(blocked.requeue_after))
+}
+
+/// Makes the `Progressing` condition say that another ensemble's rollout goes first.
+fn add_permit_wait(PermitHolder(other): &PermitHolder, conditions: &mut [Condition]) {
+    let kind = condition_type::PROGRESSING;
+    if let Some(progressing) = conditions.iter_mut().find(|c| c.kind == kind) {
+        let message = format!(
+            "{}; waiting until {other} is done, because changes by a new version of the operator reach one \
+             ensemble at a time",
+            progressing.message
+        );
+        *progressing = Condition::new(kind, ConditionStatus::True, "WaitingForTurn", message);
+    }
+}
+
+/// Writes the status and updates the ensemble's metrics to match it.
+async fn publish_status<M: Members>(
+    context: &Context<M>,
+    object: &ZkEnsemble,
+    status: &ZkEnsembleStatus,
+    inputs: &MetricInputs<'_>,
+) -> Result<(), ReconcileError> {
+    write_status(context, object.clone(), status).await?;
+    let now = (context.clock)();
+    context.metrics.update_ensemble(object, status, inputs, now);
+    Ok(())
+}
+
+/// Extracts the values that the metrics need and the status lacks.
+pub(crate) fn metric_inputs<'a>(
+    ensemble: &'a ValidatedEnsemble,
+    observed: &'a Observed,
+    step_attempted: bool,
+) -> MetricInputs<'a> {
+    let observers = ensemble.observers.groups.iter().flat_map(|group| {
+        let found = observed.observers.get(&group.zone);
+        let pods = found.into_iter().flat_map(|found| &found.pods);
+        pods.map(|(id, server)| ObserverInfo {
+            id: *id,
+            pod: &server.pod,
+            zone: &group.zone,
+        })
+    });
+    let certificate = match observed.certificates.as_ref().map(|seen| &seen.leaf) {
+        Some(SecretState::Usable(leaf)) => Some(&leaf.certificate),
+        Some(SecretState::Absent | SecretState::Unusable(_)) | None => None,
+    };
+    let backup = &observed.backup;
+    MetricInputs {
+        step_attempted,
+        observers: observers.collect(),
+        certificate_validity: certificate.map(|c| (c.not_before, c.not_after)),
+        backup_archived_at: backup.report.as_ref().and_then(|r| r.archived_at),
+        backup_created_at: backup.set.as_ref().and_then(|set| set.created),
+    }
+}
+
+/// Logs each condition that is new or whose status or reason changed.
+fn log_changes(ensemble: &ValidatedEnsemble, previous: Option<&ZkEnsembleStatus>, plan: &Plan) {
+    let before = previous
+        .map(|status| status.conditions.as_slice())
+        .unwrap_or_default();
+    for condition in &plan.conditions {
+        let same = before.iter().any(|old| {
+            old.type_ == condition.kind
+                && old.status == condition.status.as_str()
+                && old.reason == condition.reason
+        });
+        if !same {
+            tracing::info!(ensemble = %ensemble.name, namespace = %ensemble.namespace,
+                condition = condition.kind, status = condition.status.as_str(),
+                reason = condition.reason, message = %condition.message, "condition changed");
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! Module paths from earlier releases that remain valid as log targets.
+
+use quorate_telemetry::MovedModules;
+
+/// Maps the old path of each moved module to its current path, so that existing log level settings keep working.
+pub const MOVED: MovedModules = MovedModules(&[
+    (
+        "quorate_operator::ensemble::apply",
+        "quorate_operator::ensemble::execute::apply",
+    ),
+    (
+        "quorate_operator::ensemble::carry_out",
+        "quorate_operator::ensemble::execute::step",
+    ),
+    (
+        "quorate_operator::ensemble::deeds",
+        "quorate_operator::ensemble::execute::events",
+    ),
+    (
+        "quorate_operator::ensemble::rehearsal",
+        "quorate_operator::ensemble::execute::dry_run",
+    ),
+]);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_current_path_is_a_module_that_logs() {
+        for (_, current) in MOVED.0 {
+            let path = current
+                .replace("quorate_operator", "src")
+                .replace("::", "/");
+            let file = format!("{}/{path}.rs", env!("CARGO_MANIFEST_DIR"));
+            let source = std::fs::read_to_string(&file).unwrap();
+            assert!(source.contains("tracing::"), "{file}");
+        }
+    }
+}
