@@ -21,6 +21,8 @@ pub mod controller;
 mod events;
 mod execute;
 pub mod membership;
+#[cfg(test)]
+mod model;
 pub mod observe;
 mod ownership;
 mod persist;

@@ -11,6 +11,7 @@ use quorate_crd::{Bootstrap, ClientTlsMode, FromEnsemble, ObserverZone, Observer
 
 use crate::ensemble::build;
 use crate::ensemble::build::ServerGroup;
+use crate::ensemble::certificates::{CertificateInfo, Certificates, Leaf, SecretState};
 use crate::ensemble::observe::{
     BackupPod, Fault, Observed, ObserverPods, ServerPod, ServerSet, ServerVolume, SetIdentity,
     VolumeOrigin,
@@ -401,5 +402,26 @@ impl Observed {
             report.learners.retain(|learner| learner.server_id != id);
         }
         self
+    }
+}
+
+/// A usable server certificate for `names`, valid from 100 s ago for another `remaining_s` seconds.
+pub(crate) fn certificates(names: &[&str], remaining_s: i64) -> Certificates {
+    let leaf = Leaf {
+        certificate: CertificateInfo {
+            not_before: seconds_ago(100),
+            not_after: seconds_ago(-remaining_s),
+            names: names.iter().map(|name| (*name).to_owned()).collect(),
+        },
+        ca_count: 1,
+        trusts_current_ca: true,
+        trusted_since: None,
+        signed_by_current_ca: true,
+    };
+    Certificates {
+        authority: SecretState::Absent,
+        leaf: SecretState::Usable(leaf),
+        request: None,
+        refused: None,
     }
 }

@@ -35,4 +35,6 @@ pub mod quantity;
 mod rbac_tests;
 pub mod read_retry;
 pub mod scope;
+#[cfg(test)]
+mod seeded_rng;
 pub mod traces;

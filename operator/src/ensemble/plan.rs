@@ -367,7 +367,7 @@ pub fn member_state(voter: Option<&ServerPod>) -> MemberState {
 #[cfg(test)]
 mod progress_tests;
 #[cfg(test)]
-pub(in crate::ensemble) mod random_tests;
+mod random_tests;
 #[cfg(test)]
 mod regressions;
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //!
 //! - Fake API server: `api`, `store` (object storage), `api_faults` (random errors), `admission` (rejections).
 //! - Fake controllers and kubelets: `cluster`, `pods`, `volumes`, `issuer`.
-//! - Fake servers: `members` (backed by the model of the planner's random tests), `old_ensemble` (a migration source).
+//! - Fake servers: `members` (backed by `model`), `old_ensemble` (a migration source).
 //! - Harness: `process` (one operator process), `scenario` (successive processes until convergence), `invariants`.
 //! - All other modules contain tests.
 

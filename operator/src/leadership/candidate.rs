@@ -189,13 +189,8 @@ mod tests {
     #[test]
     fn no_two_hold_it_whatever_calls_take() {
         for seed in 1..=300_u64 {
-            let mut random = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-            let mut draw = move |bound: u64| {
-                random ^= random << 13;
-                random ^= random >> 7;
-                random ^= random << 17;
-                random % bound
-            };
+            let mut rng = crate::seeded_rng::SeededRng::new(seed);
+            let mut draw = move |bound: u64| rng.below(bound);
             let mut server = Server::default();
             let mut all: Vec<Candidate> = (0..3).map(|n| Candidate::new(format!("{n}"))).collect();
             // Per candidate: the time of its next poll, and its write in flight as (arrival time, send time, version

@@ -136,27 +136,10 @@ fn a_spec_that_is_refused_is_shown_as_such() {
 
 #[test]
 fn a_certificate_is_shown_with_its_times() {
-    use crate::ensemble::certificates::{CertificateInfo, Certificates, Leaf, SecretState};
     let metrics = Metrics::new().unwrap();
     let with_tls = crate::fixtures::valid_with_tls(None);
     let mut observed = healthy(&with_tls, 2);
-    let certificate = CertificateInfo {
-        not_before: seconds_ago(100),
-        not_after: seconds_ago(-100),
-        names: std::collections::BTreeSet::new(),
-    };
-    observed.certificates = Some(Certificates {
-        authority: SecretState::Absent,
-        leaf: SecretState::Usable(Leaf {
-            certificate,
-            ca_count: 1,
-            trusts_current_ca: true,
-            trusted_since: None,
-            signed_by_current_ca: true,
-        }),
-        request: None,
-        refused: None,
-    });
+    observed.certificates = Some(crate::fixtures::certificates(&[], 100));
     shown(&metrics, ensemble(3), (&with_tls, &observed), now());
     let lines = scraped(&metrics);
     for (family, expected) in [("before", 1_799_999_900), ("after", 1_800_000_100)] {

@@ -43,9 +43,9 @@ mod tests {
     use super::super::config_map::{DEFAULTS, FILE_NAME, config_map};
     use super::*;
     use crate::ensemble::build::Zones;
-    use crate::ensemble::plan::random_tests::rng::SeededRng;
     use crate::ensemble::validate::{ValidatedEnsemble, validate};
     use crate::fixtures::{defaults, ensemble, tls, valid_with_tls};
+    use crate::seeded_rng::SeededRng;
     use quorate_crd::{ClientTlsMode, PeerTlsMode, is_owned, normalize_key};
 
     #[test]

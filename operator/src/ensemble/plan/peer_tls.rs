@@ -64,10 +64,9 @@ mod tests {
     use quorate_crd::condition_type;
 
     use super::*;
-    use crate::ensemble::certificates::{CertificateInfo, Certificates, Leaf, SecretState};
     use crate::ensemble::plan::plan;
     use crate::ensemble::plan::tests::condition;
-    use crate::fixtures::{healthy, now, seconds_ago, valid_with_backup, valid_with_tls};
+    use crate::fixtures::{healthy, now, valid_with_backup, valid_with_tls};
 
     /// Builds an ensemble with a backup server, in which all servers run with the TLS phase `phase`.
     fn in_phase(phase: PeerTlsPhase) -> (ValidatedEnsemble, Observed) {
@@ -75,22 +74,7 @@ mod tests {
         ensemble.tls = valid_with_tls(None).tls;
         ensemble.tls.peer_phase = phase;
         let mut observed = healthy(&ensemble, 2);
-        observed.certificates = Some(Certificates {
-            authority: SecretState::Absent,
-            leaf: SecretState::Usable(Leaf {
-                certificate: CertificateInfo {
-                    not_before: seconds_ago(100),
-                    not_after: seconds_ago(-10_000_000),
-                    names: Default::default(),
-                },
-                ca_count: 1,
-                trusts_current_ca: true,
-                trusted_since: None,
-                signed_by_current_ca: true,
-            }),
-            request: None,
-            refused: None,
-        });
+        observed.certificates = Some(crate::fixtures::certificates(&[], 10_000_000));
         (ensemble, observed)
     }
 

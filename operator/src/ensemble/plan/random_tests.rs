@@ -3,7 +3,7 @@
 //!
 //! The tests check these invariants:
 //!
-//! - No acknowledged write is lost (`servers.rs` checks each election), unless a user requested a recovery after the
+//! - No acknowledged write is lost (`model/servers.rs` checks each election), unless a user requested a recovery after the
 //!   data of a quorum was lost.
 //! - The operator's restarts never make two voters unavailable at once.
 //! - The operator's restarts never make more observers unavailable than allowed.
@@ -13,22 +13,21 @@
 mod mutants;
 mod observers;
 mod pods;
-pub(in crate::ensemble) mod rng;
-pub(in crate::ensemble) mod servers;
 mod volumes;
 mod world;
 
 use mutants::Mutant;
 use quorate_crd::condition_type;
-use rng::SeededRng;
 use world::{SetVersion, World};
 
 use super::bootstrap::with_observed_completion;
 use super::{Plan, Step, plan_towards};
 use crate::ensemble::build::ServerGroup;
 use crate::ensemble::condition::ConditionStatus;
+use crate::ensemble::model::{servers, too_many_voters_away};
 use crate::ensemble::observe::Observed;
 use crate::fixtures::valid_from_backup;
+use crate::seeded_rng::SeededRng;
 
 /// Default number of random runs. `QUORATE_PLANNER_RUNS` overrides it.
 const RUNS: u64 = 3_000;
@@ -235,7 +234,7 @@ fn check(world: &mut World) -> Result<(), String> {
             "too many observers are away by the operator's doing",
         ));
     }
-    if world.away.len() > 1 {
+    if too_many_voters_away(world.away.len()) {
         return Err(failure(
             world,
             "two voters are away by the operator's doing",

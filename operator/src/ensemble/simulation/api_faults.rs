@@ -1,7 +1,7 @@
 //! Fault injection for the fake API server: 409, 429, 500 and 503 responses, connections that drop before or after the
 //! request is executed, and temporary outages.
 
-use crate::ensemble::plan::random_tests::rng::SeededRng;
+use crate::seeded_rng::SeededRng;
 
 /// The outcome that the fault injector chooses for an API request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

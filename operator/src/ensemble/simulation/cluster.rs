@@ -16,12 +16,13 @@ use super::store::{ApiResponse, Store, target, text};
 use super::{NAME, clock};
 use crate::calls::ApiCall;
 use crate::ensemble::membership::{Membership, VOTER_ID_MAX};
-use crate::ensemble::plan::random_tests::rng::SeededRng;
-use crate::ensemble::plan::random_tests::servers::Servers;
+use crate::ensemble::model::pod::PodState;
+use crate::ensemble::model::servers::Servers;
 use crate::ensemble::validate::issuing::IssuingRules;
 use crate::members::{
     ConfigVersion, Credential, MemberReport, ReportedConfig, ReportedHistory, ReportedRole,
 };
+use crate::seeded_rng::SeededRng;
 
 /// Termination grace period of a deleted pod, in seconds.
 const GRACE_S: u64 = 8;
@@ -267,7 +268,7 @@ impl Cluster {
             return Err(409);
         }
         let (id, object) = (pod.server_id, pod.object());
-        if pod.ends_at.is_some() {
+        if pod.state.ends_at.is_some() {
             return Ok(object);
         }
         self.witness_those_back();
@@ -282,7 +283,7 @@ impl Cluster {
     fn end(&mut self, name: &str) {
         let grace = i64::try_from(self.dice.below(GRACE_S)).unwrap();
         if let Some(pod) = self.pods.get_mut(name) {
-            pod.ends_at = Some(now_s() + grace);
+            pod.state.ends_at = Some(now_s() + grace);
             self.servers.stop(pod.server_id);
         }
     }
@@ -299,7 +300,7 @@ impl Cluster {
         let (members, wanted) = (self.servers.members().voters, self.observers_wanted());
         let mut witness = std::mem::take(&mut self.witness);
         witness.looks(|id| {
-            let ready = |pod: &Pod| pod.server_id == id && pod.ready_since.is_some();
+            let ready = |pod: &Pod| pod.server_id == id && pod.state.ready_since.is_some();
             let back = if id > VOTER_ID_MAX {
                 self.pods.values().any(ready) || wanted == 0
             } else {
@@ -313,7 +314,8 @@ impl Cluster {
     /// What a server says; `None` while it does not run.
     pub(super) fn report(&self, id: u8) -> Option<MemberReport> {
         let mut pods = self.pods.values();
-        let pod = pods.find(|pod| pod.server_id == id && pod.running && pod.ends_at.is_none());
+        let pod = pods
+            .find(|pod| pod.server_id == id && pod.state.running && pod.state.ends_at.is_none());
         let settings = pod.and_then(|pod| pod.settings.clone());
         let settings = settings.filter(|_| self.take_settings);
         let report = self.report_of_role(id)?;
@@ -334,7 +336,8 @@ impl Cluster {
             return self.servers.report(id);
         }
         let lead = self.servers.lead.as_ref().map(|lead| lead.id);
-        let runs = |pod: &Pod| pod.server_id == id && pod.running && pod.ends_at.is_none();
+        let runs =
+            |pod: &Pod| pod.server_id == id && pod.state.running && pod.state.ends_at.is_none();
         self.pods.values().any(runs).then(|| MemberReport {
             server_id: id,
             peer_failure: None,
@@ -362,12 +365,12 @@ impl Cluster {
     pub(super) fn tick(&mut self) {
         let now = now_s();
         self.pods
-            .retain(|_, pod| pod.ends_at.is_none_or(|at| at > now));
+            .retain(|_, pod| pod.state.ends_at.is_none_or(|at| at > now));
         self.follow_sets(now);
         self.follow_claims();
         self.follow_requests();
         let list = self.list_of_members();
-        let starting = |pod: &&mut Pod| !pod.running && pod.ends_at.is_none();
+        let starting = |pod: &&mut Pod| !pod.state.running && pod.state.ends_at.is_none();
         let restores = |set: &str| {
             let set = self.store.get("statefulsets", set);
             set.is_some_and(|set| {
@@ -376,7 +379,7 @@ impl Cluster {
             })
         };
         for pod in self.pods.values_mut().filter(starting) {
-            pod.running = true;
+            pod.state.running = true;
             if pod.name.ends_with("-0") && restores(&pod.set) {
                 self.servers.restore(pod.server_id);
             }
@@ -393,7 +396,8 @@ impl Cluster {
             let id = self.pods[&name].server_id;
             let serves = self.report(id).is_some_and(|report| report.serving);
             if let Some(pod) = self.pods.get_mut(&name) {
-                pod.probe(serves && pod.ends_at.is_none(), now);
+                pod.state
+                    .probe(serves && pod.state.ends_at.is_none(), now, true);
             }
         }
         self.witness_those_back();
@@ -413,7 +417,7 @@ impl Cluster {
         let alone = self
             .pods
             .values()
-            .filter(|pod| !belongs(pod) && pod.ends_at.is_none());
+            .filter(|pod| !belongs(pod) && pod.state.ends_at.is_none());
         for name in alone.map(|pod| pod.name.clone()).collect::<Vec<_>>() {
             self.end(&name);
         }
@@ -442,11 +446,7 @@ impl Cluster {
                     server_id: set.id_base + ordinal,
                     revision: set.revision.clone(),
                     labels: set.labels.clone(),
-                    created: now,
-                    running: false,
-                    ready_since: None,
-                    unready_since: now,
-                    ends_at: None,
+                    state: PodState::new(now),
                     settings: None,
                     digest: None,
                     name: name.clone(),
@@ -479,7 +479,7 @@ impl Cluster {
     fn bring_settings(&mut self) {
         let revision = self.revision_of_settings();
         let digest = self.setting("quorate.operatorDigest");
-        for pod in self.pods.values_mut().filter(|pod| pod.running) {
+        for pod in self.pods.values_mut().filter(|pod| pod.state.running) {
             let other = pod.settings != revision;
             let starts = pod.settings.is_none();
             if other && (starts || self.dice.below(3) == 0) {
@@ -526,7 +526,7 @@ impl Cluster {
         let sets: Vec<Set> = self.store.all("statefulsets").map(Set::read).collect();
         let settled = |pod: &Pod| {
             let set = sets.iter().find(|set| set.name == pod.set);
-            pod.ready_since.is_some() && set.is_some_and(|set| set.revision == pod.revision)
+            pod.state.ready_since.is_some() && set.is_some_and(|set| set.revision == pod.revision)
         };
         ready
             && current

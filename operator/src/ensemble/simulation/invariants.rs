@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use crate::ensemble::membership::VOTER_ID_MAX;
+use crate::ensemble::model::{too_many_observers_away, too_many_voters_away};
 
 /// Records the events of a simulation and its first invariant violation.
 #[derive(Clone, Debug, Default)]
@@ -50,10 +51,10 @@ impl InvariantChecker {
             .away
             .iter()
             .partition::<Vec<u8>, _>(|id| **id <= VOTER_ID_MAX);
-        if voters.len() > 1 {
+        if too_many_voters_away(voters.len()) {
             self.violation(format!("the voters {voters:?} are away at once"));
         }
-        if others.len() > (self.observers / 4).max(1) {
+        if too_many_observers_away(others.len(), self.observers) {
             self.violation(format!("the observers {others:?} are away at once"));
         }
     }

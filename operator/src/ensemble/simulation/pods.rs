@@ -4,7 +4,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-/// A fake pod and its kubelet state. Times are in seconds.
+use crate::ensemble::model::pod::PodState;
+
+/// A fake pod and its kubelet state.
 #[derive(Clone)]
 pub(super) struct Pod {
     pub(super) name: String,
@@ -15,11 +17,7 @@ pub(super) struct Pod {
     pub(super) server_id: u8,
     pub(super) revision: String,
     pub(super) labels: Value,
-    pub(super) created: i64,
-    pub(super) running: bool,
-    pub(super) ready_since: Option<i64>,
-    pub(super) unready_since: i64,
-    pub(super) ends_at: Option<i64>,
+    pub(super) state: PodState,
     /// Revision of the settings file that the kubelet has mounted into the pod.
     pub(super) settings: Option<String>,
     /// The password digest with which the pod's server authenticates the operator.
@@ -31,19 +29,7 @@ fn time(second: i64) -> Value {
 }
 
 impl Pod {
-    /// The kubelet looks whether its server serves.
-    pub(super) fn probe(&mut self, serves: bool, now: i64) {
-        match self.ready_since {
-            None if serves => self.ready_since = Some(now),
-            Some(_) if !serves => {
-                self.ready_since = None;
-                self.unready_since = now;
-            }
-            _ => {}
-        }
-    }
-
-    /// The object that the API server has of it.
+    /// Returns the pod as an API object.
     pub(super) fn object(&self) -> Value {
         let mut labels = self.labels.clone();
         labels["controller-revision-hash"] = json!(self.revision);
@@ -52,16 +38,19 @@ impl Pod {
             "namespace": super::NAMESPACE,
             "uid": self.uid,
             "labels": labels,
-            "creationTimestamp": time(self.created),
+            "creationTimestamp": time(self.state.created),
         });
-        if let Some(at) = self.ends_at {
+        if let Some(at) = self.state.ends_at {
             metadata["deletionTimestamp"] = time(at);
         }
-        let (status, since) = match self.ready_since {
+        let (status, since) = match self.state.ready_since {
             Some(since) => ("True", since),
-            None => ("False", self.unready_since),
+            None => ("False", self.state.unready_since),
         };
-        let ip = self.running.then(|| format!("10.0.0.{}", self.server_id));
+        let ip = self
+            .state
+            .running
+            .then(|| format!("10.0.0.{}", self.server_id));
         json!({
             "apiVersion": "v1",
             "kind": "Pod",

@@ -11,10 +11,10 @@ use quorate_crd::condition_type;
 
 use super::*;
 use crate::ensemble::observe::{OldPod, OldSet};
-use crate::ensemble::plan::random_tests::rng::SeededRng;
 use crate::ensemble::plan::tests::condition;
 use crate::fixtures::{healthy, now, seconds_ago, valid_from_ensemble};
 use crate::members::{ConfigVersion, OldReport, ReportedMigration};
+use crate::seeded_rng::SeededRng;
 
 const SEEDS: u64 = 60;
 

@@ -5,17 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
 use super::pods::Pod;
-use super::rng::SeededRng;
 use super::world::{GRACE_S, at, name};
+use crate::ensemble::model::too_many_observers_away;
 use crate::ensemble::observe::{ObserverPods, ServerPod, ServerSet};
 use crate::ensemble::validate::observers::ObserverGroup;
 use crate::members::{MemberReport, ReportedConfig, ReportedHistory, ReportedRole};
+use crate::seeded_rng::SeededRng;
 
 /// Zone names, each with the first server id of its observers.
 const ZONES: [(&str, u8); 3] = [("a", 32), ("b", 64), ("c", 96)];
-
-/// The operator may make one in this many observers unavailable at a time.
-const PER_ABSENCE: usize = 4;
 
 /// The StatefulSets and pods of the simulated observers.
 #[derive(Clone, Debug, Default)]
@@ -65,11 +63,11 @@ impl Observers {
         let serves = self.serves(id, leads);
         if let Some(pod) = self.pods.get_mut(&id)
             && pod.uid.to_string() == uid
-            && pod.ends_at.is_none()
+            && pod.state.ends_at.is_none()
         {
-            pod.ends_at = Some(now + i64::try_from(dice.below(GRACE_S)).unwrap());
+            pod.state.ends_at = Some(now + i64::try_from(dice.below(GRACE_S)).unwrap());
             // To one that is not ready no client is sent.
-            if serves && pod.ready_since.is_some() {
+            if serves && pod.state.ready_since.is_some() {
                 self.away.insert(id, total);
             }
         }
@@ -77,7 +75,7 @@ impl Observers {
 
     fn serves(&self, id: u8, leads: bool) -> bool {
         let pod = self.pods.get(&id);
-        leads && pod.is_some_and(|pod| pod.running && pod.ends_at.is_none())
+        leads && pod.is_some_and(|pod| pod.state.running && pod.state.ends_at.is_none())
     }
 
     /// Whether more are away by the operator's doing than may be.
@@ -90,7 +88,7 @@ impl Observers {
         let back = |id: &u8| {
             self.pods
                 .get(id)
-                .is_some_and(|pod| pod.ready_since.is_some())
+                .is_some_and(|pod| pod.state.ready_since.is_some())
         };
         let away = std::mem::take(&mut self.away);
         self.away = away
@@ -98,7 +96,7 @@ impl Observers {
             .filter(|(id, _)| wanted(id) && leads && !back(id))
             .collect();
         let most = self.away.values().copied().max().unwrap_or(total);
-        self.away.len() > (usize::from(most) / PER_ABSENCE).max(1)
+        too_many_observers_away(self.away.len(), usize::from(most))
     }
 
     /// The controllers and the kubelets do what is due; `uids` names new pods.
@@ -110,7 +108,7 @@ impl Observers {
         promptly: bool,
     ) {
         self.pods
-            .retain(|_, pod| pod.ends_at.is_none_or(|at| at > now));
+            .retain(|_, pod| pod.state.ends_at.is_none_or(|at| at > now));
         let sets = ZONES.map(|(zone, base)| (base, self.sets.get(zone).copied()));
         for (base, set) in sets {
             let Some((voter_replicas, template)) = set else {
@@ -119,8 +117,8 @@ impl Observers {
             let wanted = base..base + voter_replicas;
             for (id, pod) in &mut self.pods {
                 let to_prune = zone_of(*id) == zone_of(base) && !wanted.contains(id);
-                if to_prune && pod.ends_at.is_none() {
-                    pod.ends_at = Some(now + i64::try_from(dice.below(GRACE_S)).unwrap());
+                if to_prune && pod.state.ends_at.is_none() {
+                    pod.state.ends_at = Some(now + i64::try_from(dice.below(GRACE_S)).unwrap());
                 }
             }
             for id in wanted {
@@ -133,12 +131,17 @@ impl Observers {
         let lost = self.lost;
         for (id, pod) in &mut self.pods {
             let has_place = lost.is_none() || zone_of(*id) != lost;
-            pod.running &= has_place && pod.ends_at.is_none();
-            let may_run = has_place && pod.ends_at.is_none() && !broken.contains(&pod.template);
-            if may_run && !pod.running && (promptly || dice.percent(50)) {
-                pod.running = true;
+            pod.state.running &= has_place && pod.state.ends_at.is_none();
+            let may_run =
+                has_place && pod.state.ends_at.is_none() && !broken.contains(&pod.template);
+            if may_run && !pod.state.running && (promptly || dice.percent(50)) {
+                pod.state.running = true;
             }
-            pod.probe(pod.running && leads, now, promptly || dice.percent(50));
+            pod.state.probe(
+                pod.state.running && leads,
+                now,
+                promptly || dice.percent(50),
+            );
         }
     }
 
@@ -186,11 +189,16 @@ fn server(id: u8, base: u8, pod: &Pod, leader: Option<u8>, broken: &[u32]) -> Se
         node: None,
         zone: zone_of(id).map(str::to_owned),
         revision: Some(name(pod.template)),
-        created: Some(at(pod.created)),
-        ready_since: pod.ready_since.map(at),
-        unready_since: pod.ready_since.is_none().then(|| at(pod.unready_since)),
-        terminating: pod.ends_at.is_some(),
+        created: Some(at(pod.state.created)),
+        ready_since: pod.state.ready_since.map(at),
+        unready_since: pod
+            .state
+            .ready_since
+            .is_none()
+            .then(|| at(pod.state.unready_since)),
+        terminating: pod.state.ends_at.is_some(),
         ip: pod
+            .state
             .running
             .then_some(IpAddr::V4(Ipv4Addr::new(10, 0, 0, id))),
         crashing: broken.contains(&pod.template),

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 use super::pods::Pod;
-use super::rng::SeededRng;
 use super::world::at;
 use crate::ensemble::observe::ServerVolume;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::fixtures;
 use crate::quantity::Size;
+use crate::seeded_rng::SeededRng;
 
 /// The PersistentVolumeClaim of one voter. Sizes are in GiB.
 #[derive(Clone, Debug)]
@@ -74,7 +74,7 @@ impl Volumes {
             if claim.requested == claim.capacity || !(promptly || dice.percent(40)) {
                 continue;
             }
-            let mounted = pods.get(id).map(|pod| pod.created);
+            let mounted = pods.get(id).map(|pod| pod.state.created);
             match claim.pending_since {
                 Some(since) if mounted.is_none_or(|created| created < since) => continue,
                 None if !promptly && dice.percent(25) => claim.pending_since = Some(now),

@@ -10,14 +10,13 @@ use k8s_openapi::jiff::Timestamp;
 use quorate_crd::recovery_request::Request;
 use quorate_crd::{Formation, Recovery};
 
+use super::observers;
 use super::observers::Observers;
 use super::pods::Pod;
-use super::rng::SeededRng;
-use super::servers::Disk;
 use super::volumes::{Volumes, gib};
-use super::{observers, servers};
 use crate::ensemble::build::ServerGroup;
 use crate::ensemble::membership::{Membership, VOTER_ID_MAX};
+use crate::ensemble::model::servers::{Disk, Servers};
 use crate::ensemble::observe::{BackupPod, Observed, ServerPod, ServerSet, SetIdentity};
 use crate::ensemble::plan::{Plan, Step};
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -26,6 +25,7 @@ use crate::ensemble::validate::observers::ObserverSpec;
 use crate::ensemble::validate::volumes::VolumeSpec;
 use crate::fixtures::valid;
 use crate::members::MemberReport;
+use crate::seeded_rng::SeededRng;
 
 /// Termination grace period of a deleted pod, in seconds.
 pub(super) const GRACE_S: u64 = 20;
@@ -81,7 +81,7 @@ pub(super) struct World {
     request: Option<String>,
     pub(super) pods: BTreeMap<u8, Pod>,
     pub(super) volumes: Volumes,
-    pub(super) servers: servers::Servers,
+    pub(super) servers: Servers,
     pub(super) observers: Observers,
     /// Voters whose nodes are lost.
     pub(super) nodes_lost: BTreeSet<u8>,
@@ -129,7 +129,7 @@ impl World {
             request: None,
             pods: BTreeMap::new(),
             volumes: Volumes::default(),
-            servers: servers::Servers::default(),
+            servers: Servers::default(),
             observers: Observers::default(),
             nodes_lost: BTreeSet::new(),
             away: Vec::new(),
@@ -214,7 +214,7 @@ impl World {
     /// What a look at the cluster shows; some servers may not answer.
     pub(super) fn observe(&self, dice: &mut SeededRng, silent_percent: u64) -> Observed {
         let voters = self.pods.iter().map(|(id, pod)| {
-            let says = pod.ends_at.is_none() && !self.mute.contains(&pod.template);
+            let says = pod.state.ends_at.is_none() && !self.mute.contains(&pod.template);
             let answers = !dice.percent(silent_percent) && says;
             let report = self.servers.report(*id).filter(|_| answers);
             (*id, self.voter(*id, pod, report))
@@ -263,10 +263,14 @@ impl World {
             node: Some(format!("node-{id}")),
             zone: None,
             revision: Some(name(pod.template)),
-            created: Some(at(pod.created)),
-            ready_since: pod.ready_since.map(at),
-            unready_since: pod.ready_since.is_none().then(|| at(pod.unready_since)),
-            terminating: pod.ends_at.is_some(),
+            created: Some(at(pod.state.created)),
+            ready_since: pod.state.ready_since.map(at),
+            unready_since: pod
+                .state
+                .ready_since
+                .is_none()
+                .then(|| at(pod.state.unready_since)),
+            terminating: pod.state.ends_at.is_some(),
             ip: Some(IpAddr::V4(Ipv4Addr::new(10, 0, 0, id))),
             crashing: broken,
             has_restore_container: pod.template >= RESTORES,
@@ -315,7 +319,7 @@ impl World {
         };
         let silent = |id: &&u8| {
             let pod = self.pods.get(id);
-            let says = pod.is_some_and(|pod| pod.ends_at.is_none() && pod.running);
+            let says = pod.is_some_and(|pod| pod.state.ends_at.is_none() && pod.state.running);
             !says && !with_data.contains(id)
         };
         let abandoned = members.voters.iter().filter(silent);
@@ -461,9 +465,9 @@ impl World {
         let (now, takes_part) = (self.now, self.takes_part(id));
         if let Some(pod) = self.pods.get_mut(&id)
             && pod.uid.to_string() == uid
-            && pod.ends_at.is_none()
+            && pod.state.ends_at.is_none()
         {
-            pod.ends_at = Some(now + i64::try_from(dice.below(GRACE_S)).unwrap());
+            pod.state.ends_at = Some(now + i64::try_from(dice.below(GRACE_S)).unwrap());
             if takes_part {
                 self.away.push(id);
             }
@@ -480,7 +484,7 @@ impl World {
     pub(super) fn kubernetes(&mut self, dice: &mut SeededRng, promptly: bool) {
         let now = self.now;
         self.pods
-            .retain(|_, pod| pod.ends_at.is_none_or(|at| at > now));
+            .retain(|_, pod| pod.state.ends_at.is_none_or(|at| at > now));
         let leaves = |set: &Set| set.terminating;
         if self.set.as_ref().is_some_and(leaves) && (promptly || dice.percent(40)) {
             self.set = None;
@@ -491,10 +495,10 @@ impl World {
         self.volumes.work(&self.pods, now, dice, promptly);
         let list = self.list.clone().unwrap_or_default();
         for (id, pod) in &mut self.pods {
-            let has_place = pod.ends_at.is_none() && !self.nodes_lost.contains(id);
+            let has_place = pod.state.ends_at.is_none() && !self.nodes_lost.contains(id);
             let may_run = has_place && !self.broken.contains(&pod.template);
-            if may_run && !pod.running && (promptly || dice.percent(50)) {
-                pod.running = true;
+            if may_run && !pod.state.running && (promptly || dice.percent(50)) {
+                pod.state.running = true;
                 if pod.template >= RESTORES && *id == 1 {
                     self.servers.restore(*id);
                 }
@@ -502,7 +506,7 @@ impl World {
             }
             let hears = promptly || dice.percent(50);
             let serves = self.servers.serves(*id) && !self.mute.contains(&pod.template);
-            pod.probe(serves, now, hears);
+            pod.state.probe(serves, now, hears);
         }
         let leads = self.servers.lead.is_some();
         self.observers
@@ -513,8 +517,8 @@ impl World {
     fn run_set(&mut self, set: &Set, dice: &mut SeededRng, promptly: bool) {
         let now = self.now;
         for (id, pod) in &mut self.pods {
-            if *id > set.voter_replicas && pod.ends_at.is_none() {
-                pod.ends_at = Some(now + i64::try_from(dice.below(GRACE_S)).unwrap());
+            if *id > set.voter_replicas && pod.state.ends_at.is_none() {
+                pod.state.ends_at = Some(now + i64::try_from(dice.below(GRACE_S)).unwrap());
                 self.servers.stop(*id);
             }
         }

@@ -5,7 +5,7 @@ use quorate_crd::{ClientTlsMode, PeerTlsMode};
 
 use super::tables::{moved, planned};
 use super::*;
-use crate::ensemble::certificates::{CertificateInfo, Certificates, Leaf, SecretState};
+
 use crate::ensemble::observe::OldService;
 
 const OLD_PODS: &str = "*.zookeeper-headless.default.svc.cluster.local";
@@ -29,23 +29,7 @@ fn blockers(world: &World, names: &[&str], port: i32) -> Vec<String> {
         ..OldService::default()
     };
     let plan = planned(world, |mut observed| {
-        let leaf = Leaf {
-            certificate: CertificateInfo {
-                not_before: seconds_ago(100),
-                not_after: seconds_ago(-100_000),
-                names: names.iter().map(|name| (*name).to_owned()).collect(),
-            },
-            ca_count: 1,
-            trusts_current_ca: true,
-            trusted_since: None,
-            signed_by_current_ca: true,
-        };
-        observed.certificates = Some(Certificates {
-            authority: SecretState::Absent,
-            leaf: SecretState::Usable(leaf),
-            request: None,
-            refused: None,
-        });
+        observed.certificates = Some(crate::fixtures::certificates(names, 100_000));
         observed.old.services = ["zookeeper", "zookeeper-headless"].map(service).into();
         observed
     });

@@ -1,8 +1,8 @@
 //! Fault injection for the simulated cluster: process crashes, lost pods, nodes and volumes, and stale volume copies.
 
-use super::super::rng::SeededRng;
-use super::super::servers::Disk;
 use super::World;
+use crate::ensemble::model::servers::Disk;
+use crate::seeded_rng::SeededRng;
 
 impl World {
     /// The volumes of so many voters are lost at once that the others are no quorum.
@@ -27,9 +27,9 @@ impl World {
     /// The process in a pod ends and starts again.
     pub(in crate::ensemble::plan::random_tests) fn crash(&mut self, id: u8) {
         if let Some(pod) = self.pods.get_mut(&id) {
-            pod.running = false;
-            pod.ready_since = None;
-            pod.unready_since = self.now;
+            pod.state.running = false;
+            pod.state.ready_since = None;
+            pod.state.unready_since = self.now;
             self.servers.stop(id);
         }
     }

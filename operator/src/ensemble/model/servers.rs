@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::rng::SeededRng;
 use crate::ensemble::membership::Membership;
 use crate::members::{
     ConfigVersion, Learner, MemberReport, ReportedConfig, ReportedHistory, ReportedRole,
 };
+use crate::seeded_rng::SeededRng;
 
 /// A log entry: a write, or a reconfiguration if `voters` is set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ impl Disk {
         self.log.last().map_or(0, Entry::zxid)
     }
 
-    /// The config that it has seen proposed, if that is not in force as far as it knows.
+    /// Returns the newest logged config, unless the server knows that it is committed.
     pub(in crate::ensemble) fn seen(&self) -> Option<Membership> {
         let newest = self.log.iter().rev().find_map(Entry::config)?;
         (newest.version > self.known.version).then_some(newest)
@@ -83,7 +83,7 @@ fn has_quorum(config: &Membership, present: &BTreeSet<u8>) -> bool {
 }
 
 impl Servers {
-    /// The process of this server starts, with the list of members that its pod was given.
+    /// Starts the server's process, with the member list from its pod's config file.
     pub(in crate::ensemble) fn start(&mut self, id: u8, list: &Membership) {
         let disk = self.disks.entry(id).or_default();
         if disk.known.voters.is_empty() || list.version > disk.known.version {
@@ -93,7 +93,7 @@ impl Servers {
         *self.processes.entry(id).or_default() += 1;
     }
 
-    /// A backup is restored for a server before its process starts, if it has nothing.
+    /// Restores a backup onto an empty disk, before the server's process starts.
     pub(in crate::ensemble) fn restore(&mut self, id: u8) {
         let disk = self.disks.entry(id).or_default();
         if disk.log.is_empty() && disk.epoch == 0 {
@@ -114,8 +114,8 @@ impl Servers {
         self.end_lost_lead();
     }
 
-    /// An empty server is informed that its ensemble begins, in the process in which it was seen empty, and whether it
-    /// begins with what was restored for it.
+    /// Handles a bootstrap request. It takes effect only on an empty server with this `instance_id`, and only if
+    /// `restored` matches its disk.
     pub(in crate::ensemble) fn form(&mut self, id: u8, instance_id: &str, restored: bool) {
         let processes = self.processes.get(&id).map(u32::to_string);
         if !self.up.contains(&id) || processes.as_deref() != Some(instance_id) {
@@ -135,12 +135,12 @@ impl Servers {
         }
     }
 
-    /// Whether its voice counts for those in whose config it is, whether or not it knows of that.
+    /// Whether the server's vote counts for any config that lists it, even one that the server does not know.
     fn votes(&self, id: u8) -> bool {
         self.up.contains(&id) && self.disks.get(&id).is_some_and(|disk| disk.whole)
     }
 
-    /// Whether it wants to lead: it is a member as far as it knows.
+    /// Whether the server is a candidate: it votes, and is a member according to its own disk.
     fn stands(&self, id: u8) -> bool {
         let is_in = |config: &Membership| config.voters.contains(&id);
         self.votes(id)
@@ -158,7 +158,7 @@ impl Servers {
                 .is_some_and(|lead| lead.synced.contains(&id))
     }
 
-    /// What this server says of itself; `None` while it does not run.
+    /// Returns the server's status report; `None` while it does not run.
     pub(in crate::ensemble) fn report(&self, id: u8) -> Option<MemberReport> {
         let disk = self.disks.get(&id)?;
         if !self.up.contains(&id) {
@@ -218,7 +218,7 @@ impl Servers {
         })
     }
 
-    /// The members in force: those of whoever leads, else the newest that anybody knows.
+    /// Returns the committed membership: the leader's, or else the newest on any disk.
     pub(in crate::ensemble) fn members(&self) -> Membership {
         let led = self.lead.as_ref().and_then(|lead| self.disks.get(&lead.id));
         let newest = || self.disks.values().max_by_key(|disk| disk.known.version);
@@ -235,7 +235,7 @@ impl Servers {
         }
     }
 
-    /// Holds an election among those that follow nobody.
+    /// Holds an election among the servers without a leader.
     pub(in crate::ensemble) fn elect(&mut self, dice: &mut SeededRng) {
         self.end_lost_lead();
         let led = self
@@ -273,7 +273,7 @@ impl Servers {
         }
     }
 
-    /// A server begins to lead: a quorum has its history and the config in it, and that is in force.
+    /// Makes `chosen` the leader: `quorum` adopts its history, and `config` is committed.
     fn begin(&mut self, chosen: u8, quorum: BTreeSet<u8>, config: Membership) {
         let Some(log) = self.disks.get(&chosen).map(|disk| disk.log.clone()) else {
             return;
@@ -329,7 +329,7 @@ impl Servers {
         }
     }
 
-    /// The leader proposes something; it may reach only some. Returns whether it was acknowledged.
+    /// Proposes a write or a config, which may reach only some followers. Returns whether it was acknowledged.
     pub(in crate::ensemble) fn propose(
         &mut self,
         voters: Option<BTreeSet<u8>>,
@@ -392,7 +392,7 @@ impl Servers {
         true
     }
 
-    /// The leader is asked to change the members from a certain config on.
+    /// Handles a reconfiguration request at the server `at`, conditional on the config version `from`.
     pub(in crate::ensemble) fn reconfigure(
         &mut self,
         at: u8,
@@ -415,14 +415,14 @@ impl Servers {
         }
     }
 
-    /// Members that have all that they ever acknowledged, whether or not they run.
+    /// Returns the voters whose disks have all that they ever acknowledged, whether or not they run.
     pub(in crate::ensemble) fn with_data(&self) -> Vec<u8> {
         let members = self.members().voters.into_iter();
         let whole = |id: &u8| self.disks.get(id).is_some_and(|disk| disk.whole);
         members.filter(whole).collect()
     }
 
-    /// Whether all members know who the members are, and no change of them is under way.
+    /// Whether all members have the committed config, and no reconfiguration is in progress.
     pub(in crate::ensemble) fn agree(&self) -> bool {
         let members = self.members();
         let mut of_members = members.voters.iter().map(|id| self.disks.get(id));
@@ -430,8 +430,8 @@ impl Servers {
             && self.disks.values().all(|disk| disk.seen().is_none())
     }
 
-    /// A person's decision counts: what this server does not have was never acknowledged. A quorum must have lost it
-    /// anyway.
+    /// Applies a forced recovery from server `id`: entries that it lacks no longer count as acknowledged. Records a
+    /// violation if a quorum still had data.
     pub(in crate::ensemble) fn continues_from(&mut self, id: u8) {
         if self.with_data().len() >= self.members().quorum() {
             self.lost = Some(format!(
@@ -443,9 +443,8 @@ impl Servers {
         self.acknowledged.retain(|entry| log.contains(entry));
     }
 
-    /// Whether the volume of this server may be lost without a loss of what was acknowledged: whatever
-    /// quorum of the others elects, one of them has it, and no change of the members is under way that
-    /// fewer would have to carry through.
+    /// Whether the server's volume can be lost without losing an acknowledged entry: every quorum of the other voters
+    /// has each entry, and no reconfiguration is in progress.
     pub(in crate::ensemble) fn may_lose(&self, id: u8) -> bool {
         let members = self.members();
         let others = members.voters.iter().filter(|other| **other != id);
