@@ -110,10 +110,12 @@ impl Credential {
 
 fn digest(password: &str, algorithm: Option<&str>) -> String {
     let login = format!("{USER}:{password}");
-    let hash = match algorithm {
-        Some("SHA256" | "SHA-256") => Sha256::digest(login).to_vec(),
-        Some("SHA384" | "SHA-384") => Sha384::digest(login).to_vec(),
-        Some("SHA512" | "SHA-512") => Sha512::digest(login).to_vec(),
+    // Accept the same spellings as the server, which ignores case.
+    let algorithm = algorithm.map(|name| name.trim().to_ascii_uppercase());
+    let hash = match algorithm.as_deref() {
+        Some("SHA-256") => Sha256::digest(login).to_vec(),
+        Some("SHA-384") => Sha384::digest(login).to_vec(),
+        Some("SHA-512") => Sha512::digest(login).to_vec(),
         // SHA-1 is the default. An unknown algorithm needs no error here: the server refuses to start and names it.
         Some(_) | None => Sha1::digest(login).to_vec(),
     };
@@ -176,5 +178,20 @@ mod tests {
         assert_eq!(credential.digest(None), new.credential("a").digest(None));
         let [old, new] = [old, new].map(|key| key.credential("a").headers());
         assert_eq!(credential.headers(), [&*new, &*old, &*new].concat());
+    }
+
+    #[test]
+    fn the_digest_algorithm_is_read_as_the_server_reads_it() {
+        let credential = RootKey::from_bytes(&[1; KEY_LEN]).unwrap().credential("a");
+        let digest = |algorithm| credential.digest(Some(algorithm));
+        for (spelling, canonical) in [
+            ("sha-256", "SHA-256"),
+            ("Sha-384", "SHA-384"),
+            ("sha-512 ", "SHA-512"),
+        ] {
+            assert_eq!(digest(spelling), digest(canonical));
+            assert_ne!(digest(spelling), digest("SHA1"));
+        }
+        assert_eq!(digest("SHA256"), digest("unknown"));
     }
 }
