@@ -29,8 +29,9 @@
 //! 7. Expand a volume, restart its pod to finish the resize, or recreate the StatefulSet (`volumes.rs`).
 //!
 //! There is no step while the ensemble is suspended, and only rule 1 applies while TLS lacks a usable certificate.
-//! Paused updates, a closed update window or rejected settings (`settings.rs`) can hold back a winning restart; no
-//! later rule runs in its place. `conditions.rs` then reports the step, or the reason for waiting.
+//! Paused updates, a closed update window or rejected settings (`settings.rs`) can hold back a restart. A held
+//! restart of rule 5 gives way to the next proposal, but a held recovery blocks all later rules. `conditions.rs` then
+//! reports the step, or the reason for waiting.
 //!
 //! # Invariants
 //!
@@ -198,10 +199,6 @@ fn plan_towards(
         &observers,
         now,
     );
-    // A voter restart takes precedence. For healthy voters, `rollout::plan` proposes none until the observers are
-    // updated.
-    let restart = backup::mark_restart_after_restore(restart, observed).or(observer_restart);
-    let restart = restart.or_else(|| backup::restart(ensemble, template, observed));
     let lost = replace::unavailable_voters(ensemble, observed, &quorum, now);
     let scale = scale::plan(ensemble, observed, &quorum, &lost, now);
     let others = volumes::OtherOperations {
@@ -214,13 +211,17 @@ fn plan_towards(
     let settings = settings::plan(ensemble, observed, now);
     let hold = restart_hold(ensemble, &settings, now);
     let startable = certificates::usable(ensemble, observed.certificates.as_ref());
-    let step = if ensemble.suspend || !startable {
-        None
-    } else {
-        // Volume expansion has the lowest priority, so that it never delays another step.
-        let step = choose_step(form, restart, &rollout, &scale).or(volumes.step);
-        (recovery.step.or(step)).filter(|step| !is_held(step, &settings, hold.is_some()))
-    };
+    let is_allowed = |step: &Step| !is_held(step, &settings, hold.is_some());
+    // A voter restart takes precedence. For healthy voters, `rollout::plan` proposes none until the observers are
+    // updated.
+    let restart = backup::mark_restart_after_restore(restart, observed);
+    let backup_restart = backup::restart(ensemble, template, observed);
+    let restarts = [restart, observer_restart, backup_restart].into_iter();
+    // Volume expansion has the lowest priority, so that it never delays another step.
+    let step = (recovery.step)
+        .or_else(|| choose_step(form, restarts.flatten().find(is_allowed), &rollout, &scale))
+        .or(volumes.step)
+        .filter(|step| startable && !ensemble.suspend && is_allowed(step));
     let facts = conditions::ConditionInputs {
         ensemble,
         observed,

@@ -553,3 +553,31 @@ fn a_pod_that_serves_and_is_never_ready_is_no_small_matter() {
     let expected = "demo-voter-2 serves clients, but its pod is not ready";
     assert_eq!(message, expected);
 }
+
+#[test]
+fn a_held_restart_does_not_hide_other_steps() {
+    let paused = |mut object: quorate_crd::ZkEnsemble| {
+        object.spec.updates = Some(Updates {
+            paused: true,
+            windows: Vec::new(),
+        });
+        validate(&object, &defaults()).unwrap().unwrap()
+    };
+    let mut object = ensemble(3);
+    object.spec.voters.storage.size = "2Gi".to_owned();
+    let outdated = healthy(&valid(3), 2).outdated(&[1, 3]);
+    assert_eq!(plan(&paused(ensemble(3)), &outdated, now()).step, None);
+    assert_eq!(
+        said(&plan(&paused(object), &outdated, now())),
+        "growing the volume of demo-voter-0 to 2Gi"
+    );
+
+    let mut object = ensemble(3);
+    object.spec.backup = Some(crate::fixtures::backup());
+    let with_backup = paused(object);
+    let mut observed = healthy(&with_backup, 2).outdated(&[1, 3]);
+    let down = observed.backup.pod.as_mut().unwrap();
+    (down.revision, down.ready_since) = (Some("old".to_owned()), None);
+    let step = plan(&with_backup, &observed, now()).step.unwrap();
+    assert_eq!(step.pod(), Some(with_backup.backup_pod().as_str()));
+}
