@@ -185,6 +185,10 @@ fn uncovered_host(ensemble: &ValidatedEnsemble, leaf: &Leaf) -> Option<String> {
         let pod = |id| ensemble.observer_pod(group, id);
         group.desired_ids().map(pod)
     });
-    let mut hosts = voters.chain(observers).map(|pod| ensemble.host_of(&pod));
+    let backup = ensemble.backup.as_ref().map(|_| ensemble.backup_pod());
+    let mut hosts = voters
+        .chain(observers)
+        .chain(backup)
+        .map(|pod| ensemble.host_of(&pod));
     hosts.find(|host| !covers(&leaf.certificate.names, host))
 }

@@ -433,3 +433,21 @@ fn a_secret_that_servers_may_not_see_is_of_no_use_and_nothing_of_it_is_reported(
     assert!(!usable(&ensemble, Some(&seen)));
     assert_eq!(seen.leaf, SecretState::Absent);
 }
+
+#[test]
+fn a_provided_certificate_must_cover_the_backup_pod() {
+    let mut ensemble = valid_with_tls(Some("own"));
+    let mut hosts: Vec<String> = (1..=3)
+        .map(|id| ensemble.host_of(&ensemble.pod_of(id)))
+        .collect();
+    let reason = |ensemble: &ValidatedEnsemble, hosts: &[String]| {
+        let names: Vec<&str> = hosts.iter().map(String::as_str).collect();
+        let seen = crate::fixtures::certificates(&names, 30 * DAY_S);
+        condition_of(ensemble, &seen, now()).reason
+    };
+    assert_eq!(reason(&ensemble, &hosts), "Given");
+    ensemble.backup = crate::fixtures::valid_with_backup().backup;
+    assert_eq!(reason(&ensemble, &hosts), "NamesMissing");
+    hosts.push(ensemble.host_of(&ensemble.backup_pod()));
+    assert_eq!(reason(&ensemble, &hosts), "Given");
+}
