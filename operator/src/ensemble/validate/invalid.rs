@@ -83,6 +83,18 @@ pub enum InvalidSpec {
         suffix = FILES_SUFFIX
     )]
     AuthSecret(String),
+    /// A template volume refers to a Secret that lacks the name suffix that opts it in.
+    #[error(
+        "servers may only read Secrets whose name ends in {suffix}, and not {0:?}; copy the files into such a Secret",
+        suffix = FILES_SUFFIX
+    )]
+    VolumeSecret(String),
+    /// A template mounts a volume at or below a directory that the operator reserves.
+    #[error(
+        "template.volumeMounts cannot use the path {0:?}, because the operator uses /data, /conf, /tls and \
+         /quorate-auth; choose another path"
+    )]
+    MountPath(String),
     /// A template volume has a name that the operator reserves.
     #[error("the operator uses the volume name {0}; choose another name in the template")]
     VolumeName(&'static str),

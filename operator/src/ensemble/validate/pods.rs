@@ -17,6 +17,9 @@ use super::permission::Permission;
 const OWN_VARIABLES: [&str; 3] = ["POD_NAME", "JVMFLAGS", "SERVER_JVMFLAGS"];
 const OWN_PREFIX: &str = "QUORATE_";
 
+/// Top-level directories of the server container that the operator reserves for its own mounts.
+const OWN_DIRECTORIES: [&str; 4] = ["data", "conf", "tls", "quorate-auth"];
+
 /// The operator's rules for the pods of all ensembles.
 #[derive(Clone, Debug, Default)]
 pub struct PodRules {
@@ -34,6 +37,7 @@ impl PodRules {
         for template in spec.voters.template.iter().chain(of_observers) {
             self.check_permissions(template)?;
             check_containers(template)?;
+            check_volumes(template)?;
             variables(template).try_for_each(check_variable)?;
             let is_own = |name: &&String| {
                 name.starts_with(OWN_PREFIX) || OWN_VARIABLES.contains(&name.as_str())
@@ -115,6 +119,25 @@ fn check_containers(template: &Template) -> Result<(), InvalidSpec> {
         }
     }
     Ok(())
+}
+
+/// Checks that the template's volumes read only Secrets that opt in by their name, and that the server's mounts stay
+/// out of the operator's directories.
+fn check_volumes(template: &Template) -> Result<(), InvalidSpec> {
+    let volumes = template.volumes.iter();
+    let mut secrets = volumes.filter_map(|volume| volume.secret.as_ref()?.secret_name.as_ref());
+    if let Some(name) = secrets.find(|name| !name.ends_with(FILES_SUFFIX)) {
+        return Err(InvalidSpec::VolumeSecret(name.clone()));
+    }
+    let is_reserved = |path: &&String| {
+        let top = path.split('/').find(|part| !part.is_empty());
+        top.is_some_and(|top| OWN_DIRECTORIES.contains(&top))
+    };
+    let mut paths = template.volume_mounts.iter().map(|mount| &mount.mount_path);
+    match paths.find(is_reserved) {
+        Some(path) => Err(InvalidSpec::MountPath(path.clone())),
+        None => Ok(()),
+    }
 }
 
 fn check_claims(storage: &Storage) -> Result<(), InvalidSpec> {
@@ -252,6 +275,32 @@ mod tests {
                 is_allowed,
                 "{key}"
             );
+        }
+    }
+
+    #[test]
+    fn volumes_read_only_secrets_that_opt_in_and_avoid_reserved_paths() {
+        let with = |secret: &str, path: &str| {
+            let template = json!({
+                "volumes": [{"name": "a", "secret": {"secretName": secret}}],
+                "volumeMounts": [{"name": "a", "mountPath": path}],
+            });
+            check(&PodRules::default(), &template)
+        };
+        let other = InvalidSpec::VolumeSecret("demo-ca".into());
+        assert_eq!(with("demo-ca", "/etc/a"), Err(other));
+        for path in [
+            "/quorate-auth",
+            "/quorate-auth/users",
+            "/data/a",
+            "/conf",
+            "/tls",
+        ] {
+            let reserved = InvalidSpec::MountPath(path.into());
+            assert_eq!(with("a-quorate-files", path), Err(reserved));
+        }
+        for path in ["/etc/tls", "/quorate-authors"] {
+            assert_eq!(with("a-quorate-files", path), Ok(()));
         }
     }
 }
