@@ -350,8 +350,8 @@ fn status_samples(
     samples
 }
 
-/// Builds the backup gauge samples. Before the first snapshot, the archive time is the backup StatefulSet's creation
-/// time, so that a backup that never works also shows as late.
+/// Builds the backup gauge samples. Before the first snapshot or verification, the respective time is the backup
+/// StatefulSet's creation time, so that alerts also fire for a backup that never works.
 fn backup_samples(status: &ZkEnsembleStatus, inputs: &MetricInputs<'_>) -> GaugeSamples {
     let Some(on_record) = &status.backup else {
         return Vec::new();
@@ -362,6 +362,7 @@ fn backup_samples(status: &ZkEnsembleStatus, inputs: &MetricInputs<'_>) -> Gauge
         .or(recorded)
         .or(inputs.backup_created_at);
     let proven = on_record.proven_at.as_ref().map(|time| time.0);
+    let proven = proven.or(inputs.backup_created_at);
     [
         (Family::BackupArchived, archived),
         (Family::BackupProven, proven),

@@ -166,3 +166,19 @@ fn a_backup_that_never_began_counts_from_when_it_was_wanted() {
     observed.backup.report = None;
     assert_eq!(archived(&observed), Some(1_799_996_400.0));
 }
+
+#[test]
+fn a_backup_that_was_never_verified_counts_from_its_creation() {
+    let metrics = Metrics::new().unwrap();
+    let with_backup = crate::fixtures::valid_with_backup();
+    let mut observed = healthy(&with_backup, 2);
+    let proven = |observed: &Observed| {
+        shown(&metrics, ensemble(3), (&with_backup, observed), now());
+        let mut lines = scraped(&metrics).into_iter();
+        let line = lines.find(|line| line.starts_with("zke_backup_proven_at_seconds{"))?;
+        line.rsplit(' ').next()?.parse::<f64>().ok()
+    };
+    assert_eq!(proven(&observed), Some(1_799_997_100.0));
+    observed.backup.report.as_mut().unwrap().proven_at = None;
+    assert_eq!(proven(&observed), Some(1_799_996_400.0));
+}
