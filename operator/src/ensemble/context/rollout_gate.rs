@@ -1,7 +1,9 @@
 //! Limits rollouts that no user requested to one ensemble at a time.
 //!
-//! An operator upgrade changes the server image of every ensemble without `spec.image`, and a broken image must not
-//! spread past the first. Rollouts caused by a spec change never wait.
+//! An operator upgrade changes the server image of every ensemble without `spec.image`. The permit staggers these
+//! rollouts, which gives an administrator time to notice a broken image. It does not contain one: if a rollout stalls,
+//! its permit expires after `PERMIT_TIMEOUT_S` and the next ensemble starts. Rollouts caused by a spec change never
+//! wait.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
