@@ -1,5 +1,6 @@
 //! Tests the operator's validation of the spec, and its parsing of the records in the status.
 
+use super::permission::Permission;
 use super::*;
 use crate::fixtures::{defaults, ensemble};
 
@@ -70,6 +71,8 @@ fn usable_specs_pass_and_others_name_the_field() {
         "zookeeper.server.9",
         "zookeeper.admin.enableServer",
         "zookeeper.quorate.handOver",
+        "quorate.leadershipTransfer",
+        "zookeeper.quorate.leadershipTransfer",
     ] {
         check(with(key, "x"), Err(InvalidSpec::ConfigKeyOwned(key.into())));
     }
@@ -145,4 +148,35 @@ fn secret_of_tls_is_not_one_of_the_operators_own() {
     for bad in ["demo-tls", "demo-ca", "", "a/b"] {
         check(with(bad), Err(InvalidSpec::SecretName(bad.to_owned())));
     }
+}
+
+#[test]
+fn every_example_is_valid() {
+    let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
+    let mut checked = 0;
+    for entry in std::fs::read_dir(examples).unwrap() {
+        let path = entry.unwrap().path();
+        if path.extension().is_none_or(|e| e != "yaml") || path.ends_with("compose.yaml") {
+            continue;
+        }
+        let mut settings = defaults();
+        if path.ends_with("platform.yaml") {
+            // The chart values that the example's header asks for.
+            settings.pods.permissions = vec![Permission::Containers, Permission::SecurityContext];
+            settings.pods.service_accounts = vec!["orders".to_owned()];
+        }
+        let text = std::fs::read_to_string(&path).unwrap();
+        let documents: Vec<serde_json::Value> = serde_saphyr::from_multiple(&text).unwrap();
+        for document in documents.into_iter().filter(|d| d["kind"] == "ZkEnsemble") {
+            let object = serde_json::from_value(document);
+            let mut object: ZkEnsemble = object.unwrap_or_else(|e| panic!("{path:?}: {e}"));
+            // The API server sets these fields.
+            object.metadata.namespace = Some("default".to_owned());
+            object.metadata.uid = Some("uid".to_owned());
+            let validated = validate(&object, &settings).unwrap();
+            assert_eq!(validated.err(), None, "{path:?}");
+            checked += 1;
+        }
+    }
+    assert!(checked >= 16, "found only {checked} examples");
 }
