@@ -87,11 +87,15 @@ t crate filter="":
         {{ if filter == "" { "" } else { "--profile edit" } }} {{ filter }}
 
 # Simulate ensembles: 1,000 seeds, and every known bug must be found.
-sim seeds="1000":
+sim seeds="1000": && sim-bugs
     cargo build --profile sim -p zk-sim
     {{ target }}/sim/quorate-sim run --seeds {{ seeds }}
     {{ target }}/sim/quorate-sim search --runs 300
-    {{ target }}/sim/quorate-sim bugs
+
+# Patch the known bugs of server/sim/bugs into a copy of the server; the simulator must find each. NAMES select.
+sim-bugs *names:
+    cargo build --profile sim -p zk-sim
+    {{ target }}/sim/quorate-sim bugs {{ names }}
 
 # Run the simulator's coverage-guided search.
 search runs="10000" *args:

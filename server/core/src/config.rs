@@ -5,8 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use zk_wire::Sid;
 use zk_wire::membership::{Membership, Role};
 
-use crate::bugs::Bugs;
-
 /// The settings of one server.
 #[derive(Debug, Clone)]
 pub struct PeerConfig {
@@ -66,8 +64,6 @@ pub struct PeerConfig {
     pub reconfig: ReconfigSettings,
     /// Whether the core emits [`crate::audit::AuditEntry`] events.
     pub audit: bool,
-    /// Deliberate bugs to inject; empty outside of the simulator.
-    pub bugs: Bugs,
 }
 
 /// Returns the time in ms after which a busy disk that completes no operation counts as stalled: half of `syncLimit`. A

@@ -9,8 +9,6 @@ use std::sync::Arc;
 use zk_wire::membership::{Membership, Role, ServerSpec};
 use zk_wire::{Epoch, Sid, Zxid};
 
-use crate::bugs::Bugs;
-
 /// The committed and the proposed membership config, as one server knows them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Configs {
@@ -65,14 +63,12 @@ pub(crate) struct Ensemble {
     committed: Arc<Config>,
     /// The config of an uncommitted reconfiguration. Invariant: its version is higher than that of `committed`.
     proposed: Option<Arc<Config>>,
-    bugs: Bugs,
 }
 
 impl Ensemble {
     /// Creates the view of server `me`, with `membership` as the committed config.
-    pub(crate) fn new(membership: Membership, me: Sid, bugs: Bugs) -> Self {
+    pub(crate) fn new(membership: Membership, me: Sid) -> Self {
         Self {
-            bugs,
             me,
             unlisted_role: Role::Participant,
             committed: Arc::new(Config::new(membership)),
@@ -96,7 +92,6 @@ impl Ensemble {
             text: String::new(),
         };
         Self {
-            bugs: Bugs::default(),
             me,
             unlisted_role: Role::Participant,
             committed: Arc::new(config),
@@ -201,9 +196,6 @@ impl Ensemble {
     /// Whether the voters for which `has` returns true are a quorum of the committed config and of the proposed config,
     /// if any.
     pub(crate) fn is_quorum_of(&self, has: impl Fn(Sid) -> bool) -> bool {
-        if self.bugs.ignores_proposed_config() {
-            return self.committed.is_quorum(has);
-        }
         self.configs().all(|c| c.is_quorum(&has))
     }
 
@@ -236,7 +228,7 @@ pub(crate) mod tests {
     #[test]
     fn a_quorum_is_more_than_half_of_the_voters() {
         let text = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\nserver.9=d:1:2:observer";
-        let e = Ensemble::new(Membership::parse(text).unwrap(), Sid(9), Bugs::default());
+        let e = Ensemble::new(Membership::parse(text).unwrap(), Sid(9));
         let quorum = |sids: &[i64]| e.is_quorum(sids.iter().map(|s| Sid(*s)));
         assert!(quorum(&[1, 3]) && !quorum(&[1, 9]) && !quorum(&[2, 2]) && !quorum(&[7, 8]));
         assert!(e.is_observer() && !e.is_voter(Sid(9)));
@@ -244,7 +236,7 @@ pub(crate) mod tests {
 
     #[test]
     fn both_configs_count_while_one_is_proposed() {
-        let mut e = Ensemble::new(members(&[1, 2, 3], 0), Sid(1), Bugs::default());
+        let mut e = Ensemble::new(members(&[1, 2, 3], 0), Sid(1));
         assert!(!e.propose(members(&[1, 2, 3], 0)), "nothing new");
         assert!(e.propose(members(&[3, 4, 5], 7)));
         let quorum = |e: &Ensemble, sids: &[i64]| e.is_quorum(sids.iter().map(|s| Sid(*s)));

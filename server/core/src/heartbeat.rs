@@ -6,7 +6,6 @@
 
 use zk_wire::quorum::Heartbeat;
 
-use crate::bugs::Bugs;
 use crate::time::Mono;
 
 /// The number of heartbeat intervals per timeout, so that a few late heartbeats are tolerated.
@@ -60,10 +59,10 @@ impl LivenessClock {
 
     /// Advances the clock to `now`. The process wakes at least once per heartbeat interval, so a gap of more than two
     /// intervals is treated as a pause and counts as only one.
-    pub(crate) fn advance(&mut self, now: Mono, bugs: Bugs) {
+    pub(crate) fn advance(&mut self, now: Mono) {
         let gap_ms = ms(self.at, now);
         self.at = now;
-        let late = gap_ms > 2 * self.interval_ms && !bugs.own_pause_is_silence();
+        let late = gap_ms > 2 * self.interval_ms;
         self.ran_ms += if late { self.interval_ms } else { gap_ms };
         // Only the first of consecutive pauses starts a grace period. The process reads input between them, and must
         // time out peers eventually.
@@ -174,7 +173,7 @@ mod tests {
     }
 
     fn turn(awake: &mut LivenessClock, at_ms: u64) {
-        awake.advance(Mono::from_ms(at_ms), Bugs::default());
+        awake.advance(Mono::from_ms(at_ms));
     }
 
     #[test]

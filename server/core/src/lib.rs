@@ -21,7 +21,6 @@
 //! "Zab: High-performance broadcast for primary-backup systems" (DSN 2011); and the behaviour of Apache ZooKeeper 3.9.
 
 pub mod audit;
-pub mod bugs;
 pub mod config;
 pub mod db;
 mod election;
@@ -40,7 +39,6 @@ pub mod time;
 mod watch;
 mod zab;
 
-pub use bugs::Bugs;
 pub use config::{
     AuthSettings, Credentials, DigestAlgorithm, HistoryLimits, HoldSettings, NodeSettings,
     PeerConfig, ReconfigSettings, Secret, SessionModes,

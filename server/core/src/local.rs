@@ -101,10 +101,6 @@ pub(crate) struct Local {
     next_link: u64,
     /// Whether this server is serving clients under an established leader.
     pub(crate) serving: bool,
-    /// The last time at which this server was serving under a leader.
-    pub(crate) last_served: Mono,
-    /// Transactions that an ended role still writes; used only by the deliberate bug for ZOOKEEPER-4712.
-    pub(crate) late: Vec<LogEntry>,
 }
 
 /// The epochs that this server has persisted, and the floor for the next epoch that it proposes.
@@ -122,7 +118,7 @@ pub(crate) struct Epochs {
 impl Local {
     pub(crate) fn new(cfg: PeerConfig, recovery: Recovery, now: Now) -> Self {
         let mut ensemble = match &cfg.membership {
-            Some(membership) => Ensemble::new(membership.clone(), cfg.sid, cfg.bugs)
+            Some(membership) => Ensemble::new(membership.clone(), cfg.sid)
                 .with_unlisted_role(cfg.joining.unwrap_or(Role::Participant)),
             None => Ensemble::standalone(cfg.sid),
         };
@@ -138,10 +134,10 @@ impl Local {
             }
         }
         let is_alone = cfg.membership.is_none();
-        let restored = recovery.database.restored_state().filter(|state| {
-            (is_alone || state.epoch == recovery.current_epoch)
-                && !cfg.bugs.restored_overrides_quorum()
-        });
+        let restored = recovery
+            .database
+            .restored_state()
+            .filter(|state| is_alone || state.epoch == recovery.current_epoch);
         let mut local = Self {
             ensemble,
             moves: MoveTable::default(),
@@ -173,8 +169,6 @@ impl Local {
             role_generation: 0,
             next_link: 1,
             serving: false,
-            last_served: now.mono,
-            late: Vec::new(),
             cfg,
         };
         local.update_config_node(now);
@@ -390,15 +384,11 @@ impl Local {
     /// watches do not see it until a leader is established, whose TRUNC or SNAP first removes what was never committed.
     /// If the tail outgrows its limit, all client connections are closed and it is applied early.
     pub(crate) fn push_uncommitted(&mut self, entry: LogEntry, out: &mut Outputs) {
-        if self.cfg.bugs.answer_from_uncommitted() {
-            self.apply_committed(&entry, out);
-            return;
-        }
         self.history.push(RecentTxn::new(entry.zxid(), &entry.raw));
         self.tail.push(entry);
         if self.tail.exceeds_limit() {
             // Close all connections first, so that no client sees the effects of uncommitted transactions.
-            self.clients.state_replaced(false, out);
+            self.clients.state_replaced(out);
             for entry in self.tail.take() {
                 self.apply(&entry, ApplySource::Tail, out);
             }
@@ -451,8 +441,7 @@ impl Local {
             return;
         }
         self.tail.take();
-        self.clients
-            .state_replaced(to < self.db.last_applied(), out);
+        self.clients.state_replaced(out);
         self.last_logged = to;
         self.replace_state(recovery.database, out);
         self.history = History::new(recovery.recent, self.cfg.history);
@@ -463,8 +452,7 @@ impl Local {
     pub(crate) fn install_snapshot(&mut self, database: Database, now: Now, out: &mut Outputs) {
         self.tail.take();
         self.integrity.fuzzy_until = None;
-        let goes_back = database.last_applied() < self.db.last_applied();
-        self.clients.state_replaced(goes_back, out);
+        self.clients.state_replaced(out);
         self.replace_state(database, out);
         self.integrity.wants_snapshot = false;
         self.last_logged = self.db.last_applied();
@@ -506,7 +494,7 @@ impl Local {
 
     /// Whether this server's history is complete, so that it may vote in elections and count towards a new epoch.
     pub(crate) fn has_vote(&self) -> bool {
-        self.integrity.history_state == HistoryState::Whole || self.cfg.bugs.lost_history_votes()
+        self.integrity.history_state == HistoryState::Whole
     }
 
     /// This server's vote for itself, or `Vote::NOBODY` if its history is incomplete or it is a voter in neither the

@@ -111,8 +111,7 @@ impl Peer {
 
     /// Handles one input and appends the resulting outputs to `out`.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outputs) {
-        let bugs = self.local.cfg.bugs;
-        self.local.awake.advance(now.mono, bugs);
+        self.local.awake.advance(now.mono);
         self.local.clients.begin_turn(now.mono);
         if let Err(RoleOver(why)) = self.dispatch(now, input, out) {
             self.end_role(&why, true, now, out);
@@ -401,16 +400,8 @@ impl Peer {
         self.local.clients.abort_renewal();
         self.local.clients.reset_window();
         self.suspend_clients(now, out);
-        let bugs = self.local.cfg.bugs;
-        if bugs.zk2845_tail_is_forgotten() {
-            self.local.last_logged = self.local.history_last();
-        } else {
-            if bugs.zk4712_past_role_writes_on() {
-                self.local.late.extend(tail.iter().cloned());
-            }
-            for entry in tail {
-                self.local.push_uncommitted(entry, out);
-            }
+        for entry in tail {
+            self.local.push_uncommitted(entry, out);
         }
         self.local.abandon_outvoted_state(out);
         self.elect_when_drained(now, out);

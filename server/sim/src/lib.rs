@@ -30,7 +30,8 @@
 //!   administrator mistakes (`admin_mistakes.rs`).
 //!
 //! [`search`] is a coverage-guided search that branches runs off from rarely reached states. Known bugs can be switched
-//! on (`zk_core::bugs`) to verify that the simulator detects each of them.
+//! on to verify that the simulator detects each of them: the rules in `server/sim/bugs/` patch them into a copy of the
+//! server's sources, and each [`SimBug`] is a switch in the simulator's own models.
 //!
 //! Not simulated: I/O errors other than crashes and hangs, and real Apache servers in the ensemble. To approximate the
 //! latter, some servers run without Quorate's protocol extensions.
@@ -60,6 +61,7 @@ mod scenario;
 mod search;
 mod seed;
 mod server;
+mod sim_bug;
 mod snapshots;
 mod sockets;
 mod trace;
@@ -71,3 +73,4 @@ pub use invariants::Violation;
 pub use run::{Report, run_many, run_seed};
 pub use search::{Branch, RunPath, SearchOutcome, search};
 pub use seed::{Operation, RunConfig, STEPS_DEFAULT};
+pub use sim_bug::SimBug;

@@ -3,18 +3,16 @@
 //!
 //! Each violation is printed with the command that replays it.
 
+mod bugs;
+
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use zk_core::Bugs;
 use zk_sim::{
-    Branch, Counts, Operation, Report, RunConfig, RunPath, STEPS_DEFAULT, run_many, search,
+    Branch, Counts, Operation, Report, RunConfig, RunPath, STEPS_DEFAULT, SimBug, run_many, search,
 };
-
-/// Maximum number of seeds within which each known bug must be detected.
-const BUG_SEEDS_MAX: u64 = 4000;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -59,7 +57,7 @@ struct WorldArgs {
     /// Number of events to simulate before fault injection stops.
     #[arg(long, default_value_t = STEPS_DEFAULT, global = true)]
     steps: u64,
-    /// Name of a known bug to turn on.
+    /// Name of a known bug to turn on. For a rule of server/sim/bugs, this builds and runs a patched simulator.
     #[arg(long, global = true)]
     bug: Option<String>,
     /// Skip the checks of protocol-internal guarantees (quorum durability, established epochs, leadership transfers,
@@ -104,19 +102,20 @@ enum Job {
         from: u64,
     },
     /// Turn on each known bug in turn, and fail if any goes undetected.
-    Bugs,
+    Bugs {
+        /// The bugs to check. By default, all.
+        names: Vec<String>,
+    },
 }
 
 impl WorldArgs {
-    fn config(&self, trace: bool) -> Result<RunConfig> {
-        let bugs = match &self.bug {
-            None => Bugs::default(),
-            Some(name) => match Bugs::named(name) {
-                Some(bugs) => bugs,
-                None => bail!("no bug {name}; there are {}", Bugs::NAMES.join(", ")),
-            },
-        };
-        Ok(RunConfig {
+    /// Returns the bug to turn on, if it is a switch in the simulator's own models.
+    fn sim_bug(&self) -> Option<SimBug> {
+        SimBug::from_str(self.bug.as_ref()?, false).ok()
+    }
+
+    fn config(&self, trace: bool) -> RunConfig {
+        RunConfig {
             seed: 0,
             servers: match self.servers {
                 Servers::Three => Some(3),
@@ -128,14 +127,15 @@ impl WorldArgs {
             scenarios: self.scenarios,
             operation: self.operation,
             steps: self.steps,
-            bugs,
+            bug: self.sim_bug(),
             trace,
             effects_only: self.effects_only,
-        })
+        }
     }
 
-    fn replay(&self, seed: u64) -> String {
-        let mut command = format!("./run replay {seed} --steps {}", self.steps);
+    /// Formats the options that determine a run, for a command line.
+    fn options(&self) -> String {
+        let mut command = format!("--steps {}", self.steps);
         if self.servers != Servers::Mixed {
             let n = if self.servers == Servers::Three { 3 } else { 5 };
             command.push_str(&format!(" --servers {n}"));
@@ -165,8 +165,17 @@ impl WorldArgs {
 fn main() -> Result<ExitCode> {
     let cli = Cli::parse();
     let ok = match (&cli.job, cli.seed) {
-        (Some(Job::Bugs), _) => find_bugs(&cli.world)?,
-        (Some(Job::Search { runs, from }), _) => run_search(&cli.world, *from, *runs)?,
+        (Some(Job::Bugs { names }), _) => {
+            let (options, threads) = (cli.world.options(), cli.world.threads);
+            bugs::find_all(names, &format!("{options} --threads {threads}"))?
+        }
+        _ if let Some(name) = &cli.world.bug
+            && cli.world.sim_bug().is_none()
+            && !bugs::IS_PATCHED =>
+        {
+            bugs::run_patched(name)?
+        }
+        (Some(Job::Search { runs, from }), _) => run_search(&cli.world, *from, *runs),
         (
             Some(Job::Run {
                 seeds,
@@ -174,8 +183,8 @@ fn main() -> Result<ExitCode> {
                 keep_going,
             }),
             _,
-        ) => run_seeds(&cli.world, *from, *seeds, *keep_going)?,
-        (None, Some(seed)) => run_one(&cli, seed)?,
+        ) => run_seeds(&cli.world, *from, *seeds, *keep_going),
+        (None, Some(seed)) => run_one(&cli, seed),
         (None, None) => bail!("nothing to do: give --seed N, or the command run, search or bugs"),
     };
     Ok(if ok {
@@ -185,16 +194,16 @@ fn main() -> Result<ExitCode> {
     })
 }
 
-fn run_one(cli: &Cli, seed: u64) -> Result<bool> {
+fn run_one(cli: &Cli, seed: u64) -> bool {
     let config = RunConfig {
         seed,
-        ..cli.world.config(cli.trace)?
+        ..cli.world.config(cli.trace)
     };
     let branches = cli.branch.clone();
     let report = RunPath { config, branches }.run();
     println!("trace {:016x}", report.trace_hash);
     print_counts(&report.counts, report.virtual_us);
-    Ok(print_violation(&report, &cli.world, &cli.branch))
+    print_violation(&report, &cli.world, &cli.branch)
 }
 
 /// Prints the report's violation, if any, with the command that replays it. Returns true if the run passed.
@@ -204,12 +213,13 @@ fn print_violation(report: &Report, world: &WorldArgs, branches: &[Branch]) -> b
     };
     println!("\nVIOLATION in seed {}: {violation}", report.seed);
     let branches: String = branches.iter().map(|b| format!(" --branch {b}")).collect();
-    println!("replay: {}{branches}", world.replay(report.seed));
+    let (seed, options) = (report.seed, world.options());
+    println!("replay: ./run replay {seed} {options}{branches}");
     false
 }
 
-fn run_seeds(world: &WorldArgs, from: u64, seeds: u64, keep_going: bool) -> Result<bool> {
-    let config = world.config(false)?;
+fn run_seeds(world: &WorldArgs, from: u64, seeds: u64, keep_going: bool) -> bool {
+    let config = world.config(false);
     let (mut done, mut bad) = (0_u64, 0_u64);
     let (mut counts, mut virtual_us) = (Counts::default(), 0);
     let mut slowest = (Duration::ZERO, 0);
@@ -238,13 +248,13 @@ fn run_seeds(world: &WorldArgs, from: u64, seeds: u64, keep_going: bool) -> Resu
         slowest.1,
         slowest.0.as_secs_f64()
     );
-    Ok(bad == 0)
+    bad == 0
 }
 
-fn run_search(world: &WorldArgs, seed: u64, runs: u64) -> Result<bool> {
+fn run_search(world: &WorldArgs, seed: u64, runs: u64) -> bool {
     let config = RunConfig {
         seed,
-        ..world.config(false)?
+        ..world.config(false)
     };
     let start = Instant::now();
     let searched = search(&config, runs, world.threads.max(1));
@@ -254,44 +264,14 @@ fn run_search(world: &WorldArgs, seed: u64, runs: u64) -> Result<bool> {
         searched.runs,
         start.elapsed().as_secs_f64()
     );
-    Ok(searched.found.is_none_or(|(path, report)| {
+    searched.found.is_none_or(|(path, report)| {
         let world = WorldArgs {
             steps: path.config.steps,
             drills: path.config.drills,
             ..world.clone()
         };
         print_violation(&report, &world, &path.branches)
-    }))
-}
-
-fn find_bugs(world: &WorldArgs) -> Result<bool> {
-    let mut all = true;
-    for name in Bugs::NAMES {
-        let world = WorldArgs {
-            bug: Some((*name).to_owned()),
-            ..world.clone()
-        };
-        let config = world.config(false)?;
-        let mut found = None;
-        let (mut done, start) = (0_u64, Instant::now());
-        run_many(&config, 1, BUG_SEEDS_MAX, world.threads.max(1), |report| {
-            done += 1;
-            found = report.violation.is_some().then(|| report.clone());
-            found.is_none()
-        });
-        let took = start.elapsed().as_secs_f64();
-        match found.as_ref().map(|r| (r.seed, r.violation.as_ref())) {
-            Some((seed, Some(violation))) => {
-                println!("{name}: found after {done} seeds, {took:.1} s, by {violation}");
-                println!("    replay: {}", world.replay(seed));
-            }
-            _ => {
-                println!("{name}: NOT FOUND in {done} seeds");
-                all = false;
-            }
-        }
-    }
-    Ok(all)
+    })
 }
 
 #[expect(clippy::cast_precision_loss, reason = "figures for people")]

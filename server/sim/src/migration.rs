@@ -17,6 +17,7 @@ use crate::client::Client;
 use crate::disk::Crash;
 use crate::invariants::CheckResult;
 use crate::queue::Us;
+use crate::sim_bug::SimBug;
 use crate::workload::Workload;
 use crate::world::{Event, World};
 
@@ -103,8 +104,8 @@ impl World {
             return false;
         };
         let skips = match vacancy.to_old_machine {
-            true => self.bugs.vote_returns_without_barrier(),
-            false => self.bugs.vote_moves_without_barrier(),
+            true => self.bug == Some(SimBug::VoteReturnsWithoutBarrier),
+            false => self.bug == Some(SimBug::VoteMovesWithoutBarrier),
         };
         let incarnation = server.incarnation;
         let barrier = vacancy.barrier;

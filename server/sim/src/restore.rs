@@ -16,6 +16,7 @@ use crate::disk::{Crash, open_storage, recover};
 use crate::invariants::{CheckResult, Violation};
 use crate::seed::Parameters;
 use crate::server::WALL_START_MS;
+use crate::sim_bug::SimBug;
 use crate::world::{Event, World};
 
 /// Delay before retrying a backup when no server is serving.
@@ -44,12 +45,12 @@ impl World {
     /// restore added.
     pub(crate) fn restored_disk(&self, backup: &Database) -> Result<(MemFs, Vec<Txn>), Violation> {
         let through = backup.last_applied();
-        let epoch = match self.bugs.restore_takes_next_epoch() {
+        let epoch = match self.bug == Some(SimBug::RestoreTakesNextEpoch) {
             true => Some(Epoch(through.epoch().0 + 1)),
             false => restored_epoch(through),
         };
         let epoch = epoch.ok_or_else(|| failed(format!("no epoch after {through}")))?;
-        let txns = match self.bugs.restore_keeps_sessions() {
+        let txns = match self.bug == Some(SimBug::RestoreKeepsSessions) {
             true => Database::new().restore_txns(epoch, WALL_START_MS),
             false => backup.restore_txns(epoch, WALL_START_MS),
         };

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng};
-use zk_core::Bugs;
 
 use crate::link_faults::LinkFaults;
+use crate::sim_bug::SimBug;
 
 /// A seeded random number generator. All randomness in a run comes from instances of this type.
 #[derive(Debug)]
@@ -84,8 +84,8 @@ pub struct RunConfig {
     pub operation: Option<Operation>,
     /// Number of events to simulate before fault injection stops.
     pub steps: u64,
-    /// Known bugs to turn on, to test that the simulator detects them.
-    pub bugs: Bugs,
+    /// A deliberate bug in the simulator's own models, to test that the invariants detect it.
+    pub bug: Option<SimBug>,
     /// Whether to print every event.
     pub trace: bool,
     /// Skips the checks of protocol-internal guarantees, such as quorum durability and established epochs. A violation
@@ -217,12 +217,13 @@ impl Parameters {
         }
         let mut dice = Self::operation_dice(!config.seed);
         let is_free = config.reconfigs != Some(true);
-        let bugs = config.bugs;
+        let needs_migration = matches!(
+            config.bug,
+            Some(SimBug::VoteMovesWithoutBarrier | SimBug::VoteReturnsWithoutBarrier)
+        );
         let drawn = match dice.below(100) {
             // Force a migration for these bugs: only a migration can expose them, and few migrations do.
-            _ if bugs.vote_moves_without_barrier() || bugs.vote_returns_without_barrier() => {
-                Operation::Migration
-            }
+            _ if needs_migration => Operation::Migration,
             0..10 if is_free => Operation::Migration,
             10..16 if is_free => Operation::Restore,
             16..24 if is_free => Operation::Mistakes,

@@ -25,6 +25,7 @@ use crate::invariants::{CheckResult, Violation};
 use crate::net::Host;
 use crate::queue::Us;
 use crate::seed::Operation;
+use crate::sim_bug::SimBug;
 use crate::snapshots::Snapshots;
 use crate::sockets::Sockets;
 use crate::world::Event;
@@ -45,7 +46,6 @@ pub(crate) struct Process {
     pub snapshots: Snapshots,
     /// Large reads that the core has handed off and that have not completed yet.
     pub reads: VecDeque<Box<zk_core::LargeRead>>,
-    bugs: zk_core::Bugs,
     /// The time of the earliest scheduled `Tick` event, if any.
     tick_at: Option<Us>,
 }
@@ -101,7 +101,7 @@ fn membership(cx: &Context, sid: u8) -> Membership {
     }
 }
 
-fn settings(cx: &Context, server: &Server, bugs: zk_core::Bugs) -> PeerConfig {
+fn settings(cx: &Context, server: &Server) -> PeerConfig {
     let (sid, incarnation) = (server.sid, server.incarnation);
     let (committed, proposed) = match &server.configs {
         Some(configs) => (configs.committed.clone(), configs.proposed.clone()),
@@ -163,7 +163,6 @@ fn settings(cx: &Context, server: &Server, bugs: zk_core::Bugs) -> PeerConfig {
             versions_initial_config: cx.params.first_version,
             ..ReconfigSettings::default()
         },
-        bugs,
     }
 }
 
@@ -198,7 +197,7 @@ impl Server {
 
     /// Starts the process: recovers its state from disk and begins leader election. Does nothing if it is running or
     /// was shut down on purpose.
-    pub(crate) fn start(&mut self, cx: &mut Context, bugs: zk_core::Bugs) -> CheckResult {
+    pub(crate) fn start(&mut self, cx: &mut Context, bug: Option<SimBug>) -> CheckResult {
         if self.process.is_some() || self.is_stopped {
             return Ok(());
         }
@@ -246,7 +245,7 @@ impl Server {
             &end.as_u64().to_le_bytes(),
             || format!("at {end}, epochs {accepted} {current}"),
         );
-        let config = settings(cx, self, bugs);
+        let config = settings(cx, self);
         let version = config.membership.as_ref().map_or(0, |m| m.version);
         cx.checks.configs.started(self.sid, version);
         self.process = Some(Box::new(Process {
@@ -254,9 +253,8 @@ impl Server {
             storage,
             disk: DiskQueue::default(),
             sockets: Sockets::default(),
-            snapshots: Snapshots::default(),
+            snapshots: Snapshots::new(bug),
             reads: VecDeque::new(),
-            bugs,
             tick_at: None,
         }));
         cx.up.insert(self.sid);
@@ -415,7 +413,7 @@ impl Server {
         let mut out = Vec::new();
         act(&mut process.peer, now, &mut out);
         let state = process.peer.database();
-        process.snapshots.inject_isolation_bugs(state, process.bugs);
+        process.snapshots.inject_isolation_bugs(state);
         let writes = out
             .iter()
             .any(|o| matches!(o, zk_core::Output::Disk { .. }));

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use bytes::Bytes;
-use zk_core::{Bugs, Database, LinkId, SnapshotChunks};
+use zk_core::{Database, LinkId, SnapshotChunks};
+
+use crate::sim_bug::SimBug;
 
 /// Chunk size in bytes. Small, so that even the simulator's tiny trees span several chunks.
 const CHUNK_LEN: usize = 512;
@@ -17,7 +19,7 @@ pub(crate) struct FrozenSnapshot(Arc<Mutex<SnapshotReadState>>);
 #[derive(Debug)]
 struct SnapshotReadState {
     pieces: SnapshotChunks,
-    begun: bool,
+    chunks_read: usize,
 }
 
 impl Iterator for FrozenSnapshot {
@@ -25,7 +27,7 @@ impl Iterator for FrozenSnapshot {
 
     fn next(&mut self) -> Option<Bytes> {
         let mut reading = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        reading.begun = true;
+        reading.chunks_read += 1;
         reading.pieces.next()
     }
 }
@@ -38,8 +40,9 @@ struct SnapshotStream {
 }
 
 /// The snapshots that a server process is currently writing or sending.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Snapshots {
+    bug: Option<SimBug>,
     streams: BTreeMap<LinkId, SnapshotStream>,
     /// The live snapshots, each with a flag for whether the database has changed since it was taken. Used to inject
     /// snapshot isolation bugs.
@@ -47,18 +50,29 @@ pub(crate) struct Snapshots {
 }
 
 impl Snapshots {
+    pub(crate) fn new(bug: Option<SimBug>) -> Self {
+        Self {
+            bug,
+            streams: BTreeMap::new(),
+            taken: Vec::new(),
+        }
+    }
+
     /// Takes a point-in-time snapshot of `state`.
     pub(crate) fn freeze(&mut self, state: &Database) -> FrozenSnapshot {
         let pieces = state.snapshot().with_chunk_len(CHUNK_LEN);
-        let begun = false;
-        let reading = Arc::new(Mutex::new(SnapshotReadState { pieces, begun }));
+        let chunks_read = 0;
+        let reading = Arc::new(Mutex::new(SnapshotReadState {
+            pieces,
+            chunks_read,
+        }));
         self.taken.push((Arc::downgrade(&reading), false));
         FrozenSnapshot(reading)
     }
 
     /// Lets changes to `state` leak into the live snapshots if a snapshot isolation bug is turned on. Otherwise the
     /// snapshots are unaffected.
-    pub(crate) fn inject_isolation_bugs(&mut self, state: &Database, bugs: Bugs) {
+    pub(crate) fn inject_isolation_bugs(&mut self, state: &Database) {
         self.taken.retain_mut(|(reading, changed)| {
             let Some(reading) = reading.upgrade() else {
                 return false;
@@ -68,11 +82,14 @@ impl Snapshots {
                 return true;
             }
             let first = !std::mem::replace(changed, true);
-            if bugs.frozen_tree_changes()
-                || (bugs.page_copied_too_late() && first)
-                || (bugs.snapshot_mixes_two_moments() && reading.begun)
+            if self.bug == Some(SimBug::FrozenTreeChanges)
+                || self.bug == Some(SimBug::PageCopiedTooLate) && first
+                || self.bug == Some(SimBug::SnapshotMixesTwoMoments) && reading.chunks_read > 0
             {
-                reading.pieces.continue_with(state);
+                // Continue at the same chunk of the later state.
+                let mut pieces = state.snapshot().with_chunk_len(CHUNK_LEN);
+                pieces.by_ref().take(reading.chunks_read).for_each(drop);
+                reading.pieces = pieces;
             }
             true
         });

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use zk_core::{Bugs, Database, LinkId};
+use zk_core::{Database, LinkId};
 use zk_wire::SessionId;
 use zk_wire::client::Request;
 
@@ -30,6 +30,7 @@ use crate::queue::{Queue, Us};
 use crate::search::Branch;
 use crate::seed::{Dice, Operation, Parameters, RunConfig};
 use crate::server::Server;
+use crate::sim_bug::SimBug;
 use crate::sockets::Dial;
 use crate::trace::Trace;
 use crate::workload::{Mode, Workload};
@@ -153,7 +154,7 @@ pub(crate) struct World {
     pub cx: Context,
     pub(crate) servers: BTreeMap<u8, Server>,
     pub(crate) clients: BTreeMap<u8, Client>,
-    pub(crate) bugs: Bugs,
+    pub(crate) bug: Option<SimBug>,
     steps: u64,
     /// The active partitions, each as a list of blocked directed links.
     pub(crate) partitions: Vec<Vec<(Host, Host)>>,
@@ -227,7 +228,7 @@ impl World {
             cx,
             servers,
             clients,
-            bugs: config.bugs,
+            bug: config.bug,
             steps: config.steps,
             partitions: Vec::new(),
             scenario_dice: Parameters::scenario_dice(config.seed),
@@ -491,13 +492,10 @@ impl World {
                 }
                 Ok(())
             }
-            Event::Start { sid } => {
-                let bugs = self.bugs;
-                match self.servers.get_mut(&sid) {
-                    Some(server) => server.start(&mut self.cx, bugs),
-                    None => Ok(()),
-                }
-            }
+            Event::Start { sid } => match self.servers.get_mut(&sid) {
+                Some(server) => server.start(&mut self.cx, self.bug),
+                None => Ok(()),
+            },
             Event::Resume { sid } => {
                 if let Some(server) = self.servers.get_mut(&sid) {
                     server.resume(&mut self.cx);

@@ -48,12 +48,6 @@ impl SnapshotChunks {
         Self { chunk_len, ..self }
     }
 
-    /// A deliberate bug for tests: reads the rest of the snapshot from a different state.
-    #[cfg(feature = "bugs")]
-    pub fn continue_with(&mut self, state: &Database) {
-        self.db = state.clone();
-    }
-
     /// Writes sessions until the chunk is full or all are written. Returns the position at which to continue.
     fn write_sessions(&self, from: SessionId, to: &mut BodyWriter) -> SnapshotCursor {
         for (id, timeout_ms) in self.db.session_table.sessions_from(from) {

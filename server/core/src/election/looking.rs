@@ -88,7 +88,6 @@ pub(crate) struct Looking {
     next_round_at: Mono,
     next_round_ms: u64,
     pub(crate) since: Mono,
-    ignore_zxid: bool,
     /// Whether this server may vote. If not, it supports no candidate and only joins an already elected leader, like an
     /// Apache server whose last zxid is -1.
     has_vote: bool,
@@ -116,7 +115,6 @@ impl Looking {
         last: Round,
         ensemble: &Ensemble,
         now: Mono,
-        ignore_zxid: bool,
         out: &mut Outputs,
     ) -> Self {
         let round = Round(last.0.max(0) + 1);
@@ -133,7 +131,6 @@ impl Looking {
             next_round_at: now.plus(NEXT_ROUND_MIN_MS),
             next_round_ms: NEXT_ROUND_MIN_MS,
             since: now,
-            ignore_zxid,
             has_vote: true,
             restored: None,
             is_joining: false,
@@ -213,7 +210,7 @@ impl Looking {
     /// end.
     pub(crate) fn should_send_better_vote(&self, from: Sid, n: &Notification) -> bool {
         let vote = Vote::from_wire(n.vote);
-        let better = n.round == self.round && self.proposal.beats(&vote, self.ignore_zxid);
+        let better = n.round == self.round && self.proposal.beats(&vote);
         better && !self.this_round.has(from, self.cast(vote))
     }
 
@@ -424,10 +421,10 @@ impl Looking {
             .is_none_or(|epoch| vote.is_for_restored(epoch));
         if round > self.round {
             let own = self.initial_vote(round, ensemble);
-            let better = may_adopt && vote.beats(&own, self.ignore_zxid);
+            let better = may_adopt && vote.beats(&own);
             let proposal = if better { vote } else { own };
             self.enter_round(round, proposal, ensemble, now, out);
-        } else if may_adopt && vote.beats(&self.proposal, self.ignore_zxid) {
+        } else if may_adopt && vote.beats(&self.proposal) {
             self.proposal = vote;
             self.finalize_at = None;
             self.broadcast(ensemble, out);

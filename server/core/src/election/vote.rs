@@ -21,9 +21,8 @@ impl Vote {
     };
 
     /// Whether this vote is better than `other`, comparing epoch, then zxid, then server id.
-    pub(crate) fn beats(&self, other: &Self, ignore_zxid: bool) -> bool {
-        let zxid = |vote: &Self| if ignore_zxid { None } else { vote.zxid };
-        (self.epoch, zxid(self), self.leader) > (other.epoch, zxid(other), other.leader)
+    pub(crate) fn beats(&self, other: &Self) -> bool {
+        (self.epoch, self.zxid, self.leader) > (other.epoch, other.zxid, other.leader)
     }
 
     /// Whether the candidate's history is a restored backup, judged by a server whose own restored backup ends in epoch
@@ -74,11 +73,10 @@ mod tests {
             zxid: Some(Zxid::from_u64(zxid)),
             epoch: Some(Epoch(epoch)),
         };
-        assert!(vote(2, 0, 1).beats(&vote(1, 9, 9), false));
-        assert!(vote(1, 5, 1).beats(&vote(1, 4, 9), false));
-        assert!(vote(1, 5, 2).beats(&vote(1, 5, 1), false));
-        assert!(!vote(1, 5, 1).beats(&vote(1, 5, 1), false));
-        assert!(vote(0, 0, 1).beats(&Vote::NOBODY, false));
-        assert!(vote(1, 4, 9).beats(&vote(1, 5, 1), true));
+        assert!(vote(2, 0, 1).beats(&vote(1, 9, 9)));
+        assert!(vote(1, 5, 1).beats(&vote(1, 4, 9)));
+        assert!(vote(1, 5, 2).beats(&vote(1, 5, 1)));
+        assert!(!vote(1, 5, 1).beats(&vote(1, 5, 1)));
+        assert!(vote(0, 0, 1).beats(&Vote::NOBODY));
     }
 }

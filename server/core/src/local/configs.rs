@@ -71,10 +71,7 @@ impl Local {
         now: Now,
         out: &mut Outputs,
     ) -> bool {
-        let known = self.ensemble.version();
-        let newer = next.version > known
-            || self.cfg.bugs.adopts_config_of_joiner() && next.version == known;
-        if !self.reconfigurable() || !newer {
+        if !self.reconfigurable() || next.version <= self.ensemble.version() {
             return false;
         }
         let observed = self.ensemble.is_observer();

@@ -42,6 +42,6 @@ impl Local {
         self.integrity.wants_snapshot = true;
         self.restored = None;
         // Close all client connections: they may have read data that the quorum never had.
-        self.clients.state_replaced(true, out);
+        self.clients.state_replaced(out);
     }
 }

@@ -5,7 +5,6 @@ use zk_wire::{Epoch, SessionId};
 
 use super::Local;
 use crate::request::clients::{ReleasedRequests, ResumeGuarantees};
-use crate::time::Mono;
 
 /// State for resuming suspended client connections once a leader is established.
 #[derive(Debug, Default)]
@@ -26,24 +25,20 @@ impl Local {
     /// Records that a session reconnected, which makes its older connection on this server stale.
     pub(crate) fn record_move(&mut self, session: SessionId, id: MoveId) {
         self.moves.record(session, id);
-        // With these deliberate bugs, session moves are noticed only while the server is serving.
-        let bugs = self.cfg.bugs;
-        if self.serving || !(bugs.moves_guessed_from_time() || bugs.nobody_moved()) {
-            self.clients.session_moved(session, id);
-        }
+        self.clients.session_moved(session, id);
     }
 
     /// Returns what is certain about in-flight writes and session moves, now that this server serves in the current
     /// epoch.
-    pub(crate) fn resume_guarantees(&mut self, now: Mono) -> ResumeGuarantees {
-        let (epoch, bugs) = (self.epochs.current, self.cfg.bugs);
+    pub(crate) fn resume_guarantees(&mut self) -> ResumeGuarantees {
+        let epoch = self.epochs.current;
         let sealed = std::mem::take(&mut self.resuming.sealed);
         let served = self.resuming.served.replace(epoch);
         let Some(served) = served.filter(|served| *served != epoch) else {
             // The leader is unchanged: it still knows the owner of each session, and may still commit the writes it
             // received.
             return ResumeGuarantees {
-                writes_resolved: bugs.rejoining_settles_writes(),
+                writes_resolved: false,
                 moves_known: true,
             };
         };
@@ -52,13 +47,9 @@ impl Local {
             .moves
             .complete_since
             .is_some_and(|since| since <= served);
-        let is_guessed = bugs.nobody_moved()
-            || bugs.moves_guessed_from_time()
-                && is_next
-                && now <= self.last_served.plus(self.ticks(2));
         ResumeGuarantees {
             writes_resolved: true,
-            moves_known: is_covered || sealed && is_next || is_guessed,
+            moves_known: is_covered || sealed && is_next,
         }
     }
 }

@@ -66,7 +66,6 @@ impl Peer {
             local.ballot.round,
             &local.ensemble,
             now.mono,
-            local.cfg.bugs.vote_ignores_zxid(),
             out,
         );
         looking.set_lost_leader(local.ballot.lost_leader.take());
@@ -127,8 +126,7 @@ impl Peer {
         };
         // Other servers may still name this one as leader from before it lost its history, but it must not lead.
         let leads = outcome.leader == self.local.cfg.sid;
-        let may_lead = self.local.has_vote() || self.local.cfg.bugs.lost_history_leads();
-        if leads && !may_lead {
+        if leads && !self.local.has_vote() {
             return;
         }
         let took_ms = u64::try_from(now.mono.since(looking.since).as_millis()).unwrap_or(u64::MAX);

@@ -43,7 +43,7 @@ impl Peer {
                 }
                 Role::Draining | Role::Looking(_) => false,
             };
-        if !is_touched && !local.cfg.bugs.shared_read_is_no_sign_of_life() {
+        if !is_touched {
             return None;
         }
         local

@@ -16,9 +16,8 @@ impl Peer {
             local.clients.put_back(released.conn, released.frames);
         }
         let sessions = &local.local_sessions;
-        let drop_watches = local.cfg.bugs.drop_watches();
         let ends = |session| sessions.contains(session);
-        local.clients.suspend(ends, drop_watches, now.mono, out);
+        local.clients.suspend(ends, now.mono, out);
         local.forget_local_sessions();
     }
 
@@ -30,13 +29,6 @@ impl Peer {
         out: &mut Outputs,
     ) {
         let local = &mut self.local;
-        let early = local.cfg.bugs.held_reads_too_early();
-        if early
-            && matches!(&frame, ClientFrame::Request { request, .. } if !request.op().is_write())
-        {
-            local.clients.answer_too_early(&local.db, conn, frame, out);
-            return;
-        }
         local
             .clients
             .queue_while_suspended(&local.db, conn, frame, out);
@@ -48,7 +40,7 @@ impl Peer {
             return;
         }
         let local = &mut self.local;
-        let guarantees = local.resume_guarantees(now.mono);
+        let guarantees = local.resume_guarantees();
         let (unsettled, released) = local.clients.resume(&local.db, guarantees, out);
         for each in &released {
             if let Some((session, timeout_ms)) = self.local.clients.session_of(each.conn) {

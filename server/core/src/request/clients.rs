@@ -15,7 +15,6 @@ mod intake;
 mod large_read;
 mod lease;
 mod limits;
-mod mistakes;
 mod reply;
 mod shared;
 mod suspension;
@@ -36,7 +35,6 @@ use fairness::{Deferred, Scheduler};
 use lease::{FrameKind, Renewals};
 pub(crate) use suspension::{HandshakeRetry, ReleasedRequests, ResumeGuarantees};
 
-use crate::bugs::Bugs;
 use crate::config::{AuthSettings, ClientLimits, HoldSettings, PeerConfig};
 use crate::db::Database;
 use crate::io::{ConnId, Output, Outputs, SESSION_ENDED};
@@ -108,7 +106,6 @@ pub(crate) struct Clients {
     /// The time of the input that the core is handling.
     now: Mono,
     namespaces: NamespaceCache,
-    bugs: Bugs,
 }
 
 impl Clients {
@@ -139,7 +136,6 @@ impl Clients {
             now,
             settings,
             namespaces: NamespaceCache::default(),
-            bugs: config.bugs,
         }
     }
 

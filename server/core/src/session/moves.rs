@@ -79,7 +79,6 @@ mod tests {
     use zk_wire::Sid;
 
     use super::*;
-    use crate::bugs::Bugs;
     use crate::ensemble::tests::members;
 
     fn id(epoch: u32, counter: u64) -> MoveId {
@@ -100,7 +99,7 @@ mod tests {
 
     #[test]
     fn a_merged_table_covers_the_epochs_that_a_quorum_covers() {
-        let ensemble = Ensemble::new(members(&[1, 2, 3], 0), Sid(1), Bugs::default());
+        let ensemble = Ensemble::new(members(&[1, 2, 3], 0), Sid(1));
         let cases: [(&[(i64, u32)], u32); 5] = [
             (&[], 9),
             (&[(1, 2)], 9),

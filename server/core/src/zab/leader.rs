@@ -37,7 +37,7 @@ use crate::heartbeat::FailureDetector;
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::local::disk::OnDurable;
-use crate::status::{ElectionCause, LearnerStatus, Phase};
+use crate::status::{LearnerStatus, Phase};
 use crate::time::{Mono, Now};
 use crate::zab::serve_learners::check_info;
 use crate::zab::sessions::send_sessions;
@@ -79,12 +79,6 @@ enum Stage {
     Broadcast(Box<Broadcast>),
 }
 
-/// Whether the deliberate bug is active that reuses the old leader's epoch after a leadership transfer.
-// #[gamma::skip(fn_value.bool_false, relational, reason = "the same unless the simulator turns this bug on")]
-fn same_epoch(local: &Local) -> bool {
-    local.cfg.bugs.successor_keeps_epoch() && local.ballot.cause == ElectionCause::Transfer
-}
-
 /// Returns the epoch in the committed config's version, or 0 if that epoch is implausibly high.
 ///
 /// A membership forced by an administrator has an epoch above every accepted one. The new epoch must exceed it, or
@@ -98,7 +92,6 @@ fn epoch_of_config(local: &Local) -> Epoch {
 /// Returns the first epoch in which this server may lead with its restored backup; 0 if it was not restored.
 fn epoch_after_restore(local: &Local, now: Now) -> Epoch {
     let restored = local.restored;
-    let restored = restored.filter(|_| !local.cfg.bugs.restores_share_an_epoch());
     restored.map_or(Epoch(0), |state| state.first_epoch(now.wall_ms))
 }
 
@@ -162,9 +155,8 @@ impl Leading {
             .accepted
             .max(local.epochs.promised_elsewhere)
             .max(epoch_of_config(local));
-        let later = if same_epoch(local) { 0 } else { 1 };
         Stage::Discovery {
-            epoch: Epoch(promised.0.saturating_add(later)).max(epoch_after_restore(local, now)),
+            epoch: Epoch(promised.0.saturating_add(1)).max(epoch_after_restore(local, now)),
             promised: BTreeSet::new(),
         }
     }
@@ -314,7 +306,7 @@ impl Leading {
         };
         let outcome = match (link.state, packet) {
             (LinkState::ExpectInfo, Packet::FollowerInfo(info) | Packet::ObserverInfo(info))
-                if self.is_from_later_epoch(&info, local) =>
+                if self.is_from_later_epoch(&info) =>
             {
                 check_info(&info, local, out)
                     .and_then(|()| self.reject_foreign(id, local, now, out))
@@ -384,7 +376,6 @@ impl Leading {
                     "a reconfiguration made another server the leader".into(),
                 ));
             }
-            local.last_served = now.mono;
             if b.has_commits_left {
                 self.commit_acked(local, now, out)?;
             }

@@ -10,7 +10,6 @@
 
 mod barrier;
 mod handshake;
-mod mistakes;
 mod new_leader;
 mod observer_master;
 mod redial;

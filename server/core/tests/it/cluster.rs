@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use zk_core::{
-    AuthSettings, Bugs, ConnId, Credentials, DiskOp, DiskSeq, ElectionCause, HistoryLimits, Input,
+    AuthSettings, ConnId, Credentials, DiskOp, DiskSeq, ElectionCause, HistoryLimits, Input,
     LinkId, Mono, NodeSettings, Now, Output, Outputs, Peer, PeerConfig, PeerEvent,
     ReconfigSettings, RecoveryBuilder, SessionModes,
 };
@@ -50,7 +50,6 @@ pub(crate) fn plain_config(sid: Sid, membership: Membership) -> PeerConfig {
         hold: zk_core::HoldSettings::default(),
         limits: zk_core::config::ClientLimits::default(),
         reconfig: ReconfigSettings::default(),
-        bugs: Bugs::default(),
     }
 }
 
@@ -133,8 +132,6 @@ pub(crate) struct Cluster {
     pub(crate) turned_away: Vec<ClientEvent>,
     /// Whether the test expects digest mismatches between members.
     pub(crate) may_differ: bool,
-    /// Deliberate bugs that are injected into members that start later.
-    pub(crate) bugs: Bugs,
     /// Paused members, each with the inputs that have queued up for it.
     paused: BTreeMap<Sid, VecDeque<Input>>,
 }
@@ -185,7 +182,6 @@ impl Cluster {
             limits: zk_core::config::ClientLimits::default(),
             turned_away: Vec::new(),
             may_differ: false,
-            bugs: Bugs::default(),
             paused: BTreeMap::new(),
         }
     }
@@ -226,7 +222,6 @@ impl Cluster {
             hold: self.hold,
             limits: self.limits,
             reconfig: self.reconfig,
-            bugs: self.bugs,
             ..plain_config(sid, membership)
         };
         let now = self.now();

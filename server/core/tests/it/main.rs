@@ -20,7 +20,6 @@ mod identities;
 mod in_flight;
 mod interrupted_sync;
 mod lags;
-mod layers;
 mod leader;
 mod learner;
 mod leases;

@@ -1,7 +1,7 @@
 //! Regression tests for bugs that the simulator found, with each fault injected at the exact step that triggers the
 //! bug.
 
-use zk_core::{Bugs, HistoryState, Input};
+use zk_core::{HistoryState, Input};
 use zk_wire::Sid;
 use zk_wire::election::ServerState;
 use zk_wire::quorum::Packet;
@@ -98,10 +98,9 @@ fn learns_that_it_leads(c: &Cluster, from: i64) -> bool {
 
 /// Servers 2 and 3 have `/a`, and 1 has nothing yet. All elect 3, whose disk is lost at that moment; it is back while
 /// the others still look for it, and then 2 is gone, too.
-fn elected_and_emptied(bugs: Bugs) -> Cluster {
+fn elected_and_emptied() -> Cluster {
     let mut c = Cluster::new(THREE);
     c.autocreate = false;
-    c.bugs = bugs;
     for sid in [1, 2, 3] {
         c.start(sid);
         c.form(sid);
@@ -139,7 +138,7 @@ fn elected_and_emptied(bugs: Bugs) -> Cluster {
 
 #[test]
 fn a_server_that_lost_its_history_when_it_was_elected_is_not_led_to_lead() {
-    let mut c = elected_and_emptied(Bugs::default());
+    let mut c = elected_and_emptied();
     assert_eq!(c.leader(), None, "neither 1 nor 3 has what was written");
     c.start(2);
     c.run(LONG_MS);
@@ -150,15 +149,4 @@ fn a_server_that_lost_its_history_when_it_was_elected_is_not_led_to_lead() {
     let (conn, _) = c.connect(3, None);
     c.send(3, conn, 1, exists("/a", false));
     assert_eq!(c.headers(conn), [(1, 0)]);
-}
-
-/// What the scenario is about: with the mistake, what was acknowledged is lost.
-#[cfg(feature = "bugs")]
-#[test]
-fn a_server_that_lost_its_history_and_leads_loses_what_was_acknowledged() {
-    let mut c = elected_and_emptied(Bugs::named("lost_history_leads").unwrap());
-    assert_eq!(c.leader(), Some(3));
-    let (conn, _) = c.connect(1, None);
-    c.send(1, conn, 1, exists("/a", false));
-    assert_eq!(c.headers(conn), [(1, -101)]);
 }

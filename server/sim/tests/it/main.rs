@@ -1,6 +1,5 @@
-//! Integration tests of the simulator: fixed seeds pass, runs are deterministic, and known bugs are detected.
+//! Integration tests of the simulator: fixed seeds pass, and runs are deterministic.
 
-use zk_core::Bugs;
 use zk_sim::{Counts, Operation, RunConfig, run_seed, search};
 
 fn config(seed: u64, servers: u8) -> RunConfig {
@@ -12,7 +11,7 @@ fn config(seed: u64, servers: u8) -> RunConfig {
         scenarios: None,
         operation: Some(Operation::None),
         steps: 6_000,
-        bugs: Bugs::default(),
+        bug: None,
         trace: false,
         effects_only: false,
     }
@@ -90,73 +89,12 @@ fn a_write_that_waits_is_not_overtaken_by_the_close_of_its_local_session() {
 }
 
 #[test]
-fn known_mistakes_of_reconfigurations_break_the_invariant_that_names_them() {
-    for (bug, invariant) in [
-        ("ignores_proposed_config", "durability"),
-        ("reconfig_commits_without_new_quorum", "durability"),
-        ("adopts_config_of_joiner", "configs"),
-    ] {
-        let bugs = Bugs::named(bug).unwrap();
-        let run = |seed| {
-            run_seed(&RunConfig {
-                bugs,
-                reconfigs: Some(true),
-                ..config(seed, 3)
-            })
-            .violation
-        };
-        let found = (1..=20).find_map(run);
-        assert_eq!(found.map(|v| v.invariant), Some(invariant), "{bug}");
-    }
-}
-
-/// Covers only the bugs that nearly every seed detects. `quorate-sim bugs` checks all known bugs.
-#[test]
-fn known_mistakes_break_the_invariant_that_names_them() {
-    for (bug, invariant) in [
-        ("ack_before_durable", "durability"),
-        ("commit_without_quorum", "durability"),
-        ("current_epoch_too_late", "epochs"),
-        ("expire_during_election", "session expiry"),
-    ] {
-        let bugs = Bugs::named(bug).unwrap();
-        let run = |seed| {
-            run_seed(&RunConfig {
-                bugs,
-                ..config(seed, 3)
-            })
-            .violation
-        };
-        let found = (1..=20).find_map(run);
-        assert_eq!(found.map(|v| v.invariant), Some(invariant), "{bug}");
-    }
-}
-
-#[test]
 fn a_drill_costs_no_more_than_it_may() {
     for (seed, servers) in [(1, 3), (2, 3), (3, 5), (4, 3), (5, 5)] {
         check(&RunConfig {
             drills: Some(true),
             ..config(seed, servers)
         });
-    }
-}
-
-/// Only the `failover` invariant detects these bugs, since no write is lost and the ensemble recovers.
-#[test]
-fn mistakes_that_cost_the_leader_are_found_by_drills() {
-    for bug in ["synced_followers_not_counted", "own_pause_is_silence"] {
-        let bugs = Bugs::named(bug).unwrap();
-        let run = |seed| {
-            run_seed(&RunConfig {
-                bugs,
-                drills: Some(true),
-                ..config(seed, 3)
-            })
-            .violation
-        };
-        let found = (1..=20).find_map(run);
-        assert_eq!(found.map(|v| v.invariant), Some("failover"), "{bug}");
     }
 }
 
@@ -192,14 +130,4 @@ fn a_search_does_not_depend_on_the_number_of_threads() {
     assert!(one.found.is_none(), "{one:?}");
     assert!(one.situations > 50, "{one:?}");
     assert_eq!((one.runs, one.situations), (two.runs, two.situations));
-}
-
-#[test]
-fn the_path_that_a_search_reports_repeats_its_violation() {
-    let config = RunConfig {
-        bugs: Bugs::named("skip_trunc").unwrap(),
-        ..config(1, 3)
-    };
-    let (path, report) = search(&config, 200, 2).found.unwrap();
-    assert_eq!(path.run().trace_hash, report.trace_hash);
 }

@@ -9,11 +9,7 @@ fn ensemble(voters: i64) -> Ensemble {
     let text: String = (1..=voters)
         .map(|n| format!("server.{n}=h{n}:2888:3888\n"))
         .collect();
-    Ensemble::new(
-        Membership::parse(&text).unwrap(),
-        Sid(1),
-        crate::Bugs::default(),
-    )
+    Ensemble::new(Membership::parse(&text).unwrap(), Sid(1))
 }
 
 fn vote(sid: i64, zxid: u64, epoch: u32) -> Vote {
@@ -35,15 +31,7 @@ impl Fixture {
         let ensemble = ensemble(voters);
         let mut out = Outputs::new();
         let me = Sid(1);
-        let looking = Looking::new(
-            me,
-            own,
-            Round(0),
-            &ensemble,
-            Mono::from_ms(0),
-            false,
-            &mut out,
-        );
+        let looking = Looking::new(me, own, Round(0), &ensemble, Mono::from_ms(0), &mut out);
         Self {
             ensemble,
             looking,

@@ -237,9 +237,8 @@ impl Clients {
             )
             | None => false,
         };
-        let unseen = self.bugs.resubmit_without_looking() && conn.suspended_until.is_some();
-        if !is_awaited || unseen {
-            if !session_txn && !unseen {
+        if !is_awaited {
+            if !session_txn {
                 self.close_if_suspended(id, out);
             }
             return None;

@@ -219,7 +219,7 @@ impl Clients {
         let is_allowed = !lease.is_withholding()
             && (lease.has_left(RESERVE, conn.timeout_ms, self.now)
                 || !is_ping && db.ephemerals_of(conn.session).next().is_none());
-        if is_allowed || self.bugs.answers_without_lease() {
+        if is_allowed {
             return true;
         }
         if kind != FrameKind::Notification {

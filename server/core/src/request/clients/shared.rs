@@ -39,7 +39,7 @@ impl Clients {
             && conn.suspended_until.is_none()
             && conn.deferred.frames.is_empty()
             && conn.behind_read.is_none()
-            && (conn.queue.is_empty() || self.bugs.shared_read_skips_the_queue())
+            && conn.queue.is_empty()
             && conn
                 .lease
                 .as_ref()

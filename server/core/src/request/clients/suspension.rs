@@ -184,16 +184,12 @@ impl Clients {
     pub(crate) fn suspend(
         &mut self,
         ends: impl Fn(SessionId) -> bool,
-        drop_watches: bool,
         now: Mono,
         out: &mut Outputs,
     ) {
         if !self.can_suspend() {
             self.close_all("this server lost its leader", out);
             return;
-        }
-        if drop_watches {
-            self.watches = crate::watch::WatchTable::default();
         }
         let why = "this server lost its leader";
         self.close_where(
@@ -388,7 +384,6 @@ impl Clients {
             } else if db.session_timeout_ms(conn.session).is_none() {
                 self.end_suspension(id, HoldEndReason::SessionGone, out);
             } else {
-                self.settle_wrongly(db, id, out);
                 self.record_activity(id);
                 self.schedule(db, id);
                 if let Some(conn) = self.conns.get_mut(&id) {
@@ -403,12 +398,9 @@ impl Clients {
 
     /// Closes all connections after the database was replaced, for example by a snapshot: the outcomes of their writes
     /// and the watch events that they missed are unknown. The server is not serving, so all of them are suspended.
-    /// `is_older` means that the new state is older than the one that clients have seen.
-    pub(crate) fn state_replaced(&mut self, is_older: bool, out: &mut Outputs) {
-        if is_older || !self.bugs.guesses_after_snapshot() {
-            for id in self.conns.keys().copied().collect::<Vec<_>>() {
-                self.end_suspension(id, HoldEndReason::Unknowable, out);
-            }
+    pub(crate) fn state_replaced(&mut self, out: &mut Outputs) {
+        for id in self.ids_where(|_, _| true) {
+            self.end_suspension(id, HoldEndReason::Unknowable, out);
         }
     }
 

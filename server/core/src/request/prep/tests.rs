@@ -14,7 +14,6 @@ mod quotas;
 mod restores;
 
 use super::*;
-use crate::bugs::Bugs;
 use crate::config::{AuthSettings, HistoryLimits, NodeSettings, ReconfigSettings, SessionModes};
 
 struct Fixture {
@@ -53,7 +52,6 @@ fn settings() -> PeerConfig {
         hold: Default::default(),
         limits: Default::default(),
         reconfig: ReconfigSettings::default(),
-        bugs: Bugs::default(),
     }
 }
 
@@ -76,7 +74,7 @@ impl Fixture {
         self.counter += 1;
         let zxid = Zxid::new(Epoch(1), self.counter);
         let ensemble = match &self.cfg.membership {
-            Some(membership) => Ensemble::new(membership.clone(), Sid(1), Bugs::default()),
+            Some(membership) => Ensemble::new(membership.clone(), Sid(1)),
             None => Ensemble::standalone(Sid(1)),
         };
         let asker = WriteContext {

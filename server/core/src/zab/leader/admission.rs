@@ -28,12 +28,9 @@ fn duplicate_probe(newer: LinkId) -> Zxid {
 
 impl Leading {
     /// Makes `id` the only link of the learner `sid`: closes its other links and discards its earlier acknowledgements.
-    pub(super) fn supersede(&mut self, id: LinkId, sid: Sid, local: &Local, out: &mut Outputs) {
+    pub(super) fn supersede(&mut self, id: LinkId, sid: Sid, out: &mut Outputs) {
         if let Stage::Broadcast(b) = &mut self.stage {
             b.forget_acks(sid);
-        }
-        if local.cfg.bugs.superseded_link_counts() {
-            return;
         }
         for older in self.links_where(|other, link| other != id && link.sid == Some(sid)) {
             self.drop_link(older, "it connected again".to_owned(), out);
@@ -47,7 +44,7 @@ impl Leading {
 
     /// Parks the link `id` if another process with the same server id is already being served, and pings that process.
     /// Returns true if the link was parked.
-    pub(super) fn park_duplicate(&mut self, id: LinkId, local: &Local, out: &mut Outputs) -> bool {
+    pub(super) fn park_duplicate(&mut self, id: LinkId, out: &mut Outputs) -> bool {
         let Some(new) = self.links.get(&id) else {
             return false;
         };
@@ -57,9 +54,6 @@ impl Leading {
         let (Some(older), Some(link)) = (others.first().copied(), self.links.get_mut(&id)) else {
             return false;
         };
-        if local.cfg.bugs.clone_replaces_follower() {
-            return false;
-        }
         link.state = LinkState::AwaitOlderLink(older);
         let zxid = duplicate_probe(id);
         let (link, packet) = (older, Packet::Ping { zxid });
@@ -93,10 +87,9 @@ impl Leading {
 
     /// Whether the learner's current epoch is later than this leader's. A quorum must have accepted that epoch, so
     /// either this leader has lost its quorum, or the learner's data was restored or belongs to another ensemble.
-    pub(super) fn is_from_later_epoch(&self, info: &LearnerInfo, local: &Local) -> bool {
+    pub(super) fn is_from_later_epoch(&self, info: &LearnerInfo) -> bool {
         let current = info.instance.and_then(|instance| instance.current_epoch);
         self.epoch().is_some_and(|epoch| current > Some(epoch))
-            && !local.cfg.bugs.restored_overrides_quorum()
     }
 
     /// Tells a learner from a later epoch to discard its data, once a quorum has confirmed that this server still

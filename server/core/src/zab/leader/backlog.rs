@@ -135,7 +135,7 @@ impl Leading {
         // Use half of the disk backlog limit, so that a learner that keeps pace with this leader stays below its own
         // limit.
         let bytes_max = local.cfg.limits.disk_backlog_bytes / 2;
-        (self.transfer.is_none() || local.cfg.bugs.proposes_during_transfer())
+        self.transfer.is_none()
             && local.disk.backlog_bytes() <= bytes_max
             && self
                 .stage

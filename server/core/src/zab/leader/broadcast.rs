@@ -88,12 +88,7 @@ pub(crate) struct Broadcast {
 
 impl Broadcast {
     pub(super) fn new(local: &Local, epoch: Epoch, now: Now) -> Self {
-        let start = if local.cfg.bugs.expire_during_election() {
-            local.last_served
-        } else {
-            now.mono
-        };
-        let sessions = SessionTracker::new(local.db.sessions(), local.cfg.tick_ms, start);
+        let sessions = SessionTracker::new(local.db.sessions(), local.cfg.tick_ms, now.mono);
         let last = local.db.last_applied();
         Self {
             epoch,
@@ -233,22 +228,16 @@ impl Broadcast {
     }
 
     /// Whether the oldest proposal can be committed because a quorum has it on disk.
-    fn head_has_quorum(&self, local: &Local, me: Sid) -> bool {
+    fn head_has_quorum(&self, local: &Local) -> bool {
         if self.deposed_until.is_some() {
             return false;
         }
         let Some(head) = self.proposals.front().map(LogEntry::zxid) else {
             return false;
         };
-        if local.cfg.bugs.commit_without_quorum() {
-            // #[gamma::skip(relational, reason = "the same unless the simulator turns this bug on")]
-            return self.acked.get(&me).is_some_and(|z| *z >= head);
-        }
-        let acked = |sid| self.acked_by(sid) >= head;
-        if local.cfg.bugs.reconfig_commits_without_new_quorum() {
-            return local.ensemble.without_proposed().is_quorum_of(acked);
-        }
-        local.ensemble.is_quorum_of(acked)
+        local
+            .ensemble
+            .is_quorum_of(|sid| self.acked_by(sid) >= head)
     }
 }
 
@@ -362,9 +351,6 @@ impl Leading {
         }
         b.proposed_bytes += entry.raw.len() as u64;
         b.proposals.push_back(entry);
-        if local.cfg.bugs.ack_before_durable() {
-            return self.acked(self.me, zxid, local, now, out);
-        }
         self.roll_over_if_due(zxid, local, now, out)
     }
 
@@ -396,13 +382,12 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let me = self.me;
         let Stage::Broadcast(b) = &mut self.stage else {
             return Ok(());
         };
         let outputs_max = out.len() + OUTPUTS_MAX;
         while out.len() < outputs_max
-            && b.head_has_quorum(local, me)
+            && b.head_has_quorum(local)
             && let Some(entry) = b.proposals.pop_front()
         {
             b.proposed_bytes -= entry.raw.len() as u64;
@@ -456,7 +441,6 @@ impl Leading {
             }
         }
         b.has_commits_left = out.len() >= outputs_max;
-        local.last_served = now.mono;
         if b.deposed_until.is_some() {
             self.check_quorum(local, out)?;
         }

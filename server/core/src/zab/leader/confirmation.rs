@@ -102,13 +102,7 @@ impl Leading {
     ) {
         let is_proven = self.confirmations.waiters.is_empty()
             && self.has_quorum(local, |id, _| Some(id) == from);
-        let is_skipped = local.cfg.like_apache && from.is_some()
-            || local.cfg.bugs.sync_without_round_trip()
-                && matches!(action, ConfirmedAction::Sync(_))
-                && self.confirmations.syncs_len() == 0
-                && self.has_quorum(local, |_, link| {
-                    now.mono < link.last_contact_at.plus(local.ticks(3))
-                });
+        let is_skipped = local.cfg.like_apache && from.is_some();
         let Stage::Broadcast(b) = &mut self.stage else {
             return;
         };

@@ -44,7 +44,7 @@ impl Leading {
             link.heartbeats = info.supports_heartbeats;
             link.state = LinkState::AwaitEpoch;
         }
-        if self.park_duplicate(id, local, out) {
+        if self.park_duplicate(id, out) {
             return Ok(());
         }
         match self.epoch() {
@@ -79,9 +79,7 @@ impl Leading {
         };
         // A server without an instance id does not report its current epoch, so a large epoch jump may mean that it
         // runs on a restored backup. Do not step down for it: its vote would win the next election.
-        let may_be_restored = info.instance.is_none()
-            && promised.has_recovery_gap_since(epoch)
-            && !local.cfg.bugs.restored_overrides_quorum();
+        let may_be_restored = info.instance.is_none() && promised.has_recovery_gap_since(epoch);
         let insists = local.ensemble.is_voter(sid)
             && !may_be_restored
             && is_plausible(promised, epoch)
@@ -108,9 +106,7 @@ impl Leading {
         let Stage::Discovery { epoch, promised } = &mut self.stage else {
             return;
         };
-        if let Some(info) = learner
-            && !super::same_epoch(local)
-        {
+        if let Some(info) = learner {
             *epoch = (*epoch).max(Epoch(info.accepted_epoch.0.saturating_add(1)));
         }
         let sid = learner.map_or(me, |info| info.sid);
@@ -174,7 +170,7 @@ impl Leading {
         let Some(sid) = self.links.get(&id).and_then(|link| link.sid) else {
             return Ok(());
         };
-        self.supersede(id, sid, local, out);
+        self.supersede(id, sid, out);
         let Stage::EpochAcks(acks) = &mut self.stage else {
             self.start_sync(id, last_zxid, local, out);
             return Ok(());

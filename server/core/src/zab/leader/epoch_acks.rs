@@ -91,14 +91,13 @@ impl EpochAcks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bugs::Bugs;
     use crate::ensemble::tests::members;
 
     /// Checks `has_quorum` for leader 3, whose history ends at zxid 9 and which logged a reconfiguration from `now` to
     /// `next` at zxid 7. Joining member 2 has a newer history; `in_sync` lists (id, last zxid) of other voters.
     #[track_caller]
     fn check(now: &[i64], next: &[i64], in_sync: &[(i64, i64)], expected: bool) {
-        let mut ensemble = Ensemble::new(members(now, 1), Sid(3), Bugs::default());
+        let mut ensemble = Ensemble::new(members(now, 1), Sid(3));
         assert!(ensemble.propose(members(next, 7)));
         let mut acks = EpochAcks::new(Epoch(2), Sid(3), Zxid::from_wire(9));
         assert!(acks.record_newer(Sid(2), &ensemble));
@@ -112,7 +111,7 @@ mod tests {
 
     #[test]
     fn a_leader_whose_followers_have_more_has_no_chance() {
-        let ensemble = Ensemble::new(members(&[1, 2, 3], 1), Sid(3), Bugs::default());
+        let ensemble = Ensemble::new(members(&[1, 2, 3], 1), Sid(3));
         let mut acks = EpochAcks::new(Epoch(2), Sid(3), Zxid::from_wire(9));
         assert!(!acks.is_quorum_impossible(&ensemble));
         assert!(!acks.record_newer(Sid(1), &ensemble));

@@ -107,7 +107,7 @@ impl Leading {
         if self.is_inactive() {
             return;
         }
-        let valid = self.move_session(
+        self.move_session(
             (client.session, client.timeout_ms),
             Owner::Leader,
             local,
@@ -118,10 +118,7 @@ impl Leading {
         local.clients.revalidated(client.conn, move_id);
         // Sync even before rejecting the session: a leader that was paused may not know the sessions that its successor
         // created.
-        if !local.cfg.bugs.settles_before_sync() {
-            return self.sync(SyncWaiter::Session(client), local, now, out);
-        }
-        local.settle_session(client.conn, valid, out);
+        self.sync(SyncWaiter::Session(client), local, now, out);
     }
 
     /// Resumes a local session, which only this server knows, once the requests of its earlier connections are

@@ -16,8 +16,7 @@ const TRANSFER_MAX_MS: u64 = 1_000;
 /// election so that one of them can win.
 pub(super) fn fail(why: String, local: &mut Local, out: &mut Outputs) -> RoleOver {
     let me = local.cfg.sid;
-    if local.ensemble.is_quorum_of(|sid| sid != me) && !local.cfg.bugs.failed_leader_stands_again()
-    {
+    if local.ensemble.is_quorum_of(|sid| sid != me) {
         local.ballot.abstention = Some(Abstention::Waiting);
         out.push(Output::Event(PeerEvent::Abstains));
     }
@@ -33,7 +32,7 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        if !local.is_disk_stalled() || local.cfg.bugs.stalled_leader_stays() {
+        if !local.is_disk_stalled() {
             self.is_stepping_down = false;
             return Ok(());
         }

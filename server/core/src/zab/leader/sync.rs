@@ -213,9 +213,7 @@ impl Leading {
         };
         if let Stage::Broadcast(b) = &mut self.stage {
             link.start_serving(local);
-            let counts = !local.cfg.bugs.synced_followers_not_counted();
-            // #[gamma::skip(logical.and_to_or, reason = "what an observer has is committed")]
-            if let Some(sid) = sid.filter(|_| !link.observer && counts) {
+            if let Some(sid) = sid.filter(|_| !link.observer) {
                 b.record_ack(sid, link.synced_to);
             }
             let before = sid.and_then(|sid| self.last_serving_links.insert(sid, id));
@@ -234,9 +232,6 @@ impl Leading {
                     let packet = Packet::Transfer(TransferPacket::Moved(session));
                     out.push(Output::ToLink { link: id, packet });
                 }
-            }
-            if let Some(before) = before.filter(|_| local.cfg.bugs.superseded_link_counts()) {
-                self.drop_link(before, "it connected again".to_owned(), out);
             }
             self.permit_shutdowns(local, out);
             return Ok(());

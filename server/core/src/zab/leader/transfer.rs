@@ -20,7 +20,6 @@
 use zk_wire::quorum::{Packet, TransferPacket as Step};
 use zk_wire::{Sid, Zxid};
 
-use super::backlog::Backlog;
 use super::link::LinkState;
 use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Output, Outputs};
@@ -147,7 +146,7 @@ impl Leading {
         let (to, me) = (transfer.to, self.me);
         let has_all = to == me || b.acked_by(to) >= b.last() || b.last().counter() == 0;
         let ready = b.proposals_len() == 0 && has_all;
-        if !ready && !local.cfg.bugs.transfers_too_early() {
+        if !ready {
             return Ok(());
         }
         let supporting = self
@@ -252,10 +251,6 @@ impl Leading {
             }
         }
         out.push(Output::Event(PeerEvent::Transferred { to }));
-        // #[gamma::skip(relational.ne_to_eq, reason = "the same unless the simulator turns this bug on")]
-        if to != self.me && local.cfg.bugs.leads_after_transfer() {
-            return Ok(());
-        }
         local.ballot.successor = Some(Successor::Direct { leader: to, cause });
         Err(RoleOver(format!("leadership transferred to server {to}")))
     }
@@ -275,9 +270,6 @@ impl Leading {
         out.push(Output::Event(PeerEvent::TransferFailed { reason: why }));
         if local.integrity.outvoted {
             return Err(RoleOver("its data differs from that of a quorum".into()));
-        }
-        if local.cfg.bugs.failed_transfer_drops_requests() {
-            self.backlog = Backlog::default();
         }
         self.drain_backlog(local, now, out)
     }

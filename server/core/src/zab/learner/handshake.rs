@@ -7,8 +7,7 @@ use zk_wire::txn::Txn;
 use zk_wire::{Sid, Zxid};
 
 use super::{IncomingHistory, Learner, Stage};
-use crate::db::config_from_tree;
-use crate::db::{HistoryState, LogEntry};
+use crate::db::{LogEntry, config_from_tree};
 use crate::io::{DiskOp, Output, Outputs};
 use crate::local::Local;
 use crate::local::disk::OnDurable;
@@ -96,8 +95,7 @@ impl Learner {
         if epoch.has_recovery_gap_since(local.epochs.current) {
             local.resync_after_epoch_leap(out);
         }
-        let bugs = local.cfg.bugs;
-        if epoch == local.epochs.accepted && !bugs.successor_keeps_epoch() {
+        if epoch == local.epochs.accepted {
             // This epoch was already accepted. Reply without a current epoch, so that this server is not counted twice
             // for it.
             self.stage = Stage::Promising { epoch, reply: None };
@@ -110,11 +108,8 @@ impl Learner {
         let may_support = local
             .restored
             .is_none_or(|own| vote.is_for_restored(own.epoch));
-        let supports = local.has_vote() && may_support || bugs.lost_history_supports();
+        let supports = local.has_vote() && may_support;
         let reply = supports.then_some(local.epochs.current);
-        if bugs.lost_history_trusted_too_early() {
-            local.integrity.history_state = HistoryState::Whole;
-        }
         self.stage = Stage::Promising { epoch, reply };
         self.last_zxid = local.reported_zxid();
         local.accept_epoch(epoch, Some(OnDurable::AckEpoch(self.link)), out);
@@ -165,13 +160,6 @@ impl Learner {
                 ));
             }
             Packet::Diff(_) => {
-                self.stage = Stage::Syncing {
-                    epoch,
-                    incoming: IncomingHistory::default(),
-                };
-            }
-            // #[gamma::skip(match_guard.always_false, reason = "the same unless the simulator turns this bug on")]
-            Packet::Trunc(_) if local.cfg.bugs.skip_trunc() => {
                 self.stage = Stage::Syncing {
                     epoch,
                     incoming: IncomingHistory::default(),
@@ -265,9 +253,6 @@ impl Learner {
             return Err(RoleOver("UPTODATE before NEWLEADER".into()));
         }
         let (epoch, mut incoming) = (*epoch, std::mem::take(incoming));
-        if local.cfg.bugs.current_epoch_too_late() {
-            local.begin_epoch(epoch, None, out);
-        }
         let packet = Packet::Ack(Zxid::new(epoch, 0));
         out.push(Output::ToLink {
             link: self.link,

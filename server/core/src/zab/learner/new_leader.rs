@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use zk_wire::Zxid;
 
-use super::mistakes::{self, Mistake};
 use super::{IncomingHistory, Learner, Stage};
 use crate::db::{HistoryState, LogEntry, parse_config};
 use crate::io::Outputs;
@@ -11,20 +10,6 @@ use crate::local::Local;
 use crate::local::disk::OnDurable;
 use crate::time::Now;
 use crate::zab::leader::RoleOver;
-
-/// One step of a learner's handling of NEWLEADER.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Step {
-    LogHistory,
-    RecordConfig,
-    /// Writes `currentEpoch`, and acknowledges NEWLEADER once that write is durable.
-    BeginEpoch,
-    Mistake(Mistake),
-}
-
-/// The steps on NEWLEADER. The history must be written first: a server with the new epoch but not its history could win
-/// an election with too little data.
-const STEPS: [Step; 3] = [Step::LogHistory, Step::RecordConfig, Step::BeginEpoch];
 
 impl Learner {
     /// Handles NEWLEADER, which marks the end of the leader's history: installs any snapshot, persists the history and
@@ -36,7 +21,7 @@ impl Learner {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let Stage::Syncing { incoming, .. } = &mut self.stage else {
+        let Stage::Syncing { epoch, incoming } = &mut self.stage else {
             return Ok(());
         };
         if self.via_master && !self.leader_confirms {
@@ -57,49 +42,32 @@ impl Learner {
             // directory for data loss again.
             local.persist_database(out);
         }
-        for step in mistakes::reorder(&STEPS, local) {
-            self.take_step(step, from_snapshot, config, local, out)?;
-        }
+        // Write the history before the epoch: a server with the new epoch but not its history could win an election with
+        // too little data.
+        log_committed(incoming, from_snapshot, local, out)?;
+        // Ignore a config that cannot be parsed, as Apache does.
+        incoming.config = config.and_then(|text| parse_config(text));
+        self.leader_config.clone_from(&incoming.config);
+        propose_config(incoming, local, out);
+        let ack = OnDurable::Ack(self.link, Zxid::new(*epoch, 0));
+        local.begin_epoch(*epoch, Some(ack), out);
         // The history can be marked complete before it is durable, because this server joins no election while disk
         // writes are pending.
         local.integrity.history_state = HistoryState::Whole;
         Ok(())
     }
+}
 
-    fn take_step(
-        &mut self,
-        step: Step,
-        from_snapshot: bool,
-        config: Option<&Bytes>,
-        local: &mut Local,
-        out: &mut Outputs,
-    ) -> Result<(), RoleOver> {
-        let Stage::Syncing { epoch, incoming } = &mut self.stage else {
-            return Ok(());
-        };
-        let ack = OnDurable::Ack(self.link, Zxid::new(*epoch, 0));
-        match step {
-            Step::LogHistory => log_committed(incoming, from_snapshot, local, out)?,
-            Step::RecordConfig => {
-                // Ignore a config that cannot be parsed, as Apache does.
-                incoming.config = config.and_then(|text| parse_config(text));
-                self.leader_config.clone_from(&incoming.config);
-                if let Some(next) = &incoming.config {
-                    // Do not adopt a proposed config until its transaction is logged. Otherwise this server could
-                    // become leader and activate the config without having that transaction.
-                    let is_open = |entry: &LogEntry| entry.zxid().to_wire() == next.version;
-                    let seen = match incoming.staged.iter().any(is_open) {
-                        true => local.ensemble.committed(),
-                        false => next,
-                    };
-                    local.set_proposed_config(seen.clone(), out);
-                }
-            }
-            Step::BeginEpoch => local.begin_epoch(*epoch, Some(ack), out),
-            Step::Mistake(mistake) => self.make(mistake, ack, local, out)?,
-        }
-        Ok(())
-    }
+/// Adopts the config of NEWLEADER as the proposed one, unless its transaction is not logged yet. This server could
+/// otherwise become leader and activate the config without having that transaction.
+fn propose_config(incoming: &IncomingHistory, local: &mut Local, out: &mut Outputs) {
+    let Some(next) = &incoming.config else { return };
+    let is_open = |entry: &LogEntry| entry.zxid().to_wire() == next.version;
+    let seen = match incoming.staged.iter().any(is_open) {
+        true => local.ensemble.committed(),
+        false => next,
+    };
+    local.set_proposed_config(seen.clone(), out);
 }
 
 /// Logs the buffered proposals whose COMMIT has arrived, and leaves the others buffered. The logged ones belong to the

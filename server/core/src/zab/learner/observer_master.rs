@@ -426,9 +426,6 @@ impl Learner {
                 let move_id = local.moves.latest(session);
                 local.clients.revalidated(who.conn, move_id);
                 // The client gets the result only when the sync sent after the REVALIDATE completes.
-                if local.cfg.bugs.settles_before_sync() {
-                    local.settle_session(who.conn, valid, out);
-                }
                 return;
             }
             RevalidationOrigin::ObserverLink(_, link) => link,

@@ -37,7 +37,6 @@ impl Learner {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        local.last_served = now.mono;
         self.check_disk(local, out)?;
         match packet {
             Packet::Proposal { txn, .. } if !self.observer => {
@@ -141,7 +140,7 @@ impl Learner {
                 let in_sync =
                     local.last_logged.max(begin) == zxid.max(begin) && self.pending.is_empty();
                 let fit = local.ensemble.is_voter(me) && !self.observer;
-                let takes = fit && (in_sync || local.cfg.bugs.transfers_too_early());
+                let takes = fit && in_sync;
                 let answer = if takes {
                     TransferPacket::Accepted
                 } else {
@@ -241,14 +240,7 @@ impl Learner {
         let zxid = entry.zxid();
         check_follows(local.last_logged, zxid)?;
         let after = (!self.observer).then_some(OnDurable::Ack(self.link, zxid));
-        if local.cfg.bugs.ack_before_durable() {
-            local.append(&entry, None, out);
-            if let Some(after) = after {
-                self.durable(after, out);
-            }
-        } else {
-            local.append(&entry, after, out);
-        }
+        local.append(&entry, after, out);
         if let Some(next) = config_from_txn(&entry) {
             local.set_proposed_config(next, out);
         }

@@ -1,0 +1,25 @@
+//! Deliberate bugs in the procedures that the simulator models itself: snapshot reads, migrations and restores.
+//!
+//! Bugs in the server's code are not switches. They are the rules in `server/sim/bugs/`.
+
+use clap::ValueEnum;
+
+/// A deliberate bug in one of the simulator's models, which an invariant must detect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[value(rename_all = "snake_case")]
+pub enum SimBug {
+    /// Reads a snapshot from the live database instead of a point-in-time copy.
+    FrozenTreeChanges,
+    /// Lets the first change after a snapshot was taken leak into the snapshot.
+    PageCopiedTooLate,
+    /// Reads the first chunk of a snapshot from one state and the other chunks from a later state.
+    SnapshotMixesTwoMoments,
+    /// Lets the new server of a migration vote as soon as the old server is stopped.
+    VoteMovesWithoutBarrier,
+    /// Restarts the old server of a migration as soon as the new server has withdrawn its vote.
+    VoteReturnsWithoutBarrier,
+    /// Restores a backup with its sessions.
+    RestoreKeepsSessions,
+    /// Restores a backup in the epoch after its own, which the lost ensemble may have used.
+    RestoreTakesNextEpoch,
+}
