@@ -11,6 +11,7 @@ mod apply;
 mod config_node;
 mod digest;
 mod load;
+mod log_entry;
 mod node;
 mod paged;
 mod path;
@@ -29,7 +30,8 @@ use zk_wire::{Acl, SessionId, StatPersisted, Zxid};
 
 pub use acl::AclList;
 pub use apply::{Change, TxnOutcome};
-pub use recovery::{HistoryState, LogEntry, RecentTxn, Recovery, RecoveryBuilder};
+pub use log_entry::LogEntry;
+pub use recovery::{HistoryState, RecentTxn, Recovery, RecoveryBuilder};
 
 pub(crate) use acl::acl_weight;
 pub(crate) use config_node::{config_from_tree, config_from_txn, parse_config};

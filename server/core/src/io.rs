@@ -405,6 +405,16 @@ pub struct LargeReply {
     pub(crate) traffic: Vec<(String, u64)>,
 }
 
+/// The result of [`crate::Peer::read_shared`].
+#[derive(Debug)]
+pub struct SharedRead<'a> {
+    /// The encoded reply. It must be queued on its connection after all outputs of the last [`crate::Peer::handle`]
+    /// and before the next call, so that a watch notification precedes any reply that could reveal its change.
+    pub reply: Bytes,
+    /// The namespace and byte count for the read metrics, as in [`crate::PeerEvent::Read`].
+    pub traffic: Option<(&'a str, u64)>,
+}
+
 /// A replaced database and its recent transactions, passed to the shell only to be dropped.
 #[derive(Debug)]
 pub struct Discarded {

@@ -47,9 +47,9 @@ pub use db::{Database, HistoryState, Recovery, RecoveryBuilder, SnapshotChunks};
 pub use ensemble::Configs;
 pub use io::{
     ClientFrame, ConnId, Discarded, DiskOp, DiskSeq, Input, LargeRead, LargeReply, LinkId, Output,
-    Outputs, SESSION_ENDED,
+    Outputs, SESSION_ENDED, SharedRead,
 };
-pub use peer::{Peer, SharedRead};
+pub use peer::Peer;
 pub use sasl::NONCE_LEN;
 pub use status::{ElectionCause, HoldEndReason, PeerEvent, Status};
 pub use time::{Mono, Now};

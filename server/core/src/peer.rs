@@ -36,7 +36,6 @@ use crate::time::{Mono, Now};
 use crate::zab::leader::{Leading, RoleOver};
 
 use role::Role;
-pub use shared_read::SharedRead;
 
 /// The state machine of one server, standalone or in an ensemble.
 ///

@@ -14,23 +14,6 @@ use super::load::SnapshotLoad;
 use super::{Database, config_from_tree};
 use crate::config::HistoryLimits;
 
-/// A transaction together with its encoded form, which is written to the log and sent to other servers.
-#[derive(Debug, Clone)]
-pub struct LogEntry {
-    /// The decoded transaction.
-    pub txn: Txn,
-    /// The encoded transaction, byte for byte as the leader produced it.
-    pub raw: Bytes,
-}
-
-impl LogEntry {
-    /// The transaction's id.
-    #[must_use]
-    pub fn zxid(&self) -> Zxid {
-        self.txn.header.zxid
-    }
-}
-
 /// A recent transaction, kept to synchronize learners. Only its encoded form is stored, in an allocation of exact size.
 #[derive(Debug, Clone)]
 pub struct RecentTxn {

@@ -3,21 +3,9 @@
 //! Most reads set no watch, wait for no earlier request, and come from a session that is known to be alive. Such a read
 //! gets the same reply as it would from [`Peer::handle`].
 
-use bytes::Bytes;
-
 use super::{Peer, Role};
-use crate::io::{ClientFrame, ConnId};
+use crate::io::{ClientFrame, ConnId, SharedRead};
 use crate::time::Mono;
-
-/// The result of [`Peer::read_shared`].
-#[derive(Debug)]
-pub struct SharedRead<'a> {
-    /// The encoded reply. It must be queued on its connection after all outputs of the last [`Peer::handle`] and before
-    /// the next call, so that a watch notification precedes any reply that could reveal its change.
-    pub reply: Bytes,
-    /// The namespace and byte count for the read metrics, as in [`crate::PeerEvent::Read`].
-    pub traffic: Option<(&'a str, u64)>,
-}
 
 impl Peer {
     /// Answers a frame if that changes no state; returns `None` if it must go through [`Peer::handle`]. All earlier

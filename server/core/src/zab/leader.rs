@@ -27,6 +27,7 @@ mod sessions;
 mod step_down;
 mod sync;
 mod transfer;
+mod write_request;
 
 use std::collections::{BTreeMap, BTreeSet};
 

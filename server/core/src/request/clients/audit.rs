@@ -96,7 +96,7 @@ mod tests {
     use zk_wire::{SessionId, Xid};
 
     use super::super::backlog::Backlog;
-    use super::super::fairness::Deferred;
+    use super::super::deferred::Deferred;
     use super::*;
 
     /// Returns a connection of the user alice with one write in flight.

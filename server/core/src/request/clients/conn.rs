@@ -9,9 +9,8 @@ use zk_wire::quorum::MoveId;
 use zk_wire::{Id, SessionId, Xid};
 
 use super::backlog::Backlog;
-use super::fairness::Deferred;
+use super::deferred::Deferred;
 use super::lease::{FrameKind, Lease};
-use crate::io::ConnId;
 use crate::request::cost::identities_bytes;
 use crate::sasl::DigestMd5;
 use crate::time::Mono;
@@ -112,27 +111,4 @@ impl Conn {
             }
         }
     }
-}
-
-/// A client request to be submitted to the leader.
-#[derive(Debug)]
-pub(crate) struct Submission {
-    pub(crate) conn: ConnId,
-    pub(crate) session: SessionId,
-    pub(crate) xid: Xid,
-    pub(crate) auth: Arc<[Id]>,
-    pub(crate) kind: SubmissionKind,
-}
-
-/// The operation of a request that is submitted to the leader.
-#[derive(Debug)]
-pub(crate) enum SubmissionKind {
-    /// A decoded write, and its raw body for forwarding.
-    Write(Request, Bytes),
-    /// The opcode and raw body of a malformed write, which is still ordered with the other writes and fails as a
-    /// transaction.
-    Undecodable(OpCode, Bytes),
-    Close,
-    /// A sync request with its raw body.
-    Sync(Bytes),
 }

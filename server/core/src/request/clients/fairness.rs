@@ -16,9 +16,11 @@ use zk_wire::txn::TxnHeader;
 use zk_wire::{SessionId, Xid};
 
 use super::Clients;
-use super::conn::{Conn, Submission, SubmissionKind};
+use super::conn::Conn;
+use super::deferred::{Deferred, Lane};
 use super::large_read::IN_PROGRESS_MAX;
 use super::lease::Lease;
+use super::submission::{Submission, SubmissionKind};
 use crate::config::AuthSettings;
 use crate::db::Database;
 use crate::io::{ClientFrame, ConnId, Outputs};
@@ -54,35 +56,12 @@ impl Window {
     }
 }
 
-/// A scheduler queue. Each class of request has its own, so that waiting for one resource does not block requests that
-/// need another.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Lane {
-    CheapWrite,
-    ExpensiveWrite,
-    /// Any expensive request that is not a write. It may need the slot for a large read.
-    ExpensiveRead,
-    CheapRead,
-}
-
 const LANES: [Lane; 4] = [
     Lane::CheapWrite,
     Lane::ExpensiveWrite,
     Lane::ExpensiveRead,
     Lane::CheapRead,
 ];
-
-/// The requests of one connection that wait for the fair scheduler, and the connection's scheduling state.
-#[derive(Debug, Default)]
-pub(super) struct Deferred {
-    /// The deferred requests, oldest first. All are older than the frames in the connection's backlog.
-    pub(super) frames: VecDeque<ClientFrame>,
-    /// The virtual finish time (fair queueing) of the connection's most recently scheduled request.
-    finish: u64,
-    /// The lane in which the connection is scheduled. Invariant: if this is `None` and `frames` is not empty, the
-    /// connection is not ready to execute its first frame.
-    lane: Option<Lane>,
-}
 
 /// A fair-queueing scheduler for the deferred requests of all connections.
 #[derive(Debug, Default)]

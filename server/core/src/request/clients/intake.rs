@@ -11,8 +11,9 @@ use zk_wire::{Id, Xid};
 
 use super::Clients;
 use super::audit::Login;
-use super::conn::{Conn, InFlightWrite, PendingRequest, Submission, SubmissionKind};
+use super::conn::{Conn, InFlightWrite, PendingRequest};
 use super::lease::Lease;
+use super::submission::{Submission, SubmissionKind};
 use crate::config::{AuthSettings, ClientLimits};
 use crate::db::{Database, TxnOutcome};
 use crate::io::{ClientFrame, ConnId, Output, Outputs};

@@ -6,9 +6,8 @@ use zk_wire::client::{Request, Response};
 
 use super::Clients;
 use super::traffic::read_bytes;
-use crate::SharedRead;
 use crate::db::Database;
-use crate::io::ConnId;
+use crate::io::{ConnId, SharedRead};
 use crate::namespaces::namespace_of;
 use crate::request::auth;
 use crate::request::cost::CHEAP_MAX;

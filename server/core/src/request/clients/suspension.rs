@@ -62,33 +62,14 @@ use zk_wire::client::{Request, Response};
 use zk_wire::quorum::MoveId;
 
 use super::backlog::BacklogTotals;
-use super::conn::{Conn, PendingRequest, Submission, SubmissionKind};
+use super::conn::{Conn, PendingRequest};
 use super::intake::PING_XID;
+use super::submission::{ReleasedRequests, Submission, SubmissionKind};
 use super::{Clients, FrameKind, ReconnectingClient};
 use crate::db::Database;
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
 use crate::status::{HoldEndReason, PeerEvent};
 use crate::time::Mono;
-
-/// The requests of a connection that is no longer blocked. The caller resubmits `submissions` first, then handles
-/// `frames`.
-#[derive(Debug)]
-pub(crate) struct ReleasedRequests {
-    pub(crate) conn: ConnId,
-    pub(crate) submissions: VecDeque<Submission>,
-    pub(crate) frames: VecDeque<ClientFrame>,
-}
-
-impl ReleasedRequests {
-    /// Releases only backlog frames, with no writes to resubmit.
-    pub(super) fn frames(conn: ConnId, frames: VecDeque<ClientFrame>) -> Self {
-        Self {
-            conn,
-            submissions: VecDeque::new(),
-            frames,
-        }
-    }
-}
 
 /// The handshake step to repeat with the next leader, for a connection that was suspended before its session was
 /// established.

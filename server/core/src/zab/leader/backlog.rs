@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use zk_wire::client::Request;
 
 use super::broadcast::SyncWaiter;
-use super::requests::WriteRequest;
+use super::write_request::WriteRequest;
 use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Outputs};
 use crate::local::Local;

@@ -8,10 +8,9 @@ use zk_wire::quorum::Packet;
 use zk_wire::txn::{Txn, TxnBody, TxnHeader};
 use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
-use super::confirmation::ConfirmedAction;
 use super::container_manager::ContainerManager;
 use super::link::LinkState;
-use super::requests::WriteRequest;
+use super::write_request::WriteRequest;
 use super::{Leading, RoleOver, Stage};
 use crate::db::LogEntry;
 use crate::db::config_from_txn;
@@ -454,26 +453,6 @@ impl Leading {
             return true;
         };
         b.deposed_until.is_some()
-    }
-
-    /// Starts a sync without going through the backlog. It is answered once the leadership is confirmed and all earlier
-    /// proposals are committed.
-    pub(super) fn sync_now(
-        &mut self,
-        waiter: SyncWaiter,
-        local: &mut Local,
-        now: Now,
-        out: &mut Outputs,
-    ) {
-        if !self.is_inactive() {
-            self.confirm(
-                ConfirmedAction::Sync(waiter),
-                waiter.link(),
-                local,
-                now,
-                out,
-            );
-        }
     }
 }
 

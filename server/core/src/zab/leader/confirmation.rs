@@ -90,6 +90,26 @@ impl Confirmations {
 }
 
 impl Leading {
+    /// Starts a sync without going through the backlog. It is answered once the leadership is confirmed and all earlier
+    /// proposals are committed.
+    pub(super) fn sync_now(
+        &mut self,
+        waiter: SyncWaiter,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) {
+        if !self.is_inactive() {
+            self.confirm(
+                ConfirmedAction::Sync(waiter),
+                waiter.link(),
+                local,
+                now,
+                out,
+            );
+        }
+    }
+
     /// Runs `action` once the leadership is confirmed. A follower that sent the request on the link `from` can count
     /// without a probe, because it still followed this leader after the request was made.
     pub(super) fn confirm(

@@ -8,6 +8,7 @@ use zk_wire::quorum::{ForwardedRequest, Packet, SessionPacket, probe_round};
 use zk_wire::{Id, SessionId, Xid, Zxid};
 
 use super::broadcast::SyncWaiter;
+use super::write_request::WriteRequest;
 use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
@@ -18,33 +19,6 @@ use crate::session::Owner;
 use crate::status::PeerEvent;
 use crate::time::{Mono, Now};
 use crate::zab::Renewer;
-
-/// A write that the leader has yet to prepare as a transaction.
-#[derive(Debug)]
-pub(super) struct WriteRequest {
-    pub(super) owner: Owner,
-    pub(super) session: SessionId,
-    /// Whether the session was a local session of this server when the request arrived. Captured early because a later
-    /// request may close the session while this one waits in the backlog.
-    pub(super) was_local: bool,
-    pub(super) xid: Xid,
-    pub(super) auth: Arc<[Id]>,
-    pub(super) write: Write,
-}
-
-impl WriteRequest {
-    /// Creates a write that the leader itself originates for `session`, with xid 0 and no credentials.
-    fn internal(session: SessionId, write: Write) -> Self {
-        Self {
-            owner: Owner::Leader,
-            session,
-            was_local: false,
-            xid: Xid(0),
-            auth: Arc::default(),
-            write,
-        }
-    }
-}
 
 impl Leading {
     /// Handles a write or sync from one of the leader's own clients.
