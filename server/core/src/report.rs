@@ -39,12 +39,6 @@ impl Peer {
         }
     }
 
-    /// Lists this server's local sessions, grouped by expiry time.
-    #[must_use]
-    pub fn local_session_report(&self) -> Vec<(Mono, Vec<SessionId>)> {
-        self.local_session_deadlines().collect()
-    }
-
     /// Returns quota limits and usage, summed by namespace (top-level znode); empty if there are no quotas.
     #[must_use]
     pub fn quota_report(&self) -> BTreeMap<String, QuotaTotals> {
@@ -71,14 +65,6 @@ impl Peer {
     #[must_use]
     pub fn watch_counts(&self) -> [u64; 3] {
         self.data_watch_counts()
-    }
-
-    /// Whether the ACL of the root znode grants all permissions to a client with these identities.
-    #[must_use]
-    pub fn has_all_permissions_on_root(&self, identities: &[Id]) -> bool {
-        let database = self.database();
-        let acl = database.node("/").and_then(|node| database.acl_of(&node));
-        grants_all(acl.as_deref(), identities, &self.config().auth)
     }
 
     /// Whether these identities include the superuser, or the root's ACL explicitly grants them all permissions.

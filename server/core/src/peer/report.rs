@@ -88,12 +88,6 @@ impl Peer {
         self.local.disk.durable()
     }
 
-    pub(crate) fn local_session_deadlines(
-        &self,
-    ) -> impl Iterator<Item = (Mono, Vec<SessionId>)> + '_ {
-        self.local.local_sessions.deadlines()
-    }
-
     pub(crate) fn session_deadlines(&self) -> Option<Vec<(Mono, Vec<SessionId>)>> {
         self.role.leading().and_then(Leading::session_deadlines)
     }

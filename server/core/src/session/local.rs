@@ -94,11 +94,6 @@ impl LocalSessions {
         }
         due
     }
-
-    /// Returns all deadlines, earliest first, each with the sessions that expire then.
-    pub(crate) fn deadlines(&self) -> impl Iterator<Item = (Mono, Vec<SessionId>)> + '_ {
-        self.expiry.buckets()
-    }
 }
 
 #[cfg(test)]

@@ -2,20 +2,23 @@
 
 use std::collections::BTreeMap;
 
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng as _, SeedableRng};
+
 use super::*;
 
 type Model = BTreeMap<Vec<u8>, (Vec<u8>, Option<Bytes>)>;
 
-/// A SplitMix64 pseudo-random number generator.
-struct SeededRng(u64);
+/// Generates random keys and values from a seed.
+struct Generator(ChaCha8Rng);
 
-impl SeededRng {
+impl Generator {
+    fn new(seed: u64) -> Self {
+        Self(ChaCha8Rng::seed_from_u64(seed))
+    }
+
     fn below(&mut self, end: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % end
+        self.0.next_u64() % end
     }
 
     fn bytes(&mut self, len_max: u64) -> Vec<u8> {
@@ -24,7 +27,7 @@ impl SeededRng {
         vec![byte; usize::try_from(len).unwrap()]
     }
 
-    /// Some begin alike, some are long, some follow each other.
+    /// Returns a key with a shared prefix, a sequential key, or a long key.
     fn key(&mut self, next: &mut u64) -> Vec<u8> {
         match self.below(4) {
             0 => format!("/a/{}", self.below(500)).into_bytes(),
@@ -54,7 +57,7 @@ fn assert_same(map: &PagedMap, model: &Model) {
     assert!(entries.next().is_none());
 }
 
-fn change(map: &mut PagedMap, model: &mut Model, dice: &mut SeededRng, next: &mut u64) {
+fn change(map: &mut PagedMap, model: &mut Model, dice: &mut Generator, next: &mut u64) {
     let key = dice.key(next);
     match dice.below(10) {
         0..=5 => {
@@ -82,7 +85,7 @@ fn change(map: &mut PagedMap, model: &mut Model, dice: &mut SeededRng, next: &mu
 #[test]
 fn it_holds_what_a_plain_map_does_and_copies_stay_as_they_are() {
     for seed in 0..20 {
-        let mut dice = SeededRng(seed);
+        let mut dice = Generator::new(seed);
         let (mut map, mut model, mut next) = (PagedMap::default(), Model::new(), 0);
         let mut copies = Vec::new();
         for n in 0..3_000 {
@@ -111,7 +114,7 @@ fn it_holds_what_a_plain_map_does_and_copies_stay_as_they_are() {
 
 #[test]
 fn nothing_is_left_of_what_was_removed() {
-    let (mut map, mut dice) = (PagedMap::default(), SeededRng(1));
+    let (mut map, mut dice) = (PagedMap::default(), Generator::new(1));
     let key = |n: u64| format!("/{:08}", n.wrapping_mul(7_919) % 100_000).into_bytes();
     for n in 0..50_000 {
         assert!(map.insert(&key(n), &dice.bytes(50), None));
@@ -207,7 +210,7 @@ fn count_shared(a: &Arc<Subtree>, b: &Arc<Subtree>, shared: &mut (usize, usize))
 #[test]
 fn a_copy_releases_what_is_before_a_key_and_keeps_the_rest() {
     let (mut map, mut model) = (PagedMap::default(), Model::new());
-    let (mut dice, mut next) = (SeededRng(5), 0);
+    let (mut dice, mut next) = (Generator::new(5), 0);
     for _ in 0..20_000 {
         change(&mut map, &mut model, &mut dice, &mut next);
     }
@@ -236,7 +239,7 @@ fn measure(tree: &Subtree) -> (u32, usize) {
 }
 
 /// The number of the key that is inserted at `step` of `count`, in several hostile orders.
-fn position(order: u64, step: u64, count: u64, dice: &mut SeededRng) -> u64 {
+fn position(order: u64, step: u64, count: u64, dice: &mut Generator) -> u64 {
     let alternate = |even, odd| if step.is_multiple_of(2) { even } else { odd };
     match order {
         0 => step,
@@ -252,7 +255,7 @@ fn position(order: u64, step: u64, count: u64, dice: &mut SeededRng) -> u64 {
 #[test]
 fn height_and_memory_stay_bounded_for_any_key_order_and_size() {
     for seed in 0..72 {
-        let mut dice = SeededRng(seed);
+        let mut dice = Generator::new(seed);
         let len_max = [40, 700, 2_500, 20_000][usize::try_from(seed / 6 % 4).unwrap()];
         let (count, group) = (600, 1 + dice.below(12));
         let (mut map, mut model) = (PagedMap::default(), Model::new());
