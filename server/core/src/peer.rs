@@ -33,7 +33,7 @@ use crate::local::role_change::RoleChange;
 use crate::request::clients::NewClient;
 use crate::status::{ElectionCause, PeerEvent, Phase};
 use crate::time::{Mono, Now};
-use crate::zab::leader::{Leading, RoleOver};
+use crate::zab::leader::{Leading, RoleOver, TransferRefusal};
 
 use role::Role;
 
@@ -323,18 +323,18 @@ impl Peer {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let outcome = match &mut self.role {
+        let refusal = match &mut self.role {
             Role::Leading(leading) => {
-                leading.transfer(to, cause, timeout_ms, &mut self.local, now, out)
+                match leading.begin_transfer(to, cause, timeout_ms, &self.local, now) {
+                    Ok(()) => return leading.continue_transfer(&mut self.local, out),
+                    Err(refusal) => refusal,
+                }
             }
-            Role::Draining | Role::Looking(_) | Role::Learner(_) => {
-                Err("this server is not the leader".to_owned())
-            }
+            Role::Draining | Role::Looking(_) | Role::Learner(_) => TransferRefusal::NotLeader,
         };
-        outcome.unwrap_or_else(|why| {
-            out.push(Output::Event(PeerEvent::TransferRefused { reason: why }));
-            Ok(())
-        })
+        let reason = refusal.to_string();
+        out.push(Output::Event(PeerEvent::TransferRefused { reason }));
+        Ok(())
     }
 
     fn learner_state(&self) -> ServerState {

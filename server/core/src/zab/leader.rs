@@ -53,6 +53,7 @@ use late_promise::LatePromises;
 use link::{Link, LinkState};
 use step_down::fail;
 use transfer::Transfer;
+pub(crate) use transfer::TransferRefusal;
 
 /// Timeout of the discovery phase on the first attempt, in ms. Discovery needs two round trips and two disk writes,
 /// regardless of the data size.

@@ -138,12 +138,11 @@ impl Leading {
         let b = self.stage.broadcast();
         let to = voters.max_by_key(|sid| b.map(|b| b.acked_by(*sid)));
         let timeout_ms = local.ticks(local.cfg.sync_limit);
-        self.transfer(to, ElectionCause::Transfer, timeout_ms, local, now, out)
-            .unwrap_or_else(|why| {
-                Err(RoleOver(format!(
-                    "its data differs from that of a quorum, and {why}"
-                )))
-            })
+        self.begin_transfer(to, ElectionCause::Transfer, timeout_ms, local, now)
+            .map_err(|why| {
+                RoleOver(format!("its data differs from that of a quorum, and {why}"))
+            })?;
+        self.continue_transfer(local, out)
     }
 
     /// Reports a digest comparison that has reached its deadline without a quorum agreeing.

@@ -44,8 +44,11 @@ impl Leading {
             out.push(Output::Event(PeerEvent::DiskTooSlow { state }));
             let timeout_ms = TRANSFER_MAX_MS.min(local.disk_stall_ms());
             let cause = ElectionCause::Transfer;
-            if let Ok(outcome) = self.transfer(None, cause, timeout_ms, local, now, out) {
-                return outcome;
+            if self
+                .begin_transfer(None, cause, timeout_ms, local, now)
+                .is_ok()
+            {
+                return self.continue_transfer(local, out);
             }
         }
         Err(fail("its disk is stalled".into(), local, out))

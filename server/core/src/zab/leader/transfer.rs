@@ -31,6 +31,27 @@ use crate::time::{Mono, Now};
 /// Maximum length of the backlog during a leadership transfer. The transfer is aborted if more requests queue up.
 const TRANSFER_BACKLOG_MAX: usize = 20_000;
 
+/// The reason why a leadership transfer cannot begin.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TransferRefusal {
+    #[error("this server is not the leader")]
+    NotLeader,
+    #[error("this server does not serve as the leader yet")]
+    NotEstablished,
+    #[error("there is no other server")]
+    Standalone,
+    #[error(
+        "leadership transfer is turned off on this server; set quorate.leadershipTransfer=true"
+    )]
+    Disabled,
+    #[error("a leadership transfer is already in progress")]
+    InProgress,
+    #[error("server {0} is not a voter in sync with the leader")]
+    UnfitSuccessor(Sid),
+    #[error("no other voter is in sync")]
+    NoSuccessor,
+}
+
 /// The stage of a leadership transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Progress {
@@ -56,35 +77,28 @@ impl Transfer {
 }
 
 impl Leading {
-    /// Starts a leadership transfer to the voter `to`, or to the most up-to-date follower if `to` is `None`. The inner
-    /// result ends the role if the transfer completes immediately.
-    ///
-    /// # Errors
-    /// Fails if this server is standalone or not established as leader, if transfers are disabled or one is in
-    /// progress, or if no suitable voter is in sync.
-    pub(crate) fn transfer(
+    /// Begins a leadership transfer to the voter `to`, or to the most up-to-date follower if `to` is `None`. The caller
+    /// must then call [`Self::continue_transfer`], which may end the role at once.
+    pub(crate) fn begin_transfer(
         &mut self,
         to: Option<Sid>,
         cause: ElectionCause,
         timeout_ms: u64,
-        local: &mut Local,
+        local: &Local,
         now: Now,
-        out: &mut Outputs,
-    ) -> Result<Result<(), RoleOver>, String> {
-        let Stage::Broadcast(b) = &self.stage else {
-            return Err("this server does not serve as the leader yet".into());
-        };
+    ) -> Result<(), TransferRefusal> {
+        let b = self
+            .stage
+            .broadcast()
+            .ok_or(TransferRefusal::NotEstablished)?;
         if self.standalone {
-            return Err("there is no other server".into());
+            return Err(TransferRefusal::Standalone);
         }
         if !local.cfg.transfer {
-            return Err(
-                "leadership transfer is turned off on this server; set quorate.handOver=true"
-                    .into(),
-            );
+            return Err(TransferRefusal::Disabled);
         }
         if self.transfer.is_some() {
-            return Err("a leadership transfer is already in progress".into());
+            return Err(TransferRefusal::InProgress);
         }
         let fit = |sid: Sid| {
             let serves = |link: &&super::Link| {
@@ -94,11 +108,7 @@ impl Leading {
         };
         let to = match to {
             Some(sid) if sid == self.me || fit(sid) => sid,
-            Some(sid) => {
-                return Err(format!(
-                    "server {sid} is not a voter in sync with the leader"
-                ));
-            }
+            Some(sid) => return Err(TransferRefusal::UnfitSuccessor(sid)),
             None => {
                 let best = self
                     .links
@@ -113,10 +123,8 @@ impl Leading {
                         )
                     })
                     .max();
-                match best.and_then(|(_, _, sid)| sid) {
-                    Some(sid) => sid,
-                    None => return Err("no other voter is in sync".into()),
-                }
+                best.and_then(|(_, _, sid)| sid)
+                    .ok_or(TransferRefusal::NoSuccessor)?
             }
         };
         self.transfer = Some(Transfer {
@@ -125,12 +133,12 @@ impl Leading {
             deadline: now.mono.plus(timeout_ms),
             progress: Progress::Draining,
         });
-        Ok(self.continue_transfer(local, out))
+        Ok(())
     }
 
     /// Advances a leadership transfer: once all proposals are committed and the successor has them, offers it the
     /// leadership.
-    pub(super) fn continue_transfer(
+    pub(crate) fn continue_transfer(
         &mut self,
         local: &mut Local,
         out: &mut Outputs,
@@ -318,8 +326,8 @@ impl Leading {
         }
         let timeout_ms = local.ticks(local.cfg.sync_limit);
         let (to, cause) = (Some(self.me), ElectionCause::RollOver);
-        match self.transfer(to, cause, timeout_ms, local, now, out) {
-            Ok(outcome) => outcome,
+        match self.begin_transfer(to, cause, timeout_ms, local, now) {
+            Ok(()) => self.continue_transfer(local, out),
             Err(_) => Ok(()),
         }
     }
