@@ -185,27 +185,8 @@ fn admit(
             request: Request::Auth { scheme, auth },
             ..
         } => {
-            let proven = auth::authenticate(
-                settings,
-                scheme.as_deref(),
-                auth.as_deref(),
-                &conn.identities,
-            );
-            let is_oversized =
-                matches!(&proven, Ok(ids) if !conn.has_room_for(ids, limits.identities_bytes));
-            let accepted = proven.clone().ok().filter(|_| !is_oversized);
-            *login = Some(Login {
-                scheme,
-                identities: accepted,
-            });
-            if is_oversized {
-                let code = ErrorCode::AuthFailed;
-                return (
-                    error_then_disconnect(xid, NO_ZXID, code, TOO_MANY_IDENTITIES),
-                    None,
-                );
-            }
-            (auth_packet(conn, xid, proven), None)
+            let answer = auth_packet(settings, limits, conn, xid, scheme, auth.as_deref(), login);
+            (answer, None)
         }
         ClientFrame::Request {
             request: Request::Sasl { token },
@@ -221,19 +202,11 @@ fn admit(
             op: OpCode::Auth | OpCode::Sasl,
             ..
         } => {
-            let (scheme, proven) = (None, None);
             *login = Some(Login {
-                scheme,
-                identities: proven,
+                scheme: None,
+                identities: None,
             });
-            let why = "cannot read its credentials";
-            (
-                PendingRequest::Disconnect {
-                    frame: None,
-                    reason: why,
-                },
-                None,
-            )
+            (disconnect("cannot read its credentials"), None)
         }
         _ if !auth::satisfies_enforced_schemes(settings, &conn.identities) => {
             let code = ErrorCode::SessionClosedRequireSaslAuth;
@@ -279,6 +252,11 @@ fn in_flight_write(conn: &Conn, op: OpCode, body: Bytes) -> InFlightWrite {
         body,
         identities,
     }
+}
+
+fn disconnect(reason: &'static str) -> PendingRequest {
+    let frame = None;
+    PendingRequest::Disconnect { frame, reason }
 }
 
 fn error_then_disconnect(
@@ -372,11 +350,24 @@ fn admit_request(
     (read, None)
 }
 
+/// Authenticates an auth packet, and adds its identities to the connection if they fit.
 fn auth_packet(
+    settings: &AuthSettings,
+    limits: ClientLimits,
     conn: &mut Conn,
     xid: Xid,
-    proven: Result<Vec<Id>, auth::AuthRejection>,
+    scheme: Option<String>,
+    auth: Option<&[u8]>,
+    login: &mut Option<Login>,
 ) -> PendingRequest {
+    let proven = auth::authenticate(settings, scheme.as_deref(), auth, &conn.identities);
+    let is_oversized =
+        matches!(&proven, Ok(ids) if !conn.has_room_for(ids, limits.identities_bytes));
+    let identities = proven.clone().ok().filter(|_| !is_oversized);
+    *login = Some(Login { scheme, identities });
+    if is_oversized {
+        return error_then_disconnect(xid, NO_ZXID, ErrorCode::AuthFailed, TOO_MANY_IDENTITIES);
+    }
     match proven {
         Ok(ids) => {
             conn.add_identities(ids);
@@ -386,11 +377,7 @@ fn auth_packet(
             error_then_disconnect(xid, NO_ZXID, ErrorCode::AuthFailed, "authentication failed")
         }
         Err(auth::AuthRejection::WrongEnsemble) => {
-            let why = "it expects another ensemble (ensembleAuthName)";
-            PendingRequest::Disconnect {
-                frame: None,
-                reason: why,
-            }
+            disconnect("it expects another ensemble (ensembleAuthName)")
         }
     }
 }
