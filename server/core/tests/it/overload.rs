@@ -114,6 +114,23 @@ fn a_login_beyond_the_limit_of_identities_closes_its_connection() {
 }
 
 #[test]
+fn a_sasl_login_beyond_the_limit_of_identities_closes_its_connection() {
+    let mut c = small_transactions();
+    let (conn, _) = c.connect(1, None);
+    for name in ["a", "b"] {
+        assert_eq!(refusals(&c), []);
+        let (user, final_token) = (name.repeat(6_000), None);
+        let judged = zk_core::sasl::SaslOutcome::Authenticated { user, final_token };
+        let xid = zk_wire::Xid(1);
+        c.give_frame(1, conn, zk_core::ClientFrame::Sasl { xid, judged });
+        c.run(0);
+    }
+    let why = "it has too many identities, or too long ones";
+    assert_eq!(c.take(conn).pop(), Some(ClientEvent::Closed(why)));
+    assert_eq!(refusals(&c), [Oversized::Identities]);
+}
+
+#[test]
 fn a_session_closes_atomically_with_more_ephemerals_than_a_transaction_can_list() {
     let mut c = small_transactions();
     let (owner, _) = c.connect(1, None);

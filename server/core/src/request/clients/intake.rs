@@ -193,11 +193,15 @@ fn admit(
             ..
         } => {
             let judged = sasl_token(settings, conn, &token);
-            (sasl_answer(settings, conn, xid, judged, login), None)
+            (
+                sasl_answer(settings, limits, conn, xid, judged, login),
+                None,
+            )
         }
-        ClientFrame::Sasl { xid, judged } => {
-            (sasl_answer(settings, conn, xid, Some(judged), login), None)
-        }
+        ClientFrame::Sasl { xid, judged } => (
+            sasl_answer(settings, limits, conn, xid, Some(judged), login),
+            None,
+        ),
         ClientFrame::Undecodable {
             op: OpCode::Auth | OpCode::Sasl,
             ..
@@ -404,6 +408,7 @@ fn sasl_token(settings: &AuthSettings, conn: &mut Conn, token: &[u8]) -> Option<
 
 fn sasl_answer(
     settings: &AuthSettings,
+    limits: ClientLimits,
     conn: &mut Conn,
     xid: Xid,
     outcome: Option<SaslOutcome>,
@@ -424,6 +429,12 @@ fn sasl_answer(
             final_token: token,
         }) => {
             let ids = auth::sasl_identities(settings, &user);
+            if !conn.has_room_for(&ids, limits.identities_bytes) {
+                *login = ended(None);
+                let frame = Some(encode_sasl_refusal(xid, ErrorCode::AuthFailed.to_wire()));
+                let reason = TOO_MANY_IDENTITIES;
+                return PendingRequest::Disconnect { frame, reason };
+            }
             *login = ended(Some(ids.clone()));
             conn.add_identities(ids);
             answer(token)
