@@ -172,14 +172,22 @@ impl Database {
             };
             let (limits, used) = (figures(LIMITS), figures(USAGE));
             let totals = all.entry(namespace.to_owned()).or_default();
+            // Clients can write any number to these nodes, so the sums must not overflow.
+            let add = |total: &mut i64, value: i64| *total = total.saturating_add(value);
             let or_soft = |hard: i64, soft: i64| if hard > -1 { hard } else { soft };
             if let Some(limits) = limits {
-                totals.count_limit += or_soft(limits.count_hard(), limits.count());
-                totals.bytes_limit += or_soft(limits.bytes_hard(), limits.bytes());
+                add(
+                    &mut totals.count_limit,
+                    or_soft(limits.count_hard(), limits.count()),
+                );
+                add(
+                    &mut totals.bytes_limit,
+                    or_soft(limits.bytes_hard(), limits.bytes()),
+                );
             }
             if let Some(used) = used {
-                totals.count_used += used.count();
-                totals.bytes_used += used.bytes();
+                add(&mut totals.count_used, used.count());
+                add(&mut totals.bytes_used, used.bytes());
             }
         }
         all

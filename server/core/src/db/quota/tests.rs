@@ -190,3 +190,21 @@ fn a_node_whose_name_only_begins_with_quota_holds_no_quotas() {
     assert!(b.db.quota("/a/b").is_none() && b.db.quota("s/a").is_none());
     assert_eq!(b.text(&usage), "mine");
 }
+
+#[test]
+fn totals_of_extreme_values_saturate() {
+    let mut b = Fixture::new();
+    let extreme = "count=9223372036854775807,bytes=-9223372036854775808";
+    for quota in ["/zookeeper/quota/a", "/zookeeper/quota/a/b"] {
+        b.create(quota, "");
+        b.create(&format!("{quota}/zookeeper_limits"), extreme);
+        b.create(&format!("{quota}/zookeeper_stats"), "");
+        b.set(&format!("{quota}/zookeeper_stats"), Some(extreme));
+    }
+    let totals = b.db.quota_totals()["a"];
+    assert_eq!(
+        (totals.count_limit, totals.bytes_limit),
+        (i64::MAX, i64::MIN)
+    );
+    assert_eq!((totals.count_used, totals.bytes_used), (i64::MAX, i64::MIN));
+}
