@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use zk_wire::Xid;
 use zk_wire::client::multi::NULL_ACL;
 use zk_wire::client::response::{encode_error, encode_sasl_refusal};
 use zk_wire::client::{ErrorCode, OpCode, Request, Response};
-use zk_wire::{Id, Xid};
 
 use super::Clients;
 use super::audit::Login;

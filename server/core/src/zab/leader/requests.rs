@@ -1,11 +1,9 @@
 //! Handles requests from the leader's own clients and packets from serving learners. Each write becomes a
 //! `WriteRequest` to be proposed.
 
-use std::sync::Arc;
-
 use zk_wire::client::{ErrorCode, OpCode, Request};
 use zk_wire::quorum::{ForwardedRequest, Packet, SessionPacket, probe_round};
-use zk_wire::{Id, SessionId, Xid, Zxid};
+use zk_wire::{SessionId, Zxid};
 
 use super::broadcast::SyncWaiter;
 use super::write_request::WriteRequest;
