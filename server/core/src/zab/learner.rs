@@ -29,7 +29,7 @@ use crate::io::{ConnId, LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::local::disk::OnDurable;
 use crate::session::MoveTable;
-use crate::status::Phase;
+use crate::status::{PeerEvent, Phase};
 use crate::time::{Mono, Now};
 use crate::zab::Renewer;
 use crate::zab::leader::RoleOver;
@@ -134,6 +134,8 @@ pub(crate) struct Learner {
     next_mismatch_report_at: Mono,
     /// The observers that this follower serves; `None` unless it is acting as an observer master.
     observer_master: Option<ObserverMaster>,
+    /// Size of the packets that this learner has buffered while its synchronization waits for the disk, in bytes.
+    buffered_bytes: u64,
     /// Number of redials in this role.
     redials: usize,
     /// Time of the next redial, while the learner has no link.
@@ -182,6 +184,7 @@ impl Learner {
             leader_supports_transfer: false,
             next_mismatch_report_at: now.mono,
             observer_master: None,
+            buffered_bytes: 0,
             redials: 0,
             redial_at: None,
         }
@@ -320,6 +323,7 @@ impl Learner {
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         self.record_activity(self.link, local, now);
+        self.limit_buffering(&packet, local, out)?;
         match &mut self.stage {
             Stage::LeaderInfo => self.leader_info(packet, local, out),
             Stage::FirstSync { .. } => self.first_sync(packet, local, out),
@@ -334,6 +338,37 @@ impl Learner {
                 Err(RoleOver(format!("unexpected {packet:?}")))
             }
         }
+    }
+
+    /// Ends the role if the leader's live proposals pile up beyond the disk backlog limit while this learner waits for its
+    /// disk: during a truncation, or between NEWLEADER and UPTODATE. The disk writes still complete, so the next
+    /// synchronization does not repeat them.
+    fn limit_buffering(
+        &mut self,
+        packet: &Packet,
+        local: &Local,
+        out: &mut Outputs,
+    ) -> Result<(), RoleOver> {
+        let has_history =
+            matches!(&self.stage, Stage::Syncing { incoming, .. } if incoming.new_leader);
+        if !has_history && !self.is_truncating() {
+            return Ok(());
+        }
+        self.buffered_bytes += size_of::<Packet>() as u64;
+        if let Packet::Proposal { txn, .. }
+        | Packet::Inform { txn, .. }
+        | Packet::InformAndActivate { txn, .. } = packet
+        {
+            self.buffered_bytes += txn.len() as u64;
+        }
+        if self.buffered_bytes <= local.cfg.limits.disk_backlog_bytes {
+            return Ok(());
+        }
+        let state = self.state();
+        out.push(Output::Event(PeerEvent::DiskTooSlow { state }));
+        Err(RoleOver(
+            "too many transactions wait for its disk during synchronization".into(),
+        ))
     }
 
     /// Handles SNAP: keeps the leader's snapshot in memory until NEWLEADER installs it.
@@ -380,6 +415,7 @@ impl Learner {
             epoch,
             incoming: IncomingHistory::default(),
         };
+        self.buffered_bytes = 0;
         for packet in waiting {
             self.packet(packet, local, now, out)?;
         }

@@ -163,6 +163,29 @@ fn a_server_that_cannot_cut_its_log_asks_for_a_snapshot() {
 }
 
 #[test]
+fn proposals_that_wait_for_the_disk_during_synchronization_are_limited() {
+    let truncating = vec![Packet::Trunc(z(1, 1))];
+    let before_up_to_date = vec![Packet::Diff(z(1, 2)), new_leader(2)];
+    for start in [truncating, before_up_to_date] {
+        let mut setup = Setup::new(1, THREE);
+        setup.log = vec![z(1, 1), z(1, 2)];
+        setup.config.limits.disk_backlog_bytes = 10_000;
+        let (mut s, link) = learns(setup, 2);
+        says(&mut s, link, start);
+        let proposal = |counter| {
+            let zxid = z(2, counter);
+            let txn = no_change(zxid).raw;
+            Packet::Proposal { zxid, txn }
+        };
+        says(&mut s, link, (1..=10).map(proposal));
+        assert!(!s.has_closed(link));
+        says(&mut s, link, (11..=500).map(proposal));
+        assert!(s.has_closed(link));
+        assert_eq!(s.reported("DiskTooSlow"), 1);
+    }
+}
+
+#[test]
 fn a_bad_packet_that_waited_for_a_truncation_leads_to_an_election() {
     let (mut s, link) = cuts();
     says(&mut s, link, [Packet::Commit(z(9, 9)), Packet::UpToDate]);
