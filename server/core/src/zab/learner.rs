@@ -340,8 +340,8 @@ impl Learner {
         }
     }
 
-    /// Ends the role if the leader's live proposals pile up beyond the disk backlog limit while this learner waits for its
-    /// disk: during a truncation, or between NEWLEADER and UPTODATE. The disk writes still complete, so the next
+    /// Ends the role if the leader's live proposals pile up beyond the disk backlog limit while this learner waits for
+    /// its disk: during a truncation, or between NEWLEADER and UPTODATE. The disk writes still complete, so the next
     /// synchronization does not repeat them.
     fn limit_buffering(
         &mut self,

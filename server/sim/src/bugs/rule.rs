@@ -12,15 +12,15 @@
 //! - `#` lines describe the bug.
 //! - `invariant: NAME OPTIONS` names the invariant that must fail first in a short run with these options. Optional.
 //! - `test: PACKAGE NAME` names an integration test that must pass while the bug is on. Optional.
-//! - `@@ FILE` starts a hunk with one change. As in a diff, `-` marks the code to replace, `+` the new code, and a space
-//!   the context. A line may hold only a part of a source line.
+//! - `@@ FILE` starts a hunk with one change. As in a diff, `-` marks the code to replace, `+` the new code, and a
+//!   space the context. A line may hold only a part of a source line.
 //!
 //! The context and the `-` lines must match the file exactly once, ignoring whitespace and comment lines. The `-` lines
 //! must be one expression, or statements whose bindings are not used afterwards, because they become a branch of an
 //! `if`. A hunk without `-` lines inserts statements.
 //!
-//! `@@ FILE always` inserts its `+` lines without a switch, for the fields and tests that a bug needs. Such code must not
-//! change the server's behaviour.
+//! `@@ FILE always` inserts its `+` lines without a switch, for the fields and tests that a bug needs. Such code must
+//! not change the server's behaviour.
 
 use std::fs;
 use std::path::Path;

@@ -43,6 +43,10 @@ impl Workspace {
                 workspace.dir.display()
             )
         })?;
+        println!(
+            "building the patched simulator in {}",
+            workspace.dir.display()
+        );
         let status = workspace.cargo("build", "").args(["-p", "zk-sim"]).status();
         let is_built = status.context("cannot run cargo")?.success();
         ensure!(

@@ -42,8 +42,8 @@ impl Learner {
             // directory for data loss again.
             local.persist_database(out);
         }
-        // Write the history before the epoch: a server with the new epoch but not its history could win an election with
-        // too little data.
+        // Write the history before the epoch: a server with the new epoch but not its history could win an election
+        // with too little data.
         log_committed(incoming, from_snapshot, local, out)?;
         // Ignore a config that cannot be parsed, as Apache does.
         incoming.config = config.and_then(|text| parse_config(text));
