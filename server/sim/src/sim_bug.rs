@@ -12,8 +12,6 @@ pub enum SimBug {
     FrozenTreeChanges,
     /// Lets the first change after a snapshot was taken leak into the snapshot.
     PageCopiedTooLate,
-    /// Reads the first chunk of a snapshot from one state and the other chunks from a later state.
-    SnapshotMixesTwoMoments,
     /// Lets the new server of a migration vote as soon as the old server is stopped.
     VoteMovesWithoutBarrier,
     /// Restarts the old server of a migration as soon as the new server has withdrawn its vote.

@@ -84,7 +84,6 @@ impl Snapshots {
             let first = !std::mem::replace(changed, true);
             if self.bug == Some(SimBug::FrozenTreeChanges)
                 || self.bug == Some(SimBug::PageCopiedTooLate) && first
-                || self.bug == Some(SimBug::SnapshotMixesTwoMoments) && reading.chunks_read > 0
             {
                 // Continue at the same chunk of the later state.
                 let mut pieces = state.snapshot().with_chunk_len(CHUNK_LEN);
