@@ -193,7 +193,7 @@ fn in_sync(
     assert_eq!(proposals(&said), zxids(by));
     assert!(matches!(said.last(), Some(Packet::NewLeader { .. })));
     let synchronized =
-        format!("Synchronized {{ sid: Sid(1), sync: Synchronization {{ how: {how:?},");
+        format!("Synchronized {{ sid: Sid(1), sync: Synchronization {{ method: {how:?},");
     assert_eq!(s.reported(&synchronized), 1, "{:?}", s.events);
 }
 
