@@ -68,6 +68,7 @@ impl Workspace {
         let mut command = Command::new("cargo");
         command.current_dir(&self.dir).args([
             subcommand,
+            "--quiet",
             "--profile",
             "sim",
             "--target-dir",
