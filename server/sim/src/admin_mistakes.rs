@@ -11,11 +11,13 @@
 use zk_core::Database;
 use zk_storage::mem_fs::MemFs;
 
-use crate::disk::Crash;
+use crate::context::ClonedServer;
+use crate::event::{Event, MistakeStep};
 use crate::invariants::{CheckResult, ensure};
 use crate::link_faults::LinkFaults;
 use crate::queue::Us;
-use crate::world::{Event, World};
+use crate::server::disk::Crash;
+use crate::world::World;
 
 const POLL_US: Us = 20_000;
 
@@ -27,32 +29,6 @@ const CLONE_US: Us = 1_000_000;
 
 /// Maximum time to wait for the ensemble to become healthy.
 const HEALTHY_MAX_US: Us = 15_000_000;
-
-/// A cloned machine and the server id that it duplicates.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct ClonedServer {
-    pub machine: u8,
-    pub id: u8,
-}
-
-/// A scheduled step in simulating an administrator mistake.
-#[derive(Debug, Clone)]
-pub(crate) enum MistakeStep {
-    /// Chooses the next mistake and takes the backup or disk copy that it needs.
-    Choose,
-    /// Restores the given backup on a single member.
-    RestoreOne(Box<Database>),
-    /// Suspends the other faults, then runs the inner step once the ensemble is healthy.
-    SuspendFaults(Box<MistakeStep>),
-    /// Runs the inner step as soon as all members are serving. Missing the given deadline is a liveness violation.
-    WhenHealthy(Box<MistakeStep>, Us),
-    /// Replaces the given member's disk with a stale copy.
-    OldCopy(u8, MemFs),
-    /// Starts a second machine with a follower's server id and a copy of its disk.
-    StartClone,
-    /// Stops the clone, if any, and re-enables the other faults.
-    End,
-}
 
 impl World {
     /// Schedules the first mistake, and stops the spare machine, which is used only as a clone.

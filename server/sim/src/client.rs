@@ -15,6 +15,8 @@ use zk_wire::jute::Reader;
 use zk_wire::{SessionId, Xid, Zxid};
 
 use crate::context::Context;
+use crate::endpoint::{End, Host, StreamId};
+use crate::event::Event;
 use crate::invariants::local_sessions::check_read_only;
 use crate::invariants::mutual_exclusion::ReceivedFrame;
 use crate::invariants::real_time::RealTime;
@@ -22,10 +24,8 @@ use crate::invariants::replies::{Reply, check_read, check_write, is_write};
 use crate::invariants::session_order::SessionOrder;
 use crate::invariants::watches::{SET_WATCHES_XID, Watches};
 use crate::invariants::{CheckResult, Violation, ensure};
-use crate::net::{End, Host, StreamId};
 use crate::queue::Us;
 use crate::workload::{Mode, Workload};
-use crate::world::Event;
 
 const PING_XID: Xid = Xid(-2);
 

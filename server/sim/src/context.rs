@@ -3,15 +3,46 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::admin_mistakes::ClonedServer;
 use crate::checks::Checks;
-use crate::gray_failures::{Port, PortLoss};
-use crate::net::{Host, Net, StreamId};
+use crate::coverage::Coverage;
+use crate::dice::Dice;
+use crate::endpoint::{Host, StreamId};
+use crate::event::Event;
+use crate::net::Net;
 use crate::queue::{Queue, Us};
-use crate::search::Coverage;
-use crate::seed::{Dice, Parameters};
+use crate::seed::Parameters;
 use crate::trace::Trace;
-use crate::world::Event;
+
+/// A cloned machine and the server id that it duplicates.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ClonedServer {
+    pub machine: u8,
+    pub id: u8,
+}
+
+/// A port used for communication between servers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Port {
+    Quorum,
+    Election,
+}
+
+/// A fault that drops all inbound or all outbound traffic on one port of one server.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PortLoss {
+    pub sid: u8,
+    pub port: Port,
+    pub is_inbound: bool,
+    pub until: Us,
+}
+
+impl PortLoss {
+    /// Whether this fault drops traffic from server `from` to server `to` on `port` at time `now`.
+    pub(crate) fn drops(self, port: Port, (from, to): (u8, u8), now: Us) -> bool {
+        let sid = if self.is_inbound { to } else { from };
+        (sid, port) == (self.sid, self.port) && now < self.until
+    }
+}
 
 /// The shared state of a simulation, which is passed to servers and clients when they handle an event.
 #[derive(Debug)]

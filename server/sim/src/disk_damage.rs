@@ -4,7 +4,7 @@ use std::path::Path;
 
 use zk_storage::mem_fs::MemFs;
 
-use crate::seed::Dice;
+use crate::dice::Dice;
 
 /// A log file with at least this many used bytes is assumed to hold several records.
 const MULTI_RECORD_LOG_BYTES: usize = 1500;

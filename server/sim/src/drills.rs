@@ -7,13 +7,14 @@
 use zk_core::{ElectionCause, Input};
 use zk_wire::election::ServerState;
 
-use crate::disk::Crash;
+use crate::event::{DrillStep, Event};
 use crate::fault_injection::links_between;
 use crate::invariants::CheckResult;
 use crate::invariants::failover::FailoverExpectation;
 use crate::queue::Us;
+use crate::server::disk::Crash;
 use crate::workload::Mode;
-use crate::world::{Event, World};
+use crate::world::World;
 
 /// Polling interval while a drill waits for a condition.
 const POLL_US: Us = 10_000;
@@ -29,19 +30,6 @@ const TRANSFER_HOPS: Us = 12;
 
 /// Timeout of the leadership transfer that precedes a planned restart of the leader.
 const TRANSFER_TIMEOUT_MS: u64 = 2_000;
-
-/// A scheduled step of a drill.
-#[derive(Debug, Clone)]
-pub(crate) enum DrillStep {
-    /// Starts the next drill as soon as all servers are serving.
-    Next,
-    /// Restarts the listed servers one after another.
-    Restart(Vec<u8>),
-    /// Stops the first listed server (the former leader) once it may leave safely, then restarts the others.
-    Leave(Vec<u8>),
-    /// Pauses random servers briefly, again and again, until the given time.
-    Starve { until: Us },
-}
 
 impl World {
     fn next_step(&mut self, us: Us, step: DrillStep) {

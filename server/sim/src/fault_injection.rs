@@ -1,12 +1,13 @@
 //! Injects faults into the simulation and schedules their recovery, such as the restart after a crash or the healing of
 //! a partition.
 
-use crate::disk::Crash;
+use crate::endpoint::Host;
+use crate::event::Event;
 use crate::faults::{Fault, downtime_us, partition_us};
-use crate::net::Host;
 use crate::queue::Us;
+use crate::server::disk::Crash;
 use crate::workload::Mode;
-use crate::world::{Event, World};
+use crate::world::World;
 
 /// Returns all directed network links between two groups of servers, in both directions.
 pub(crate) fn links_between(some: &[u8], others: &[u8]) -> Vec<(Host, Host)> {

@@ -4,8 +4,8 @@
 //! right after an acknowledgement; a leader is isolated with uncommitted proposals and rejoins; a lagging server
 //! restarts before an up-to-date one; an election outlasts the session timeout.
 
+use crate::dice::Dice;
 use crate::queue::Us;
-use crate::seed::Dice;
 
 /// A kind of fault that the simulator can inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

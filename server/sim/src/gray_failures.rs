@@ -1,12 +1,13 @@
 //! Gray failures: a server keeps running, but its disk is slow or hangs, or one of its ports drops traffic in one
 //! direction.
 
-use crate::disk::Crash;
-use crate::drills::DrillStep;
+use crate::context::{Port, PortLoss};
+use crate::event::{DrillStep, Event};
 use crate::invariants::failover::FailoverExpectation;
 use crate::queue::Us;
+use crate::server::disk::Crash;
 use crate::workload::Mode;
-use crate::world::{Event, World};
+use crate::world::World;
 
 /// Maximum gap between successful writes during a gray failure that leaves a healthy quorum.
 const WRITE_GAP_MAX_US: Us = 10_000_000;
@@ -18,30 +19,6 @@ const DRILL_US: Us = 11_000_000;
 /// Maximum time from a hang of the leader's disk until there is a new leader. Covers half of `syncLimit`, the next
 /// write, and a leadership transfer or an election.
 const STEP_DOWN_MAX_US: Us = 8_000_000;
-
-/// A port used for communication between servers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Port {
-    Quorum,
-    Election,
-}
-
-/// A fault that drops all inbound or all outbound traffic on one port of one server.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct PortLoss {
-    sid: u8,
-    port: Port,
-    is_inbound: bool,
-    until: Us,
-}
-
-impl PortLoss {
-    /// Whether this fault drops traffic from server `from` to server `to` on `port` at time `now`.
-    pub(crate) fn drops(self, port: Port, (from, to): (u8, u8), now: Us) -> bool {
-        let sid = if self.is_inbound { to } else { from };
-        (sid, port) == (self.sid, self.port) && now < self.until
-    }
-}
 
 impl World {
     /// Hangs the disk of server `sid` for `us`: operations started in that period complete only after it.

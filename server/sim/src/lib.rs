@@ -37,13 +37,17 @@
 //! latter, some servers run without Quorate's protocol extensions.
 
 mod admin_mistakes;
+mod branch;
 mod checks;
 mod client;
 mod context;
+mod coverage;
 mod cpu_cost;
-mod disk;
+mod dice;
 mod disk_damage;
 mod drills;
+mod endpoint;
+mod event;
 mod fault_injection;
 mod faults;
 mod gray_failures;
@@ -63,14 +67,15 @@ mod seed;
 mod server;
 mod sim_bug;
 mod snapshots;
-mod sockets;
 mod trace;
+mod vote_move;
 mod workload;
 mod world;
 
+pub use branch::Branch;
 pub use checks::Counts;
 pub use invariants::Violation;
 pub use run::{Report, run_many, run_seed};
-pub use search::{Branch, RunPath, SearchOutcome, search};
+pub use search::{RunPath, SearchOutcome, search};
 pub use seed::{Operation, RunConfig, STEPS_DEFAULT};
 pub use sim_bug::SimBug;

@@ -9,8 +9,8 @@
 //! - Election messages are delayed and thereby reordered, as if they had been sent over a connection that was since
 //!   replaced.
 
+use crate::dice::Dice;
 use crate::queue::Us;
-use crate::seed::Dice;
 
 /// The probability of each connection fault, per thousand packets.
 #[derive(Debug, Clone, Copy, Default)]

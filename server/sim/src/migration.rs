@@ -10,16 +10,17 @@
 use std::collections::BTreeSet;
 use std::mem;
 
-use zk_core::DiskSeq;
 use zk_wire::client::{MultiOp, Request};
 
 use crate::client::Client;
-use crate::disk::Crash;
+use crate::event::Event;
 use crate::invariants::CheckResult;
 use crate::queue::Us;
+use crate::server::disk::Crash;
 use crate::sim_bug::SimBug;
+use crate::vote_move::{Barrier, VoteMove};
 use crate::workload::Workload;
-use crate::world::{Event, World};
+use crate::world::World;
 
 /// The id of the simulated client that submits the migration's barrier write.
 const BARRIER_CLIENT: u8 = 90;
@@ -28,24 +29,6 @@ const BARRIER_CLIENT: u8 = 90;
 const BARRIER_TIMEOUT_US: Us = 1_000_000;
 
 const POLL_US: Us = 10_000;
-
-/// A vote move in progress. No machine votes under `id` until the move completes.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct VoteMove {
-    id: u8,
-    /// Whether the vote ends up on the old machine, as in a rollback or an aborted move.
-    to_old_machine: bool,
-    barrier: Option<Barrier>,
-}
-
-#[derive(Debug, Clone, Copy)]
-struct Barrier {
-    /// The incarnation of the server process through which the barrier write is submitted.
-    incarnation: u64,
-    until: Us,
-    /// Set once the barrier write is acknowledged: the disk operation that must be durable before the vote moves.
-    issued: Option<DiskSeq>,
-}
 
 impl World {
     /// Advances the migration by one step and schedules the next.

@@ -11,44 +11,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
+use crate::dice::Dice;
+use crate::endpoint::{End, Host, Segment, StreamId};
+use crate::event::Event;
 use crate::link_faults::LinkFaults;
 use crate::queue::{Queue, Us};
-use crate::seed::Dice;
-use crate::world::Event;
-
-/// A machine on the simulated network, which runs either a server or a client.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Host {
-    Server(u8),
-    Client(u8),
-}
-
-/// Identifies a simulated TCP connection. Ids are never reused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct StreamId(u64);
-
-/// One of the two ends of a simulated TCP connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum End {
-    Dialer,
-    Acceptor,
-}
-
-impl End {
-    pub(crate) fn other(self) -> Self {
-        match self {
-            Self::Dialer => Self::Acceptor,
-            Self::Acceptor => Self::Dialer,
-        }
-    }
-}
-
-/// A unit of delivery on a stream: data, or the end of the stream.
-#[derive(Debug, Clone)]
-pub(crate) enum Segment {
-    Data(Bytes),
-    Fin,
-}
 
 #[derive(Debug)]
 struct Side {

@@ -11,12 +11,12 @@ use zk_wire::quorum::Packet;
 use zk_wire::{SessionId, Zxid};
 
 use crate::context::Context;
+use crate::endpoint::{End, StreamId};
+use crate::event::{Dial, Event};
 use crate::invariants::{CheckResult, Violation, ensure, protocol_errors};
 use crate::leader_stream::signature;
-use crate::net::{End, StreamId};
 use crate::server::Process;
-use crate::sockets::{Dial, SocketState};
-use crate::world::Event;
+use crate::server::sockets::SocketState;
 
 /// Maximum time for which a learner retries connecting to a server that is not (yet) leading, like the real server's
 /// retry limit.

@@ -12,12 +12,13 @@ use zk_wire::txn::Txn;
 use zk_wire::{Epoch, SessionId};
 
 use crate::client::Client;
-use crate::disk::{Crash, open_storage, recover};
+use crate::event::Event;
 use crate::invariants::{CheckResult, Violation};
 use crate::seed::Parameters;
 use crate::server::WALL_START_MS;
+use crate::server::disk::{Crash, open_storage, recover};
 use crate::sim_bug::SimBug;
-use crate::world::{Event, World};
+use crate::world::World;
 
 /// Delay before retrying a backup when no server is serving.
 const RETRY_US: u64 = 50_000;

@@ -3,11 +3,12 @@
 //! They test what happens to in-flight requests when a server loses its leader.
 
 use crate::client::Client;
+use crate::endpoint::Host;
+use crate::event::Event;
 use crate::fault_injection::links_between;
-use crate::net::Host;
 use crate::queue::Us;
 use crate::workload::Mode;
-use crate::world::{Event, World};
+use crate::world::World;
 
 /// Time for which clients keep syncing and reading after their delayed requests have reached the old server.
 const READ_PHASE_US: Us = 300_000;

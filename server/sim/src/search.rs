@@ -11,20 +11,18 @@
 //! Many bugs need both a clock and four or more faults, so this search runs the full simulator with all invariants.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::mem::{Discriminant, discriminant};
-use std::str::FromStr;
+use std::mem::discriminant;
 use std::thread;
 
-use zk_core::ClientFrame;
-use zk_wire::quorum::Packet;
-
+use crate::branch::Branch;
 use crate::context::Context;
+use crate::coverage::{Arrival, Coverage};
+use crate::dice::Dice;
+use crate::endpoint::StreamId;
 use crate::link_faults::LinkFaults;
-use crate::net::StreamId;
 use crate::run::{Report, run_world};
-use crate::seed::{Dice, RunConfig};
+use crate::seed::RunConfig;
 use crate::server::Server;
 use crate::world::World;
 
@@ -43,57 +41,6 @@ const REWIND_MAX: u64 = 60;
 
 /// Tournament size: the search samples this many situations and branches from the least visited one.
 const TOURNAMENT: usize = 24;
-
-/// A point at which a run switches to a new random seed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Branch {
-    /// The number of events processed before the branch point.
-    pub step: u64,
-    /// The seed for the random choices after the branch point.
-    pub seed: u64,
-}
-
-impl fmt::Display for Branch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.step, self.seed)
-    }
-}
-
-impl FromStr for Branch {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let parts = text.split_once(':');
-        let numbers = parts.and_then(|(step, seed)| step.parse().ok().zip(seed.parse().ok()));
-        let (step, seed) = numbers.ok_or("write it as STEP:SEED, such as 1200:7")?;
-        Ok(Self { step, seed })
-    }
-}
-
-/// The type of a message that a server received, as used for coverage.
-#[derive(Debug, Clone, Copy, Hash)]
-pub(crate) enum Arrival {
-    Client { is_write: bool },
-    Leader(Discriminant<Packet>),
-    Learner(Discriminant<Packet>),
-}
-
-impl Arrival {
-    pub(crate) fn from_client(frame: &ClientFrame) -> Self {
-        let is_write =
-            matches!(frame, ClientFrame::Request { request, .. } if request.op().is_write());
-        Self::Client { is_write }
-    }
-}
-
-/// The situations (coverage points) that one run has reached.
-#[derive(Debug, Default)]
-pub(crate) struct Coverage {
-    /// Maps the hash of each situation to the step at which the run first reached it.
-    reached: BTreeMap<u64, u64>,
-    /// The type of the last message that each server received.
-    last: BTreeMap<u8, Arrival>,
-}
 
 impl Server {
     /// Records coverage for a message arriving on `stream`, if this run is part of a search.

@@ -4,6 +4,9 @@
 //! `zk_core::io` defines the contract between shell and core. A paused server (SIGSTOP) handles no events; they are
 //! buffered until it resumes, as the kernel would buffer its input.
 
+pub(crate) mod disk;
+pub(crate) mod sockets;
+
 use std::collections::VecDeque;
 
 use bytes::Bytes;
@@ -17,18 +20,17 @@ use zk_storage::mem_fs::{MemFs, Tearing};
 use zk_wire::membership::{Membership, Role, ServerSpec};
 use zk_wire::{Sid, Zxid};
 
-use crate::context::Context;
+use crate::context::{Context, Port};
 use crate::cpu_cost::turn_us;
-use crate::disk::{Crash, DiskQueue, open_storage, recover, recover_without_data};
-use crate::gray_failures::Port;
+use crate::endpoint::Host;
+use crate::event::Event;
 use crate::invariants::{CheckResult, Violation};
-use crate::net::Host;
 use crate::queue::Us;
 use crate::seed::Operation;
 use crate::sim_bug::SimBug;
 use crate::snapshots::Snapshots;
-use crate::sockets::Sockets;
-use crate::world::Event;
+use disk::{Crash, DiskQueue, open_storage, recover, recover_without_data};
+use sockets::Sockets;
 
 /// The wall-clock time at the start of a run, in milliseconds since the Unix epoch.
 pub(crate) const WALL_START_MS: i64 = 1_800_000_000_000;

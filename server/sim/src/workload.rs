@@ -10,8 +10,8 @@ use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL, ReconfigRequest}
 use zk_wire::client::{MultiOp, Request};
 use zk_wire::{Acl, Id};
 
+use crate::dice::Dice;
 use crate::queue::Us;
-use crate::seed::Dice;
 
 /// Number of persistent nodes (`/w/k0`, `/w/k1`, ...) that clients keep creating, updating and deleting.
 const REGISTERS: u64 = 6;

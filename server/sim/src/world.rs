@@ -10,29 +10,29 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use zk_core::{Database, LinkId};
+use zk_core::Database;
 use zk_wire::SessionId;
 use zk_wire::client::Request;
 
-use crate::admin_mistakes::MistakeStep;
+use crate::branch::Branch;
 use crate::checks::Checks;
 use crate::client::Client;
 use crate::context::Context;
-use crate::drills::DrillStep;
+use crate::dice::Dice;
+use crate::endpoint::{End, Host, Segment, StreamId};
+use crate::event::{DrillStep, Event};
 use crate::invariants::convergence::{self, AtRest};
 use crate::invariants::failover::FailoverExpectation;
 use crate::invariants::liveness::RECOVERY_MAX_US;
 use crate::invariants::{CheckResult, Violation, ensure};
 use crate::link_faults::LinkFaults;
-use crate::migration::VoteMove;
-use crate::net::{End, Host, Net, Segment, StreamId};
+use crate::net::Net;
 use crate::queue::{Queue, Us};
-use crate::search::Branch;
-use crate::seed::{Dice, Operation, Parameters, RunConfig};
+use crate::seed::{Operation, Parameters, RunConfig};
 use crate::server::Server;
 use crate::sim_bug::SimBug;
-use crate::sockets::Dial;
 use crate::trace::Trace;
+use crate::vote_move::VoteMove;
 use crate::workload::{Mode, Workload};
 
 /// Maximum virtual duration of the fault phase, even if the configured number of events has not been reached.
@@ -47,107 +47,6 @@ const QUIESCE_US: Us = 6_000_000;
 
 /// Time limit for the final read-back of the tree, in addition to one round trip per request.
 const READ_BACK_MAX_US: Us = 5_000_000;
-
-/// An event in the simulation's queue.
-#[derive(Debug, Clone)]
-pub(crate) enum Event {
-    /// Data or a close reaches one end of a stream.
-    Arrive {
-        stream: StreamId,
-        to: End,
-        segment: Segment,
-    },
-    /// The oldest segment that a partition buffered reaches one end of a stream.
-    Release { stream: StreamId, to: End },
-    /// Server `from` tries to send its queued election message to server `to`.
-    ElectionSend { from: u8, to: u8 },
-    /// An election message reaches server `to`.
-    ElectionArrive { from: u8, to: u8, message: Bytes },
-    /// A learner tries to connect to its leader.
-    Dial(Dial),
-    /// A learner's connection to its leader is established.
-    Dialed {
-        sid: u8,
-        incarnation: u64,
-        link: LinkId,
-        stream: StreamId,
-    },
-    /// A server accepts an incoming connection.
-    Accepted {
-        sid: u8,
-        stream: StreamId,
-        from: Host,
-    },
-    /// A server's timer fires.
-    Tick { sid: u8, incarnation: u64 },
-    /// A server's disk completes its current batch of operations.
-    DiskBatchDone { sid: u8, incarnation: u64 },
-    /// A large read that a server runs outside of the core completes.
-    LargeReadDone { sid: u8, incarnation: u64 },
-    /// A server writes a background snapshot to disk.
-    SnapshotJob { sid: u8, incarnation: u64, job: u64 },
-    /// A server sends the next chunk of a snapshot to a learner.
-    SnapshotChunk {
-        sid: u8,
-        incarnation: u64,
-        link: LinkId,
-    },
-    /// A client wakes up to connect, ping or send a request.
-    ClientWake { client: u8, wake: u64 },
-    /// A server process starts or restarts.
-    Start { sid: u8 },
-    /// A paused server process resumes.
-    Resume { sid: u8 },
-    /// The next random fault is injected.
-    Fault,
-    /// The disk of a random voter is wiped or corrupted.
-    DiskFault,
-    /// The disk of server `sid` is wiped or corrupted.
-    DiskFaultOf { sid: u8 },
-    /// All machines lose power.
-    Blackout,
-    /// The next scripted multi-fault scenario starts.
-    Scenario,
-    /// The next step of the migration is due.
-    Migrate,
-    /// A backup of the ensemble is taken.
-    BackUp,
-    /// The whole ensemble is lost and restored from the backup.
-    Restore,
-    /// The next step of a drill is due.
-    Drill(DrillStep),
-    /// The next step of an administrator mistake is due.
-    Mistake(MistakeStep),
-    /// A partition of `links` starts and lasts for `us`. If `resets` is true, the connections across it are reset
-    /// first.
-    Cut {
-        links: Vec<(Host, Host)>,
-        us: Us,
-        resets: bool,
-    },
-    /// A partition of `links` starts and lasts for `us`.
-    Partition { links: Vec<(Host, Host)>, us: Us },
-    /// The clients connected to server `at` switch to sending only syncs and reads.
-    StartReadPhase { at: u8 },
-    /// The clients of server `at` see their connections reset. The server notices `late_us` later.
-    ResetClients { at: u8, late_us: Us },
-    /// Clients that were idle or only reading return to the random workload.
-    ResumeWorkload,
-    /// The current leader is killed if `dies` is true, and otherwise asked to transfer its leadership.
-    ReplaceLeader { dies: bool },
-    /// The partition of `links` heals.
-    Heal { links: Vec<(Host, Host)> },
-    /// A slow disk returns to its normal speed.
-    SlowDiskEnd { sid: u8 },
-    /// Server `sid` is asked to transfer its leadership.
-    Transfer {
-        sid: u8,
-        to: Option<u8>,
-        timeout_ms: u64,
-    },
-    /// The process of server `sid` is killed with `kill -9`.
-    Kill { sid: u8 },
-}
 
 /// The complete state of one simulation run: servers, clients and active faults.
 pub(crate) struct World {
@@ -569,7 +468,7 @@ impl World {
             }
             Event::Kill { sid } => {
                 if self.cx.faults_enabled {
-                    self.crash(sid, crate::disk::Crash::Process, None);
+                    self.crash(sid, crate::server::disk::Crash::Process, None);
                 }
                 Ok(())
             }

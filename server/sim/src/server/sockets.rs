@@ -7,18 +7,16 @@ use std::mem::discriminant;
 use bytes::{Bytes, BytesMut};
 use zk_core::{ClientFrame, ConnId, Input, LinkId, NONCE_LEN, Output};
 use zk_wire::client::ConnectRequest;
-use zk_wire::quorum::{Packet, PacketSource as Side};
-use zk_wire::{SessionId, Sid, Zxid};
+use zk_wire::quorum::{Packet, PacketSource};
+use zk_wire::{SessionId, Zxid};
 
-use crate::context::Context;
-use crate::gray_failures::Port;
+use crate::context::{Context, Port};
+use crate::coverage::Arrival;
+use crate::endpoint::{End, Host, Segment, StreamId};
+use crate::event::{Dial, Event};
 use crate::invariants::{CheckResult, Violation};
 use crate::leader_stream::{FIELD_LEN_MAX, LeaderMessage, LeaderStreamDecoder};
-use crate::net::{End, Host, Segment, StreamId};
-use crate::queue::Us;
-use crate::search::Arrival;
 use crate::server::Server;
-use crate::world::Event;
 
 /// The kind of connection that a stream carries for a server process, with its decoding state.
 #[derive(Debug)]
@@ -59,17 +57,6 @@ fn decode_violation(what: &str, why: &impl std::fmt::Display) -> Violation {
         invariant: "wire",
         detail: format!("{what} does not decode: {why}"),
     }
-}
-
-/// A learner's attempt to connect to its leader, which is retried until `until`.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Dial {
-    pub sid: u8,
-    pub incarnation: u64,
-    pub link: LinkId,
-    pub leader: Sid,
-    pub via_master: bool,
-    pub until: Us,
 }
 
 impl Server {
@@ -324,7 +311,7 @@ impl Server {
                 return Ok(());
             };
             let link = *link;
-            let packet = Packet::take(buf, Side::Learner, FIELD_LEN_MAX)
+            let packet = Packet::take(buf, PacketSource::Learner, FIELD_LEN_MAX)
                 .map_err(|e| decode_violation("a learner's packet", &e))?;
             let Some(packet) = packet else {
                 return Ok(());

@@ -13,10 +13,10 @@ use zk_storage::{Recovered, SnapshotJob, Storage, StorageConfig, StorageError, T
 use zk_wire::{Epoch, Zxid};
 
 use crate::context::Context;
+use crate::event::Event;
 use crate::invariants::{CheckResult, Violation};
 use crate::seed::Parameters;
 use crate::server::{Process, Server};
-use crate::world::Event;
 
 /// Preallocation step for log files. Small, so that writes often cross the end of the preallocated region.
 const PREALLOC_BYTES: u64 = 8 * 1024;
