@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use zk_core::{
-    AuthSettings, Bugs, ClientFrame, ConnId, Credentials, HistoryLimits, Input, Mono, NONCE_LEN,
+    AuthSettings, ClientFrame, ConnId, Credentials, HistoryLimits, Input, Mono, NONCE_LEN,
     NodeSettings, Now, Output, Outputs, Peer, PeerConfig, RecoveryBuilder, Secret, SessionModes,
 };
 use zk_wire::client::ConnectRequest;
@@ -167,7 +167,6 @@ fn plain_config() -> PeerConfig {
         },
         reconfig: zk_core::config::ReconfigSettings::default(),
         audit: false,
-        bugs: Bugs::default(),
     }
 }
 

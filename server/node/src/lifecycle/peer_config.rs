@@ -1,7 +1,7 @@
 //! Translates the server's settings into the core's `PeerConfig`.
 
 use zk_core::config::ClientLimits;
-use zk_core::{Bugs, Peer, PeerConfig, RecoveryBuilder, Status};
+use zk_core::{Peer, PeerConfig, RecoveryBuilder, Status};
 use zk_storage::TXN_LEN_MAX;
 use zk_wire::{Epoch, Sid};
 
@@ -67,6 +67,5 @@ pub(crate) fn peer_config(clock: Clock, s: &Settings) -> PeerConfig {
         },
         reconfig: s.reconfig,
         audit: s.audit.is_some(),
-        bugs: Bugs::default(),
     }
 }
