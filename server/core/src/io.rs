@@ -371,8 +371,8 @@ pub enum Output {
     CloseClient {
         /// The client connection to close.
         conn: ConnId,
-        /// The reason for closing, for the log.
-        reason: &'static str,
+        /// The reason for closing.
+        cause: CloseCause,
     },
     /// Drop this replaced state outside of the core's lock, because freeing a large tree can take seconds.
     Discard(Discarded),
@@ -431,8 +431,31 @@ impl Discarded {
     }
 }
 
-/// The close reason for a client connection whose session ended. The shell logs this routine case at debug level only.
-pub const SESSION_ENDED: &str = "the session ended";
+/// The reason why the core closes a client connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CloseCause {
+    /// The session was closed or expired, which is routine.
+    SessionEnded,
+    /// Any other reason, as text for the log.
+    Other(&'static str),
+}
+
+impl CloseCause {
+    /// The text for the log.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::SessionEnded => "the session ended",
+            Self::Other(reason) => reason,
+        }
+    }
+}
+
+impl From<&'static str> for CloseCause {
+    fn from(reason: &'static str) -> Self {
+        Self::Other(reason)
+    }
+}
 
 /// Outputs of one or more inputs, in order.
 pub type Outputs = Vec<Output>;

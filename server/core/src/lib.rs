@@ -46,8 +46,8 @@ pub use config::{
 pub use db::{Database, HistoryState, Recovery, RecoveryBuilder, SnapshotChunks};
 pub use ensemble::Configs;
 pub use io::{
-    ClientFrame, ConnId, Discarded, DiskOp, DiskSeq, Input, LargeRead, LargeReply, LinkId, Output,
-    Outputs, SESSION_ENDED, SharedRead,
+    ClientFrame, CloseCause, ConnId, Discarded, DiskOp, DiskSeq, Input, LargeRead, LargeReply,
+    LinkId, Output, Outputs, SharedRead,
 };
 pub use peer::Peer;
 pub use sasl::NONCE_LEN;

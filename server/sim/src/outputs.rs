@@ -118,7 +118,8 @@ impl Process {
                     self.close_link(cx, link);
                 }
                 Output::ToClient { conn, frame } => self.send_frame(cx, sid, conn, &frame),
-                Output::CloseClient { conn, reason: why } => {
+                Output::CloseClient { conn, cause } => {
+                    let why = cause.as_str();
                     trace(cx, "unclient", sid, &conn.0.to_le_bytes(), || {
                         format!("{conn:?}: {why}")
                     });

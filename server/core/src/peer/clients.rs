@@ -45,7 +45,10 @@ impl Peer {
             None
         };
         if let Some(why) = refused {
-            out.push(Output::CloseClient { conn, reason: why });
+            out.push(Output::CloseClient {
+                conn,
+                cause: why.into(),
+            });
             return Ok(());
         }
         let wanted = request.timeout_ms.max(local.cfg.session_timeout_min_ms);
@@ -77,7 +80,10 @@ impl Peer {
             let limit = ClientLimit::Sessions;
             out.push(Output::Event(PeerEvent::LimitReached { limit }));
             let why = "the maximum number of sessions is reached (quorate.sessions.max)";
-            out.push(Output::CloseClient { conn, reason: why });
+            out.push(Output::CloseClient {
+                conn,
+                cause: why.into(),
+            });
             return Ok(());
         }
         let session = local.session_ids.next();
@@ -132,7 +138,10 @@ impl Peer {
         let read_only = local.clients.is_read_only();
         if read_only && !local.may_read_without_quorum(session) {
             let why = "a session with ephemeral nodes cannot continue on a read-only server";
-            out.push(Output::CloseClient { conn, reason: why });
+            out.push(Output::CloseClient {
+                conn,
+                cause: why.into(),
+            });
             return;
         }
         // Check the password before registering the connection, so that a wrong one cannot evict the session's owner.
@@ -141,7 +150,7 @@ impl Peer {
             out.push(Output::ToClient { conn, frame });
             out.push(Output::CloseClient {
                 conn,
-                reason: "wrong session password",
+                cause: "wrong session password".into(),
             });
             return;
         }

@@ -40,7 +40,7 @@ pub(crate) use suspension::{HandshakeRetry, ResumeGuarantees};
 
 use crate::config::{AuthSettings, ClientLimits, HoldSettings, PeerConfig};
 use crate::db::Database;
-use crate::io::{ConnId, Output, Outputs, SESSION_ENDED};
+use crate::io::{CloseCause, ConnId, Output, Outputs};
 use crate::namespaces::NamespaceCache;
 use crate::request::auth;
 use crate::sasl::{DigestMd5, NONCE_LEN, Service};
@@ -155,7 +155,7 @@ impl Clients {
     /// Closes the connection of a session that has ended, if this server has one.
     pub(crate) fn drop_session(&mut self, session: SessionId, out: &mut Outputs) {
         if let Some(conn) = self.by_session.get(&session).copied() {
-            self.close(conn, SESSION_ENDED, out);
+            self.close(conn, CloseCause::SessionEnded, out);
         }
     }
 
@@ -297,8 +297,11 @@ impl Clients {
     }
 
     /// Closes a connection after the frames already sent. Frames that are waiting for a lease renewal are dropped.
-    pub(crate) fn close(&mut self, conn: ConnId, why: &'static str, out: &mut Outputs) {
-        out.push(Output::CloseClient { conn, reason: why });
+    pub(crate) fn close(&mut self, conn: ConnId, why: impl Into<CloseCause>, out: &mut Outputs) {
+        out.push(Output::CloseClient {
+            conn,
+            cause: why.into(),
+        });
         self.drop_conn(conn, out);
     }
 
@@ -325,7 +328,7 @@ impl Clients {
             self.auditor.connection_closed(&conn, out);
             out.push(Output::CloseClient {
                 conn: id,
-                reason: why,
+                cause: why.into(),
             });
         }
         self.by_session.clear();

@@ -402,7 +402,8 @@ impl Cluster {
                         .push(ClientEvent::Frame(frame));
                 }
                 Output::Read(read) => self.queue.push_back((me, Input::ReadDone(read.run()))),
-                Output::CloseClient { conn, reason: why } => {
+                Output::CloseClient { conn, cause } => {
+                    let why = cause.as_str();
                     self.inbox
                         .entry(conn)
                         .or_default()

@@ -12,7 +12,7 @@ use foldhash::HashMap;
 use tokio::task::spawn_blocking;
 use tracing::{debug, info};
 use zk_core::{
-    Configs, ConnId, Discarded, Input, LargeRead, LinkId, Output, Outputs, PeerEvent, SESSION_ENDED,
+    CloseCause, Configs, ConnId, Discarded, Input, LargeRead, LinkId, Output, Outputs, PeerEvent,
 };
 use zk_wire::Sid;
 use zk_wire::quorum::Packet;
@@ -161,10 +161,11 @@ impl Router {
             }
             Output::CloseLink { link, reason } => self.links.close(link, reason),
             Output::ToClient { conn, frame } => self.send_frame(conn, &frame),
-            Output::CloseClient { conn, reason: why } => {
+            Output::CloseClient { conn, cause } => {
+                let why = cause.as_str();
                 self.recorder.flow.on_client_closed(conn);
                 if let Some(client) = self.clients.remove(&conn) {
-                    if why == SESSION_ENDED {
+                    if cause == CloseCause::SessionEnded {
                         debug!("closing client {}: {why}", client.address);
                     } else {
                         log_closed(client.address, why);

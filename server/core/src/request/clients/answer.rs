@@ -14,7 +14,7 @@ use super::reply::{encode_outcome, is_session_moved};
 use super::traffic::for_each_read;
 use super::{Clients, FrameKind, ReleasedRequests};
 use crate::db::{Change, Database, TxnOutcome};
-use crate::io::{ConnId, Output, Outputs, SESSION_ENDED};
+use crate::io::{CloseCause, ConnId, Output, Outputs};
 use crate::request::read::{ReadContext, read};
 use crate::request::{acl, cost};
 use crate::status::PeerEvent;
@@ -83,7 +83,7 @@ impl Clients {
                 Some(PendingRequest::CloseLocal { xid }) => {
                     let frame = Response::Empty.encode(xid, zxid);
                     out.push(Output::ToClient { conn: id, frame });
-                    self.close(id, SESSION_ENDED, out);
+                    self.close(id, CloseCause::SessionEnded, out);
                     return;
                 }
                 Some(PendingRequest::Error {
@@ -159,7 +159,7 @@ impl Clients {
         let ended = outcome == TxnOutcome::SessionClosed;
         let held = self.reply(db, id, header, outcome, out);
         if ended && self.conns.contains_key(&id) {
-            self.close(id, SESSION_ENDED, out);
+            self.close(id, CloseCause::SessionEnded, out);
         }
         held
     }
