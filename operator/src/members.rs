@@ -44,13 +44,7 @@ const ERROR_MESSAGE_LEN_MAX: usize = 300;
 /// A failure to get a usable response from a server.
 #[derive(Debug, thiserror::Error)]
 pub enum MemberCallError {
-    /// The server did not respond within the given timeout.
-    #[error("no answer within {} s", .0.as_secs())]
-    Timeout(Duration),
-    /// The TCP connection to the server failed.
-    #[error("cannot connect: {0}")]
-    Connect(#[source] std::io::Error),
-    /// The HTTP exchange failed after the connection was established.
+    /// The server was unreachable, did not respond in time, or broke off its response.
     #[error(transparent)]
     Exchange(#[from] quorate_admin::http::ExchangeError),
     /// The server responded with an HTTP status other than 200.

@@ -4,12 +4,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use http_body_util::Full;
 use hyper::body::Bytes;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
-use hyper::{Method, Request, StatusCode, Uri};
-use quorate_admin::http::send_request;
-use tokio::net::TcpStream;
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
+use hyper::{Method, Request, StatusCode};
+use quorate_admin::http;
 
 use super::MemberCallError;
 
@@ -43,32 +41,12 @@ pub(super) async fn exchange(
     address: SocketAddr,
     request: MemberRequest,
 ) -> Result<(StatusCode, Bytes), MemberCallError> {
-    let within = request.timeout;
-    tokio::time::timeout(within, exchange_without_timeout(address, request))
-        .await
-        .map_err(|_| MemberCallError::Timeout(within))?
-}
-
-async fn exchange_without_timeout(
-    address: SocketAddr,
-    outgoing: MemberRequest,
-) -> Result<(StatusCode, Bytes), MemberCallError> {
-    let stream = TcpStream::connect(address)
-        .await
-        .map_err(MemberCallError::Connect)?;
-    let mut request = Request::new(Full::new(outgoing.body));
-    *request.method_mut() = outgoing.method;
-    *request.uri_mut() = outgoing
-        .path
-        .parse::<Uri>()
-        .map_err(|error| MemberCallError::InvalidRequest(error.to_string()))?;
-    let headers = request.headers_mut();
-    if let Ok(host) = address.to_string().parse() {
-        headers.insert(HOST, host);
+    let builder = Request::builder().method(request.method).uri(request.path);
+    let mut builder = builder.header(CONTENT_TYPE, "application/json");
+    if let Some(authorization) = request.authorization {
+        builder = builder.header(AUTHORIZATION, authorization);
     }
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    if let Some(authorization) = outgoing.authorization {
-        headers.insert(AUTHORIZATION, authorization);
-    }
-    Ok(send_request(stream, request, RESPONSE_LEN_MAX_BYTES).await?)
+    let built = builder.body(request.body);
+    let built = built.map_err(|error| MemberCallError::InvalidRequest(error.to_string()))?;
+    Ok(http::exchange(address, built, request.timeout, RESPONSE_LEN_MAX_BYTES).await?)
 }

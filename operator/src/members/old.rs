@@ -3,6 +3,7 @@
 
 use std::net::SocketAddr;
 
+use quorate_admin::http::ExchangeError;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -81,8 +82,8 @@ async fn command(address: SocketAddr, line: &[u8]) -> Result<String, MemberCallE
     };
     let answer = timeout(STATUS_TIMEOUT, exchange).await;
     answer
-        .map_err(|_| MemberCallError::Timeout(STATUS_TIMEOUT))?
-        .map_err(MemberCallError::Connect)
+        .map_err(|_| ExchangeError::Timeout(STATUS_TIMEOUT))?
+        .map_err(|error| ExchangeError::Connect(error).into())
 }
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ fn id_of(ip: IpAddr) -> u8 {
 }
 
 fn down() -> MemberCallError {
-    MemberCallError::Connect(std::io::ErrorKind::ConnectionRefused.into())
+    quorate_admin::http::ExchangeError::Connect(std::io::ErrorKind::ConnectionRefused.into()).into()
 }
 
 /// Whether a server takes the word of who asks.
