@@ -42,9 +42,12 @@ fn peers_schema(_: &mut SchemaGenerator) -> Schema {
             "type": "object",
             "properties": {
                 "ipBlock": block_schema(),
-                "namespaceSelector": selector_schema("Namespaces by their labels; all if empty."),
+                "namespaceSelector": selector_schema(
+                    "Selects namespaces by label. An empty selector matches all namespaces.",
+                ),
                 "podSelector": selector_schema(
-                    "Pods by their labels: of the namespaces, or of this one if none are selected.",
+                    "Selects pods by label, in the namespaces that namespaceSelector matches, or in the ensemble's \
+                     namespace if namespaceSelector is not set.",
                 ),
             },
             "x-kubernetes-validations": [
@@ -66,7 +69,7 @@ fn peers_schema(_: &mut SchemaGenerator) -> Schema {
 fn block_schema() -> Value {
     let address = json!({"type": "string", "maxLength": 64});
     json!({
-        "description": "Addresses.",
+        "description": "Selects an IP address range in CIDR notation, optionally excluding subranges.",
         "type": "object",
         "required": ["cidr"],
         "properties": {

@@ -47,38 +47,38 @@ use super::updates::Updates;
         name = "Ready",
         type_ = "string",
         json_path = ".status.voters.summary",
-        description = "Voters that serve clients, of the voters wanted"
+        description = "Number of voters that serve clients, out of the desired number"
     ),
     printcolumn(
         name = "Quorum",
         type_ = "string",
         json_path = ".status.conditions[?(@.type=='QuorumAvailable')].status",
-        description = "Whether a leader with a quorum accepts writes"
+        description = "Whether the ensemble has a leader with a quorum and accepts writes"
     ),
     printcolumn(name = "Leader", type_ = "string", json_path = ".status.leader.pod"),
     printcolumn(
         name = "Observers",
         type_ = "string",
         json_path = ".status.observers.summary",
-        description = "Observers that serve clients, of the observers wanted"
+        description = "Number of observers that serve clients, out of the desired number"
     ),
     printcolumn(
         name = "Zones",
         type_ = "integer",
         json_path = ".status.voters.zones",
-        description = "Zones in which voters run"
+        description = "Number of zones in which voters run"
     ),
     printcolumn(
         name = "Reason",
         type_ = "string",
         json_path = ".status.conditions[?(@.type=='Ready')].reason",
-        description = "Why the ensemble is ready or not"
+        description = "Reason of the Ready condition"
     ),
     printcolumn(
         name = "Backup",
         type_ = "string",
         json_path = ".status.conditions[?(@.type=='BackupHealthy')].reason",
-        description = "The state of the backup"
+        description = "Reason of the BackupHealthy condition"
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(
