@@ -55,7 +55,7 @@ impl From<AdoptionBlocker> for Blocked {
     }
 }
 
-/// Returns the ensemble to plan for: `ensemble` itself, with the id and membership of its retained volumes if it is new.
+/// Returns the ensemble to plan for: `ensemble`, with the id and membership of its retained volumes if it is new.
 pub(super) fn check(
     object: &ZkEnsemble,
     mut ensemble: ValidatedEnsemble,

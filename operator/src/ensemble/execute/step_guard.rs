@@ -9,8 +9,8 @@ use crate::ensemble::plan::Step;
 use crate::error::ReconcileError;
 use crate::members::Members;
 
-/// Executes the plan's step, unless a rejection forbids it, another ensemble's rollout goes first, or the pod to restart
-/// could not be recreated.
+/// Executes the plan's step, unless a rejection forbids it, another ensemble's rollout goes first, or the pod to
+/// restart could not be recreated.
 pub(super) async fn try_step<M: Members>(
     context: &Context<M>,
     persisted: &PersistedPlan<'_>,

@@ -335,6 +335,21 @@ impl Servers {
         voters: Option<BTreeSet<u8>>,
         dice: &mut SeededRng,
     ) -> bool {
+        self.replicate(voters, 85, dice)
+    }
+
+    /// Proposes a write that reaches every follower. Returns whether it was acknowledged.
+    pub(in crate::ensemble) fn write_to_all(&mut self, dice: &mut SeededRng) -> bool {
+        self.replicate(None, 100, dice)
+    }
+
+    /// Appends an entry to the leader's log, and to each follower's with the probability `reach_percent`.
+    fn replicate(
+        &mut self,
+        voters: Option<BTreeSet<u8>>,
+        reach_percent: u64,
+        dice: &mut SeededRng,
+    ) -> bool {
         let Some(lead) = self.lead.clone() else {
             return false;
         };
@@ -358,7 +373,7 @@ impl Servers {
             .synced
             .iter()
             .copied()
-            .filter(|id| *id == lead.id || dice.percent(85))
+            .filter(|id| *id == lead.id || dice.percent(reach_percent))
             .collect();
         for id in &reached {
             if let Some(disk) = self.disks.get_mut(id) {

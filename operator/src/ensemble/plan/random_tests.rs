@@ -3,8 +3,8 @@
 //!
 //! The tests check these invariants:
 //!
-//! - No acknowledged write is lost (`model/servers.rs` checks each election), unless a user requested a recovery after the
-//!   data of a quorum was lost.
+//! - No acknowledged write is lost (`model/servers.rs` checks each election), unless a user requested a recovery
+//!   after the data of a quorum was lost.
 //! - The operator's restarts never make two voters unavailable at once.
 //! - The operator's restarts never make more observers unavailable than allowed.
 //! - The StatefulSet has a replica for every member.
@@ -387,9 +387,9 @@ fn random_tests_find_the_mistakes_of_others() {
 
 /// Three become one, the volumes of the two from before are put back, and one becomes three: the two
 /// have a quorum by what they remember.
-fn volumes_come_back(mutant: Option<Mutant>) -> Result<(), String> {
+fn volumes_come_back(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
     let mut world = World::new(3);
-    let mut dice = SeededRng::new(1);
+    let mut dice = SeededRng::new(seed);
     settle(&mut world, &mut dice, mutant)?;
     world.copy_volumes();
     world.wish(|wish| wish.replicas = 1);
@@ -404,9 +404,14 @@ fn volumes_come_back(mutant: Option<Mutant>) -> Result<(), String> {
 
 #[test]
 fn volumes_of_former_voters_do_not_vote() {
-    assert_eq!(volumes_come_back(None), Ok(()));
-    let lost = volumes_come_back(Some(Mutant::ForgetsMembers)).unwrap_err();
-    assert!(lost.contains("is elected"), "{lost}");
+    // The stale volumes win an election only in some orders of events, so try several seeds.
+    let mut is_mutant_caught = false;
+    for seed in 0..30 {
+        assert_eq!(volumes_come_back(seed, None), Ok(()), "seed {seed}");
+        let with_mutant = volumes_come_back(seed, Some(Mutant::ForgetsMembers));
+        is_mutant_caught |= with_mutant.is_err_and(|lost| lost.contains("is elected"));
+    }
+    assert!(is_mutant_caught);
 }
 
 /// One voter restores the backup, the others join it, and nothing of the backup is left in the pods.

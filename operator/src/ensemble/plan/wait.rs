@@ -40,7 +40,8 @@ pub(crate) enum Wait {
     #[error("waiting for a reconfiguration in progress")]
     Reconfiguration,
     #[error(
-        "only {present} of the {voters} remaining voters follow the leader, and a quorum needs {needed}; waiting for {}",
+        "only {present} of the {voters} remaining voters follow the leader, and a quorum needs {needed}; \
+         waiting for {}",
         absent.join(", ")
     )]
     RemainingQuorum {

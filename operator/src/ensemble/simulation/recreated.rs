@@ -24,7 +24,7 @@ async fn formed() -> (World, String) {
     tell(&world, |_| Vec::new()).await.unwrap();
     let mut cluster = world.cluster();
     let Cluster { servers, dice, .. } = &mut *cluster;
-    assert!(servers.propose(None, dice));
+    assert!(servers.write_to_all(dice));
     let uid = text(cluster.ensemble(), "/metadata/uid").to_owned();
     drop(cluster);
     lease_runs_out(&world);

@@ -5,7 +5,6 @@ use quorate_crd::{ClientTlsMode, PeerTlsMode};
 
 use super::tables::{moved, planned};
 use super::*;
-
 use crate::ensemble::observe::OldService;
 
 const OLD_PODS: &str = "*.zookeeper-headless.default.svc.cluster.local";
