@@ -18,7 +18,10 @@ const OWN_VARIABLES: [&str; 3] = ["POD_NAME", "JVMFLAGS", "SERVER_JVMFLAGS"];
 const OWN_PREFIX: &str = "QUORATE_";
 
 /// Top-level directories of the server container that the operator reserves for its own mounts.
-const OWN_DIRECTORIES: [&str; 4] = ["data", "conf", "tls", "quorate-auth"];
+const OWN_DIRECTORIES: [&str; 3] = ["data", "conf", "tls"];
+
+/// The directory of the passwords. It is reserved only with `spec.auth`, because released CRDs allow mounts there.
+const AUTH_DIRECTORY: &str = "quorate-auth";
 
 /// The operator's rules for the pods of all ensembles.
 #[derive(Clone, Debug, Default)]
@@ -37,7 +40,7 @@ impl PodRules {
         for template in spec.voters.template.iter().chain(of_observers) {
             self.check_permissions(template)?;
             check_containers(template)?;
-            check_volumes(template)?;
+            check_volumes(template, spec.auth.is_some())?;
             variables(template).try_for_each(check_variable)?;
             let is_own = |name: &&String| {
                 name.starts_with(OWN_PREFIX) || OWN_VARIABLES.contains(&name.as_str())
@@ -123,7 +126,7 @@ fn check_containers(template: &Template) -> Result<(), InvalidSpec> {
 
 /// Checks that the template's volumes read only Secrets that opt in by their name, and that the server's mounts stay
 /// out of the operator's directories.
-fn check_volumes(template: &Template) -> Result<(), InvalidSpec> {
+fn check_volumes(template: &Template, has_auth: bool) -> Result<(), InvalidSpec> {
     let volumes = template.volumes.iter();
     let mut secrets = volumes.filter_map(|volume| volume.secret.as_ref()?.secret_name.as_ref());
     if let Some(name) = secrets.find(|name| !name.ends_with(FILES_SUFFIX)) {
@@ -131,7 +134,7 @@ fn check_volumes(template: &Template) -> Result<(), InvalidSpec> {
     }
     let is_reserved = |path: &&String| {
         let top = path.split('/').find(|part| !part.is_empty());
-        top.is_some_and(|top| OWN_DIRECTORIES.contains(&top))
+        top.is_some_and(|top| OWN_DIRECTORIES.contains(&top) || has_auth && top == AUTH_DIRECTORY)
     };
     let mut paths = template.volume_mounts.iter().map(|mount| &mount.mount_path);
     match paths.find(is_reserved) {
@@ -289,18 +292,17 @@ mod tests {
         };
         let other = InvalidSpec::VolumeSecret("demo-ca".into());
         assert_eq!(with("demo-ca", "/etc/a"), Err(other));
-        for path in [
-            "/quorate-auth",
-            "/quorate-auth/users",
-            "/data/a",
-            "/conf",
-            "/tls",
-        ] {
+        for path in ["/data/a", "/conf", "/tls"] {
             let reserved = InvalidSpec::MountPath(path.into());
             assert_eq!(with("a-quorate-files", path), Err(reserved));
         }
-        for path in ["/etc/tls", "/quorate-authors"] {
+        for path in ["/etc/tls", "/quorate-auth"] {
             assert_eq!(with("a-quorate-files", path), Ok(()));
+        }
+        for (path, is_allowed) in [("/quorate-auth/users", false), ("/quorate-authors", true)] {
+            let template = json!({"volumeMounts": [{"name": "a", "mountPath": path}]});
+            let with_auth = check_volumes(&from_value(template).unwrap(), true);
+            assert_eq!(with_auth.is_ok(), is_allowed, "{path}");
         }
     }
 }
