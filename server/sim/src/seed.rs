@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) use crate::dice::Dice;
+use crate::dice::Dice;
 use crate::link_faults::LinkFaults;
 use crate::sim_bug::SimBug;
 

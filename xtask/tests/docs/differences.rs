@@ -2,7 +2,7 @@
 //! end of the row, separated by `; `.
 //!
 //! A citation has the form `PATH::NAME`, with the path relative to the repository root. The name is a Rust test
-//! function, a scenario in a text file, an injected bug in `server/core/src/bugs.rs` that the simulator must find, or a
+//! function, a scenario in a text file, an injected bug in `server/sim/bugs` that the simulator must find, or a
 //! command on an executed documentation page.
 
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ use quorate_e2e::twin::scenarios;
 
 const PAGE: &str = "docs/differences.md";
 const PROTOCOL_SCENARIOS: &str = "server/core/tests/scenarios";
-const MISTAKES: &str = "server/core/src/bugs.rs";
+const KNOWN_BUGS: &str = "server/sim/bugs";
 
 /// A row of a Markdown table.
 #[derive(Debug, Default)]
@@ -75,14 +75,6 @@ fn has_test(source: &str, name: &str) -> bool {
     false
 }
 
-/// The mistakes that the core can make: one a line, in the list that the macro of this name is given.
-fn mistakes(source: &str) -> BTreeSet<&str> {
-    let (_, list) = source.split_once("\nbugs! {\n").unwrap_or_default();
-    let (list, _) = list.split_once("\n}").unwrap_or_default();
-    let names = list.lines().map(str::trim);
-    names.filter_map(|line| line.strip_suffix(';')).collect()
-}
-
 /// Whether a page shows what this command prints.
 fn shows(page: &str, command: &str) -> bool {
     let mut is_run = false;
@@ -99,10 +91,13 @@ fn shows(page: &str, command: &str) -> bool {
 /// Finds a test by its name.
 fn find(test: &str) -> Result<()> {
     let (file, name) = test.split_once("::").context("write FILE::NAME")?;
+    if file == KNOWN_BUGS {
+        let rule = root().join(file).join(format!("{name}.bug"));
+        ensure!(rule.is_file(), "{file} has no test of this name");
+        return Ok(());
+    }
     let source = fs::read_to_string(root().join(file)).context("there is no such file")?;
-    let is_there = if file == MISTAKES {
-        mistakes(&source).contains(name)
-    } else if [scenarios::DIRECTORY, PROTOCOL_SCENARIOS]
+    let is_there = if [scenarios::DIRECTORY, PROTOCOL_SCENARIOS]
         .iter()
         .any(|folder| file.starts_with(folder))
     {
@@ -162,7 +157,7 @@ fn tests_that_there_are_not_are_found() {
     let named = |tests: &str| row(&format!(" <!-- {tests} -->"));
     for good in [
         format!("{HERE}::tests_that_there_are_not_are_found"),
-        format!("{HERE}::each_difference_has_its_test; {MISTAKES}::skip_trunc"),
+        format!("{HERE}::each_difference_has_its_test; {KNOWN_BUGS}::skip_trunc"),
         format!("{CREATES}::a write that does not decode is refused"),
         "docs/cli.md::quorate cli get /app".to_owned(),
     ] {
@@ -179,8 +174,8 @@ fn tests_that_there_are_not_are_found() {
         ),
         // A function, and no test.
         (format!("{HERE}::has_test"), "no test of this name"),
-        (format!("{MISTAKES}::skip"), "no test of this name"),
-        (format!("{MISTAKES}::Bugs"), "no test of this name"),
+        (format!("{KNOWN_BUGS}::skip"), "no test of this name"),
+        (format!("{KNOWN_BUGS}::Bugs"), "no test of this name"),
         (format!("{CREATES}::a write"), "no test of this name"),
         (format!("{CREATES}::delete"), "no test of this name"),
         (
