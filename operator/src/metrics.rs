@@ -137,7 +137,8 @@ impl Metrics {
             .update(namespace, name, object.spec.suspend, status, inputs);
     }
 
-    /// Records the start of a reconcile. Only an ensemble's first reconcile sets `zke_looked_at_seconds` here.
+    /// Initializes `zke_looked_at_seconds` (the time of the last successful reconcile) when an ensemble's first
+    /// reconcile starts. Later calls do nothing.
     pub(crate) fn reconcile_started(&self, namespace: &str, name: &str, now: Timestamp) {
         self.ensembles.reconcile_started(namespace, name, now);
     }

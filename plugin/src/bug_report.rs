@@ -18,11 +18,11 @@ use crate::{events, operators, status};
 
 const REDACTED: &str = "(redacted)";
 
-/// Fields whose text is redacted wherever they occur in a spec or in the status of a container. A `message` may have
-/// the end of the container's log.
+/// Fields whose text is redacted wherever they occur in a spec or in the status of a container. A termination `message`
+/// may contain the last lines of the container's log.
 const FREE_TEXT: [&str; 5] = ["annotations", "args", "command", "message", "value"];
 
-/// Parts of `spec.config` keys whose values are redacted even if they are numbers.
+/// Substrings that mark a `spec.config` key as secret. Its value is redacted even if it is a number or a boolean.
 const SECRET_KEYS: [&str; 4] = ["digest", "password", "secret", "token"];
 
 /// Prints the report, and returns the exit code.
@@ -82,7 +82,7 @@ fn describe_ensemble(object: &ZkEnsemble) -> Value {
             *value = REDACTED.into();
         }
     }
-    // Other annotations may have a copy of the spec.
+    // Keep only Quorate's own annotations: others may contain an unredacted copy of the spec.
     let mut annotations = object.annotations().clone();
     annotations.retain(|key, _| key.starts_with("quorate.dev/"));
     json!({

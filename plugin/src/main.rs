@@ -41,7 +41,8 @@ fn run(arguments: &Arguments) -> Result<u8, Failure> {
         Command::Migrate(asked) => runtime.block_on(migrate::run(&cluster, asked)),
         Command::Events(asked) => runtime.block_on(events::run(&cluster, asked)),
         Command::Report(asked) => runtime.block_on(bug_report::run(&cluster, asked)),
-        // The shell blocks this thread to read input, while the runtime's workers forward its connections.
+        // The interactive ZooKeeper shell blocks this thread to read input, while the runtime's workers port-forward
+        // the shell's connections.
         Command::Zk(asked) => {
             let words = runtime.block_on(zk::prepare(&cluster, asked))?;
             Ok(quorate_cli::run(words))

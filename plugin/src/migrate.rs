@@ -65,8 +65,8 @@ async fn advance(cluster: &Cluster, args: &Migrate) -> Result<u8, Failure> {
         .unwrap_or_default();
     let blockers = blockers_for_user(status);
     anstream::print!("{}", preview(set, status, stage, &pauses, &blockers));
-    // Blockers only prevent the start of the switch. A migration in progress may be stalled by them, and the user must
-    // still be able to continue or roll back.
+    // Blockers (problems found by the preflight checks) only prevent starting the switch to the new servers. They may
+    // also stall a switch in progress, but the user must then still be able to continue or roll back.
     let begins = stage != MigrationStage::Follow && status.state == MigrationState::Following;
     if begins && !blockers.is_empty() {
         return Err(Failure::Migration("the switch cannot begin".to_owned()));
@@ -127,8 +127,8 @@ fn active_migration(object: &ZkEnsemble) -> Result<(&str, &MigrationStatus), Fai
     }
 }
 
-/// Returns the blockers that the user must resolve. A missing authorization is not one: this command sets the
-/// annotation itself.
+/// Returns the problems that the user must resolve before the migration can switch to the new servers. Omits a missing
+/// migrate-to annotation on the old StatefulSet, because this command sets that annotation itself.
 fn blockers_for_user(status: &MigrationStatus) -> Vec<String> {
     let message = |entry: &String| match RecordedBlocker::parse(entry) {
         RecordedBlocker::NotAuthorized => None,

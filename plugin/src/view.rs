@@ -25,8 +25,8 @@ pub struct View {
     pub voters: Counts,
     /// Serving and desired numbers of observers; `None` if the spec has no observers.
     pub observers: Option<Counts>,
-    /// Server id of the leader, as the servers report it. Falls back to the ensemble's status if they cannot be queried
-    /// or an old server leads.
+    /// Server id of the leader, as the servers report it. Falls back to the ensemble's status if the servers cannot be
+    /// queried, or if an old ZooKeeper server leads during a migration.
     pub leader: Option<u8>,
     /// During a migration, the pod of the old ZooKeeper server that is the leader, if any.
     #[serde(skip_serializing_if = "Option::is_none")]

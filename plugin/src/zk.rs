@@ -103,7 +103,7 @@ impl LocalProxy {
             .iter()
             .filter(|pod| pods::is_ready(pod))
             .map(kube::ResourceExt::name_any)
-            // The backup's server takes no clients.
+            // Skip the backup pod, whose server does not serve clients.
             .filter(|name| *name != format!("{}-backup-0", self.ensemble))
             .collect();
         let from = self.next_pod.fetch_add(1, Ordering::Relaxed);

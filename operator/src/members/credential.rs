@@ -99,8 +99,9 @@ impl Credential {
         digest(&self.password, algorithm)
     }
 
-    /// Returns the `Authorization` headers to try in order: the current password and, after a rotation, the previous
-    /// one and the current one again. A server that loads the new digest between attempts rejects the first two.
+    /// Returns the `Authorization` headers to try in order: the current password and, after a key rotation, the
+    /// previous password and then the current one again. The third attempt is for a server that switches to the new
+    /// password just after the first attempt, and therefore rejects the first two.
     pub(super) fn headers(&self) -> Vec<HeaderValue> {
         let again = self.previous.as_ref().map(|_| &self.password);
         let passwords = [Some(&self.password), self.previous.as_ref(), again];

@@ -74,8 +74,8 @@ async fn command(address: SocketAddr, line: &[u8]) -> Result<String, MemberCallE
         stream.write_all(line).await?;
         let mut answer = Vec::new();
         match stream.take(RESPONSE_LEN_MAX).read_to_end(&mut answer).await {
-            // A server that leaves the fifth byte unread resets the connection after responding, so fail only if
-            // nothing was received.
+            // A server that does not read the newline after the four-letter word resets the connection after
+            // responding, so fail only if nothing was received.
             Err(error) if answer.is_empty() => Err(error),
             _ => Ok(String::from_utf8_lossy(&answer).into_owned()),
         }

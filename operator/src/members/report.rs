@@ -134,7 +134,8 @@ pub enum ReportedHistory {
     /// The server has every transaction that it acknowledged.
     #[default]
     Whole,
-    /// The server's volume is empty without a bootstrap to explain it, so the server may not vote.
+    /// The server's volume is empty and the server was not bootstrapped as part of a new ensemble. It may have lost
+    /// acknowledged transactions, so it must not vote.
     Lost,
     /// The server's data files are damaged, so the server may not vote.
     Damaged,

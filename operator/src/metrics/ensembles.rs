@@ -116,12 +116,14 @@ impl Family {
 /// invalid spec.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MetricInputs<'a> {
-    /// Whether this reconcile attempted a step, in which case `zke_waiting` is not exported.
+    /// Whether this reconcile attempted a change to the ensemble. If so, the operator is not waiting, and the
+    /// `zke_waiting` gauge is not exported.
     pub(crate) step_attempted: bool,
     pub(crate) observers: Vec<ObserverInfo<'a>>,
     /// Start and end of the validity of the servers' certificate; `None` without a usable certificate.
     pub(crate) certificate_validity: Option<(Timestamp, Timestamp)>,
-    /// The archive time from the backup agent's report, which is more recent than the one in the status.
+    /// The time up to which the backup has all writes, as the backup agent reports it. More recent than the time in the
+    /// ensemble's status.
     pub(crate) backup_archived_at: Option<Timestamp>,
     /// Creation time of the backup StatefulSet.
     pub(crate) backup_created_at: Option<Timestamp>,
@@ -350,8 +352,8 @@ fn status_samples(
     samples
 }
 
-/// Builds the backup gauge samples. Before the first snapshot or verification, the respective time is the backup
-/// StatefulSet's creation time, so that alerts also fire for a backup that never works.
+/// Builds the gauge samples for the backup's recovery point and last verification. If either time is not known yet, the
+/// backup StatefulSet's creation time is used, so that alerts also fire for a backup that never works.
 fn backup_samples(status: &ZkEnsembleStatus, inputs: &MetricInputs<'_>) -> GaugeSamples {
     let Some(on_record) = &status.backup else {
         return Vec::new();

@@ -18,7 +18,8 @@ const NAME_LEN_MAX: usize = 30;
 /// Voter counts that support a live migration.
 const LIVE_SIZES: [usize; 3] = [3, 5, 7];
 
-/// Number of servers to assume for a StatefulSet scaled to 0, which no longer shows how many PVCs it had.
+/// Number of old servers whose PVCs the cleanup commands cover if the old StatefulSet is already scaled to 0, so that
+/// its former size is unknown.
 const VOTERS_MAX: usize = 7;
 
 /// Volume size to use if the old servers have no PVCs.
@@ -55,7 +56,8 @@ pub(super) async fn run(cluster: &Cluster, set: &str, name: Option<&str>) -> Res
     Ok(0)
 }
 
-/// Returns instructions for pausing each owner of the old StatefulSet, such as a Helm release, before the switch.
+/// Returns instructions for pausing each owner of the old StatefulSet, such as a Helm release, before the migration
+/// switches to the new servers.
 pub(super) fn pause_instructions(old: &Installation) -> Vec<String> {
     let namespace = old.set.namespace().unwrap_or_default();
     let owners = old.owners().into_iter();
@@ -146,7 +148,8 @@ fn caveats(inspection: &Inspection, settings: &Settings, is_live: bool) -> Vec<S
         let tls = "The servers use TLS. Add spec.tls with a certificate of a CA that they and their clients trust.";
         lines.push(tls.to_owned());
     }
-    // Omit the NetworkPolicies from the blocker check: the plan prints an extra policy that resolves that blocker.
+    // Check for migration blockers without the existing NetworkPolicies: if they isolate the old servers, the plan
+    // prints an extra policy that allows the traffic.
     let old = Installation {
         policies: Vec::new(),
         ..inspection.installation.clone()

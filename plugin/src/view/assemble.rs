@@ -130,7 +130,7 @@ fn leader(observed: &ObservedEnsemble) -> Option<&Report> {
         .max_by_key(|report| report.epoch)
 }
 
-/// Returns the leader from the ensemble's status, but only if the user may not query any of the servers.
+/// Returns the leader from the ensemble's status, but only if the user lacks the permission to query any server.
 fn recorded_leader(observed: &ObservedEnsemble) -> Option<u8> {
     let answers = &observed.responses;
     let unasked = !answers.is_empty() && answers.values().all(|a| *a == StatusResponse::Forbidden);
@@ -231,8 +231,8 @@ fn member(
     }
 }
 
-/// Derives a server's role from its report. `is_observer` marks an observer pod, which always reports `joining` because
-/// the configuration lists only voters.
+/// Derives a server's role from its report. For an observer pod (`is_observer`), the report's `joining` flag ("not in
+/// the configuration yet") is ignored: the configuration lists only voters, so the flag is always set.
 fn role(report: &Report, is_observer: bool, leader: Option<&Report>) -> Role {
     match report.role.as_str() {
         "looking" => Role::Looking,

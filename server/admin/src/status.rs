@@ -185,7 +185,8 @@ pub struct MigrationPage<Id = i64> {
     /// Whether this server votes, or will vote after its restart. If true, the old server with the same id must not
     /// run.
     pub votes: bool,
-    /// Generation of the last `release` request, which made it safe to start the old server again.
+    /// Sequence number of the last completed `release` request, if any. The operator sends this request during a
+    /// rollback; once it completes, the old server that this server replaces may safely start again.
     pub released: Option<i64>,
     /// Reason why this server cannot currently be relied on as a voter, if any.
     pub problem: Option<String>,

@@ -64,7 +64,8 @@ pub struct Observation {
     pub digest: Option<u64>,
 }
 
-/// The writer of one backup. Its passes are cancellation-safe: the next pass continues the work.
+/// The writer of one backup. [`Archive::pass`], the periodic upload, is cancellation-safe: the next call continues the
+/// work.
 #[derive(Debug)]
 pub struct Archive {
     journal: Journal,
@@ -73,17 +74,18 @@ pub struct Archive {
     data_dir: PathBuf,
     options: BackupOptions,
     writer: Writer,
-    /// The time at which the server was queried for the latest pass.
+    /// The time at which the server's status was queried for the latest backup pass. Used as the current time.
     now: Timestamp,
-    /// Whether this agent has acquired the backup folder since it last loaded the journal.
+    /// Whether this agent has become the backup's only writer (see `acquire`) since it last loaded the journal.
     is_owner: bool,
-    /// False after a failed or cancelled pass or append, which may have left a record in the store that `journal`
-    /// lacks.
+    /// False after a failed or cancelled backup pass or journal append, which may have left a record in the store that
+    /// the in-memory `journal` lacks.
     is_journal_current: bool,
     audited_at: Option<Timestamp>,
     /// The paths of objects that are missing or damaged and have not been replaced yet.
     lost: BTreeSet<String>,
-    /// The paths in `lost` whose content failed a read-back. A listing of the store cannot detect this damage.
+    /// The paths in `lost` that were found damaged when they were downloaded for verification. A listing of the store
+    /// cannot detect this damage.
     damaged: BTreeSet<String>,
     /// The paths in `lost` that cannot be uploaded again from the server's files.
     irreplaceable: BTreeSet<String>,
@@ -211,8 +213,8 @@ impl Archive {
         Ok(())
     }
 
-    /// Uploads all committed transactions. Returns true if the last journal record already includes this pass's
-    /// checkpoint.
+    /// Uploads all committed transactions. Returns true if the last journal record already includes a checkpoint (the
+    /// marker that the backup is up to date), so that the caller need not append one.
     async fn upload_logs(&mut self, seen: &Observation) -> Result<bool, BackupError> {
         loop {
             let Some(end) = self.catalog().end() else {
@@ -248,8 +250,8 @@ impl Archive {
         tail
     }
 
-    /// Uploads one log object and appends its journal record. Returns true if that brought the backup up to date, in
-    /// which case the record also includes the checkpoint.
+    /// Uploads a batch of transactions as one log object, and appends its journal record. Returns true if that brought
+    /// the backup up to date, in which case the record also includes a checkpoint (a new recovery point).
     async fn upload_batch(
         &mut self,
         batch: Batch,
@@ -273,8 +275,8 @@ impl Archive {
         Ok(is_complete)
     }
 
-    /// Uploads a base snapshot, to start the backup or to continue it after a gap or a restore. `is_anchored` is true
-    /// if the server has the backup's last state.
+    /// Uploads a snapshot that the earlier logs do not lead to, in order to start the backup or to continue it after a
+    /// gap or a restore. `is_anchored` is true if the server's files contain the backup's last state.
     async fn upload_base_snapshot(
         &mut self,
         seen: &Observation,
@@ -358,8 +360,8 @@ impl Archive {
         .await
     }
 
-    /// Returns the history of the newest snapshot, or a new history if the backup is empty or still in format 1, which
-    /// has no history ids.
+    /// Returns the history (line of transactions between restores) that the newest snapshot belongs to. Returns a new
+    /// history if the backup is empty or still in the legacy format 1, which has no history ids.
     fn history(&self) -> History {
         let newest = self.catalog().newest_snapshot().map(|s| &s.history);
         let named = newest.filter(|history| !history.id.is_empty());
@@ -378,8 +380,8 @@ impl Archive {
         keys.map(Keys::recipients).unwrap_or_default()
     }
 
-    /// Whether the last log is newer than the newest snapshot and is stored in `extra/`. A plain copy of `version-2/`
-    /// would then be out of date.
+    /// Whether the last log is newer than the newest snapshot and is stored in the fallback folder `extra/`. A server
+    /// that starts from a plain copy of `version-2/` would then miss transactions.
     fn has_displaced_logs(&self) -> bool {
         let catalog = self.catalog();
         let newest = catalog.newest_snapshot().map(|s| s.piece.first_zxid);
@@ -387,10 +389,11 @@ impl Archive {
             .is_some_and(|log| log.piece.is_in_extra() && Some(log.piece.last_zxid) > newest)
     }
 
-    /// Whether a snapshot must be uploaded before the next checkpoint. That is the case if:
-    /// - the newest state cannot be restored, or not from `version-2/` alone;
-    /// - the newest snapshot is in format 1, so that older versions of Quorate would still restore a stale state;
-    /// - the keys have changed, because each key on its own must be able to restore the newest state.
+    /// Whether a snapshot must be uploaded before a new recovery point is recorded. That is the case if:
+    /// - the newest state cannot be restored, or not from the `version-2/` folder alone;
+    /// - the newest snapshot is in the legacy format 1, so that older versions of Quorate would restore a stale state
+    ///   instead of rejecting the backup;
+    /// - the encryption keys have changed, because each key on its own must be able to restore the newest state.
     fn needs_snapshot(&self) -> bool {
         let is_current = |s: &Snapshot| s.record.is_some() && s.recipients == self.recipients();
         self.is_broken
@@ -419,8 +422,8 @@ impl Archive {
     }
 }
 
-/// Replays the server's files up to the committed zxid, and picks the state for a new base snapshot: the first
-/// non-fuzzy state of the replay if it is after the backup's end, otherwise the last state. Blocks.
+/// Replays the server's files up to the committed zxid, and picks the state for a snapshot that starts or resumes the
+/// backup: the first non-fuzzy state of the replay if it is after the backup's end, otherwise the last state. Blocks.
 fn base_snapshot_state(
     dir: &ServerDir,
     end: Option<BackupEnd>,
@@ -430,7 +433,8 @@ fn base_snapshot_state(
     let newest = dir.state_until(seen.committed, sample)?;
     let (first, last) = (newest.first_exact, newest.database.last_applied());
     dir.check_end(last, Some(newest.database.digest()), seen)?;
-    // If the backup's last state already has a digest, another snapshot of that state would make no progress.
+    // Fail if the replay ends before the backup does. Also fail if both end at the same zxid and the backup already has
+    // that state's digest: another snapshot of that state would make no progress.
     if end.is_some_and(|end| last < end.zxid || last == end.zxid && end.digest.is_some()) {
         return Err(dir.log_behind(last, seen.committed)?);
     }

@@ -24,7 +24,7 @@ pub struct Catalog {
     pub(crate) snapshots: Vec<Snapshot>,
     /// Sorted by zxid.
     pub(crate) logs: Vec<Log>,
-    /// In journal order, which is not time order if the agent's clock went back.
+    /// The recovery points in journal order, which is not time order if the agent's clock went back.
     pub(crate) checkpoints: Vec<Checkpoint>,
     /// Data objects that no journal record describes, sorted by zxid. Either the agent was killed before it wrote the
     /// record, or the record is lost. Their transactions are committed, but their last zxid is unknown until they are
@@ -113,7 +113,8 @@ impl Catalog {
         }
     }
 
-    /// Adds a format 1 manifest. Call this in snapshot order, and before applying any journal record.
+    /// Adds a snapshot and its logs from a manifest of the legacy format 1. Call this in snapshot order, and before
+    /// applying any journal record.
     pub(crate) fn apply_legacy(&mut self, manifest: ConvertedManifest) {
         self.ensemble_id = manifest.ensemble_id;
         self.add_snapshot(manifest.snapshot, None);
@@ -268,8 +269,9 @@ impl Catalog {
         of_log.max(self.snapshots.last().map(|snapshot| snapshot.uploaded))
     }
 
-    /// Returns the known znode fingerprints of the newest history. Znodes created before the last fork are left out,
-    /// because every restored copy has them too.
+    /// Returns the fingerprints (`czxid` and `ctime`) of the znodes that identify the backup's current ensemble. If
+    /// that ensemble was restored, znodes from before the restore are left out, because every other restored copy has
+    /// them too.
     pub(crate) fn fingerprints(&self) -> HashSet<NodeFingerprint> {
         let history = self.snapshots.last().map(|snapshot| &snapshot.history);
         let forked_at = history.map_or(0, |history| history.forked_at.to_wire());
@@ -345,8 +347,8 @@ impl Catalog {
         })
     }
 
-    /// Whether `last` and `next` are in different epochs with a snapshot or unrecorded object between them. The backup
-    /// may have resumed at that object after a gap.
+    /// Whether `last` and `next` are in different epochs, and a snapshot or an object without a journal record lies
+    /// between them. The backup may have resumed at that object after missing some transactions.
     fn may_have_gap(&self, last: Zxid, next: Zxid) -> bool {
         let snapshots = self.snapshots.iter().map(|snapshot| &snapshot.piece);
         let mut starts = snapshots.chain(&self.unrecorded).map(|p| p.first_zxid);

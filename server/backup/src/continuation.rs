@@ -1,10 +1,11 @@
 //! Decides whether a server may take over a backup when its log does not continue that backup. Does no I/O.
 //!
-//! A server of the same ensemble resumes the backup after a gap. It is recognized by its ensemble id, the backup's last
-//! state, or a known znode; a backup that was never forked and knows no znode cannot tell ensembles apart this way, and
-//! assumes the same one. A restored ensemble forks the backup, but only with `--after-restore` or on the original's
-//! host and directory, because a copy made for a restore drill has the same data. Any other server is refused, unless
-//! it has `--after-restore` and no conflicting ensemble id.
+//! - A server of the same ensemble resumes the backup after a gap. It is recognized by its ensemble id, by having the
+//!   backup's last state, or by having a znode that the backup has sampled. If the backup has sampled no znode and was
+//!   never forked, the same ensemble is assumed.
+//! - A restored ensemble forks the backup: it starts a new line of transactions. This requires `--after-restore` or the
+//!   original's host and directory, because a copy made for a restore drill has the same data.
+//! - Any other server is refused, unless it has `--after-restore` and no conflicting ensemble id.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -13,15 +14,15 @@ use zk_wire::{Epoch, Zxid};
 use crate::catalog::Catalog;
 use crate::format::{AgentLocation, Continuity, NodeFingerprint};
 
-/// The maximum number of znode fingerprints recorded for a snapshot.
+/// The maximum number of znode fingerprints (`czxid` and `ctime`) recorded for a snapshot.
 const FINGERPRINTS_MAX: usize = 32;
 
 /// A server that is at least this many epochs ahead of the backup is considered restored. A restore skips
 /// [`Epoch::RECOVERY_GAP`] epochs, but the original ensemble may have used some of them since.
 const RESTORE_EPOCHS_MIN: u32 = Epoch::RECOVERY_GAP / 2;
 
-/// Takes a uniform (bottom-k) sample of a state's znode fingerprints, and notes whether any znode is known to the
-/// backup.
+/// Takes a uniform (bottom-k) sample of the fingerprints (`czxid` and `ctime`) of a tree's znodes, and notes whether
+/// the backup has already recorded any of the tree's fingerprints.
 #[derive(Debug, Default)]
 pub(crate) struct NodeSample {
     known: HashSet<NodeFingerprint>,
@@ -115,8 +116,9 @@ impl Candidate<'_> {
         }
     }
 
-    /// Decides whether the server's next snapshot resumes the backup after a gap or forks it, or refuses the server.
-    /// `is_anchored` is true if the server has the backup's last state.
+    /// Decides whether the server's next snapshot resumes the backup after a gap or forks it (starts a new line of
+    /// transactions after a restore), or refuses the server. `is_anchored` is true if the server's files contain the
+    /// backup's last state.
     pub(crate) fn decide_continuity(
         &self,
         catalog: &Catalog,

@@ -142,7 +142,8 @@ impl Reader {
             let applied = records.and_then(|r| apply_log(&mut replay, piece, *after, r, limit));
             has_passed = applied.map_err(|error| error.with_last_restorable(reached))?;
         }
-        // A target with counter 0 is the start of an epoch and has no transaction, so it is enough to have passed it.
+        // A target zxid with counter 0 is the start of an epoch and has no transaction, so it is enough that the log
+        // continues past it.
         if replay.last() < plan.target && !(has_passed && plan.target.counter() == 0) {
             return Err(BackupError::NoSuchZxid {
                 zxid: plan.target,

@@ -12,8 +12,8 @@ use crate::keys::SUFFIX;
 
 /// The folder for snapshots and logs. It has Apache's layout, so a server can start from a copy of it.
 pub(crate) const DATA_FOLDER: &str = "version-2";
-/// The folder for snapshots and logs that cannot go into [`DATA_FOLDER`], usually because an unusable object has their
-/// name.
+/// The fallback folder for snapshots and logs that cannot go into [`DATA_FOLDER`], usually because an unusable object
+/// there already has the same name.
 pub(crate) const EXTRA: &str = "extra";
 pub(crate) const MANIFESTS: &str = "manifest";
 pub(crate) const JOURNAL: &str = "journal";
@@ -113,12 +113,13 @@ pub struct History {
     /// The id of the history that this history replaced after a restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<String>,
-    /// The zxid of the history's first snapshot if it has a parent, otherwise zero.
+    /// The zxid of the first snapshot after the restore that started this line of transactions; zero if no restore did.
     #[serde(with = "hex")]
     pub forked_at: Zxid,
 }
 
-/// The `czxid` and `ctime` of a znode. Two servers have the same pair only if they share a history.
+/// The `czxid` and `ctime` of a znode. Two servers have the same pair only if both applied the transaction that created
+/// the znode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct NodeFingerprint {
     pub(crate) czxid: i64,
@@ -132,9 +133,9 @@ pub(crate) struct NodeFingerprint {
 pub struct Snapshot {
     /// The stored object that holds the snapshot.
     pub piece: DataObject,
-    /// The time of the pass that uploaded the snapshot, by the agent's clock.
+    /// The time of the backup pass that uploaded the snapshot, by the agent's clock.
     pub uploaded: Timestamp,
-    /// Whether the snapshot continues the earlier logs, follows a gap, or starts a fork.
+    /// Whether the snapshot continues the earlier logs, follows a gap, or is the first from a restored ensemble.
     pub start: Continuity,
     /// The history (line of transactions between restores) that the snapshot belongs to.
     pub history: History,
@@ -143,12 +144,12 @@ pub struct Snapshot {
     pub recipients: Vec<String>,
     /// The digest of the snapshot's tree; `None` in format 1.
     pub(crate) digest: Option<u64>,
-    /// A sample of znode fingerprints, used to recognize the same ensemble after a gap.
+    /// The `czxid` and `ctime` of a sample of the snapshot's znodes, used to recognize the same ensemble after a gap.
     pub(crate) marks: Vec<NodeFingerprint>,
     /// The number of the journal record that describes the snapshot; `None` in format 1.
     #[serde(skip)]
     pub(crate) record: Option<u64>,
-    /// The time at which the snapshot was last verified by a read-back.
+    /// The time at which the snapshot was last verified by downloading and replaying it.
     #[serde(skip)]
     pub proven: Option<Timestamp>,
 }
@@ -172,7 +173,8 @@ pub struct Log {
     pub(crate) observed: Option<Timestamp>,
     /// The tree digest carried by the log's last transaction, if any.
     pub(crate) digest: Option<u64>,
-    /// The fingerprint of the first persistent znode that the log creates.
+    /// The `czxid` and `ctime` of the first persistent znode that the log creates, used to recognize the same ensemble
+    /// after a gap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) mark: Option<NodeFingerprint>,
     /// The number of the journal record that describes the log; 0 in format 1.
@@ -228,7 +230,8 @@ pub(crate) struct Writer {
     pub(crate) place: AgentLocation,
     /// A random id that is unique to one run of the agent.
     pub(crate) process: String,
-    /// The agent's pass interval in milliseconds, from which other agents derive their takeover timeout.
+    /// The interval between the agent's uploads in milliseconds. Other agents derive from it how long to wait before
+    /// they presume this agent dead.
     pub(crate) every_ms: u64,
     /// Whether the agent wrote this record at shutdown, to release the backup folder.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -343,13 +346,14 @@ pub(crate) fn record_path(number: u64) -> String {
     format!("{JOURNAL}/{number:016x}.json")
 }
 
-/// Returns the path of the index object for the block that starts with record `number`.
+/// Returns the path of the index object, which bundles the block of journal records that starts with record `number`.
 pub(crate) fn index_path(number: u64) -> String {
     format!("{JOURNAL}/{number:016x}.index")
 }
 
-/// Returns the path of the manifest that copies record `number`. It looks like the path of a format 1 manifest on
-/// purpose: older versions then reject the backup instead of restoring a stale state.
+/// Returns the path of the manifest, a copy of the journal record `number` that describes a snapshot. The path
+/// resembles that of a legacy format 1 manifest on purpose: older versions of Quorate then reject the backup instead of
+/// restoring a stale state.
 pub(crate) fn manifest_path(number: u64) -> String {
     format!("{MANIFESTS}/{number:016x}.json")
 }

@@ -208,8 +208,9 @@ pub(crate) async fn last_recursive_delete(
     let Some(sweep) = sweep else {
         return Err(BackupError::NotDeleted { path });
     };
-    // If the search ran out of logs, the delete may have started earlier. A checkpoint at that zxid, long enough before
-    // the first deletion, rules this out.
+    // If the search ran out of logs, the recursive delete may have started before the oldest log searched. That is
+    // ruled out if a checkpoint shows that the zxid just before that log was already committed long before the first
+    // deletion found.
     let is_quiet = |time| sweep.first.time.duration_since(time) > DELETE_PAUSE_MAX;
     let mut at_start = catalog
         .checkpoints

@@ -33,10 +33,11 @@ pub(crate) struct Journal {
     pub(crate) catalog: Catalog,
     /// The number of the next record to append.
     pub(crate) next: u64,
-    /// The raw intact records of the last block, by number. They become the block's index object when the next block
-    /// starts.
+    /// The raw intact records of the last block of `BLOCK_LEN` journal records, by number. When the next block starts,
+    /// they are bundled into one index object, so that readers need fewer requests.
     block: BTreeMap<u64, Bytes>,
-    /// The content of format 1's `agent.json`, kept until the first format 2 record to detect a live format 1 agent.
+    /// The content of `agent.json`, the agent's state in the legacy format 1. A change to that file reveals a live
+    /// agent of an older version. `None` once the journal has a record.
     legacy_agent: Option<Bytes>,
 }
 
@@ -123,7 +124,8 @@ impl Journal {
         let RetentionHorizon { zxid, record } = catalog.retained;
         let is_retained = |path: &String| legacy::zxid_of_manifest(path) >= Some(zxid);
         let missing = (record..next).filter(|number| !read.contains(number));
-        // A manifest is written after its journal record, so it is no error if the last record has none yet.
+        // A snapshot's journal record is copied to a manifest only after it is appended, so it is no error if the last
+        // record has no manifest yet.
         let numbers = catalog.snapshots.iter().filter_map(|s| s.record);
         let uncopied = numbers.filter(|number| number + 1 < next && !intact.contains(number));
         catalog.damaged = (damaged_legacy.into_iter().filter(is_retained))
@@ -221,8 +223,8 @@ impl Journal {
         {
             let index: Vec<u8> = self.block.values().flatten().copied().collect();
             let path = index_path(first - first % BLOCK_LEN);
-            // An existing index is fine: it has the same records, or readers fall back to the individual record
-            // objects.
+            // It is fine if this block's index object already exists: either it has the same records, or readers fall
+            // back to the individual record objects.
             self.store.create(&path, index.into()).await?;
             self.block.clear();
         }

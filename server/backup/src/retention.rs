@@ -10,8 +10,8 @@ use crate::format::{
 };
 use crate::legacy;
 
-/// The time between two checkpoints counts as at most the retention period divided by this number, so that neither a
-/// clock jump nor a long outage expires the whole backup.
+/// When the age of a recovery point is computed, the time between two consecutive recovery points counts as at most the
+/// retention period divided by this number. Thus neither a clock jump nor a long outage expires the whole backup.
 const STEP_DIVISOR: i32 = 4;
 
 /// Computes the oldest snapshot and journal record to retain, so that every moment of the retention period `keep` can

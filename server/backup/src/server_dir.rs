@@ -161,7 +161,8 @@ pub(crate) struct ServerDir {
     pub(crate) tree_lock: TreeLock,
     /// The last zxid at which the server's files were confirmed to match the end of the backup.
     anchor: Option<Zxid>,
-    /// The last zxid of an epoch that is already proven committed, cached to avoid scanning the log again.
+    /// The last zxid of the most recently checked epoch, if that zxid was proven committed. Cached to avoid scanning
+    /// the log again.
     proven_epoch_end: Option<Zxid>,
 }
 
@@ -348,7 +349,8 @@ impl ServerDir {
         let mut between = all.iter().filter(|snapshot| is_between(snapshot.zxid));
         let has_older = all.iter().any(|snapshot| snapshot.zxid <= last);
         Ok(match next {
-            // Ignore incomplete snapshots: a server can start a snapshot just before its log has the same transactions.
+            // Ignore incomplete snapshots: a server can start writing a snapshot just before the transactions in it
+            // reach the log, so such a snapshot is no evidence of a gap.
             None if committed.counter() > 0 => match between.any(|s| s.complete || s.compressed) {
                 true => EpochBoundary::Unproven,
                 false => EpochBoundary::Pending,

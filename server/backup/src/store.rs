@@ -140,7 +140,7 @@ impl Store {
     }
 
     /// Creates an object atomically, unless it exists. On a store without conditional writes this is check-then-write,
-    /// so two racing agents can both write. The loser notices at its next pass.
+    /// so two racing agents can both write. The agent whose object was overwritten notices at its next backup pass.
     pub(crate) async fn create(
         &self,
         path: &str,

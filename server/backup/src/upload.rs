@@ -23,8 +23,8 @@ const PART_LEN: usize = 8 << 20;
 /// The policy for choosing between `version-2/` and `extra/` when a log object is uploaded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Placement {
-    /// Upload to `version-2/`. If a killed agent left an object of that name, adopt it if it is a prefix of the batch,
-    /// and otherwise use `extra/`.
+    /// Upload to `version-2/`. If a killed agent left an object of the same name, reuse that object if its transactions
+    /// are a prefix of those to upload, and otherwise upload to `extra/`.
     Append,
     /// Upload to `version-2/` if the name is free, and otherwise to `extra/`. Used to replace a lost log.
     Replace,
@@ -62,8 +62,8 @@ impl Uploader {
         format!("{EXTRA}/{}-{}_{name}", self.process, self.extra_count)
     }
 
-    /// Uploads a batch as a log object. Returns the object and the transactions in it, which are only a prefix of the
-    /// batch if an existing object was adopted.
+    /// Uploads a batch of transactions as a log object. Returns the object and the transactions in it, which are only a
+    /// prefix of the batch if an object left by a killed agent was reused instead.
     pub(crate) async fn log(
         &mut self,
         batch: Batch,

@@ -16,8 +16,9 @@ pub struct PeerConfig {
     pub proposed: Option<Membership>,
     /// The role in which this server joins, if `membership` does not list it.
     ///
-    /// A joining participant follows without a vote until a config includes it. While its history may be lost it
-    /// supports no candidate, even if other servers already count it as a voter. A joining observer simply observes.
+    /// A joining participant follows without a vote until a config includes it. As long as it may have lost
+    /// transactions that it acknowledged, it votes for no candidate, even if other servers already count it as a voter.
+    /// A joining observer simply observes.
     pub joining: Option<Role>,
     /// `tickTime` in ms: the unit of `initLimit`, `syncLimit` and the session expiry buckets.
     pub tick_ms: u64,
@@ -53,8 +54,9 @@ pub struct PeerConfig {
     pub observer_masters: bool,
     /// Whether this server takes part in leadership transfers that skip the election.
     pub transfer: bool,
-    /// Makes this server behave towards its peers like Apache ZooKeeper: no Quorate session packets, and no quorum
-    /// round trip for their `sync` requests. Only tests set this.
+    /// Makes this server behave towards its peers like Apache ZooKeeper: it exchanges none of Quorate's extra packets
+    /// about session renewals and reconnects, and as leader it answers a learner's `sync` without first confirming its
+    /// leadership with a quorum. Only tests set this.
     pub like_apache: bool,
     /// Limits on client connections that are suspended while there is no leader.
     pub hold: HoldSettings,
@@ -138,7 +140,8 @@ impl Default for HoldSettings {
 /// Limits on the memory that clients can consume on this server. Requests beyond a limit are refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClientLimits {
-    /// Maximum bytes of replies that one input to the core may produce. A connection whose reply exceeds it is closed.
+    /// Maximum bytes of replies that the core may produce while it handles one input event, such as a commit that
+    /// unblocks many reads. A connection whose reply would exceed the limit is closed.
     pub replies_bytes: u64,
     /// Maximum memory of all watches on this server, in bytes.
     pub watches_bytes: u64,

@@ -47,7 +47,7 @@ impl Archive {
             return Ok(None);
         }
         let stored = journal::inventory(self.store()).await?;
-        // A damaged object can still have the right size, so keep those that failed a read-back.
+        // A damaged object can still have the right size, so an object that failed verification also counts as lost.
         let is_lost = |piece: &&DataObject| {
             stored.get(&piece.path) != Some(&piece.size) || self.damaged.contains(&piece.path)
         };
@@ -191,7 +191,7 @@ impl Archive {
     /// Records the new retention horizon, then deletes the expired objects. A failed deletion is only logged.
     pub(super) async fn expire(&mut self, stored: &Inventory) -> Result<(), BackupError> {
         let keep = SignedDuration::try_from(self.options.keep).unwrap_or(SignedDuration::MAX);
-        // Do not move the retention horizon past the last snapshot that was verified by a read-back.
+        // Never expire the last snapshot that was verified by downloading and replaying it.
         let proven = self.catalog().last_read_back.map(|proof| proof.snapshot);
         let is_sound = |s: &Snapshot| {
             !self.lost.contains(&s.piece.path)
@@ -244,10 +244,11 @@ impl Archive {
         })
     }
 
-    /// Records the result of [`Archive::read_back_if_due`]. If the read-back found damage, the next pass repairs it.
+    /// Records the result of the verification from [`Archive::read_back_if_due`]. If it found a damaged object, the
+    /// next backup pass repairs that object.
     ///
     /// # Errors
-    /// Returns the error of the read-back, or fails if the journal record cannot be written.
+    /// Returns the error of the verification, or fails if the journal record cannot be written.
     pub async fn record_read_back(
         &mut self,
         proof: Result<ReadBack, BackupError>,
@@ -301,8 +302,8 @@ fn read_back(
     let previous = position.checked_sub(1).filter(|_| newest.proven.is_none());
     let previous = previous.and_then(|position| catalog.chain_check(position)?.ok());
     match previous.filter(is_readable).map(|check| check.run(reader)) {
-        // Return a lost object so that it gets repaired. Other errors in the older chain do not affect the newest
-        // state.
+        // Fail on a missing or damaged object, so that it gets repaired. Other errors in the previous snapshot and its
+        // logs do not affect the newest state, and are only logged.
         Some(Err(error)) if error.lost_object().is_some() => return Err(error),
         Some(Err(error)) => warn!("an earlier part of the backup was read back: {error}"),
         Some(Ok(_)) | None => {}

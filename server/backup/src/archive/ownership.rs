@@ -17,15 +17,18 @@ use crate::error::BackupError;
 use crate::format::Writer;
 use crate::journal::Journal;
 
-/// Another agent is presumed dead after this many of its pass intervals, plus some slack, without a journal record.
+/// Another agent is presumed dead if it appends no journal record for this many of its upload intervals, plus some
+/// slack.
 const MISSED_PASSES_MAX: u32 = 3;
 const SLACK_MAX: Duration = Duration::from_secs(5);
-/// The cap on the pass interval read from another agent's record, which limits the wait before a takeover.
+/// The cap on the upload interval that another agent declares in its journal record. Limits how long this agent waits
+/// before it takes over the backup.
 const INTERVAL_MAX: Duration = Duration::from_secs(3600);
 const POLL_MAX: Duration = Duration::from_secs(1);
 
-/// A marker file in the `dataDir` of a restored server. It holds the id of a history whose original agent was seen
-/// alive, which shows that this server is a copy and must not fork that history.
+/// A marker file in the `dataDir` of a restored server, written when the original ensemble's agent is seen alive. It
+/// shows that this server is only a copy, and must not take over the backup. It holds the id of the original's history
+/// (line of transactions between restores).
 const COPY_FILE: &str = "quorate-backup.copy";
 
 impl Archive {
@@ -115,10 +118,10 @@ impl Archive {
         Ok(())
     }
 
-    /// Acquires the backup folder, after waiting to see whether the previous agent is still alive.
+    /// Makes this agent the backup's only writer, after waiting to see whether the previous agent is still alive.
     ///
-    /// An agent with the same host and directory as its predecessor skips the wait, unless it forks the backup: a
-    /// restored copy can have the same names as the original.
+    /// An agent with the same host and directory as its predecessor skips the wait, unless it continues the backup for
+    /// a restored ensemble (`is_fork`): a restored copy can have the same host and directory names as the original.
     pub(super) async fn acquire(&mut self, is_fork: bool) -> Result<(), BackupError> {
         if self.is_owner {
             return Ok(());
@@ -149,8 +152,9 @@ impl Archive {
         Ok(())
     }
 
-    /// Backs off from another agent that has written to the journal during the takeover wait, and returns the error to
-    /// report. A restored copy also writes `COPY_FILE`, or it would take over during the original agent's next restart.
+    /// Backs off from another agent that wrote to the journal while this one waited to take over, and returns the error
+    /// to report. The agent of a restored copy also writes the marker `COPY_FILE`; without it, the copy would take over
+    /// the backup during the original agent's next restart.
     async fn yield_to(
         &mut self,
         other: &Writer,

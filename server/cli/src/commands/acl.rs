@@ -98,7 +98,8 @@ async fn set_acl_recursive(
         if changed.is_ok() {
             done.push(Value::from(path.as_str()));
         }
-        // Without a listing, for example without READ permission, the znodes below stay unchanged.
+        // If the children cannot be listed, for example without READ permission, their ACLs stay unchanged. Report that
+        // as a failure, unless the znode is known to have no children.
         let has_children = !changed.as_ref().is_ok_and(|stat| stat.num_children == 0);
         if let Some(error) = changed
             .as_ref()
