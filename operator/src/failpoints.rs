@@ -67,7 +67,7 @@ pub enum Action {
     /// Unwind the calling task, which tests treat as the death of the process.
     #[cfg(test)]
     Unwind,
-    /// Block the call until the test opens the barrier.
+    /// Block the call until the test resumes it through the `Barrier`.
     #[cfg(test)]
     Hang(Arc<Barrier>),
 }

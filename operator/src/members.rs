@@ -103,7 +103,8 @@ pub enum VoteAction {
     Release,
 }
 
-/// A migration command, fenced by instance id and spec generation so that a delayed request has no effect.
+/// A migration command. It names the server process and the spec generation, so that the server can ignore a delayed
+/// request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VoteRequest<'a> {
     /// The migration command to execute.

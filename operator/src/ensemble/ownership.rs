@@ -25,8 +25,8 @@ pub(super) enum Ownership {
     Unmanaged(Action),
 }
 
-/// Reads the `ZkEnsemble` and determines which operator manages it, writing a claim or a challenge to its status if
-/// needed.
+/// Reads the `ZkEnsemble` and determines which operator manages it. If needed, writes to `status.operator` to claim the
+/// ensemble, or to ask its recorded owner to confirm that it is still running.
 ///
 /// # Errors
 ///

@@ -27,7 +27,8 @@ pub(super) struct PersistedPlan<'a> {
     pub(super) status: ZkEnsembleStatus,
 }
 
-/// Persists the plan's decisions, and publishes an Event if they answer a recovery request.
+/// Persists the plan's decisions, and publishes an Event if they accept or refuse a user's request to recover from
+/// quorum loss.
 ///
 /// # Errors
 ///

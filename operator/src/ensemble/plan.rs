@@ -133,7 +133,8 @@ pub struct Plan {
     pub members: Membership,
     /// The bootstrap state. The caller saves it in the status before acting on the plan.
     pub formation: Formation,
-    /// The outcome of the latest recovery request. The caller saves it in the status before acting on the plan.
+    /// The outcome of the user's latest request to recover from quorum loss. The caller saves it in the status before
+    /// acting on the plan.
     pub recovery: Option<Recovery>,
     /// The progress of the migration. The caller saves it in the status before acting on the plan.
     pub migration: Option<MigrationStatus>,
@@ -143,7 +144,7 @@ pub struct Plan {
     pub voter_replicas: u8,
     /// The volume sizes and the retention policy for the voters' StatefulSet.
     pub claims: ClaimSettings,
-    /// The config hashes to put in the pod templates.
+    /// The hash of the runtime settings to put in each pod template. Changing a hash restarts the template's pods.
     pub config_hashes: ConfigHashes,
     /// The step to execute in this reconcile, if any.
     pub step: Option<Step>,

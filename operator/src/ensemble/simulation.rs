@@ -55,7 +55,7 @@ thread_local! {
     static AHEAD_S: Cell<i64> = const { Cell::new(0) };
 }
 
-/// The time of the test on this thread.
+/// Returns the current virtual time of the test on this thread.
 fn clock() -> Timestamp {
     Timestamp::now() + SignedDuration::from_secs(AHEAD_S.get())
 }
@@ -69,7 +69,7 @@ impl World {
         Self(Arc::new(Mutex::new(cluster)))
     }
 
-    /// Time goes on, and everybody but the operators with it.
+    /// Advances the virtual clock, and runs one step of the fake controllers, kubelets and servers. No operator runs.
     fn pass(&self, seconds: i64) {
         AHEAD_S.set(AHEAD_S.get() + seconds);
         self.cluster().tick();

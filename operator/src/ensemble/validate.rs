@@ -208,7 +208,8 @@ pub fn validate(
         .controller_owner_ref(&())
         .ok_or(ReconcileError::Incomplete("uid"))?;
     let (spec, status) = (&object.spec, object.status.as_ref());
-    // Once the status records the ensemble id, keep it and `assigned_ids`, even if the operator's settings change.
+    // Once the status records the ensemble id, keep the recorded id and the recorded `assigned_ids` (whether the
+    // cluster assigns the pods' UID and GIDs), even if the operator's settings change.
     let latched = status.filter(|status| status.ensemble_id.is_some());
     let checked = (defaults.pods.check(spec)).and_then(|()| check(&name, spec, status));
     let restarted_at = object.annotations().get(RESTARTED_AT_ANNOTATION).cloned();
@@ -343,7 +344,8 @@ fn parse_replicas(replicas: i32) -> Result<u8, InvalidSpec> {
     }
 }
 
-/// Allowed range of `voters.replaceUnavailableAfter` in seconds. The minimum keeps a restart from counting as a loss.
+/// Allowed range of `voters.replaceUnavailableAfter` in seconds. The minimum keeps a voter that is only restarting from
+/// being replaced.
 const REPLACE_AFTER_S: std::ops::RangeInclusive<i64> = 60..=720 * 3600;
 
 fn parse_replace_after(voters: &Voters) -> Result<Option<i64>, InvalidSpec> {

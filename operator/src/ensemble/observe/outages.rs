@@ -1,5 +1,5 @@
-//! Derives from a pod's status why its server went down without the operator's doing: eviction, preemption, node loss
-//! or a crash.
+//! Derives from a pod's status the cause of a server outage that the operator did not initiate: eviction, preemption,
+//! node loss or a crash.
 
 use k8s_openapi::api::core::v1::{Pod, PodStatus};
 

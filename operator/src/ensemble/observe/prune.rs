@@ -111,8 +111,8 @@ pub(super) fn to_prune(
 }
 
 /// Whether the claim templates of the StatefulSet `name` have the sizes in the spec. The templates are immutable, so on
-/// a mismatch the backup server's StatefulSet is deleted and recreated. That is safe because its volume holds only a
-/// copy.
+/// a mismatch the backup server's StatefulSet is deleted and recreated. That is safe because the backup server's volume
+/// holds only a copy of the voters' data.
 fn claim_sizes_match(name: &str, ensemble: &ValidatedEnsemble, sets: &[StatefulSet]) -> bool {
     let mut sets = sets.iter();
     let set = sets.find(|set| set.metadata.name.as_deref() == Some(name));

@@ -21,10 +21,10 @@ pub struct ServerSet {
     pub replicas: u8,
     /// UID and `resourceVersion`, used as preconditions when deleting the StatefulSet.
     pub identity: SetIdentity,
-    /// The config hash in the pod template (see `ConfigHashes`); `None` if an older operator version wrote the
-    /// template.
+    /// The config hash in the pod template: the revision of the runtime settings that the template was created with.
+    /// `None` if an older operator version wrote the template.
     pub settings_hash: Option<String>,
-    /// The settings of each template version, used to name the keys that cause a restart.
+    /// Per-setting hashes for each version of the pod template, used to report which changed settings cause a restart.
     pub known_settings: KnownSettings,
     /// Size in the claim template for data volumes; `None` if there is no such template.
     pub claim_size: Option<Size>,

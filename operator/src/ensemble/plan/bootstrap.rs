@@ -91,8 +91,8 @@ fn servers_to_bootstrap(
 }
 
 /// For an ensemble that starts from a backup: whether the first server already has data, either restored or left on its
-/// volume. `Ok(false)` means that it may adopt the restored backup. Fails if other volumes may hold newer data, or if
-/// nothing was restored.
+/// volume. `Ok(false)` means that the server can be bootstrapped from the restored backup. Fails if other volumes may
+/// hold newer data, or if nothing was restored.
 fn has_data(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,

@@ -1,9 +1,10 @@
 //! Plans a live migration from a running ensemble. Votes move one at a time from an old server to the new server with
 //! the same id, or back.
 //!
-//! Invariant: the old and the new server of an id never run as voters at the same time. So an id is added to `moved` in
-//! the status before its old server is stopped, and the old server stays stopped while the id is listed. An id leaves
-//! `moved` only after its new server has reported, for the current spec generation, that the old server may start.
+//! Invariant: the old and the new server of an id never run as voters at the same time. So an id is added to
+//! `status.migration.moved` before its old server is stopped, and the old server stays stopped while the id is listed.
+//! An id leaves that list only after its new server has reported, for the current spec generation, that the old server
+//! may start.
 
 mod conditions;
 mod tls;
@@ -77,8 +78,9 @@ pub(super) fn plan(
     }
 }
 
-/// Keeps the old servers stopped after a finished migration, and reports any that reappear. They would elect their own
-/// leader and serve stale data. This applies even if their StatefulSet was recreated without the migration annotation.
+/// Keeps the old servers stopped after a finished migration, even if their StatefulSet was recreated without the
+/// migration annotation, and reports any that reappear. Running old servers would elect their own leader and serve
+/// stale data.
 pub(super) fn keep_stopped(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -92,8 +94,8 @@ pub(super) fn keep_stopped(
         .set
         .as_ref()
         .is_some_and(|set| set.is_authorized);
-    // The admission policy rejects the old pods of the ids in `moved`. A recreated `ZkEnsemble` has lost that list, so
-    // assume all ids.
+    // The chart's admission policy rejects the old pods of the ids in `status.migration.moved`. A recreated
+    // `ZkEnsemble` has lost that list, so assume all ids.
     let moved = match spec.moved() {
         [] if is_given => ensemble.initial_membership().voters.into_iter().collect(),
         moved => moved.to_vec(),
@@ -175,8 +177,8 @@ fn restart(voters: &MigrationVoters<'_>, template: &str, now: Timestamp) -> Opti
     Some(Step::restart(*id, pod, why))
 }
 
-/// Advances a moved id for which no server votes: gives the vote to the new server or, in a rollback, returns the id to
-/// the old server.
+/// Handles an id whose vote is assigned to the new server, which does not vote at the moment: lets the new server vote
+/// or, in a rollback, returns the id to the old server.
 fn assign_vote(voters: &mut MigrationVoters<'_>, id: u8) -> NextStep {
     let goes_back = voters.stage() == MigrationStage::Follow && voters.may_return(id);
     if goes_back && voters.is_released(id) {

@@ -1,4 +1,5 @@
-//! Turns on TLS between the servers of a running ensemble, with one rolling restart for each phase.
+//! Turns on TLS between the servers of a running ensemble in phases (`Accept`, `Prefer`, `Require`), with one rolling
+//! restart for each phase.
 //!
 //! Invariant: running servers are at most one phase apart, so any two can connect. The phase is recorded in the status
 //! before any object changes. It advances only when every server has reported that it runs with the current phase. The

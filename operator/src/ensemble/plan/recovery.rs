@@ -112,7 +112,8 @@ pub(super) fn plan(
             RecoveryPlan {
                 record: Some(record),
                 forced: Some(forced),
-                // Restart nothing yet: the next reconcile finds the decision in the status and continues.
+                // Restart nothing yet: the next reconcile finds the accepted recovery request in the status and
+                // continues.
                 step: None,
             }
         }
@@ -233,7 +234,7 @@ fn check_newest_history(
 }
 
 /// Fails if a quorum could still come back. An unreachable voter may have data, or even follow a leader, so it counts
-/// unless the user has abandoned it.
+/// towards that quorum unless the user has declared it lost with `--abandon`.
 fn check_quorum_cannot_return(
     ensemble: &ValidatedEnsemble,
     quorum: &Quorum,

@@ -75,8 +75,8 @@ fn starting_voter(
     candidate: u8,
     now: Timestamp,
 ) -> Option<String> {
-    // If no voter answers at all, they may be serving under a leader that the operator cannot reach either. Use the
-    // longer grace period then.
+    // If no voter answers at all, the voters may be serving under a leader that the operator cannot reach either. In
+    // that case, wait for `PROGRESS_DEADLINE_S` instead of the shorter `START_GRACE_S`.
     let mut reports = observed.voters.values().filter_map(|v| v.report.as_ref());
     let unseen = ensemble.formation.complete && reports.next().is_none();
     let grace_s = if unseen {
@@ -167,8 +167,8 @@ fn choose_unready<'a>(
     let follower = unready.iter().rev().find(|(id, _)| Some(*id) != leader);
     let next = follower.unwrap_or(first);
     let since = next.1.unready_since;
-    // A readiness probe can fail briefly. Only after the grace period does the restart count as a repair, which may
-    // bypass paused updates.
+    // A readiness probe can fail briefly. Only after `START_GRACE_S` does restarting an unready pod count as a repair,
+    // which is allowed even while updates are paused.
     let never = since.is_some_and(|since| seconds_since(since, now) > START_GRACE_S);
     let why = match never {
         true => RestartReason::OutdatedAndUnready,
@@ -208,8 +208,8 @@ pub(super) fn choose(
             // An updated pod is failing, so the new template may be bad. Do not roll it out further.
             return Err(Wait::NewSpecRuns(failed.clone()));
         }
-        // The candidate may have rejoined since it was observed. So unless it is stuck, do not restart it while another
-        // voter is starting.
+        // The voter chosen for the restart may have rejoined the quorum since it was observed. So unless its pod is
+        // failing to run, do not restart it while another voter is starting.
         let others = &quorum.members.voters - &present;
         let way = starting_voter(ensemble, observed, &others, absent.0, now);
         if let Some(pod) = way.filter(|_| !absent.1.is_stuck()) {

@@ -39,8 +39,9 @@ impl SettingsState {
     }
 }
 
-/// Chooses the config hash of each pod template. A hash is kept as long as the template's servers can apply settings at
-/// runtime. A hash from an older operator version is kept only until the template changes for another reason.
+/// Chooses the config hash of each pod template, whose change triggers a rolling restart. A hash is kept as long as the
+/// template's servers can apply settings at runtime. A hash from an older operator version is kept only until the
+/// template changes for another reason.
 pub(super) fn config_hashes(ensemble: &ValidatedEnsemble, observed: &Observed) -> ConfigHashes {
     let mut config_hashes = ConfigHashes::default();
     let mut keep =
@@ -81,7 +82,7 @@ pub(super) fn config_hashes(ensemble: &ValidatedEnsemble, observed: &Observed) -
     config_hashes
 }
 
-/// Returns the StatefulSet's current config hash, if it can be kept.
+/// Returns the config hash in the StatefulSet's pod template if it can be kept, which avoids restarting the pods.
 fn reusable_config_hash(
     ensemble: &ValidatedEnsemble,
     servers: ServerGroup<'_>,

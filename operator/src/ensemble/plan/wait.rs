@@ -7,7 +7,7 @@ use crate::quantity::Size;
 /// An unmet precondition of a step. Unless noted otherwise, a `String` is the name of a pod.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Wait {
-    // Pods and servers.
+    // Waiting for individual pods and servers.
     #[error("waiting for {0} to be created")]
     PodCreated(String),
     #[error("waiting for {0} to stop")]
@@ -28,11 +28,11 @@ pub(crate) enum Wait {
     Following(Vec<String>),
     #[error("waiting for {0} to be in sync with the leader")]
     CaughtUp(String),
-    /// The rule has no candidate. The callers' checks make this unreachable.
+    /// The planner rule found no server to act on. The callers' checks make this unreachable.
     #[error("nothing to wait for")]
     Nothing,
 
-    // The quorum and its membership.
+    // Waiting for the quorum or for a membership change.
     #[error("waiting for a leader")]
     Leader,
     #[error("waiting until the operator can reach the leader")]
@@ -55,7 +55,7 @@ pub(crate) enum Wait {
     #[error("waiting until {0} has the new config")]
     ConfigAt(String),
 
-    // Observers.
+    // Waiting for observers.
     #[error("waiting until the StatefulSets of observers are written")]
     ObserverSets,
     #[error("waiting for {} to be created", counted(*.0, "observer"))]
@@ -65,7 +65,7 @@ pub(crate) enum Wait {
     #[error("waiting for observers to stop")]
     ObserversStopped,
 
-    // The bootstrap.
+    // Waiting during the bootstrap of a new ensemble.
     #[error("waiting for the first election")]
     FirstElection,
     #[error("waiting until {0} has restored the backup")]
@@ -85,10 +85,10 @@ pub(crate) enum Wait {
     )]
     EarlierVolumes { claims: Vec<String>, pod: String },
 
-    // Volume expansion.
+    // Waiting during a volume expansion.
     #[error("waiting for volumes to be provisioned")]
     VolumesProvisioned,
-    /// `layer` is "volume" or "file system", and `error` is the storage driver's.
+    /// A volume is being expanded. `layer` is "volume" or "file system", and `error` is the storage driver's message.
     #[error(
         "waiting for the {layer} of {pod} to grow to {size}{}",
         error.as_ref().map_or_else(String::new, |error| format!(": {error}"))
@@ -108,7 +108,7 @@ pub(crate) enum Wait {
     #[error("waiting until {claim} would survive the deletion of the StatefulSet")]
     ClaimRetained { claim: String },
 
-    // Migration.
+    // Waiting during a migration from another ensemble.
     /// Holds entries of `status.migration.blockers`.
     #[error("{}", .0.join("; "))]
     MigrationBlocked(Vec<String>),

@@ -28,13 +28,13 @@ pub(super) struct AdmissionControl {
     /// Whether the StatefulSet controller is backing off after failures: it creates no pods until a StatefulSet is
     /// patched.
     pub(super) backs_off: bool,
-    /// Whether the chart's admission policy for migrations is missing.
+    /// Whether the chart's admission policy, which keeps a migration's old pods from being recreated, is missing.
     pub(super) lacks_fence: bool,
     /// The pods that were submitted as dry runs.
     pub(super) tried: Vec<Value>,
 }
 
-/// The answer of an API server that refuses something, with the fields that are wrong and why.
+/// Builds the `Status` object of a rejected request. Each cause is a field path and the reason why it is invalid.
 pub(super) fn refusal(code: u16, reason: &str, message: &str, causes: &[[&str; 2]]) -> Value {
     let causes: Vec<Value> = causes
         .iter()
@@ -47,7 +47,7 @@ pub(super) fn refusal(code: u16, reason: &str, message: &str, causes: &[[&str; 2
 }
 
 impl AdmissionControl {
-    /// Somebody changes a field by hand, and owns it from then on.
+    /// Simulates a manual edit: sets the field at `pointer`, and makes `manager` its field manager.
     pub(super) fn edit(
         &mut self,
         store: &mut Store,
@@ -66,7 +66,8 @@ impl AdmissionControl {
         });
     }
 
-    /// What becomes of a request that nobody else has to answer; `None` where it goes on its way.
+    /// Runs admission on a request. Returns `Err` with the `Status` of a rejection, `Ok` with the pod of an accepted
+    /// dry run, or `None` if the request should be executed.
     pub(super) fn judge(
         &mut self,
         store: &Store,
@@ -94,7 +95,8 @@ impl AdmissionControl {
         self.contested(store, target, query, body).map(Err)
     }
 
-    /// An apply that would take fields from others, unless it is forced: then they have them no more.
+    /// Returns a 409 Conflict if a server-side apply would overwrite manually edited fields. A forced apply succeeds
+    /// instead, and takes over the ownership of those fields.
     fn contested(
         &mut self,
         store: &Store,

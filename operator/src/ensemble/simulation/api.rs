@@ -33,7 +33,7 @@ struct FakeApiService {
     caller: String,
 }
 
-/// Builds a client as the operator has it: failpoints outside of the retries.
+/// Builds a client for the fake API server. As in the real operator, the failpoint layer wraps the retry layer.
 pub(super) fn client(world: &World, caller: &str, failpoints: &Failpoints) -> Client {
     let way = FakeApiService {
         world: world.clone(),
@@ -82,7 +82,8 @@ impl Service<Request<Body>> for FakeApiService {
 }
 
 impl FakeApiService {
-    /// The answer to a request that the laws of the cluster answer.
+    /// Returns the response if admission control answers the request (a rejection or a dry run); `None` if the request
+    /// should be executed.
     fn judged(&self, target: &ApiCall, query: &str, body: &Value) -> Option<Response<Full<Bytes>>> {
         let mut cluster = self.world.cluster();
         let cluster = &mut *cluster;
@@ -163,7 +164,7 @@ fn response(answer: ApiResponse) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::from(object.to_string()));
     *response.status_mut() = status;
     if status == StatusCode::TOO_MANY_REQUESTS {
-        // At once, for these waits would be real ones.
+        // Let the client retry at once, because its backoff would sleep in real time, not virtual time.
         response.headers_mut().insert(RETRY_AFTER, 0.into());
     }
     response

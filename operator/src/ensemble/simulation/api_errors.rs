@@ -5,7 +5,7 @@ use super::World;
 use super::api_faults::ApiFaults;
 use super::scenario::{OPERATIONS, outcome, tell};
 
-/// Number of seeds per operation. `QUORATE_SEED` selects a single seed instead.
+/// Number of random seeds per test scenario. The environment variable `QUORATE_SEED` selects a single seed instead.
 const SEEDS: u64 = 4;
 
 /// Percentage of API requests that fail.

@@ -36,7 +36,7 @@ pub(super) struct Cluster {
     pub(super) store: Store,
     pub(super) pods: BTreeMap<String, Pod>,
     pub(super) servers: Servers,
-    /// Replaces `servers` in migration tests.
+    /// The simulated old and new servers of a migration test. If set, it is used instead of the `servers` field.
     pub(super) migration: Option<Migration>,
     pub(super) dice: SeededRng,
     pub(super) witness: InvariantChecker,
@@ -88,7 +88,7 @@ fn now_s() -> i64 {
 }
 
 impl Cluster {
-    /// One with an ensemble that nobody has looked at yet.
+    /// Creates a cluster with a new `ZkEnsemble` that no operator has reconciled yet.
     pub(super) fn new(seed: u64, replicas: i32) -> Self {
         let mut object = crate::fixtures::ensemble(replicas);
         object.status = None;
@@ -114,14 +114,14 @@ impl Cluster {
         }
     }
 
-    /// Who is in the Lease.
+    /// Returns the identity of the operator that holds the Lease; empty if there is no holder.
     pub(super) fn holder(&self) -> String {
         let mut leases = self.store.all("leases");
         let lease = leases.next().unwrap_or(&Value::Null);
         text(lease, "/spec/holderIdentity").to_owned()
     }
 
-    /// The ensemble as it is on record.
+    /// Returns the stored `ZkEnsemble` object.
     pub(super) fn ensemble(&self) -> &Value {
         self.store.get("zkensembles", NAME).unwrap()
     }
@@ -133,8 +133,8 @@ impl Cluster {
             .map_or(0, |n| usize::try_from(n).unwrap())
     }
 
-    /// An event about a restart is distinguished from those about other pods: repeated ones are counted under the
-    /// note of the first.
+    /// Logs a Kubernetes Event, and checks that a restart Event has the restarted pod as its `related` object.
+    /// Otherwise the restarts of different pods would count as repeats of one Event, under the first one's note.
     fn check_event(&mut self, event: &Value) {
         let text = |pointer: &str| event.pointer(pointer).and_then(Value::as_str);
         let note = text("/note").unwrap_or_default();
@@ -146,7 +146,7 @@ impl Cluster {
         }
     }
 
-    /// Answers a request that has arrived.
+    /// Executes an API request from the operator `caller`, and checks it against the safety invariants.
     pub(super) fn asked(
         &mut self,
         caller: &str,
@@ -206,7 +206,8 @@ impl Cluster {
         }
     }
 
-    /// A StatefulSet goes; that of the voters never takes its pods with it.
+    /// Handles the deletion of a StatefulSet. Deleting the voters' StatefulSet without orphaning its pods is an
+    /// invariant violation.
     fn set_goes(&mut self, name: &str, options: &Value) {
         if options["propagationPolicy"] == "Orphan" {
             self.orphaned.insert(name.to_owned());
@@ -215,7 +216,7 @@ impl Cluster {
         }
     }
 
-    /// Every member has a place for its pod.
+    /// Checks that the replica count of an applied voter StatefulSet covers every voter of the current membership.
     fn check_places(&mut self, set: &Value) {
         let highest = self.servers.members().voters.last().copied().unwrap_or(0);
         let places = set["spec"]["replicas"].as_u64().unwrap_or(0);
@@ -288,7 +289,7 @@ impl Cluster {
         }
     }
 
-    /// Whether somebody would miss this server.
+    /// Whether server `id` is a serving voter or a serving observer, so that stopping it reduces availability.
     fn takes_part(&self, id: u8) -> bool {
         if id > VOTER_ID_MAX {
             return self.report(id).is_some_and(|report| report.serving);
@@ -311,7 +312,7 @@ impl Cluster {
         self.witness = witness;
     }
 
-    /// What a server says; `None` while it does not run.
+    /// Returns the status report of server `id`; `None` if that server is not running.
     pub(super) fn report(&self, id: u8) -> Option<MemberReport> {
         let mut pods = self.pods.values();
         let pod = pods
@@ -361,7 +362,8 @@ impl Cluster {
         })
     }
 
-    /// Everybody but the operator does what is due.
+    /// Runs one step of the fake controllers, kubelets and servers, and records any safety violation among the servers,
+    /// such as a lost write.
     pub(super) fn tick(&mut self) {
         let now = now_s();
         self.pods
@@ -456,7 +458,7 @@ impl Cluster {
         }
     }
 
-    /// What a line of the ConfigMap says.
+    /// Returns the value of `key` in the `zoo.cfg` of the ensemble's ConfigMap.
     pub(super) fn setting(&self, key: &str) -> Option<String> {
         let mut configs = self.store.all("configmaps");
         let config = configs.next().unwrap_or(&Value::Null);
@@ -468,14 +470,15 @@ impl Cluster {
         self.setting("quorate.settings.revision")
     }
 
-    /// Whether a server knows the operator by one of its passwords.
+    /// Whether server `id` accepts one of the passwords in the operator's `credential`.
     pub(super) fn knows(&self, id: u8, credential: &Credential) -> bool {
         let known = credential.passwords_and_digests();
         let mut pods = self.pods.values().filter(|pod| pod.server_id == id);
         pods.any(|pod| known.iter().any(|[_, d]| pod.digest.as_ref() == Some(d)))
     }
 
-    /// The kubelets bring the file to pods that start, and to the others when they come to it.
+    /// Simulates the kubelets delivering the ConfigMap: at once to starting pods, and after a random delay to running
+    /// ones.
     fn bring_settings(&mut self) {
         let revision = self.revision_of_settings();
         let digest = self.setting("quorate.operatorDigest");
@@ -491,7 +494,7 @@ impl Cluster {
         }
     }
 
-    /// The members in the ConfigMap, as a server that starts reads them.
+    /// Parses the membership from the ConfigMap's `zoo.cfg`, as a starting server does.
     fn list_of_members(&self) -> Membership {
         let mut configs = self.store.all("configmaps");
         let config = configs.next().unwrap_or(&Value::Null);
@@ -509,7 +512,7 @@ impl Cluster {
         list
     }
 
-    /// Whether all is as wished, and the status says so.
+    /// Whether the ensemble has converged: its pods and objects match the spec, and its status is current and `Ready`.
     pub(super) fn rests(&self) -> bool {
         let ensemble = self.ensemble();
         let status = &ensemble["status"];
@@ -538,12 +541,13 @@ impl Cluster {
             && self.has_nothing_to_prune(wanted)
     }
 
-    /// Servers whose files are backed up.
+    /// Returns the number of backup servers that the spec asks for: 0 or 1.
     fn backups(&self) -> usize {
         usize::from(!self.ensemble()["spec"]["backup"].is_null())
     }
 
-    /// Whether each zone has its objects, nothing else has, and only more than one voter a budget.
+    /// Whether the cluster has exactly as many StatefulSets, Services, NetworkPolicies and PodDisruptionBudgets as the
+    /// spec needs. A single voter needs no budget.
     fn has_nothing_to_prune(&self, voters: usize) -> bool {
         let zones = self.ensemble().pointer("/spec/observers/zones");
         let zones = zones.and_then(Value::as_array).map_or(0, Vec::len);
@@ -558,7 +562,7 @@ impl Cluster {
             && count("poddisruptionbudgets") == budgets
     }
 
-    /// The person asks for the next thing; false when there is none.
+    /// Applies the next pending spec edit. Returns false if none is left.
     pub(super) fn wish(&mut self) -> bool {
         let Some(wish) = self.wishes.pop_front() else {
             return false;

@@ -4,15 +4,15 @@ use super::World;
 use super::scenario::{FailpointCounts, OPERATIONS, Operation, outcome, tell};
 use crate::failpoints::{Action, FailpointRule, Site};
 
-/// An operation that nobody disturbs, and how often it reaches each failpoint.
+/// Runs the scenario without faults. Returns the final cluster, and how often each failpoint was reached.
 async fn undisturbed(operation: &Operation) -> (World, FailpointCounts) {
     let world = World::new(operation.prepare().await);
     let reached = tell(&world, |_| Vec::new()).await.unwrap();
     (world, reached)
 }
 
-/// The first operator ends when it first comes to the failpoint, the next two in the middle of what there
-/// is to do.
+/// Returns the crash rule for operator process `number`. The first process dies at its first hit of `site`, the second
+/// after half and the third after a third of `often`, the hit count of a fault-free run.
 fn kills(site: Site, often: u32, number: u32) -> Vec<FailpointRule> {
     let nth = match number {
         1 => 1,
@@ -24,7 +24,8 @@ fn kills(site: Site, often: u32, number: u32) -> Vec<FailpointRule> {
     vec![FailpointRule { site, nth, action }]
 }
 
-/// The first operator gets an error at the failpoint, early, and in the middle.
+/// Returns rules that give the first operator process errors at `site`: at the first two hits, and at two hits halfway
+/// through `often`, the hit count of a fault-free run.
 fn errors(site: Site, often: u32, number: u32) -> Vec<FailpointRule> {
     let times = [1, 2, often / 2 + 1, often / 2 + 2];
     let switch = |nth| FailpointRule {
@@ -36,7 +37,8 @@ fn errors(site: Site, often: u32, number: u32) -> Vec<FailpointRule> {
     times.into_iter().filter(|_| first).map(switch).collect()
 }
 
-/// Runs the operation once for each failpoint that it reaches.
+/// Runs the scenario once for each failpoint that it reaches, with the faults that `how` returns, and asserts that the
+/// end state equals that of a fault-free run.
 async fn disturb(operation: &Operation, how: impl Fn(Site, u32, u32) -> Vec<FailpointRule>) {
     let (world, reached) = undisturbed(operation).await;
     let expected = outcome(&world);

@@ -27,7 +27,8 @@ use crate::members::{Credential, KEY_LEN, RootKey};
 /// Name of the Secret that holds the operator's key.
 const SECRET: &str = "quorate-operator-key";
 
-/// An ensemble of one voter at rest, which is to get two more: that needs logins.
+/// Builds a converged ensemble of one voter with a pending scale-up to three, for which the operator must authenticate
+/// to the servers.
 async fn prepare() -> Cluster {
     let operation = OPERATIONS.iter().find(|o| o.name == "scaling");
     let mut cluster = operation.unwrap().prepare().await;
@@ -35,7 +36,8 @@ async fn prepare() -> Cluster {
     cluster
 }
 
-/// What a person does, as the pages say: a new key, and the one before beside it.
+/// Rotates the operator's key as documented for users: moves the current key to `previous`, and stores a new one in
+/// which every byte is `key`.
 fn rotate(cluster: &mut Cluster, key: u8) {
     cluster.store.change("secrets", SECRET, |secret| {
         secret["data"]["previous"] = secret["data"]["key"].take();
@@ -43,7 +45,7 @@ fn rotate(cluster: &mut Cluster, key: u8) {
     });
 }
 
-/// The credential that follows from the first byte of a key.
+/// Derives the operator's credential for the ensemble from the root key in which every byte is `key`.
 fn credential(cluster: &Cluster, key: u8) -> Credential {
     let key = RootKey::from_bytes(&[key; KEY_LEN]).unwrap();
     key.credential(text(cluster.ensemble(), "/metadata/uid"))
@@ -58,7 +60,7 @@ fn strangers(cluster: &Cluster) -> usize {
     scenario.filter(|line| line.contains(STRANGER)).count()
 }
 
-/// Whether each server has exactly the new digest.
+/// Whether every server has the password digest derived from the root key in which every byte is `key`.
 fn has_taken(cluster: &Cluster, key: u8) -> bool {
     let credential = credential(cluster, key);
     let ids: Vec<u8> = cluster.pods.values().map(|pod| pod.server_id).collect();
@@ -134,10 +136,10 @@ async fn an_operator_that_works_keeps_its_key_beside_the_one_that_it_makes() {
     key.reload(&client).await;
     let known = key.credential("a").passwords_and_digests();
     assert!(known.len() == 2 && known[0] != old && known[1] == old);
-    // The next operator has both from the Secret.
+    // An operator that starts later reads both the new and the previous key from the Secret.
     let next = key::ensure(&client, NAMESPACE, SECRET).await.unwrap();
     assert_eq!(next.credential("a").passwords_and_digests(), known);
-    // What is no key changes nothing for one that works, and keeps the next one from starting.
+    // With an invalid key in the Secret, a running operator keeps its cached key, and a new operator fails to start.
     let spoil = |secret: &mut serde_json::Value| secret["data"]["key"] = json!("YWJj");
     world.cluster().store.change("secrets", SECRET, spoil);
     key.reload(&client).await;
@@ -187,8 +189,9 @@ impl Subscriber for LogRecorder {
 
 #[tokio::test]
 async fn no_key_password_or_digest_is_in_the_log_an_event_or_the_status() {
-    // While a process has only one subscriber, the first thread that reaches a log statement decides for all
-    // threads whether it is enabled, and other tests have no subscriber. With two, both are asked.
+    // While a process has only one `tracing` subscriber, the first thread that reaches a log statement decides for all
+    // threads whether the statement is enabled, and the threads of other tests have no subscriber. Once a second
+    // subscriber exists, `tracing` consults both.
     let _second = Dispatch::new(LogRecorder(Arc::default(), LevelFilter::OFF));
     let recorder = LogRecorder(Arc::default(), LevelFilter::DEBUG);
     let recording = tracing::subscriber::set_default(recorder.clone());
@@ -201,7 +204,7 @@ async fn no_key_password_or_digest_is_in_the_log_an_event_or_the_status() {
     let world = World::new(cluster);
     tell(&world, |_| Vec::new()).await.unwrap();
     lease_runs_out(&world);
-    // An operator that nobody knows is refused, and that is reported.
+    // Rotate twice, so that the servers know neither of the operator's keys and their rejection gets reported too.
     rotate(&mut world.cluster(), 2);
     rotate(&mut world.cluster(), 3);
     world

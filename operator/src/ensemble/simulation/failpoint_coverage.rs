@@ -20,7 +20,7 @@ use super::migrations::migrate;
 use super::scenario::{OPERATIONS, tell};
 use crate::failpoints::{Failpoints, Site};
 
-/// What the cache of one kind asks for.
+/// Sends the list and watch requests that the controller's cache of kind `K` would send.
 async fn cache<K>(client: &Client)
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,

@@ -1,5 +1,5 @@
-//! Tests overlapping operators: a call of the first hangs until its Lease has expired and a second has taken over, and
-//! then returns.
+//! Tests overlapping operators: a call by one operator hangs, and returns only after that operator's Lease has expired
+//! and a second operator has taken over.
 
 use std::sync::Arc;
 
@@ -14,13 +14,13 @@ const MEANWHILE: u32 = 3;
 /// Maximum number of reconciles of the first operator.
 const MAX: u32 = 600;
 
-/// A call that only the holder of the Lease may make. On the way it is not asked whether it still is:
-/// that it does not arrive late, the time that it may take sees to.
+/// Whether only the Lease holder may make `call`. The Lease is not checked again once such a call is in flight; the
+/// call's timeout keeps it from arriving after another operator has taken over.
 fn is_disruptive(call: &str) -> bool {
     call.starts_with("delete-") || call == "form-server"
 }
 
-/// Hangs at this failpoint, and comes back when another operator works.
+/// Runs an operator that hangs at the `nth` hit of `site`, and resumes it after a second operator has taken over.
 async fn hang(world: &World, site: Site, nth: u32) {
     let barrier = Arc::new(Barrier::default());
     let action = Action::Hang(barrier.clone());

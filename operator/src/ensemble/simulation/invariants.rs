@@ -14,11 +14,11 @@ pub(super) struct InvariantChecker {
     /// Event log for debugging a failed test.
     pub(super) scenario: Vec<String>,
     pub(super) wrong: Option<String>,
-    /// Servers that were deleted while they were serving and that are not back yet.
+    /// Ids of the servers whose pods were deleted while they were serving, and that have not recovered yet.
     away: BTreeSet<u8>,
-    /// The largest desired observer count since `away` was last empty.
+    /// The largest desired observer count since the last time that no deleted server was down.
     observers: usize,
-    /// Whether the last written status had a completed bootstrap. Like `version`, this must never go back.
+    /// Whether the last written status had a completed bootstrap. Neither this flag nor the config version may regress.
     formed: bool,
     version: u64,
     /// For each server that received a bootstrap request, the instance id that the request named.
@@ -35,7 +35,7 @@ impl InvariantChecker {
         self.wrong.get_or_insert(what);
     }
 
-    /// Something that only the holder of the Lease may do.
+    /// Records the disruptive action `what`, which is a violation unless `caller` holds the Lease.
     pub(super) fn disruptive(&mut self, caller: &str, holder: &str, what: &str) {
         self.tell(format!("{caller} {what}"));
         if caller != holder {
@@ -43,7 +43,8 @@ impl InvariantChecker {
         }
     }
 
-    /// A server that takes part is taken away, with so many observers wanted.
+    /// Records that the pod of serving server `id` was deleted, and checks that not too many servers are down at once.
+    /// `observers` is the desired observer count.
     pub(super) fn takes_away(&mut self, id: u8, observers: usize) {
         self.away.insert(id);
         self.observers = self.observers.max(observers);
@@ -59,7 +60,7 @@ impl InvariantChecker {
         }
     }
 
-    /// Whoever is back, or is not wanted any more, is not away.
+    /// Stops counting a deleted server as down once `is_back` reports that it has recovered or is no longer needed.
     pub(super) fn looks(&mut self, is_back: impl Fn(u8) -> bool) {
         self.away.retain(|id| !is_back(*id));
         if self.away.is_empty() {
@@ -67,7 +68,8 @@ impl InvariantChecker {
         }
     }
 
-    /// A server is informed that its ensemble begins.
+    /// Records a bootstrap request to server `id`. It is a violation if the ensemble is already bootstrapped (`began`),
+    /// or if the same server process gets a second request.
     pub(super) fn reported(&mut self, id: u8, instance_id: &str, began: bool) {
         if began {
             self.violation(format!(
@@ -79,7 +81,8 @@ impl InvariantChecker {
         }
     }
 
-    /// The status is written.
+    /// Checks a newly written status: a completed bootstrap must stay complete, and the config version must not
+    /// decrease.
     pub(super) fn status(&mut self, status: &Value) {
         let formed = status.pointer("/formation/complete") == Some(&Value::Bool(true));
         let version = status

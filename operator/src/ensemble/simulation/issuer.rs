@@ -15,7 +15,7 @@ use super::store::{target, text};
 const NAMES: &str = "made-up/names";
 
 impl Cluster {
-    /// Signs what was asked for and is not in its Secret yet.
+    /// Issues a certificate for each `Certificate` resource whose Secret is missing or has different DNS names.
     pub(super) fn follow_requests(&mut self) {
         let requests: Vec<Value> = self.store.all("certificates").cloned().collect();
         for request in &requests {
@@ -33,7 +33,7 @@ impl Cluster {
     }
 }
 
-/// A Secret with a certificate for these names.
+/// Builds the Secret `name` with a self-signed certificate for the DNS names in `names`.
 pub(super) fn sign(name: &str, names: &Value) -> Value {
     let hosts: Vec<String> = serde_json::from_value(names.clone()).unwrap();
     let CertifiedKey { cert, signing_key } = generate_simple_self_signed(hosts).unwrap();

@@ -1,4 +1,4 @@
-//! An implementation of `Members` that connects an operator to the simulated servers.
+//! An implementation of `Members`, the operator's client interface to servers, that talks to the simulated servers.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -22,7 +22,7 @@ pub(super) struct FakeMembers {
     pub(super) caller: String,
 }
 
-/// The id of the server at an address of the made-up cluster.
+/// Returns the id of the server at a fake pod IP, which is the address's last octet.
 fn id_of(ip: IpAddr) -> u8 {
     match ip {
         IpAddr::V4(ip) => ip.octets()[3],
@@ -34,7 +34,7 @@ fn down() -> MemberCallError {
     quorate_admin::http::ExchangeError::Connect(std::io::ErrorKind::ConnectionRefused.into()).into()
 }
 
-/// Whether a server takes the word of who asks.
+/// Authenticates the operator to server `id`. Fails if the server accepts none of the passwords in `credential`.
 fn log_in(
     cluster: &mut Cluster,
     id: u8,

@@ -47,7 +47,7 @@ fn want(world: &World, stage: &str) {
     world.cluster().store.change("zkensembles", NAME, want);
 }
 
-/// How many endpoints the operator has published for a Service.
+/// Counts the endpoints in the operator's EndpointSlice for `service`; `None` if there is no such slice.
 fn endpoints(world: &World, service: &str) -> Option<usize> {
     let cluster = world.cluster();
     let slice = cluster
@@ -60,7 +60,8 @@ fn client_selector(world: &World) -> Value {
     world.cluster().store.get("services", CLIENTS).unwrap()["spec"]["selector"].clone()
 }
 
-/// Runs all stages. In each, the first operator has these failpoints, and another one goes on if it ends there.
+/// Runs a migration, its rollback and a second migration. Each stage starts an operator with the failpoints `switches`;
+/// if that operator is killed, a second one finishes the stage.
 pub(super) async fn migrate(switches: &[FailpointRule]) -> FailpointCounts {
     let (world, mut reached) = (world(), FailpointCounts::new());
     let mut operate = async |switches: &[FailpointRule]| {
@@ -128,7 +129,7 @@ async fn a_selector_that_somebody_reverts_stays_and_a_slice_leads_to_the_new_ser
     let world = world();
     run_to(&world, "Follow").await;
     run_to(&world, "Switch").await;
-    // As `kubectl apply` does it: the old keys come back, and ours stay.
+    // Revert the selector as `kubectl apply` would: the original keys come back, and the operator's keys stay.
     let revert = |service: &mut Value| service["spec"]["selector"]["app"] = json!(OLD);
     world.cluster().store.change("services", CLIENTS, revert);
     let reverted = client_selector(&world);

@@ -36,7 +36,7 @@ impl Migration {
         }
     }
 
-    /// Answers a request about its objects; `None` for others.
+    /// Answers an API request for the old StatefulSet or its pods; `None` for any other request.
     pub(super) fn asked(&mut self, target: &ApiCall, body: &Value) -> Option<ApiResponse> {
         let name = target.name.as_deref()?;
         let suffix = name.strip_prefix(OLD)?;

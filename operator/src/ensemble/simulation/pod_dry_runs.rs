@@ -38,7 +38,7 @@ fn no_dry_run(target: &ApiCall, _: &Value) -> Option<Value> {
     tries(target).then(|| refusal(400, "BadRequest", message, &[]))
 }
 
-/// The pod that goes makes room for the one that comes.
+/// Rejects pod dry runs because the quota is exactly full. Deleting the old pod would make room for its replacement.
 fn full_quota(target: &ApiCall, _: &Value) -> Option<Value> {
     let message = "pods \"demo\" is forbidden: exceeded quota: q, requested: pods=1, used: pods=3, limited: pods=3";
     tries(target).then(|| refusal(403, "Forbidden", message, &[]))
@@ -54,7 +54,7 @@ fn uids(world: &World) -> BTreeSet<String> {
     cluster.pods.values().map(|pod| pod.uid.clone()).collect()
 }
 
-/// Changes the template of an ensemble at rest where tried pods meet this law; how many pods were restarted.
+/// Runs an operator while the admission rule `law` checks its pod dry runs, and returns how many pods were restarted.
 async fn restarted(world: &World, law: AdmissionRule) -> usize {
     let before = uids(world);
     world.cluster().laws.refuses = Some(law);
@@ -67,7 +67,7 @@ async fn restarted(world: &World, law: AdmissionRule) -> usize {
     before.difference(&uids(world)).count()
 }
 
-/// An ensemble at rest whose template is to change.
+/// Builds a converged ensemble whose spec has just been edited in a way that needs a rolling restart.
 async fn changed() -> World {
     let world = World::new(OPERATIONS[1].prepare().await);
     let mut cluster = world.cluster();
@@ -158,7 +158,7 @@ async fn a_new_ensemble_says_why_it_has_no_pods() {
         message.contains("correct voters.template.tolerations"),
         "{message}"
     );
-    // Nothing is in the way of the pod itself.
+    // If the dry run finds no fault in the pod itself, the status reports the missing volume claim instead.
     assert_eq!(restarted(&world, no_dry_run).await, 0);
     let [_, reason, message] = condition(&world, "Degraded");
     assert_eq!(reason, "VolumeClaimMissing", "{message}");

@@ -15,7 +15,7 @@ use crate::failpoints::Failpoints;
 /// Number of reconciles after which an ensemble with a refused spec has settled.
 const RECONCILES: u32 = 12;
 
-/// A new ensemble of one voter with this TLS.
+/// Builds a cluster with a new single-voter ensemble whose `spec.tls` is `tls`.
 fn wishes(tls: Value) -> World {
     let mut cluster = Cluster::new(1, 1);
     let ask = |object: &mut Value| object["spec"]["tls"] = tls;
@@ -23,7 +23,7 @@ fn wishes(tls: Value) -> World {
     World::new(cluster)
 }
 
-/// Somebody keeps a Secret with a certificate and its key, and more.
+/// Creates the Secret `name` with the given metadata, a certificate, its key and an unrelated `password` entry.
 fn keep(world: &World, name: &str, metadata: &Value) {
     let names = ["demo-client", "*.demo-peers.default.svc.cluster.local"];
     let mut secret = sign(name, &json!(names));
@@ -36,7 +36,7 @@ fn keep(world: &World, name: &str, metadata: &Value) {
     created.unwrap();
 }
 
-/// What is said of the certificates after an operator has done what it can.
+/// Runs an operator, asserts that the `CertificatesValid` condition is false, and returns its "reason: message".
 async fn said(world: &World) -> String {
     let end = live(world, "operator", &Failpoints::default(), RECONCILES).await;
     assert!(
@@ -120,7 +120,7 @@ async fn issuers_are_asked_for_what_administrators_allow() {
     assert_eq!(world.cluster().store.all("certificates").count(), 0);
     wish(&|spec| spec["listeners"] = listener("zk.shop.example.com"));
     tell(&world, |_| Vec::new()).await.unwrap();
-    // Another name that nobody may have is not asked for, and the servers keep what they have.
+    // A forbidden host name that is added later is not requested, and the server keeps its current certificate.
     let names = |world: &World| {
         let cluster = world.cluster();
         let request = cluster.store.all("certificates").next().unwrap();

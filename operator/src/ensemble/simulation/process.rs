@@ -49,7 +49,7 @@ pub(super) enum ProcessExit {
     Exhausted,
 }
 
-/// What a process works with.
+/// Builds the reconcile context of the simulated operator process `name`.
 pub(super) fn context(
     world: &World,
     name: &str,
@@ -80,12 +80,12 @@ pub(super) fn context(
     }
 }
 
-/// Wants the Lease under this name.
+/// Creates a leader election candidate with the identity `name` for the default Lease.
 pub(super) fn leadership(world: &World, name: &str, failpoints: &Failpoints) -> Arc<Leadership> {
     leadership_in(world, "quorate-operator", name, failpoints)
 }
 
-/// Wants this Lease.
+/// Creates a leader election candidate with the identity `name` for the Lease `lease`, using the virtual clock.
 pub(super) fn leadership_in(
     world: &World,
     lease: &str,
@@ -100,10 +100,10 @@ pub(super) fn leadership_in(
     ))
 }
 
-/// Has the Lease, or has it still; false where somebody else has it.
+/// Acquires or renews the Lease. Returns false if another operator holds it or all attempts fail.
 async fn acquire(world: &World, name: &str, leadership: &Leadership) -> bool {
     for _ in 0..ACQUIRE_MAX {
-        // It waits for seconds between two tries.
+        // `Leadership::acquire` sleeps for seconds of real time between attempts, so cancel it early and call it again.
         if timeout(ACQUIRE_WITHIN, leadership.acquire()).await.is_ok() {
             return true;
         }
@@ -115,7 +115,7 @@ async fn acquire(world: &World, name: &str, leadership: &Leadership) -> bool {
     false
 }
 
-/// Runs a process until it ends, after so many reconciles at most.
+/// Runs the operator process `name` for at most `reconciles` reconciles, and returns why it ended.
 pub(super) async fn live(
     world: &World,
     name: &str,
@@ -154,7 +154,7 @@ async fn work(
     reconciles: u32,
 ) -> ProcessExit {
     let mut rests = 0;
-    // Whether the last reconcile got to its end, and found nothing to do.
+    // Whether the last reconcile succeeded and found nothing to do.
     let mut looked = false;
     for _ in 0..reconciles {
         rests = if world.cluster().rests() {
@@ -168,7 +168,8 @@ async fn work(
             if looked && let Err(why) = agrees(&context.metrics, cluster.ensemble()) {
                 cluster.witness.violation(why);
             }
-            // On its last bad day nothing more is wished: it is looked at once more on a good one.
+            // After the last spec edit, turn off any API fault injection and let the ensemble converge once more
+            // without it.
             if !cluster.wish() && cluster.answers.take().is_none() {
                 return ProcessExit::Converged;
             }
@@ -186,7 +187,7 @@ async fn work(
     ProcessExit::Exhausted
 }
 
-/// Whether the metrics have the conditions of the status, and no others, and nothing under way.
+/// Checks that the metrics show exactly the conditions in the status, and no operation in progress.
 fn agrees(metrics: &Metrics, ensemble: &Value) -> Result<(), String> {
     let text = metrics.text().map_err(|error| error.to_string())?;
     let shown: BTreeSet<&str> = text

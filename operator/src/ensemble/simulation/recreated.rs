@@ -18,7 +18,7 @@ const OWNED: [&str; 4] = [
     "poddisruptionbudgets",
 ];
 
-/// An ensemble of three with data; its uid.
+/// Bootstraps an ensemble of three voters and commits a write. Returns the cluster and the `ZkEnsemble`'s UID.
 async fn formed() -> (World, String) {
     let world = World::new(Cluster::new(1, 3));
     tell(&world, |_| Vec::new()).await.unwrap();
@@ -31,7 +31,8 @@ async fn formed() -> (World, String) {
     (world, uid)
 }
 
-/// Everything but the volumes goes, and the person applies the ensemble again.
+/// Deletes the `ZkEnsemble` with its pods and owned objects but keeps the volumes, then creates it again with `change`
+/// applied.
 fn recreate(world: &World, change: impl FnOnce(&mut Value)) {
     let mut cluster = world.cluster();
     let mut object = cluster.ensemble().clone();

@@ -19,7 +19,7 @@ fn is(target: &ApiCall, verb: &str, resource: &str) -> bool {
     target.verb == verb && target.resource == resource
 }
 
-/// Newer API servers look into the templates of StatefulSets.
+/// Rejects a StatefulSet with an invalid label in its pod template, as newer API servers do.
 fn bad_label(target: &ApiCall, body: &Value) -> Option<Value> {
     let label = body.pointer("/spec/template/metadata/labels/team")?;
     let bad = is(target, "apply", "statefulsets") && label == "infra/core";
@@ -49,7 +49,7 @@ fn absent_webhook(target: &ApiCall, _: &Value) -> Option<Value> {
     is(target, "apply", "configmaps").then(|| refusal(500, "InternalError", message, &[]))
 }
 
-/// Lets an operator do what it can.
+/// Runs an operator for a few reconciles under the admission rule `law`, then lets its Lease expire.
 async fn work(world: &World, law: Option<AdmissionRule>) {
     world.cluster().laws.refuses = law;
     let end = live(world, "operator", &Failpoints::default(), SOON).await;
@@ -60,7 +60,7 @@ async fn work(world: &World, law: Option<AdmissionRule>) {
     lease_runs_out(world);
 }
 
-/// The status, reason and message of a condition.
+/// Returns the status, reason and message of the ensemble's condition of type `kind`.
 pub(super) fn condition(world: &World, kind: &str) -> [String; 3] {
     let cluster = world.cluster();
     let status = &cluster.ensemble()["status"];
@@ -70,7 +70,7 @@ pub(super) fn condition(world: &World, kind: &str) -> [String; 3] {
     ["/status", "/reason", "/message"].map(|field| text(found, field).to_owned())
 }
 
-/// What was reported in events.
+/// Counts the Kubernetes Events whose note contains `about`.
 pub(super) fn events(world: &World, about: &str) -> usize {
     let cluster = world.cluster();
     let scenario = cluster.witness.scenario.iter();
@@ -173,7 +173,7 @@ async fn refused_certificates_and_absent_webhooks_are_reported() {
     let [_, reason, message] = condition(&world, "Degraded");
     assert_eq!(reason, "WebhookUnavailable", "{message}");
     assert!(message.contains("check.corp.example"), "{message}");
-    // No pod starts before its settings are there.
+    // The ConfigMap was rejected, so no StatefulSet is created: no pod may start without its settings.
     assert_eq!(world.cluster().store.all("statefulsets").count(), 0);
     world.cluster().laws.refuses = None;
     tell(&world, |_| Vec::new()).await.unwrap();

@@ -97,7 +97,7 @@ pub(super) const OPERATIONS: [Operation; 9] = [
         replicas: 1,
         formed: true,
         restored: false,
-        // The name of another zone needs another certificate.
+        // Moving the observer to another zone adds a DNS name, so the certificate must be reissued.
         wishes: &[
             |spec| spec["tls"] = json!({"client": {"mode": "Allow"}}),
             |spec| observers(spec, 1, &["a"]),
@@ -138,7 +138,7 @@ pub(super) const OPERATIONS: [Operation; 9] = [
 ];
 
 impl Operation {
-    /// The cluster at its beginning.
+    /// Builds the cluster in the scenario's initial state, with the scenario's spec edits pending.
     pub(super) async fn prepare(&self) -> Cluster {
         let mut cluster = Cluster::new(1, self.replicas);
         if self.restored {
@@ -159,7 +159,8 @@ impl Operation {
     }
 }
 
-/// The Lease runs out, and the cluster goes on meanwhile.
+/// Advances the fake cluster beyond the Lease duration and clears the Lease holder, so that another operator can take
+/// over.
 pub(super) fn lease_runs_out(world: &World) {
     for _ in 0..6 {
         world.pass(3);
@@ -179,8 +180,8 @@ fn name_of(object: &Value) -> String {
 /// The number of times that each failpoint was reached, summed over all processes of a scenario.
 pub(super) type FailpointCounts = BTreeMap<Site, u32>;
 
-/// Runs operators one after the other until all wishes are true; `switches` tells which failpoints each
-/// of them has, by its number from 1 on.
+/// Runs operator processes one after another until the ensemble has converged after all spec edits. `switches` returns
+/// the failpoint rules for each process, given its number (from 1).
 pub(super) async fn tell(
     world: &World,
     mut switches: impl FnMut(u32) -> Vec<FailpointRule>,
@@ -224,7 +225,7 @@ pub(super) async fn tell(
     }
 }
 
-/// What is left at the end that must not depend on how it came to be.
+/// Returns the cluster's final objects, normalized so that they must be equal whichever faults occurred on the way.
 pub(super) fn outcome(world: &World) -> Value {
     let cluster = world.cluster();
     let everything = cluster.store.everything().iter();
@@ -233,7 +234,7 @@ pub(super) fn outcome(world: &World) -> Value {
     json!(objects)
 }
 
-/// An object without what tells when and by whom it was written, and which server leads.
+/// Returns `object` without the fields that vary between runs, such as UIDs, timestamps, versions and the leader.
 fn lasting(object: &Value) -> Value {
     let mut object = object.clone();
     for field in [
@@ -250,7 +251,7 @@ fn lasting(object: &Value) -> Value {
         return object;
     }
     object["status"] = Value::Null;
-    // They follow from the key, which is random.
+    // Drop the annotations that vary between runs, such as the hashes that depend on the operator's random key.
     for annotations in [
         "/metadata/annotations",
         "/spec/template/metadata/annotations",

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use super::World;
 use super::scenario::{OPERATIONS, tell};
 
-/// Changes the settings of an ensemble at rest; returns the uids of its pods before and after.
+/// Changes the runtime settings of a converged ensemble, and returns its pod UIDs before and after. `take_settings` is
+/// whether the servers can reload settings without a restart.
 async fn change(take_settings: bool) -> [BTreeSet<String>; 2] {
     let operation = OPERATIONS.iter().find(|o| o.name == "settings");
     let mut cluster = operation.unwrap().prepare().await;

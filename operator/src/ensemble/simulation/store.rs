@@ -27,7 +27,7 @@ fn key(target: &ApiCall) -> (String, String) {
     (target.resource.clone(), name)
 }
 
-/// What somebody else than an operator does with an object of this name.
+/// Builds an `ApiCall` for the named object, with which a test or a fake controller accesses the store directly.
 pub(super) fn target(verb: &'static str, resource: &str, name: &str) -> ApiCall {
     ApiCall {
         verb,
@@ -38,7 +38,7 @@ pub(super) fn target(verb: &'static str, resource: &str, name: &str) -> ApiCall 
     }
 }
 
-/// The text of a field.
+/// Returns the string at the JSON `pointer`; empty if there is none.
 pub(super) fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
     object
         .pointer(pointer)
@@ -46,7 +46,8 @@ pub(super) fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
         .unwrap_or_default()
 }
 
-/// Whether what an object is to be written over or deleted by is what is there.
+/// Checks the `uid` and `resourceVersion` preconditions of a write or deletion against the stored object `there`. Fails
+/// with 409 on a mismatch.
 fn check(conditions: &Value, there: &Value) -> Result<(), u16> {
     let holds = |field: &str| {
         conditions
@@ -58,7 +59,7 @@ fn check(conditions: &Value, there: &Value) -> Result<(), u16> {
 }
 
 impl Store {
-    /// A version for something that changes now.
+    /// Allocates the next `resourceVersion`.
     pub(super) fn next(&mut self) -> String {
         self.version += 1;
         self.version.to_string()
@@ -68,7 +69,7 @@ impl Store {
         self.objects.get(&(resource.to_owned(), name.to_owned()))
     }
 
-    /// Those of one kind.
+    /// Iterates over all objects of the type `resource`.
     pub(super) fn all<'a>(&'a self, resource: &'a str) -> impl Iterator<Item = &'a Value> {
         let of = self
             .objects
@@ -110,7 +111,7 @@ impl Store {
         Ok(self.put(key(target), object))
     }
 
-    /// Server-side apply, by the only one who owns fields: what is not in it any more goes.
+    /// Server-side apply with a single field manager: stored fields that `body` omits are removed.
     pub(super) fn apply(&mut self, target: &ApiCall, body: Value, now: Timestamp) -> ApiResponse {
         let Some(there) = self.objects.get(&key(target)) else {
             return self.create(target, body, now);
@@ -130,7 +131,7 @@ impl Store {
         Ok(self.put(key(target), written))
     }
 
-    /// A merge patch, over the version that it names.
+    /// Applies a JSON merge patch. A `uid` or `resourceVersion` in the patch is a precondition.
     pub(super) fn patch(&mut self, target: &ApiCall, body: &Value) -> ApiResponse {
         let there = self.objects.get(&key(target)).ok_or(404_u16)?;
         check(&body["metadata"], there)?;
@@ -147,12 +148,12 @@ impl Store {
         Ok(json!({"kind": "Status", "apiVersion": "v1", "status": "Success"}))
     }
 
-    /// Drops an object, whoever it belongs to.
+    /// Deletes an object without checking any precondition.
     pub(super) fn remove(&mut self, resource: &str, name: &str) {
         self.objects.remove(&(resource.to_owned(), name.to_owned()));
     }
 
-    /// Changes an object as its controller or a person does.
+    /// Modifies a stored object directly, to simulate a write by a controller or a user.
     pub(super) fn change(&mut self, resource: &str, name: &str, change: impl FnOnce(&mut Value)) {
         let key = (resource.to_owned(), name.to_owned());
         let mut object = self.objects[&key].clone();
@@ -160,7 +161,8 @@ impl Store {
         self.put(key, object);
     }
 
-    /// Writes an object that is there; its version changes when it does, its generation with its spec.
+    /// Overwrites an existing object. Bumps its `resourceVersion` if anything changed, and its generation if the spec
+    /// changed.
     fn put(&mut self, key: (String, String), mut object: Value) -> Value {
         let there = self.objects[&key].clone();
         for field in RECORDED {
@@ -179,7 +181,7 @@ impl Store {
     }
 }
 
-/// RFC 7386.
+/// Applies the JSON merge patch `patch` (RFC 7386) to `object`.
 fn merge(object: &mut Value, patch: &Value) {
     let Some(fields) = patch.as_object() else {
         return object.clone_from(patch);

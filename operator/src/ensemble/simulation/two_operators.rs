@@ -19,7 +19,7 @@ const ROUNDS: u32 = 50;
 
 pub(super) type Operator = Context<FailpointMembers<FakeMembers>>;
 
-/// An operator with a Lease and a key of its own.
+/// Creates an operator with its own Lease and root key, and with `image` as its default server image.
 pub(super) async fn operator(world: &World, name: &str, image: &str) -> Operator {
     let failpoints = Failpoints::default();
     let leadership = leadership_in(world, name, name, &failpoints);
@@ -37,11 +37,11 @@ pub(super) async fn operator(world: &World, name: &str, image: &str) -> Operator
     context
 }
 
-/// Lets these operators work side by side.
+/// Runs `rounds` rounds, in each of which every operator reconciles once and the virtual clock advances.
 pub(super) async fn work(world: &World, operators: &[&Operator], rounds: u32) {
     for _ in 0..rounds {
         for operator in operators {
-            // Who is overtaken by another one tries again.
+            // Ignore errors: an operator that loses a write race to another operator retries in the next round.
             drop(reconcile(operator, NAMESPACE, NAME).await);
             operator.leadership.acquire().await;
         }

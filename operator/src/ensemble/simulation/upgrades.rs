@@ -16,7 +16,7 @@ const AFTER: &str = "registry.example/quorate:2";
 /// Number of reconcile rounds that is enough for a rolling restart of three voters.
 const ROUNDS: u32 = 60;
 
-/// An ensemble at rest that an operator with the earlier image has made.
+/// Builds a converged ensemble that was created by an operator with the pre-upgrade default server image.
 async fn made() -> World {
     let world = World::new(OPERATIONS[0].prepare().await);
     let first = operator(&world, "quorate-operator", BEFORE).await;
@@ -32,7 +32,7 @@ async fn an_upgrade_restarts_nobody_whose_image_stays() {
     let same = operator(&world, "quorate-operator", BEFORE).await;
     work(&world, &[&same], ROUNDS).await;
     assert_eq!(uids(&world), before);
-    // An image that the spec names is the same with any operator.
+    // With `spec.image` set, the operator's new default image does not apply, so no pod restarts.
     let name = |object: &mut serde_json::Value| object["spec"]["image"] = json!(BEFORE);
     world.cluster().store.change("zkensembles", NAME, name);
     let other = operator(&world, "quorate-operator", AFTER).await;

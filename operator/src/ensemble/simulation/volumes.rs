@@ -8,8 +8,8 @@ use super::store::{target, text};
 use super::{NAMESPACE, clock};
 
 impl Cluster {
-    /// The controller of StatefulSets makes the claims that are missing, and the driver makes volumes of
-    /// the size that each asks for.
+    /// Simulates the StatefulSet controller creating missing volume claims, and the storage driver giving each volume
+    /// its requested size.
     pub(super) fn follow_claims(&mut self) {
         let sets: Vec<Value> = self.store.all("statefulsets").cloned().collect();
         for set in &sets {

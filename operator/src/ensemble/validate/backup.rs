@@ -9,8 +9,8 @@ use quorate_crd::{BACKUP_SUFFIX, Backup, BackupVolume, FromBackup};
 use super::{InvalidSpec, ValidatedEnsemble};
 use crate::ensemble::membership::VOTER_ID_MAX;
 
-/// Server id of the backup observer: the last id of the first observer block. No zone uses it, because a block has one
-/// more id than a zone can have observers.
+/// Server id of the backup observer: the last id in the first of the id blocks that observer zones get. No zone uses
+/// this id, because a block has one more id than a zone can have observers.
 pub const BACKUP_ID: u8 = 2 * VOTER_ID_MAX + 1;
 
 /// The supported URL schemes of object stores.

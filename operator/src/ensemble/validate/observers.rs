@@ -154,7 +154,7 @@ fn block_for(
     taken.push(ObserverZoneStatus {
         name: zone.to_owned(),
         id_base,
-        // Mark the block as in use, so that it is not reassigned during this reconcile.
+        // Mark the zone's block of server ids as in use, so that it is not reassigned during this reconcile.
         current: 1,
         ..ObserverZoneStatus::default()
     });

@@ -96,8 +96,8 @@ impl ConditionInputs<'_> {
         }
     }
 
-    /// Returns the reason and the message of a waiting rollout. A hold on all restarts takes precedence over the
-    /// rollout's own `wait`.
+    /// Returns the reason and the message of a waiting rollout. Paused updates, a closed update window or rejected
+    /// settings take precedence over the rollout's own `wait`.
     fn rollout_wait_reason(&self, wait: Option<&Wait>) -> (&'static str, String) {
         match self.restart_hold {
             Some((reason, why)) => (*reason, why.clone()),

@@ -26,7 +26,8 @@ pub(super) struct MigrationVoters<'a> {
     /// During a rollback, the id whose old server should start again. Cleared once the old StatefulSet includes that
     /// id.
     pub(super) returning: Option<u8>,
-    /// Whether the final reconfiguration may already have been requested.
+    /// Whether the final reconfiguration, which replaces the old servers' addresses with the new ones, may already have
+    /// been requested.
     pub(super) is_finishing: bool,
 }
 
@@ -76,8 +77,8 @@ impl<'a> MigrationVoters<'a> {
         self.new_report(id).is_some_and(|new| new.votes)
     }
 
-    /// Whether the new server has made it safe to start the old server, for the current spec generation. The new server
-    /// then ignores vote requests of earlier generations.
+    /// Whether the new server `id` has confirmed, for the current spec generation, that the old server with its id may
+    /// start again. The new server then ignores the operator's commands to vote from earlier generations.
     pub(super) fn is_released(&self, id: u8) -> bool {
         let released = self.new_report(id).and_then(|new| new.released);
         released.is_some() && released == self.ensemble.generation
@@ -94,8 +95,8 @@ impl<'a> MigrationVoters<'a> {
         self.observed.old.pods.contains_key(&id) || self.old_ids().contains(&id)
     }
 
-    /// Whether the old StatefulSet can be extended to run server `id` without also starting the old server of another
-    /// moved id. Its ordinals must stay contiguous.
+    /// Whether the old StatefulSet can be extended to run server `id` without also starting another old server whose
+    /// vote has moved. A StatefulSet's ordinals must stay contiguous.
     pub(super) fn may_return(&self, id: u8) -> bool {
         let set = self
             .observed
@@ -116,7 +117,7 @@ impl<'a> MigrationVoters<'a> {
         reported_leader(self.observed).or(old)
     }
 
-    /// Finds a moved id whose new server is reachable but does not vote.
+    /// Finds an id whose vote is assigned to the new server, although that server reports that it does not vote.
     pub(super) fn id_without_voter(&self) -> Option<u8> {
         let mut moved = self.moved.iter().copied();
         moved.find(|id| self.new_report(*id).is_some_and(|new| !new.votes))
@@ -229,8 +230,8 @@ impl<'a> MigrationVoters<'a> {
         Some(blocker.to_string())
     }
 
-    /// Lists the preflight findings and fencing gaps that the user has not accepted. They block the switch to the new
-    /// servers, but not a rollback.
+    /// Lists the risks that the user has not accepted: findings of the preflight checks, and the lack of an admission
+    /// policy that keeps old servers stopped. They block the switch to the new servers, but not a rollback.
     pub(super) fn risks(&self) -> Vec<String> {
         let is_accepted = |risk: Risk| self.spec.accepted.contains(&risk);
         let findings = self.observed.old.findings.iter();
@@ -277,9 +278,9 @@ impl<'a> MigrationVoters<'a> {
             .set
             .as_ref()
             .filter(|set| set.is_authorized)?;
-        // Stop the old server of a moved id at once if the new server votes. Otherwise stop it only if all other voters
-        // are healthy, and not during a rollback in which the new server is known not to vote. An unreachable new
-        // server may be voting.
+        // Once an id's vote is assigned to the new server, stop the old server at once if the new server votes.
+        // Otherwise stop the old server only if all other voters are healthy, and not during a rollback in which the
+        // new server is known not to vote. An unreachable new server may be voting.
         let must_stop = |id: &u8| {
             let mut others = self.ids.iter().filter(|other| *other != id);
             let is_spare = others.all(|other| self.voter_problem(*other).is_none());
