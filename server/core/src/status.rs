@@ -61,7 +61,7 @@ pub struct LearnerStatus {
     /// The time at which the learner's oldest unconfirmed message was sent or, during synchronization, at which it
     /// connected. `None` if nothing is outstanding.
     pub waits_since: Option<Mono>,
-    /// The details of the learner's synchronization; `None` if it has not been sent one yet.
+    /// The method and size of the learner's synchronization (DIFF, TRUNC or SNAP); `None` until it has been sent.
     pub sync: Option<Synchronization>,
 }
 
@@ -154,7 +154,7 @@ pub struct Status {
     pub serving: bool,
     /// Whether the server is in read-only mode, serving reads without a quorum.
     pub read_only: bool,
-    /// Whether this server may vote in elections: it is a voter and its history is complete.
+    /// Whether this server may vote in elections: it is a voter and still has every transaction that it acknowledged.
     pub has_vote: bool,
     /// Whether this server still has every transaction that it ever acknowledged.
     pub history: HistoryState,

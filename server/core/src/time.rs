@@ -1,4 +1,4 @@
-//! Time types. The core has no clock: the shell passes the time with each input.
+//! Time types. The core state machine has no clock: the IO shell that drives it passes the time with each input.
 
 use std::time::Duration;
 

@@ -147,8 +147,8 @@ impl Accepted {
             };
         }
         let chosen = self.context.unwrap(token)?;
-        // The client's requested authorization id follows these four bytes. It is ignored in favor of the ticket's
-        // principal.
+        // The client's requested authorization id follows the four bytes that select the security layer. The id is
+        // ignored in favor of the ticket's principal.
         if chosen.first() != NO_SECURITY_LAYER.first() || chosen.len() < NO_SECURITY_LAYER.len() {
             return Err(KerberosError::UnsupportedLayer);
         }

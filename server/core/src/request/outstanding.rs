@@ -69,7 +69,7 @@ pub(crate) struct Outstanding {
     touched: VecDeque<(Zxid, Arc<str>)>,
     digest: u64,
     journal: Option<Journal>,
-    /// The namespaces of writes that exceeded a quota and have not been reported yet.
+    /// The namespace (top-level znode) of each write that exceeded a quota and has not been reported yet.
     over_quota: Vec<Arc<str>>,
     /// The event for a refused request that has not been reported yet.
     refused: Option<PeerEvent>,
@@ -102,7 +102,7 @@ impl Outstanding {
         self.over_quota.extend(namespace_of(path).map(Arc::from));
     }
 
-    /// Returns the namespaces of the writes that have exceeded a quota since the last call.
+    /// Returns the namespace (top-level znode) of each write that has exceeded a quota since the last call.
     pub(crate) fn take_over_quota(&mut self) -> Vec<Arc<str>> {
         std::mem::take(&mut self.over_quota)
     }

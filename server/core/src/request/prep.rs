@@ -25,8 +25,8 @@ use crate::ensemble::Ensemble;
 use crate::session::SessionCheck;
 use crate::status::{Oversized, PeerEvent};
 
-/// A multi is refused once its ACL checks and quota recounts have cost this much. The size of the request does not
-/// limit that work.
+/// A multi is refused once its ACL checks and quota recounts have used this much estimated CPU time, roughly in
+/// nanoseconds. The size of the request does not limit that work.
 const MULTI_WORK_MAX: u64 = 64 * INPUT_BUDGET;
 
 /// The context in which the leader prepares a write: the client, the transaction's zxid and time, and the
@@ -71,8 +71,7 @@ pub(crate) enum Prepared {
     /// The transaction to propose. Its effects are recorded in the outstanding changes.
     Recorded(TxnBody),
     /// A closeSession with too many ephemeral nodes to list. Each server finds them when it applies the transaction, as
-    /// Apache does with `closeSessionTxn.enabled=false`. Until then, the outstanding changes do not describe the future
-    /// tree.
+    /// Apache does with `closeSessionTxn.enabled=false`. Until then, the outstanding changes lack these deletions.
     UnlistedClose,
 }
 
@@ -123,13 +122,13 @@ struct Prep<'a> {
     db: &'a Database,
     outstanding: &'a mut Outstanding,
     context: WriteContext<'a>,
-    /// The accumulated cost of this write's ACL checks and quota recounts.
+    /// The estimated CPU cost of this write's ACL checks and quota recounts so far.
     work: u64,
 }
 
 impl Prep<'_> {
-    /// Whether a request's transaction is within the size limit. The leader must check too, because Apache learners do
-    /// not.
+    /// Whether a request's transaction is within the size limit. The leader must check this too, because Apache
+    /// learners forward requests without checking it.
     fn fits(&self, request: &Request) -> bool {
         let estimator = Estimator {
             db: self.db,

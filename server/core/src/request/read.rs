@@ -10,13 +10,15 @@ use crate::db::{Database, Node};
 use crate::watch::Registry;
 
 /// Default limit on the total result size of a multiRead, since a short request can name a large node thousands of
-/// times. The first result may exceed it: data without limit, child names up to four times.
+/// times. The first result is allowed to be larger: node data of any size, or a child list of up to four times this
+/// limit.
 const MULTI_READ_BYTES_MAX: u64 = 16 << 20;
 
 /// Memory overhead of each child name in a multiRead result.
 const NAME_BYTES: u64 = 32;
 
-/// The remaining operations of a multiRead fail once its ACL checks have cost this much.
+/// The remaining operations of a multiRead fail once its ACL checks have used this much estimated CPU time, roughly in
+/// nanoseconds.
 const MULTI_READ_WORK_MAX: u64 = 64 * cost::INPUT_BUDGET;
 
 /// The client that performs a read, and the settings that apply to the read.

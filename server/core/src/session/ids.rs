@@ -29,8 +29,8 @@ impl SessionIds {
         if self.next == 0 || self.next == container_owner() {
             self.next += 1;
         }
-        // An id looks like a TTL marker only on server 255, for a few hours every 35 years, when the high bytes of the
-        // clock are 0.
+        // Skip ids that would look like the `ephemeralOwner` of a TTL node. They occur only on server 255, for a few
+        // hours every 35 years, when the high bytes of the id's time field are 0.
         if ttl_of(self.next).is_some() {
             self.next += 1 << 40;
         }

@@ -37,7 +37,7 @@ impl LocalSessions {
         }
     }
 
-    /// Starts tracking a local session, which expires `timeout_ms` after `now` unless it is touched.
+    /// Starts tracking a local session, which expires `timeout_ms` after `now` unless client activity extends it.
     pub(crate) fn add(&mut self, id: SessionId, timeout_ms: i32, now: Mono) {
         let session = LocalSession {
             first_timeout_ms: timeout_ms,
@@ -74,7 +74,7 @@ impl LocalSessions {
         self.sessions.remove(&id).map(|s| s.first_timeout_ms)
     }
 
-    /// Drops all local sessions, when this server's role ends.
+    /// Drops all local sessions. Called when this server's role, such as leader or follower, ends.
     pub(crate) fn clear(&mut self) {
         for id in std::mem::take(&mut self.sessions).into_keys() {
             self.expiry.remove(id);

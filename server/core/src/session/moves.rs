@@ -19,11 +19,11 @@ use crate::ensemble::Ensemble;
 /// The latest reconnect of each session, as far as this server knows.
 #[derive(Debug, Default)]
 pub(crate) struct MoveTable {
-    /// At most one entry per live session. A session's move id never decreases.
+    /// The id of each live session's latest reconnect. A session's id in this map never decreases.
     latest: BTreeMap<SessionId, MoveId>,
-    /// The first epoch for which the table is complete; `None` if there is none. Invariant: `latest` reflects every
-    /// move since that epoch that this server has acknowledged, or that a quorum had acknowledged when this server
-    /// received the table.
+    /// The first epoch from which the table misses no session reconnect; `None` if there is no such epoch. Invariant:
+    /// `latest` reflects every reconnect since that epoch that this server has acknowledged, or that a quorum had
+    /// acknowledged when this server received the table.
     pub(crate) complete_since: Option<Epoch>,
 }
 
@@ -55,11 +55,11 @@ impl MoveTable {
             .collect()
     }
 
-    /// Sets `complete_since` after the new leader of `epoch` has merged the move tables. `reports` holds each server's
-    /// `complete_since`.
+    /// Sets `complete_since` after the new leader of `epoch` has merged the servers' tables of session reconnects.
+    /// `reports` holds each server's `complete_since`.
     ///
     /// The merged table is complete for an epoch if the tables of a quorum are, because that quorum overlaps every
-    /// quorum that acknowledged a move.
+    /// quorum that acknowledged a reconnect.
     pub(crate) fn finish_merge(
         &mut self,
         epoch: Epoch,

@@ -83,7 +83,8 @@ impl SessionTracker {
     }
 
     /// Keeps a session alive for at least `timeout_ms`. Returns false if it is unknown or closing. The deadline never
-    /// moves earlier, because a lease may depend on it.
+    /// moves earlier, because a server may hold a lease (a promise that the session will not expire before a given
+    /// time).
     pub(crate) fn touch(&mut self, id: SessionId, timeout_ms: i32, now: Mono) -> bool {
         match self.sessions.get_mut(&id) {
             Some(session) if !session.closing => {
@@ -140,8 +141,8 @@ impl SessionTracker {
         if let Some(session) = self.sessions.get_mut(&id).filter(|_| alive) {
             session.owner = Some(owner);
             session.reconnected = true;
-            // Unlike a touch, a reconnect may move the deadline earlier: its timeout may be shorter, and the leases of
-            // earlier connections no longer matter.
+            // Unlike a request or ping, a reconnect may move the deadline earlier: its timeout may be shorter, and the
+            // session lifetime promised to earlier connections (their leases) no longer matters.
             self.expiry.touch(id, now, session.timeout_ms);
         }
         alive
@@ -168,7 +169,7 @@ impl SessionTracker {
         }
     }
 
-    /// Marks a session as closing: its writes, touches and reconnects fail from now on, and it has no deadline.
+    /// Marks a session as closing: it has no deadline, and attempts to write, extend it or reconnect fail from now on.
     pub(crate) fn set_closing(&mut self, id: SessionId) {
         if let Some(session) = self.sessions.get_mut(&id) {
             session.closing = true;

@@ -1,4 +1,5 @@
-//! The events that a server reports, for metrics, the log and replies to control inputs.
+//! The events that a server reports, for metrics, for the log, and as replies to commands such as a leadership
+//! transfer.
 
 use std::sync::Arc;
 
@@ -19,14 +20,15 @@ pub enum SyncKind {
     Snap,
 }
 
-/// The reason why a suspended client connection was closed instead of resumed.
+/// The reason why a client connection that was suspended (kept open during a leader change) was closed instead of
+/// resumed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HoldEndReason {
-    /// There was no leader for too long.
+    /// The server had no leader for longer than a connection may stay suspended.
     Time,
-    /// The queued requests exceeded `quorate.hold.requestsMax`.
+    /// The number of requests queued while waiting for a new leader exceeded `quorate.hold.requestsMax`.
     Requests,
-    /// The size of the queued requests exceeded `quorate.hold.bytesMax`.
+    /// The size of the requests queued while waiting for a new leader exceeded `quorate.hold.bytesMax`.
     Bytes,
     /// The outcome of a write, or the watch events that the client missed, cannot be determined.
     Unknowable,
@@ -84,9 +86,11 @@ impl HoldEndReason {
 /// A limit of [`crate::config::ClientLimits`] that was reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientLimit {
-    /// The bytes of replies and notifications that one input may produce. The connection that exceeded them is closed.
+    /// The limit on the bytes of replies and notifications that the core may produce while it handles one input event.
+    /// The connection that exceeded the limit is closed.
     Replies,
-    /// The memory of all watches. A new watch was refused, or a reconnecting client that restored too many.
+    /// The limit on the memory of all watches. The server refused a new watch, or a reconnecting client that tried to
+    /// restore too many watches.
     Watches,
     /// The number of sessions. A new session was refused.
     Sessions,
@@ -299,8 +303,8 @@ pub enum PeerEvent {
         /// The reason why the transfer was refused.
         reason: String,
     },
-    /// The successful reply to [`crate::Input::Bootstrap`]: this server's history durably counts as complete, so it may
-    /// vote.
+    /// The successful reply to [`crate::Input::Bootstrap`]: this server has recorded on disk that its empty history is
+    /// not the result of data loss, so it may vote.
     Bootstrapped,
     /// The negative reply to [`crate::Input::Bootstrap`]: this server cannot be bootstrapped.
     BootstrapRefused {
@@ -326,14 +330,15 @@ pub enum PeerEvent {
         /// The role that the server gives up.
         state: ServerState,
     },
-    /// This server failed to lead, and abstains at first so that the others can elect a leader without it.
+    /// This server failed as leader, and abstains at the start of the next election so that the other voters can elect
+    /// a leader without it.
     Abstains,
-    /// A suspended client connection was closed instead of resumed.
+    /// A client connection that was suspended (kept open during a leader change) was closed instead of resumed.
     HoldEnded {
         /// The reason why the connection was closed.
         reason: HoldEndReason,
     },
-    /// A suspended client connection resumed under the new leader.
+    /// A client connection that was suspended (kept open during a leader change) resumed under the new leader.
     ConnectionResumed {
         /// The connection's session.
         session: SessionId,
@@ -341,7 +346,7 @@ pub enum PeerEvent {
         timeout_ms: i32,
         /// Number of in-flight requests that were resubmitted to the new leader.
         resubmitted: u64,
-        /// Number of requests that were queued while the connection was suspended.
+        /// Number of requests that were queued while the connection waited for the new leader.
         queued: u64,
     },
     /// Read-only mode began or ended.
@@ -377,7 +382,8 @@ pub enum PeerEvent {
     /// This server's data is from a later epoch than the live quorum's: it was restored, or copied from another
     /// ensemble. [`PeerEvent::Outvoted`] follows.
     ForeignHistory,
-    /// This server starts from a restored backup. It supports only leaders that also start from one.
+    /// This server starts from a restored backup. In elections, it supports only candidates that also start from a
+    /// restored backup.
     StartsRestored,
     /// The servers' tree digests differ, and no quorum agrees on one digest.
     NoDigestQuorum {

@@ -39,8 +39,8 @@ impl Mode {
     }
 }
 
-/// A bit set of the watch modes that one connection has on one path in one registry. The modes are independent of each
-/// other.
+/// A bit set of the watch modes that one connection has on one path, for either data or child watches. The modes are
+/// independent of each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Modes(u8);
 

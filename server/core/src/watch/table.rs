@@ -9,8 +9,8 @@ use std::sync::Arc;
 use super::modes::{Mode, Modes, Registry, WatcherType};
 use crate::io::ConnId;
 
-/// Memory overhead of a watched path, excluding its text: its B-tree slot (nodes are half empty at worst) and allocator
-/// overhead.
+/// Memory overhead of a watched path, excluding its text: its B-tree slot (B-tree nodes are half empty at worst) and
+/// allocator overhead.
 const PATH_BYTES: u64 = 112;
 
 /// Memory used for each connection that watches a path.
@@ -152,7 +152,7 @@ pub(crate) struct WatchTable {
 }
 
 impl WatchTable {
-    /// Number of registered watches, counting one per connection, path and registry.
+    /// Number of registered watches, counting one per connection, path and kind (data or child).
     pub(crate) fn len(&self) -> u64 {
         self.len
     }
@@ -254,8 +254,8 @@ impl WatchTable {
         self.set(conn, path, watch);
     }
 
-    /// Registers a persistent watch, as addWatch does. A recursive watch goes into the data registry only, any other
-    /// into both.
+    /// Registers a persistent watch, as addWatch does. A recursive watch is stored as a data watch only, and a
+    /// non-recursive one as both a data and a child watch.
     pub(crate) fn add_persistent(&mut self, conn: ConnId, mode: Mode, path: &str) {
         self.add(conn, Registry::Data, mode, path);
         if mode != Mode::Recursive {
@@ -316,8 +316,8 @@ impl WatchTable {
         reported
     }
 
-    /// Removes the watches of a closed connection. Beyond the first `PURGED_AT_ONCE` paths, later calls of
-    /// [`WatchTable::purge`] finish the job.
+    /// Removes the watches of a closed connection on up to `PURGED_AT_ONCE` paths. Later calls of [`WatchTable::purge`]
+    /// remove the rest.
     pub(crate) fn remove_conn(&mut self, conn: ConnId) {
         if let Some(paths) = self.by_conn.remove(&conn) {
             self.closed.push((conn, paths.into_iter()));

@@ -83,8 +83,8 @@ enum Stage {
 
 /// Returns the epoch in the committed config's version, or 0 if that epoch is implausibly high.
 ///
-/// A membership forced by an administrator has an epoch above every accepted one. The new epoch must exceed it, or
-/// later reconfigurations would get lower versions than the forced config.
+/// A config forced by an administrator has a version whose epoch is above every accepted one. The leader's new epoch
+/// must be higher still, or later reconfigurations would get lower versions than the forced config.
 fn epoch_of_config(local: &Local) -> Epoch {
     let epoch = Zxid::from_wire(local.ensemble.version()).epoch();
     let plausible = discovery::is_plausible(epoch, local.epochs.accepted);
@@ -232,7 +232,7 @@ impl Leading {
         }
     }
 
-    /// Whether commits or backlogged requests are left over because they exceeded the work budget of one input.
+    /// Whether commits or queued requests are waiting because the core reached its limit on the work per input event.
     pub(crate) fn has_work(&self, local: &Local) -> bool {
         self.stage.broadcast().is_some_and(|b| b.has_commits_left) || self.can_drain_backlog(local)
     }
@@ -431,7 +431,8 @@ impl Leading {
             } else if link.stream_open() {
                 let packet = Packet::Ping { zxid };
                 out.push(Output::ToLink { link: *id, packet });
-                // Learners do not answer a PING before UPTODATE, so only a serving link tracks it for lag.
+                // Learners do not answer a PING before UPTODATE, so use the PING to measure lag only on links past that
+                // point.
                 if let (LinkState::Serving, Some((last, committed))) = (link.state, sent) {
                     let behind = if link.observer { committed } else { last };
                     link.lag.pinged(zxid, behind, now.mono);
@@ -458,8 +459,8 @@ impl Leading {
             .chain([self.me])
     }
 
-    /// Whether the leader and its synchronized followers are still a quorum. Followers may reconnect before the next
-    /// quorum check ends the role.
+    /// Whether the leader and its synchronized followers are still a quorum. A result of false is not final: followers
+    /// may reconnect before the periodic quorum check makes the leader step down.
     pub(crate) fn is_quorum_connected(&self, local: &Local) -> bool {
         self.standalone || local.ensemble.is_quorum(self.synced())
     }
@@ -469,7 +470,8 @@ impl Leading {
             return Ok(());
         }
         let why = "fewer followers than a quorum needs".to_owned();
-        // Followers leave a deposed leader on purpose, so losing them does not count as a failure to lead.
+        // Followers deliberately leave a leader that a reconfiguration has replaced, so losing them does not count as a
+        // failure to lead.
         Err(match self.is_inactive() {
             true => RoleOver(why),
             false => fail(why, local, out),

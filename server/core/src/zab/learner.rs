@@ -89,7 +89,8 @@ enum SyncWaiter {
     Reconnect(ConnId),
     /// An observer that forwarded a sync to this observer master.
     ObserverLink(LinkId),
-    /// A lease renewal, sent as a sync because the leader does not support `SessionPacket::Renew`.
+    /// A lease renewal (a quorum-confirmed extension of sessions), sent as a sync because the leader does not support
+    /// `SessionPacket::Renew`.
     Renewal(Renewer),
 }
 
@@ -119,12 +120,14 @@ pub(crate) struct Learner {
     touched: BTreeMap<SessionId, i32>,
     /// Syncs sent to the leader and not yet answered, oldest first.
     syncs: VecDeque<SyncWaiter>,
-    /// Lease renewals sent to the leader and not yet answered, oldest first.
+    /// The requesters of the lease renewals (quorum-confirmed extensions of sessions) that the leader has not answered
+    /// yet, oldest first.
     renewals: VecDeque<Renewer>,
-    /// Whether the leader confirms its leadership with a quorum before it answers syncs and lease renewals. Inferred
-    /// from its sending a table of session moves.
+    /// Whether the leader confirms its leadership with a quorum before it answers syncs and requests to extend
+    /// sessions. Set when the leader sends its table of session reconnects, which only such leaders do.
     leader_confirms: bool,
-    /// The session id that marks this learner's barrier transactions (see `barrier.rs`); allocated on first use.
+    /// The session id that marks this learner's barriers: empty multis whose commit proves that the leader still leads
+    /// (`barrier.rs`). Allocated on first use.
     barrier_session: Option<SessionId>,
     /// Session revalidations that are in flight, oldest first.
     revalidations: Revalidations,
@@ -136,9 +139,10 @@ pub(crate) struct Learner {
     observer_master: Option<ObserverMaster>,
     /// Size of the packets that this learner has buffered while its synchronization waits for the disk, in bytes.
     buffered_bytes: u64,
-    /// Number of redials in this role.
+    /// Number of times that this learner has dialed the leader again because the connection closed before its first
+    /// packet.
     redials: usize,
-    /// Time of the next redial, while the learner has no link.
+    /// The time of the next attempt to dial the leader, while this learner waits to retry.
     redial_at: Option<Mono>,
 }
 

@@ -1,11 +1,12 @@
-//! Sends the packets for session leases and session moves. Shared by the leader and the learners.
+//! Sends the packets for session leases (quorum-confirmed extensions) and session moves (reconnects). Shared by the
+//! leader and the learners.
 
 use zk_wire::quorum::{Packet, SessionPacket};
 
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
 
-/// The server that requested a renewal of session leases.
+/// The server that asked the leader to extend its clients' sessions (a lease renewal).
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Renewer {
     /// This server, for its own clients.
@@ -15,7 +16,8 @@ pub(crate) enum Renewer {
 }
 
 impl Renewer {
-    /// Notifies the requester that the leader has touched its sessions and confirmed the leadership.
+    /// Notifies the requester that the leader has extended its sessions, and that a quorum has confirmed the
+    /// leadership.
     pub(super) fn complete(self, all_alive: bool, local: &mut Local, out: &mut Outputs) {
         match self {
             Self::Local => local.leases_renewed(all_alive, out),
@@ -29,7 +31,7 @@ pub(super) fn send_sessions(link: LinkId, packet: SessionPacket, out: &mut Outpu
     out.push(Output::ToLink { link, packet });
 }
 
-/// Sends this server's table of session moves on `link`.
+/// Sends this server's move table (the latest reconnect of each session) on `link`.
 pub(super) fn send_moves(link: LinkId, local: &Local, out: &mut Outputs) {
     for packet in local.moves.packets() {
         send_sessions(link, packet, out);

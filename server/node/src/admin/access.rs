@@ -140,7 +140,8 @@ pub(super) async fn authorize(
     let trusts_loopback = settings.is_some_and(|settings| settings.trusts_loopback);
     let is_local = trusts_loopback && is_direct_loopback(from, headers)
         || token::is_presented(headers, &admin.token);
-    // If loopback is untrusted (the server expects proxies), even resetting statistics requires a credential.
+    // If loopback is untrusted because the server expects proxied requests, even resetting statistics requires a
+    // credential.
     let is_open = trusts_loopback || policy != AccessPolicy::RESET_STATS;
     let login = settings
         .filter(|_| is_open)

@@ -35,7 +35,7 @@ pub(super) struct BootstrapParams {
 #[derive(Debug, Serialize)]
 struct BootstrapResponse {
     bootstrapped: bool,
-    /// The former name of `bootstrapped`, which released clients read.
+    /// Repeats `bootstrapped` under its former name, which clients of earlier releases read.
     formed: bool,
 }
 
@@ -47,7 +47,8 @@ fn success() -> Response {
     .into_response()
 }
 
-/// Handles `POST /v1/bootstrap`: lets this server vote with its empty data directory, or with a staged restored state.
+/// Handles `POST /v1/bootstrap`: lets this server vote with its empty data directory, or with a backup that was staged
+/// in `dataDir/restored`.
 pub(super) async fn post(
     State(admin): State<Arc<AdminContext>>,
     Query(asked): Query<BootstrapParams>,
@@ -63,7 +64,8 @@ pub(super) async fn post(
     if let Some(why) = ensemble_mismatch(admin.context.settings.ensemble_id.as_deref(), &asked) {
         return failure(StatusCode::CONFLICT, why);
     }
-    // The caller's check that the directory is new is valid only for the process instance whose status it read.
+    // The caller concluded from a status response that the data directory is new. That conclusion is valid only if this
+    // server has not restarted since.
     if let Some(refusal) = instance.reject_if_stale(&admin.instance_id) {
         return refusal;
     }
@@ -112,7 +114,7 @@ pub(super) async fn post(
     }
 }
 
-/// Durably adopts the staged restored state as this server's data, and restarts the process to load it.
+/// Durably adopts the backup staged in `dataDir/restored` as this server's data, and restarts the process to load it.
 async fn adopt_restored(admin: &AdminContext) -> Response {
     let stops = || {
         let why = "the server is shutting down";

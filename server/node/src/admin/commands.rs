@@ -58,7 +58,7 @@ impl CommandState {
 }
 
 /// Returns the handler for the command `name` when it is called as `alias`. An empty `name` selects the index of all
-/// commands, and a path parameter in braces selects the handler for unknown commands.
+/// commands, and a `name` that starts with `{` (a path parameter) selects the handler for unknown commands.
 pub(super) fn handler(
     shared: &CommandState,
     name: &'static str,
@@ -93,8 +93,8 @@ async fn unknown(Path(asked): Path<String>) -> Response {
     error_response(StatusCode::OK, &asked, &format!("Unknown command: {asked}"))
 }
 
-/// The fields of a command's JSON response, in order. The envelope appends `command`, and then `error` unless the
-/// command has set that field itself.
+/// The fields of a command's JSON response, in order. When the response is built, `command` is appended, and then
+/// `error` unless the command has set that field itself.
 pub(super) type ResponseFields = Vec<(String, Json)>;
 
 fn json_response(

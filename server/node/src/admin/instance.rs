@@ -1,4 +1,4 @@
-//! Fences off requests that were meant for an earlier process of this server.
+//! Rejects requests that were meant for this server's process before a restart.
 
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::failure::failure;
 
-/// The optional query parameter that names the process for which a request is meant.
+/// The optional query parameter `instanceId`: the random id of the server process for which a request is meant.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct InstanceParams {

@@ -1,4 +1,5 @@
-//! `POST /v1/migration`: moves the vote between an old server and this server, which replaces it in a migration.
+//! `POST /v1/migration`: moves the right to vote from a stopped old server to this server, its replacement in a
+//! migration, or back for a rollback.
 
 use std::sync::Arc;
 
@@ -28,7 +29,7 @@ struct MigrationResponse {
     restarts: bool,
 }
 
-/// Handles `POST /v1/migration`, and schedules a restart if the action changed this server's vote.
+/// Handles `POST /v1/migration`, and schedules a restart if the action made this server gain or lose its right to vote.
 pub(super) async fn post(
     State(admin): State<Arc<AdminContext>>,
     Query(asked): Query<MigrationParams>,

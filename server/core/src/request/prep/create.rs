@@ -117,8 +117,8 @@ impl Prep<'_> {
         let before = parent.stat;
         parent.children += 1;
         parent.next_sequence = parent_cversion;
-        // Once the parent's cversion reaches `i32::MAX`, creations no longer update it or the pzxid. Sequence numbers
-        // wrap to negative values until the outstanding changes are applied.
+        // Once the parent's cversion reaches `i32::MAX`, creating a child no longer updates the parent's cversion or
+        // pzxid. Sequence numbers then wrap to negative values, until the parent's outstanding changes are applied.
         if parent.stat.cversion != i32::MAX {
             parent.stat.cversion = parent_cversion;
             parent.stat.pzxid = zxid.to_wire();

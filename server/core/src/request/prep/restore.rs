@@ -1,5 +1,5 @@
-//! Prepares the writes of a subtree restore. `db/subtree.rs` has planned them as transactions, with explicit versions
-//! and counters.
+//! Prepares the writes that restore a subtree to a saved state. `db/subtree.rs` has planned them as transactions, with
+//! explicit versions and counters.
 //!
 //! The tree may have changed since the plan was made. A write that no longer applies fails, and the caller plans again.
 

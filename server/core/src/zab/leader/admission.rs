@@ -42,8 +42,8 @@ impl Leading {
         found.map(|(id, _)| *id).collect()
     }
 
-    /// Parks the link `id` if another process with the same server id is already being served, and pings that process.
-    /// Returns true if the link was parked.
+    /// Parks the link `id` (pauses its handshake) if another process with the same server id is already being served,
+    /// and pings that process. Returns true if the link was parked.
     pub(super) fn park_duplicate(&mut self, id: LinkId, out: &mut Outputs) -> bool {
         let Some(new) = self.links.get(&id) else {
             return false;
@@ -61,8 +61,8 @@ impl Leading {
         true
     }
 
-    /// Handles a reply to the duplicate probe `zxid` on the link `older`: that process is alive, so the link parked
-    /// behind it is rejected.
+    /// Handles the reply to the liveness PING `zxid` on the link `older`. That link's process is still running, so the
+    /// newer link that claims the same server id is rejected.
     pub(super) fn reject_duplicate(&mut self, older: LinkId, zxid: Zxid, out: &mut Outputs) {
         let parked = LinkState::AwaitOlderLink(older);
         for id in self.links_where(|id, link| link.state == parked && duplicate_probe(id) == zxid) {
@@ -77,7 +77,7 @@ impl Leading {
         }
     }
 
-    /// Resumes the handshake of the links that were parked behind the link `older`, which has closed.
+    /// Resumes the handshake of the links that were waiting for `older`, a link with the same server id, to close.
     pub(super) fn unpark(&mut self, older: LinkId, out: &mut Outputs) {
         let Some(epoch) = self.epoch() else { return };
         for id in self.links_where(|_, link| link.state == LinkState::AwaitOlderLink(older)) {

@@ -20,8 +20,8 @@ use crate::request::prep::Write;
 use crate::session::Owner;
 use crate::time::Now;
 
-/// Maximum total cost of one learner's queued requests. It spans several write windows, because a learner may also
-/// forward the requests of observers.
+/// Maximum total estimated CPU cost of one learner's queued requests. It is several times the write window (the cap on
+/// one server's writes in flight), because a learner may also forward the requests of observers.
 const LEARNER_SHARE_MAX: u64 = 16 * WINDOW_EXPENSIVE;
 
 #[derive(Debug)]
@@ -47,7 +47,8 @@ impl Queued {
 pub(super) struct Backlog {
     /// The queued requests in order of arrival, each with its estimated cost.
     queue: VecDeque<(Queued, u64)>,
-    /// The total cost of the queued requests of each link. Invariant: links without queued requests have no entry.
+    /// The total estimated CPU cost of each learner link's queued requests. Invariant: links without queued requests
+    /// have no entry.
     shares: BTreeMap<LinkId, u64>,
 }
 
@@ -103,8 +104,8 @@ impl Leading {
         Ok(())
     }
 
-    /// Answers a sync once the leadership is confirmed and all earlier requests, including backlogged ones, are
-    /// committed.
+    /// Answers a sync once a quorum has confirmed that this server still leads, and all earlier requests, including
+    /// queued ones, are committed.
     pub(super) fn sync(
         &mut self,
         waiter: SyncWaiter,
@@ -132,8 +133,8 @@ impl Leading {
     }
 
     fn may_propose(&self, local: &Local) -> bool {
-        // Use half of the disk backlog limit, so that a learner that keeps pace with this leader stays below its own
-        // limit.
+        // Stop proposing at half of the limit on bytes that wait for the disk, so that a learner that keeps pace with
+        // this leader stays below its own limit.
         let bytes_max = local.cfg.limits.disk_backlog_bytes / 2;
         self.transfer.is_none()
             && local.disk.backlog_bytes() <= bytes_max
@@ -152,7 +153,7 @@ impl Leading {
         }
     }
 
-    /// Processes backlogged requests in order, until one must wait or the work budget of this input is spent.
+    /// Processes queued requests in order, until one must wait or the core's work budget for one input event is spent.
     pub(super) fn drain_backlog(
         &mut self,
         local: &mut Local,

@@ -28,8 +28,8 @@ use crate::zab::serve_learners::commit_packet;
 /// The number of proposal send times sampled per follower in each `syncLimit` period, to measure its lag.
 const LAG_SAMPLES_PER_SYNC_LIMIT: u64 = 32;
 
-/// Once an input has produced this many outputs, further commits are deferred to the next input. A single commit can
-/// notify every connection.
+/// Once the core has produced this many outputs for one input event, further commits are deferred to the next input. A
+/// single commit can notify every connection.
 const OUTPUTS_MAX: usize = 16_384;
 
 /// The requester of a sync, to be answered when the sync completes.
@@ -68,7 +68,8 @@ pub(crate) struct Broadcast {
     /// Whether the last proposal is a closeSession that does not list its ephemerals. No other write can be prepared
     /// until it is applied.
     awaits_close: bool,
-    /// Whether committing stopped at `OUTPUTS_MAX` and must continue with the next input.
+    /// Whether committing was paused because the core had produced `OUTPUTS_MAX` outputs for one input event, and must
+    /// continue with the next input.
     pub(super) has_commits_left: bool,
     /// Expired sessions whose closeSession is not committed yet.
     pub(super) expiring: BTreeSet<SessionId>,
@@ -158,13 +159,14 @@ impl Broadcast {
         self.proposals.len() as u64
     }
 
-    /// Whether another write may be proposed: at most `bytes_max` are uncommitted, and no closeSession blocks
-    /// preparation.
+    /// Whether another write may be proposed: at most `bytes_max` are uncommitted, and no closeSession that omits its
+    /// list of ephemerals is in flight.
     pub(super) fn has_room(&self, bytes_max: u64) -> bool {
         !self.awaits_close && self.proposed_bytes <= bytes_max
     }
 
-    /// Returns the next time at which the container manager has work or a deposed leader ends its role.
+    /// Returns the next time at which the container manager has work, or at which a leader that a reconfiguration has
+    /// replaced ends its role.
     pub(super) fn deadline(&self) -> Mono {
         let cleanup = self.cleanup.deadline();
         self.deposed_until.map_or(cleanup, |at| at.min(cleanup))
@@ -261,7 +263,8 @@ impl Leading {
             return Ok(());
         };
         if b.deposed_until.is_some() {
-            // A deposed leader drops the write. The requester finds out when this leadership ends.
+            // A reconfiguration has made another server the leader, so drop the write. The requester finds out when
+            // this leadership ends.
             return Ok(());
         }
         let zxid = next_zxid(b.last, standalone).ok_or_else(|| {
@@ -298,8 +301,8 @@ impl Leading {
             Prepared::Recorded(body) => body,
             Prepared::UnlistedClose => {
                 b.awaits_close = true;
-                // Write an empty list rather than none: Apache expects a list length here unless its own configuration
-                // disables the list.
+                // Write an empty list of ephemeral paths rather than no list: Apache expects a list length in a
+                // closeSession unless its own configuration disables the list.
                 TxnBody::CloseSession {
                     paths: Some(Vec::new()),
                 }
@@ -396,8 +399,8 @@ impl Leading {
                 "{zxid} is committed after {}",
                 b.committed
             );
-            // Run the waiters that this commit confirms before applying it, so that each connection's replies stay in
-            // request order.
+            // This commit proves the leadership for the syncs and other actions queued before its proposal. Run them
+            // before applying it, so that each connection's replies stay in request order.
             while let Some(waiter) = self.confirmations.confirmed_by(zxid) {
                 waiter.run(b, local, now, out);
             }

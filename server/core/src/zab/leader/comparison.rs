@@ -48,8 +48,8 @@ impl DigestComparison {
 }
 
 impl Leading {
-    /// Requests the tree digest of every learner that supports comparison, unless a comparison started within the last
-    /// `syncLimit` ticks.
+    /// Requests the tree digest of every learner that supports digest comparison, unless a comparison started within
+    /// the last `syncLimit` ticks.
     pub(super) fn start_comparison(&mut self, local: &Local, now: Now, out: &mut Outputs) {
         let in_progress = self.comparison.as_ref().is_some_and(|c| now.mono < c.until);
         if in_progress || self.standalone || self.stage.broadcast().is_none() {

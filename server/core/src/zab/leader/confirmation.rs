@@ -21,9 +21,10 @@ use crate::zab::Renewer;
 /// An action that may run only after a quorum has confirmed the leadership.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum ConfirmedAction {
-    /// A sync. After the confirmation, it also waits for all earlier proposals to commit.
+    /// A sync request. Once a quorum has confirmed the leadership, it also waits for all earlier proposals to commit.
     Sync(SyncWaiter),
-    /// A renewal of session leases. `all_alive` is true if every touched session still exists.
+    /// A server's request to extend its clients' sessions (a lease renewal). `all_alive` is true if all of those
+    /// sessions still exist.
     Renewal { renewer: Renewer, all_alive: bool },
     /// The rejection of a learner whose data is from a later epoch than the leader's.
     ForeignHistory(LinkId),
@@ -31,7 +32,7 @@ pub(super) enum ConfirmedAction {
 
 #[derive(Debug)]
 pub(super) struct Waiter {
-    /// The first probe round that starts after this waiter was queued.
+    /// The first round of probes (PINGs that confirm the leadership) that starts after this waiter was queued.
     round: u64,
     /// The zxid of the last proposal when this waiter was queued.
     after: Zxid,
@@ -53,15 +54,15 @@ impl Waiter {
     }
 }
 
-/// The leader's probe rounds and the actions that wait for them.
+/// The rounds of probes (PINGs with which a quorum confirms the leadership), and the actions that wait for them.
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
-    /// The last probe round that was started. Invariant: equal to `confirmed` or `confirmed + 1`.
+    /// The last round of confirmation PINGs that was started. Invariant: equal to `confirmed` or `confirmed + 1`.
     started: u64,
-    /// The last probe round that a quorum has answered.
+    /// The last round of confirmation PINGs that a quorum has answered.
     confirmed: u64,
-    /// The waiting actions in order of arrival, which is also the order of their rounds and of the replies on each
-    /// link.
+    /// The actions that wait for a leadership confirmation, in order of arrival. That is also the order of their
+    /// confirmation rounds, and of the replies on each link.
     waiters: VecDeque<Waiter>,
 }
 
@@ -78,7 +79,8 @@ impl Confirmations {
         self.waiters.pop_front_if(|waiter| waiter.after < zxid)
     }
 
-    /// Sends a probe on `link` if a round is in flight and the link belongs to a serving follower.
+    /// Sends a probe (a PING that confirms the leadership) on `link`, if a round of probes is in flight and the link
+    /// belongs to a serving follower.
     pub(super) fn probe(&self, id: LinkId, link: &Link, out: &mut Outputs) {
         if self.started > self.confirmed && link.is_serving() && !link.observer {
             let packet = Packet::Ping {
@@ -90,8 +92,8 @@ impl Confirmations {
 }
 
 impl Leading {
-    /// Starts a sync without going through the backlog. It is answered once the leadership is confirmed and all earlier
-    /// proposals are committed.
+    /// Starts a sync without going through the leader's request queue. It is answered once a quorum has confirmed the
+    /// leadership and all earlier proposals are committed.
     pub(super) fn sync_now(
         &mut self,
         waiter: SyncWaiter,
@@ -110,8 +112,9 @@ impl Leading {
         }
     }
 
-    /// Runs `action` once the leadership is confirmed. A follower that sent the request on the link `from` can count
-    /// without a probe, because it still followed this leader after the request was made.
+    /// Runs `action` once a quorum has confirmed that this server still leads. The follower that sent the request on
+    /// the link `from` can count towards that quorum without a PING, because it still followed this leader after the
+    /// request was made.
     pub(super) fn confirm(
         &mut self,
         action: ConfirmedAction,
@@ -139,7 +142,7 @@ impl Leading {
         }
     }
 
-    /// Records that the learner on link `id` has answered the probe of `round`.
+    /// Records that the learner on link `id` has answered the confirmation PING of `round`.
     pub(super) fn probe_answered(
         &mut self,
         id: LinkId,
@@ -155,8 +158,8 @@ impl Leading {
         self.advance_confirmations(local, now, out);
     }
 
-    /// Completes the probe round in flight if a quorum has answered it, and starts the next round if any action is
-    /// waiting.
+    /// Completes the current round of confirmation PINGs if a quorum has answered it, and starts the next round if any
+    /// action is waiting.
     pub(super) fn advance_confirmations(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
         while !self.is_inactive() {
             let Confirmations {

@@ -16,7 +16,7 @@ use crate::time::{Mono, Now};
 
 const MINUTE_MS: u64 = 60_000;
 
-/// Maximum number of nodes that the scan examines per input.
+/// Maximum number of nodes that the scan for container and TTL nodes examines in one step.
 const SEARCHED_AT_ONCE: usize = 1024;
 
 /// The state of the periodic scan for container and TTL nodes to delete.
@@ -90,7 +90,8 @@ fn interval_ms(kinds: &NodeSettings) -> u64 {
     kinds.container_check_interval_ms.max(1)
 }
 
-/// Whether a node may be deleted: it has no children, and is a used (or long unused) container or an expired TTL node.
+/// Whether a node may be deleted. It must have no children, and be an expired TTL node or a container that once had a
+/// child or has stayed unused for too long.
 fn is_deletable(stat: &StatPersisted, children: i32, kinds: &NodeSettings, wall_ms: i64) -> bool {
     if children > 0 {
         return false;

@@ -77,8 +77,9 @@ impl Leading {
         let Some(epoch) = self.epoch().filter(|epoch| promised > *epoch) else {
             return Ok(());
         };
-        // A server without an instance id does not report its current epoch, so a large epoch jump may mean that it
-        // runs on a restored backup. Do not step down for it: its vote would win the next election.
+        // An Apache or older Quorate server (no instance id) does not report its current epoch, so a large jump in its
+        // accepted epoch may mean that it runs on a restored backup. Do not step down for such a server: its vote would
+        // win the next election.
         let may_be_restored = info.instance.is_none() && promised.has_recovery_gap_since(epoch);
         let insists = local.ensemble.is_voter(sid)
             && !may_be_restored
@@ -157,7 +158,7 @@ impl Leading {
     }
 
     /// Handles ACKEPOCH. During discovery, rejects a learner whose history is newer than the leader's, unless it is a
-    /// joining member. After discovery, starts synchronizing the learner.
+    /// joining member (a voter only in the proposed config). After discovery, starts synchronizing the learner.
     pub(super) fn ack_epoch(
         &mut self,
         id: LinkId,
@@ -199,8 +200,8 @@ impl Leading {
         Ok(())
     }
 
-    /// Gives the initial config, which has version 0, a version from `epoch` if `first_version` is set. That config
-    /// then takes precedence over the config file of any joining server (ZOOKEEPER-1783).
+    /// Gives the initial config, which has version 0, a version from `epoch` if `versions_initial_config` is set. That
+    /// config then takes precedence over the config file of any joining server (ZOOKEEPER-1783).
     fn version_initial_config(&self, epoch: Epoch, local: &mut Local, out: &mut Outputs) {
         let known = local.ensemble.committed();
         let established = known.version != 0 || local.ensemble.proposed().is_some();

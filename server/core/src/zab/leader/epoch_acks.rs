@@ -25,7 +25,7 @@ pub(super) struct EpochAcks {
     in_sync: BTreeMap<Sid, Zxid>,
     /// Joining members (voters only in the proposed config) whose history is newer than the leader's.
     newer_joining: BTreeSet<Sid>,
-    /// Servers other than joining members whose history is newer than the leader's.
+    /// Servers whose history is newer than the leader's, except those that are voters only in the proposed config.
     newer: BTreeSet<Sid>,
 }
 
@@ -45,8 +45,8 @@ impl EpochAcks {
         self.in_sync.insert(sid, last);
     }
 
-    /// Records a server whose history is newer than the leader's. Returns false if the leader must reject it, that is,
-    /// unless it is a joining member.
+    /// Records a server whose history is newer than the leader's. Returns true if it is a joining member (a voter only
+    /// in the proposed config); otherwise the leader must reject it.
     pub(super) fn record_newer(&mut self, sid: Sid, ensemble: &Ensemble) -> bool {
         let joining = ensemble.is_voter(sid) && !ensemble.is_committed_voter(sid);
         if joining {
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn a_joining_voter_that_has_more_counts_only_if_nothing_of_that_can_be_committed() {
-        // The joining member cannot make up for a missing quorum of the committed config.
+        // Server 2, a voter only in the proposed config, cannot make up for a missing quorum of the committed config.
         check(&[1, 3], &[2, 3], &[], false);
         check(&[1, 3], &[2, 3], &[(1, 7)], true);
         check(&[3], &[2, 3], &[], true);
@@ -133,7 +133,8 @@ mod tests {
         check(&[1, 3, 5], &[2, 3, 4], &[(1, 7), (5, 5)], false);
         check(&[1, 3, 5], &[2, 3, 4], &[(1, 6), (5, 5)], true);
         check(&[1, 3, 5], &[2, 3, 4], &[(1, 7), (4, 8)], true);
-        // The joining member is not needed if the in-sync voters are a quorum of both configs.
+        // The joining server 2 is not needed if the voters with no newer history than the leader's are a quorum of both
+        // configs.
         check(&[1, 3], &[1, 2, 3], &[(1, 7)], true);
     }
 }

@@ -172,8 +172,8 @@ impl Lag {
         let txns = distance(self.confirmed, last);
         let (late_ms, late_txns) = if txns == 0 { (0, 0) } else { self.late };
         LagReport {
-            // Unless a reply is overdue, report the lag at the last PING reply: the observer may already have the later
-            // transactions.
+            // Unless a PING reply is overdue, report the lag measured at the last reply: the observer may already have
+            // the transactions sent since then.
             txns: if since.is_some() { txns } else { late_txns },
             late_ms,
             since,

@@ -18,9 +18,10 @@ pub(crate) enum LinkState {
     ExpectInfo,
     /// Waiting for the leader to choose the new epoch and make it durable.
     AwaitEpoch,
-    /// Parked until the given older link, from another process with the same server id, closes.
+    /// The handshake is paused until the given older link, from another process with the same server id, closes.
     AwaitOlderLink(LinkId),
-    /// The learner's data is from a later epoch. It is told to discard that data once the leadership is confirmed.
+    /// The learner's data is from a later epoch than the leader's. The learner is told to discard that data once a
+    /// quorum has confirmed the leadership.
     Rejected,
     /// LEADERINFO was sent; waiting for ACKEPOCH.
     ExpectAckEpoch,
@@ -47,9 +48,10 @@ pub(crate) enum LinkState {
 pub(crate) struct Link {
     pub(crate) sid: Option<Sid>,
     pub(crate) observer: bool,
-    /// The instance id of the learner's process; `None` for Apache servers and earlier Quorate releases.
+    /// The id that distinguishes the learner's process from others with the same server id; `None` for Apache servers
+    /// and earlier Quorate releases.
     pub(crate) instance: Option<u64>,
-    /// The epoch since which the learner's table of session moves is complete, as reported during discovery.
+    /// The epoch since which the learner's table of session reconnects has no gaps, as reported during discovery.
     pub(crate) moves_since: Option<Epoch>,
     /// Whether the learner supports leadership transfer and digest comparison.
     pub(crate) supports_transfer: bool,
@@ -64,7 +66,7 @@ pub(crate) struct Link {
     pub(crate) timeout_at: Mono,
     /// Detects the learner's failure from missing heartbeats.
     pub(crate) detector: FailureDetector,
-    /// The last leadership confirmation round that the learner has answered.
+    /// The last round of leadership confirmation PINGs that the learner has answered.
     pub(crate) answered_round: u64,
     /// The zxid and send time of one unacknowledged proposal, used to enforce `syncLimit`.
     pub(crate) oldest_unacked: Option<(Zxid, Mono)>,

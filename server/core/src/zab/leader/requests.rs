@@ -113,7 +113,8 @@ impl Leading {
         b.sessions.touch(session, timeout_ms, now.mono)
     }
 
-    /// Whether a session is alive, has not moved to another server, and would not be extended by a touch at `now`.
+    /// Whether a session is alive, has not moved to another server, and already has the deadline that client activity
+    /// at `now` would give it, or a later one.
     pub(crate) fn is_touched_here(&self, session: SessionId, timeout_ms: i32, now: Mono) -> bool {
         let broadcast = self.stage.broadcast();
         broadcast.is_some_and(|b| b.sessions.is_touched(session, timeout_ms, now))
@@ -127,10 +128,10 @@ impl Leading {
     }
 
     /// Returns the next time at which sessions may expire. After a pause of this process, expiry is deferred until
-    /// queued touches are read.
+    /// queued reports of session activity are read.
     ///
-    /// `None` while the previous batch is uncommitted, and during a leadership transfer, because the next leader
-    /// restarts all session timeouts.
+    /// `None` while the closeSessions of previously expired sessions are uncommitted. Also `None` during a leadership
+    /// transfer, because the next leader restarts all session timeouts.
     pub(super) fn expiry_deadline(&self, local: &Local) -> Option<Mono> {
         let b = self.stage.broadcast()?;
         let may_expire = self.transfer.is_none() && b.expiring.is_empty();

@@ -14,8 +14,8 @@ use crate::zab::Renewer;
 use crate::zab::sessions::send_sessions;
 
 impl Leading {
-    /// Extends the expiry of the sessions in `touches`, and completes their lease renewal once the leadership is
-    /// confirmed.
+    /// Extends the expiry of the sessions in `touches`. Once a quorum has confirmed the leadership, tells `renewer`
+    /// that it may rely on the extension (a lease renewal).
     pub(crate) fn renew(
         &mut self,
         renewer: Renewer,
@@ -72,7 +72,7 @@ impl Leading {
         true
     }
 
-    /// Merges one packet of the table of session moves that a learner sends before ACKEPOCH.
+    /// Merges one packet of the table of session reconnects that a learner sends before ACKEPOCH.
     pub(super) fn merge_moves(
         &mut self,
         id: LinkId,
@@ -80,8 +80,8 @@ impl Leading {
         local: &mut Local,
     ) -> Result<(), String> {
         match (packet, self.links.get_mut(&id)) {
-            // Ignore moves that arrive after the merge has ended. Otherwise only the leader would treat these sessions
-            // as moved, while its learners keep their connections.
+            // Ignore session moves (reconnects) that a learner reports after discovery has ended. Otherwise only the
+            // leader would treat these sessions as moved, while its learners keep the sessions' old connections.
             (SessionPacket::Moves(_), _) if !matches!(self.stage, Stage::EpochAcks(_)) => {}
             (SessionPacket::Moves(moves), _) => {
                 let in_tail = local.sessions_in_tail();
@@ -100,8 +100,8 @@ impl Leading {
         Ok(())
     }
 
-    /// Finishes merging the tables of session moves from the learners that have acknowledged `epoch`. Those learners
-    /// can no longer acknowledge a move from an earlier epoch.
+    /// Finishes merging the tables of session reconnects from the learners that have acknowledged `epoch`. Those
+    /// learners can no longer acknowledge a reconnect from an earlier epoch.
     pub(super) fn finish_moves_merge(&self, epoch: Epoch, local: &mut Local) {
         let acked = self.links.values().filter(|link| link.has_acked_epoch());
         let reports = acked

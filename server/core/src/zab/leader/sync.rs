@@ -87,13 +87,14 @@ impl Leading {
             return;
         };
         let (common, mut from_disk) = found.unwrap_or_default();
-        // Take only the transactions before the in-memory history from disk, because the end of the log may be
-        // uncommitted.
+        // From the log on disk, keep only the transactions that precede the in-memory history, because the end of the
+        // log may be uncommitted.
         let first = local.history.first();
         from_disk.retain(|entry| Some(entry.zxid()) < first);
         let last = from_disk.last().map_or(common, LogEntry::zxid);
         let whole = first.is_some_and(|first| {
-            // Check for a gap: entries evicted from memory since the log was read are in neither source.
+            // Check for a gap between the transactions read from disk and those in memory: entries evicted from memory
+            // since the read are in neither.
             // #[gamma::skip(relational.gt_to_ge, reason = "nothing of an epoch comes before its counter 1")]
             let begins = first.epoch() > last.epoch() && first.counter() == 1;
             last != Zxid::ZERO && (begins || last.next() == Some(first))
@@ -104,7 +105,8 @@ impl Leading {
             let plan = SyncPlan::Trunc { keep: common };
             self.send_sync(id, last_zxid, plan, &from_disk, local, out);
         } else {
-            // The log cannot be used. Plan again, because the in-memory history may have changed during the read.
+            // The log on disk cannot be used. Choose between DIFF, TRUNC and SNAP again, because the in-memory history
+            // may have changed during the read.
             let plan = self.plan(id, last_zxid, local);
             self.send_sync(id, last_zxid, plan, &[], local, out);
         }
@@ -226,8 +228,8 @@ impl Leading {
             });
             self.confirmations.probe(id, link, out);
             if link.supports_transfer && !link.has_extensions() {
-                // Send the session moves that this learner missed while disconnected, because it still has those
-                // sessions' old connections.
+                // Tell this learner which sessions moved to other servers while it was disconnected, because it still
+                // has those sessions' old connections.
                 for session in b.sessions.reconnected_elsewhere(Owner::Learner(id)) {
                     let packet = Packet::Transfer(TransferPacket::Moved(session));
                     out.push(Output::ToLink { link: id, packet });
@@ -265,8 +267,8 @@ impl Leading {
         }
         let epoch = *epoch;
         local.begin_serving(epoch, out);
-        // Buffer the outputs of the config change, so that they follow the start of the broadcast phase, which commits
-        // it.
+        // The start of the broadcast phase commits any proposed config. Buffer the outputs of activating that config,
+        // so that they follow the outputs that start the phase.
         let mut of_config = Outputs::new();
         let deposed = complete_config(local, now, &mut of_config);
         local.update_config_node(now);

@@ -28,7 +28,8 @@ use crate::local::ballot::Successor;
 use crate::status::{ElectionCause, PeerEvent};
 use crate::time::{Mono, Now};
 
-/// Maximum length of the backlog during a leadership transfer. The transfer is aborted if more requests queue up.
+/// Maximum number of requests that the leader queues during a leadership transfer. The transfer is aborted if more
+/// arrive.
 const TRANSFER_BACKLOG_MAX: usize = 20_000;
 
 /// The reason why a leadership transfer cannot begin.
@@ -57,7 +58,7 @@ pub(crate) enum TransferRefusal {
 enum Progress {
     /// Waiting for all proposals to commit and for the successor to acknowledge them.
     Draining,
-    /// The offer was sent to the successor on this link; waiting for its reply.
+    /// The leadership was offered to the successor on this link; waiting for its reply.
     Offered(LinkId),
 }
 
@@ -263,8 +264,8 @@ impl Leading {
         Err(RoleOver(format!("leadership transferred to server {to}")))
     }
 
-    /// Aborts the leadership transfer and resumes proposing from the backlog. A leader outvoted in a digest comparison
-    /// steps down instead.
+    /// Aborts the leadership transfer and resumes proposing the queued requests. A leader whose tree digest differs
+    /// from a quorum's steps down instead.
     pub(super) fn abort_transfer(
         &mut self,
         why: &'static str,

@@ -1,4 +1,5 @@
-//! The learner's side of syncs and lease renewals, which complete only after the leader has proven that it still leads.
+//! The learner's side of syncs and lease renewals (requests to extend sessions), which complete only after the leader
+//! has proven that it still leads.
 //!
 //! A Quorate leader confirms its leadership with a quorum before it answers either request. Apache leaders and earlier
 //! Quorate releases do not, so their SYNC reply is proof only if the leader and this server together are a quorum.
@@ -42,8 +43,8 @@ impl Learner {
         self.leader_confirms || local.ensemble.is_quorum_of(both)
     }
 
-    /// Returns the session id for this learner's barrier transactions. No such session exists, so a barrier changes no
-    /// session's owner.
+    /// Returns the session id for this learner's barriers (empty multis sent in place of a sync). No such session
+    /// exists, so a barrier does not make this server the owner of any session.
     fn barrier_session(&mut self, local: &mut Local) -> SessionId {
         *self
             .barrier_session
@@ -73,8 +74,9 @@ impl Learner {
         if self.sync_is_proof(local) {
             return self.complete_sync(local, now, out);
         }
-        // A reconfiguration since the sync was sent means that the reply is no longer proof. Retry internal syncs with
-        // a barrier, but disconnect clients and observers, whose later writes would overtake it.
+        // After a reconfiguration since the sync was sent, the reply no longer proves that the leader has a quorum.
+        // Retry this server's own syncs as an empty multi, whose commit does. Disconnect clients and observers instead,
+        // because their later writes would overtake the retry.
         let why = "the members changed during a sync";
         match self.syncs.pop_front() {
             Some(SyncWaiter::Client(conn)) => local.clients.close(conn, why, out),
@@ -87,7 +89,8 @@ impl Learner {
         }
     }
 
-    /// Completes the oldest pending sync, after its SYNC reply has arrived or its barrier has been applied.
+    /// Completes the oldest pending sync, after its SYNC reply has arrived or the empty multi sent in its place has
+    /// been applied.
     pub(super) fn complete_sync(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
         match self.syncs.pop_front() {
             Some(SyncWaiter::Client(conn)) => local.clients.complete_sync(&local.db, conn, out),
@@ -98,7 +101,7 @@ impl Learner {
                     return;
                 };
                 if local.settle_session(conn, is_alive, out) {
-                    // Touch the session, because the client's timers start only with the connect response.
+                    // Restart the session timeout, because the client's timers start only with the connect response.
                     let (session, timeout_ms) = (who.session, who.timeout_ms);
                     local.local_sessions.touch(session, timeout_ms, now.mono);
                     self.touched.insert(session, timeout_ms);
@@ -108,7 +111,8 @@ impl Learner {
         }
     }
 
-    /// Renews session leases: asks the leader to touch the `touched` sessions and to confirm its leadership.
+    /// Renews session leases: asks the leader to extend the `touched` sessions, and to confirm with a quorum that it
+    /// still leads.
     pub(crate) fn renew(
         &mut self,
         renewer: Renewer,
@@ -121,8 +125,8 @@ impl Learner {
             send_sessions(self.link, SessionPacket::Renew(touched), out);
             return;
         }
-        // Fall back to an unsolicited PING reply followed by a sync. Every leader accepts touches at any time and
-        // handles them before the next packet.
+        // This leader does not support `Renew`, so report the active sessions in an unsolicited PING reply, followed by
+        // a sync. Every leader accepts such a reply at any time and handles it before the next packet.
         let (link, zxid) = (self.link, Zxid::ZERO);
         let packet = Packet::PingReply { zxid, touched };
         out.push(Output::ToLink { link, packet });
@@ -130,7 +134,8 @@ impl Learner {
         self.sync(SyncWaiter::Renewal(renewer), request, local, out);
     }
 
-    /// Handles a packet from the leader about session leases or moves, during the handshake or later.
+    /// Handles a packet from the leader about session extensions (leases) or reconnects (moves), during the handshake
+    /// or later.
     pub(super) fn session_packet(
         &mut self,
         packet: SessionPacket,

@@ -66,8 +66,8 @@ impl Learner {
                 return Ok(());
             }
             Packet::DuplicateId => {
-                // Fence this server if it votes: two data directories voting under one id would break quorum
-                // intersection.
+                // Another running server has this server's id. If this server is a voter, keep it out of the ensemble
+                // until it restarts: two data directories voting under one id would break quorum intersection.
                 local.fenced = local.has_vote() && local.ensemble.is_voter(local.cfg.sid);
                 let fenced = local.fenced;
                 out.push(Output::Event(PeerEvent::DuplicateId { fenced }));
@@ -151,7 +151,8 @@ impl Learner {
         let Stage::FirstSync { epoch } = self.stage else {
             return Ok(());
         };
-        // Discard the table of session moves. The leader either sends its own table or does not replicate moves at all.
+        // Discard the table of session reconnects. The leader either sends its own table or does not replicate
+        // reconnects at all.
         local.moves = MoveTable::default();
         match packet {
             Packet::Diff(_) if local.integrity.wants_snapshot => {

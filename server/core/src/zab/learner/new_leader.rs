@@ -25,8 +25,9 @@ impl Learner {
             return Ok(());
         };
         if self.via_master && !self.leader_confirms {
-            // An observer master without lease support relays touches only on the leader's next PING, so no barrier can
-            // confirm them.
+            // This observer master cannot renew session leases. It relays session activity only on the leader's next
+            // PING, so even a committed write would not prove that the leader has extended the sessions. Connect
+            // directly to the leader instead.
             local.ballot.bypass_masters = true;
             let why = "its observer master cannot renew session leases, so it connects to the leader instead";
             return Err(RoleOver(why.into()));
@@ -38,8 +39,8 @@ impl Learner {
         } else if local.integrity.history_state != HistoryState::Whole
             && local.history_last() == Zxid::ZERO
         {
-            // Write a snapshot even though the leader's history is empty. Otherwise the next start would take the empty
-            // directory for data loss again.
+            // Write a snapshot even though the leader's history is empty. Otherwise the next start would again treat
+            // the empty data directory as a sign of data loss.
             local.persist_database(out);
         }
         // Write the history before the epoch: a server with the new epoch but not its history could win an election

@@ -83,7 +83,8 @@ pub(super) struct ObserverMaster {
     session_owners: BTreeMap<SessionId, Sid>,
     /// The last applied zxid and this server's tree digest after it; `None` unless that digest matched the leader's.
     verified_digest: Option<(Zxid, u64)>,
-    /// This server's leader-verified zxid and digest at the time when it requested the observers' digests.
+    /// The zxid and tree digest that the observers' replies are compared with: the value of `verified_digest` when
+    /// their digests were requested.
     reference_digest: Option<(Zxid, u64)>,
 }
 
@@ -331,8 +332,8 @@ impl Learner {
         }
     }
 
-    /// Passes the leader's digest request on to the observers, and saves this server's verified digest to compare with
-    /// their replies.
+    /// Passes the leader's digest request on to the observers. Saves this server's digest, if it matched the leader's,
+    /// to compare with their replies.
     pub(super) fn request_observer_digests(&mut self, out: &mut Outputs) {
         let Some(observer_master) = &mut self.observer_master else {
             return;
@@ -346,8 +347,8 @@ impl Learner {
         }
     }
 
-    /// Handles an observer's digest or its report of a mismatch. The observer has no vote: it is outvoted if it differs
-    /// from the digest that the leader and this server share.
+    /// Handles an observer's tree digest or its report of a mismatch. An observer has no vote: it is told to discard
+    /// its state if its digest differs from the one that the leader and this server share.
     fn compare_observer(
         &mut self,
         link: LinkId,
@@ -467,8 +468,8 @@ impl Learner {
         sync_observers(observer_master, local, out);
     }
 
-    /// Pings the observers to collect their session touches, and drops those that have timed out. Runs on each regular
-    /// PING from the leader.
+    /// Pings the observers so that they report their active sessions, and drops the observers that have timed out. Runs
+    /// on each regular PING from the leader.
     pub(super) fn ping_observers(&mut self, local: &Local, now: Now, out: &mut Outputs) {
         let Some(observer_master) = &mut self.observer_master else {
             return;

@@ -9,14 +9,17 @@ use crate::io::{Output, Outputs};
 use crate::local::Local;
 use crate::time::Now;
 
-/// Pauses before the redials. Their sum matches the time for which the shell retries a refused connection.
+/// Pauses before each new attempt to dial the leader. Their sum matches the time for which the IO shell retries a
+/// refused connection.
 const PAUSES_MS: [u64; 7] = [10, 20, 40, 80, 160, 320, 320];
 
-/// Timeout of one redial. A proxy accepts at once, so a port that now refuses connections means that the leader is gone.
+/// Timeout of one repeated attempt to dial the leader. The earlier attempt was accepted and a proxy accepts at once, so
+/// a port that now refuses connections means that the leader is gone.
 const TIMEOUT_MS: u64 = 200;
 
 impl Learner {
-    /// Schedules a redial after the link closed. Returns false if the role must end instead.
+    /// Schedules another attempt to dial the leader, if the link closed before the leader's first packet. Returns false
+    /// if this server must stop following or observing instead.
     pub(crate) fn schedule_redial(&mut self, now: Now) -> bool {
         let unanswered = matches!(self.stage, Stage::LeaderInfo) && self.last_contact_at.is_none();
         match PAUSES_MS.get(self.redials) {
@@ -30,7 +33,7 @@ impl Learner {
         }
     }
 
-    /// Dials on a new link once the pause is over.
+    /// Dials the leader again on a new link, once the scheduled retry time has come.
     pub(super) fn redial_if_due(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
         if self.redial_at.take_if(|at| *at <= now.mono).is_some() {
             self.link = local.new_link();

@@ -33,7 +33,8 @@ impl RevalidationOrigin {
 pub(super) struct Revalidations {
     /// Requests that the leader has not answered yet, oldest first.
     pending: VecDeque<RevalidationOrigin>,
-    /// Reconnecting clients that now wait only for their sync, each with whether its session is valid.
+    /// Reconnecting clients that now wait only for the sync that completes their reconnect, each with whether its
+    /// session is valid.
     answered: VecDeque<(ReconnectingClient, bool)>,
 }
 

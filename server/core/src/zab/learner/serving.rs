@@ -59,8 +59,9 @@ impl Learner {
                 self.apply(&entry, None, local, now, out)
             }
             Packet::Ping { zxid } => {
-                // Report session touches only for regular PINGs. Confirmation probes can be frequent, and after each
-                // report a session's next read needs the exclusive lock to touch it again.
+                // Report active sessions only for regular PINGs, not for those that confirm the leadership. The latter
+                // can be frequent, and after each report a session's next read needs the core's exclusive lock to mark
+                // the session as active again.
                 let mut touched = Vec::new();
                 if probe_round(zxid).is_none() {
                     self.ping_observers(local, now, out);
@@ -93,8 +94,8 @@ impl Learner {
         }
     }
 
-    /// Replies to a PING with the `touched` sessions. Touches that do not fit in one packet are sent first, in extra
-    /// replies with zxid 0.
+    /// Replies to a PING with the `touched` (recently active) sessions. Those that do not fit in one packet are sent
+    /// first, in extra replies with zxid 0.
     fn answer_ping(&self, zxid: Zxid, mut touched: Vec<(SessionId, i32)>, out: &mut Outputs) {
         let link = self.link;
         while touched.len() > SESSIONS_PER_PACKET {
@@ -109,7 +110,7 @@ impl Learner {
         out.push(Output::ToLink { link, packet });
     }
 
-    /// Ends the role if the disk backlog exceeds its limit while the quorum commits without this server. The server
+    /// Ends the role if too many bytes wait for this server's disk while the quorum commits without it. The server
     /// rejoins once its disk has caught up.
     fn check_disk(&self, local: &Local, out: &mut Outputs) -> Result<(), RoleOver> {
         let is_committed = |zxid| zxid <= local.db.last_applied();
@@ -198,8 +199,8 @@ impl Learner {
         });
     }
 
-    /// Handles a digest comparison packet from the leader: replies with this server's digest, or ends the role if
-    /// outvoted.
+    /// Handles a digest comparison packet from the leader: replies with this server's tree digest, or ends the role if
+    /// the leader reports that a quorum has a different one.
     fn compare(
         &mut self,
         step: ComparisonPacket,
@@ -272,8 +273,8 @@ impl Learner {
         }
     }
 
-    /// Applies a committed transaction, and activates the new config if it is a reconfiguration. Every learner touches
-    /// a newly created session, so that a slow connect response does not use up the session's timeout.
+    /// Applies a committed transaction, and activates the new config if it is a reconfiguration. Every learner reports
+    /// a newly created session as active, so that a slow connect response does not use up the session's timeout.
     fn apply(
         &mut self,
         entry: &LogEntry,
@@ -425,12 +426,12 @@ impl Learner {
         }
     }
 
-    /// Whether a touch of `session` with this timeout is already queued for the next PING reply.
+    /// Whether `session` is already queued, with this timeout, to be reported as active in the next PING reply.
     pub(crate) fn is_touched(&self, session: SessionId, timeout_ms: i32) -> bool {
         matches!(self.stage, Stage::Serving) && self.touched.get(&session) == Some(&timeout_ms)
     }
 
-    /// Queues a touch of `session` for the next PING reply to the leader.
+    /// Queues `session` to be reported as active in the next PING reply to the leader.
     pub(crate) fn touch_session(&mut self, session: SessionId, timeout_ms: i32) {
         if matches!(self.stage, Stage::Serving) {
             self.touched.insert(session, timeout_ms);

@@ -102,8 +102,8 @@ fn unlinked_file(dir: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Returns a response body that streams the snapshot. The download permit is released when the transfer completes, the
-/// client disconnects, or the client reads nothing for the duration `stall`.
+/// Returns a response body that streams the snapshot. `permit`, which limits concurrent downloads, is released when the
+/// transfer completes, the client disconnects, or the client reads nothing for the duration `stall`.
 pub(super) fn send(
     copy: SpooledSnapshot,
     len: usize,
@@ -111,8 +111,8 @@ pub(super) fn send(
     permit: OwnedSemaphorePermit,
 ) -> Body {
     let (sender, receiver) = mpsc::channel(1);
-    // A separate task owns the snapshot and the permit. If the body owned them, a stalled client would hold both
-    // forever.
+    // A separate task owns the snapshot and the semaphore permit. If the response body owned them, a stalled client
+    // would hold both forever.
     tokio::spawn(async move {
         if let Err(why) = feed(Arc::new(copy), len, stall, sender).await {
             info!("sending a snapshot to a client of the admin port failed: {why}");

@@ -1,4 +1,5 @@
-//! The `dump`, `hash` and watch commands, which query the core because the published status lacks their data.
+//! The `dump`, `hash` and watch commands. They query the core state machine directly, because the status that it
+//! publishes lacks their data.
 //!
 //! Mirrors `Commands.DumpCommand`, `DigestCommand`, `WatchCommand` and related classes of Apache ZooKeeper 3.9.
 

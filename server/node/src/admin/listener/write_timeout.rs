@@ -12,7 +12,8 @@ use tokio::time::{Sleep, sleep};
 
 use crate::net::connection_limiter::ConnectionSlot;
 
-/// A stream that records each read and write on its connection permit, and fails if a write stalls for too long.
+/// A stream that fails if a write stalls for too long. It also reports each read and write to the connection limiter,
+/// which evicts idle connections first.
 pub(super) struct WriteTimeoutStream<S> {
     stream: S,
     permit: Arc<ConnectionSlot>,
