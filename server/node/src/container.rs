@@ -1,6 +1,7 @@
-//! Implements `quorate container`, which lets the drop-in images replace other ZooKeeper images.
+//! Implements `quorate container`, which supports the drop-in images: Quorate container images that can replace a
+//! third-party ZooKeeper image.
 //!
-//! Each flavor translates the environment variables of one image into the files that the original image would have
+//! Each [`Flavor`] translates the environment variables of one image into the files that the original image would have
 //! written. The files remain valid for Apache ZooKeeper, so that users can roll back to the original image. Only
 //! [`Setup::write`] writes to disk. The scripts in `deploy/drop-in` run this command and then `quorate serve`.
 
@@ -41,7 +42,7 @@ pub enum Container {
     },
 }
 
-/// A third-party ZooKeeper image that a drop-in image can replace.
+/// A third-party ZooKeeper container image for which Quorate provides a drop-in replacement.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub enum Flavor {
     /// The official `zookeeper` image on Docker Hub

@@ -1,5 +1,6 @@
-//! The handle through which other tasks reach the core without locking it: they send queries, and the driver publishes
-//! the core's status and the results of long operations.
+//! The handle through which other tasks reach the core (the server's state machine) without locking it. They send
+//! queries, and the driver (the task that runs the core) publishes the core's status and the results of long
+//! operations.
 
 mod query;
 
@@ -26,8 +27,8 @@ const TRANSFER_MARGIN: Duration = Duration::from_secs(1);
 /// The result of a leadership transfer: the new leader's id, or the reason for the failure.
 pub type TransferResult = Result<Sid, String>;
 
-/// The result of a bootstrap request: `Ok` once the server durably has its vote or if it already had one, otherwise the
-/// reason for the refusal.
+/// The result of a request to let this server vote with an empty data directory, to bootstrap a new ensemble. `Ok` once
+/// the right to vote is durable or if the server already had it, otherwise the reason for the refusal.
 pub type BootstrapResult = Result<(), String>;
 
 /// The channels to and from the core, and its published status.
@@ -39,7 +40,8 @@ pub struct CoreHandle {
     pub transfers: watch::Sender<Option<TransferResult>>,
     /// Broadcasts the result of the most recent request to bootstrap with an empty data directory.
     pub bootstrap_result: watch::Sender<Option<BootstrapResult>>,
-    /// Becomes true once a quorum is known to follow the leader without this server, so that this server can stop.
+    /// Becomes true during shutdown, once the leader is known to have a quorum without this server, so that this server
+    /// can stop.
     pub may_leave: watch::Sender<bool>,
     /// Progress of loading the data directory. Until loading ends, the published status is that of an empty server and
     /// must not be exposed.

@@ -59,7 +59,8 @@ pub enum SaveOutcome {
         /// The size of the snapshot file in bytes; `None` if it could not be read.
         len: Option<u64>,
     },
-    /// No snapshot was saved, because another snapshot was being written or a leader has replaced the state.
+    /// No snapshot was saved, because another snapshot was being written, or because a truncation or a snapshot from
+    /// the leader made this one obsolete.
     Skipped,
 }
 

@@ -1,9 +1,9 @@
-//! The driver: the tokio task that feeds inputs to the core.
+//! The driver: the tokio task that feeds inputs to the core, the server's sans-IO state machine.
 //!
-//! The driver collects a batch of messages from the sockets and the disk, runs one turn of the core, and sleeps until
-//! more input arrives or the core's next deadline. It runs on the same worker threads as the sockets, usually on the
-//! thread that woke it, because waking another thread costs more than a request. It never blocks on a socket or on the
-//! disk.
+//! The driver collects a batch of messages from the sockets and the disk, and lets the core handle the batch under one
+//! acquisition of its lock. This is called a turn. The driver then sleeps until more input arrives or the core's next
+//! deadline. It runs on the same worker threads as the sockets, usually on the thread that woke it, because waking
+//! another thread costs more than a request. It never blocks on a socket or on the disk.
 //!
 //! Each input source has a time budget per turn; remaining messages wait for the next turn. The core, not the driver,
 //! schedules expensive requests and applies backpressure from the disk.
@@ -43,8 +43,8 @@ use turn::Core;
 /// Capacity of each of the core's two input channels (clients and peers). Senders wait while a channel is full.
 pub const QUEUE_LEN: usize = 4096;
 
-/// Maximum number of messages per source and turn. Larger batches share socket writes and fsyncs, but delay the first
-/// reply.
+/// Maximum number of messages from each source (peers, clients) in one batch of inputs for the core. Larger batches
+/// share socket writes and fsyncs, but delay the first reply.
 const TURN_MAX: usize = 512;
 
 /// The channels and shared state of the task that feeds inputs to the core.
@@ -83,7 +83,7 @@ impl Driver {
             }
             let has_work = next.has_work || !peers.is_empty() || !clients.is_empty();
             if has_work {
-                // Yield between consecutive turns, so that the socket tasks on this thread can run.
+                // Yield between consecutive batches of inputs, so that the socket tasks on this thread can run.
                 yield_now().await;
             }
             let mut query = None;
@@ -95,7 +95,7 @@ impl Driver {
                 Some(message) = self.clients.recv(), if !has_work => {
                     clients.push_back(message);
                     // Writes must wait for the busy disk anyway, so let other ready connections add their requests to
-                    // this turn.
+                    // this batch.
                     if disk.is_busy() {
                         yield_now().await;
                     }
@@ -120,7 +120,8 @@ impl Driver {
     }
 }
 
-/// Moves waiting messages from the channel into the turn's batch, up to `TURN_MAX`, without blocking.
+/// Moves waiting messages from the channel into `turn`, the next batch of inputs for the core, until it holds
+/// `TURN_MAX`. Never blocks.
 fn fill_batch<T>(queue: &mut mpsc::Receiver<T>, turn: &mut VecDeque<T>) {
     let room = TURN_MAX.saturating_sub(turn.len());
     turn.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(room));

@@ -20,13 +20,16 @@ use zk_wire::client::{MultiOp, Request};
 use crate::config::{Migration, Settings};
 use crate::net::client_port::{CallError, ClientPort, Superuser};
 
-/// Timeout of the barrier write. A request that takes longer may come from an operator that has since been replaced.
+/// Timeout of the barrier: the no-op write that must commit before a vote moves between an old and a new server. A
+/// request that takes longer may come from an operator instance that has since been replaced.
 const BARRIER_MAX: Duration = Duration::from_secs(4);
 
-/// Interval between checks whether the barrier write is durable on this server's disk.
+/// Interval between checks whether the barrier (the no-op write that precedes moving a vote) is durable on this
+/// server's disk.
 const DISK_POLL: Duration = Duration::from_millis(2);
 
-/// Sentinel for "no generation"; real generations are not negative.
+/// Sentinel for "no generation". The operator's requests carry the `metadata.generation` of the `ZkEnsemble`, which is
+/// never negative.
 const NONE: i64 = -1;
 
 /// A migration step that the operator requests from a new server.
@@ -37,7 +40,8 @@ pub(crate) enum Action {
     Vote,
     /// Stop voting, as the first step of a rollback.
     Withdraw,
-    /// Commit a barrier write, after which the old server can safely start again with its outdated disk.
+    /// Commit a no-op write while neither the old nor the new server votes. The other voters then have every committed
+    /// transaction, so the old server can safely start again with its outdated disk.
     Release,
 }
 
@@ -65,9 +69,11 @@ pub(crate) enum MigrationActionError {
 /// The state of the migration requests that this process has received.
 #[derive(Debug)]
 pub struct MigrationRequests {
-    /// The highest request generation seen, which fences off stale requests. The lock is held while a request executes.
+    /// The highest `metadata.generation` of the `ZkEnsemble` seen in a request. Requests with a lower one are stale and
+    /// are refused. The lock is held while a request executes.
     generation: tokio::sync::Mutex<i64>,
-    /// Set before the vote file is changed. From then on the process must restart, and refuses further requests.
+    /// Set before the marker file that makes this server a voter is written or removed. From then on the process must
+    /// restart, and refuses further requests.
     restarts: AtomicBool,
     released: AtomicI64,
 }
@@ -127,12 +133,13 @@ fn vote_blocker(migration: &Migration, status: &Status) -> Option<String> {
     if configs.proposed.is_some() {
         return Some("a reconfiguration is in progress".to_owned());
     }
-    // Check the leader's config if known: with static membership, this server does not adopt it, so its own may differ.
+    // Compare the migration settings with the leader's config if it is known. With static membership, this server does
+    // not adopt the leader's config, so its own may differ.
     migration.mismatch(status.leader_config.as_ref().unwrap_or(&configs.committed))
 }
 
-/// Executes a migration action, unless a request of a higher generation came first. Returns whether the process must
-/// restart.
+/// Executes a migration action, unless a request with a higher `generation` (of the `ZkEnsemble` spec) came first.
+/// Returns whether the process must restart.
 pub(crate) async fn execute_action(
     port: &Arc<ClientPort>,
     requests: &MigrationRequests,
@@ -174,8 +181,8 @@ pub(crate) async fn execute_action(
             info!("migration: withdrawing the vote of server {}", migration.id);
         }
     }
-    // Set the flag before writing the vote file: the status must never show a server as non-voting if it could restart
-    // with the vote.
+    // Set the flag before changing the marker file that makes this server a voter: the status must never show a server
+    // as non-voting if it could restart as a voter.
     requests.restarts.store(true, Ordering::SeqCst);
     let migration = migration.clone();
     let written = tokio::task::spawn_blocking(move || migration.set_vote(!migration.votes));

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use super::state::AdminContext;
 use crate::observability::metrics;
 
-/// The driver counts as stuck, and both probes fail, if it has published no status for this long.
+/// Liveness and readiness fail if the driver (the server's main loop) has published no status for this long.
 const STUCK_MS: u64 = 5000;
 
 /// A server stays ready for this long after it loses its leader. Removing the pod from the Service during a short

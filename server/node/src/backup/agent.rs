@@ -1,4 +1,5 @@
-//! `quorate backup run`: the agent that runs backup passes in a loop until it is stopped.
+//! `quorate backup run`: the backup agent, which runs passes (rounds of uploading newly committed transactions) until
+//! it is stopped.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -26,20 +27,22 @@ use crate::shutdown;
 
 /// The listen backlog of the agent's HTTP port.
 const BACKLOG: u32 = 128;
-/// The capacity of the queue of `POST /v1/backup` requests that wait for the next pass.
+/// The capacity of the queue of `POST /v1/backup` requests that wait for the next upload pass.
 const REQUESTS_MAX: usize = 16;
-/// The delay before retrying a failed pass. It doubles with each failure, up to `--log-every`.
+/// The delay before retrying a failed upload pass. It doubles with each failure, up to `--log-every`.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The delay before retrying a read-back whose failure the next pass cannot repair by replacing an object.
+/// The delay before retrying a failed read-back (a verification that downloads and replays the backup). It does not
+/// apply if the cause was a missing or damaged object, which the next upload pass replaces.
 const READ_BACK_RETRY_DELAY: Duration = Duration::from_secs(600);
 /// The timeout for the final upload at shutdown, which must finish within the kubelet's termination grace period.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
-/// The maximum time to wait for the server's log files to catch up with its committed zxid before a pass fails.
+/// The maximum time to wait for the server's log files to catch up with its committed zxid before an upload pass fails.
 const LOG_LAG_TIMEOUT: Duration = Duration::from_secs(4);
 const LOG_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The interval between two listings of the store, which find lost and expired objects.
+/// The interval between two listings of the object store, which find missing, damaged and expired backup objects.
 const AUDIT_EVERY: Duration = Duration::from_secs(600);
-/// The maximum number of attempts with `--once`, which retries after transient errors and lost objects.
+/// The maximum number of attempts with `--once`, which retries after a transient error or after finding a backup object
+/// missing or damaged.
 const ATTEMPTS_MAX: u32 = 5;
 
 /// The arguments of `quorate backup run`.
@@ -95,9 +98,9 @@ struct Agent {
     archive: Option<Archive>,
     read_back: Option<JoinHandle<Result<ReadBack, BackupError>>>,
     next_read_back: Instant,
-    /// The error message of the last read-back, if it failed.
+    /// The error message of the last read-back (a verification that downloads and replays the backup), if it failed.
     read_back_error: Option<String>,
-    /// The backoff delay to use after the next failed pass.
+    /// The backoff delay to use after the next failed upload pass.
     retry_pause: Duration,
 }
 
@@ -203,8 +206,8 @@ impl Agent {
         }
     }
 
-    /// Runs one pass, publishes its outcome, and returns the time of the next pass. Returns an error only if it is
-    /// fatal.
+    /// Runs one upload pass, publishes its outcome, and returns the time of the next pass. Only fatal errors are
+    /// returned.
     async fn run_and_report_pass(&mut self) -> Result<Instant, BackupCommandError> {
         let began = Instant::now();
         let may_prove = self.read_back.is_none() && began >= self.next_read_back;
@@ -218,7 +221,7 @@ impl Agent {
                 (self.read_back_error.clone(), began + self.options.log_every)
             }
             Err(BackupCommandError::Backup(e)) if e.is_fatal() => return Err(e.into()),
-            // No backoff: a failed server query sends no requests to the object store.
+            // Retry without backoff: when the query to the ZooKeeper server fails, no requests go to the object store.
             Err(e @ BackupCommandError::Server(_)) => {
                 (Some(e.to_string()), Instant::now() + RETRY_PAUSE)
             }
@@ -256,7 +259,7 @@ impl Agent {
                     continue;
                 }
             }
-            // One pass serves all upload requests that arrived before it starts.
+            // Collect all queued upload requests, because the next upload pass satisfies them all.
             while let Ok(request) = requests.try_recv() {
                 waiting.push(request);
             }
@@ -275,7 +278,8 @@ impl Agent {
         Ok(())
     }
 
-    /// Aborts unfinished uploads, uploads the remaining transactions, and releases the backup folder.
+    /// Aborts unfinished uploads, uploads the remaining transactions, and gives up ownership of the backup folder so
+    /// that the next agent can take over without waiting.
     async fn stop(self, seen: Option<&Observation>) {
         let Some(archive) = self.archive else {
             return;
@@ -306,7 +310,8 @@ impl Agent {
         }
     }
 
-    /// Implements `--once`: backs up everything that is committed now, and verifies it if a read-back is due.
+    /// Implements `--once`: backs up everything that is committed now, then downloads and replays the backup if that
+    /// verification is due.
     async fn once(&mut self) -> Result<(), BackupCommandError> {
         let mut attempts = 1;
         loop {
@@ -336,7 +341,7 @@ impl Agent {
     }
 }
 
-/// Waits for the read-back task to finish. Never completes if there is no task.
+/// Waits for the read-back task, which verifies the backup by replaying it. Never completes if there is no task.
 async fn join_read_back(
     task: &mut Option<JoinHandle<Result<ReadBack, BackupError>>>,
 ) -> Result<ReadBack, BackupError> {

@@ -125,8 +125,8 @@ async fn restore(arguments: &RestoreArguments, to: &Path) -> Result<Restored, Ba
         to,
     ))
     .await?;
-    // Wait for the next wall-clock second. The first leader derives its epoch from the time in seconds, so this keeps
-    // it from reusing the epoch of an earlier restore.
+    // Wait for the next wall-clock second. The first leader of a restored ensemble derives its epoch from the time in
+    // seconds, so waiting keeps it from reusing the epoch of an earlier restore.
     let elapsed_ms = Timestamp::now().subsec_millisecond().unsigned_abs();
     tokio::time::sleep(Duration::from_millis(u64::from(1000 - elapsed_ms))).await;
     Ok(restored)

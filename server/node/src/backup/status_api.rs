@@ -23,8 +23,8 @@ pub(super) struct AgentState(Mutex<AgentStatus>);
 #[derive(Debug)]
 struct AgentStatus {
     page: BackupPage,
-    /// The age of the recovery point at the instant `since`. Without a recovery point, the age counts from the agent's
-    /// start.
+    /// The age that the recovery point (the last time at which the backup had every committed transaction) had at the
+    /// instant in the `since` field. Without a recovery point, the age counts from the agent's start.
     age: Duration,
     since: Instant,
     /// The number of missing or damaged objects; `None` until the backup's metadata has been read.
@@ -33,7 +33,8 @@ struct AgentStatus {
     failed_passes: u64,
 }
 
-/// A request to upload everything that is committed now. The agent signals the channel when the pass has ended.
+/// A request to upload everything that is committed now. The agent signals the channel when that upload has ended, even
+/// if it failed.
 pub(super) type UploadRequest = oneshot::Sender<()>;
 
 impl AgentState {
@@ -70,7 +71,8 @@ impl AgentState {
         state.lost_objects = Some(archive.lost_objects() as u64);
     }
 
-    /// Counts a pass and publishes its error, if any. Returns true if the published error changed.
+    /// Counts one upload pass of the agent and publishes its error, if any. Returns true if the published error
+    /// changed.
     pub(super) fn count_pass(&self, error: Option<String>) -> bool {
         let mut state = lock(&self.0);
         state.passes += 1;
@@ -86,8 +88,8 @@ impl AgentState {
         let state = lock(&self.0);
         BackupPage {
             behind_seconds: (state.age + state.since.elapsed()).as_secs(),
-            // Hide the recovery point until a pass has succeeded. The operator treats it as a sign of health, and until
-            // then it may even belong to another ensemble's backup.
+            // Hide the recovery point until an upload pass has succeeded. The operator treats a recovery point as a
+            // sign of health, but before the first success it may even come from another ensemble's backup.
             archived_at: (state.page.archived_at).filter(|_| state.passes > state.failed_passes),
             ..state.page.clone()
         }

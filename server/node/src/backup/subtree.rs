@@ -15,10 +15,12 @@ use crate::restore::Summary;
 use crate::restore::staged::{StagedRequest, StagingDir};
 use crate::status;
 
-/// The timeout for the restore request. It only guards against a hung server, which otherwise times out its own writes.
+/// The timeout for the restore request. It only guards against a hung server, because a working server applies its own
+/// timeouts to the restore's writes.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Stages the subtree, asks the server to restore or preview it, and prints the server's summary.
+/// Writes the subtree to files in the server's data directory, asks the server to restore or preview it, and prints the
+/// server's summary.
 pub(super) async fn restore(
     state: Database,
     request: StagedRequest,

@@ -104,7 +104,8 @@ impl<'a> Shell<'a> {
                 let value = match (is_certain && is_plain, appends) {
                     (true, false) => value.to_owned(),
                     (true, true) => self.value(name).unwrap_or_default() + value,
-                    // Keep the JVM flags collected so far. The skipped statement is reported below.
+                    // This assignment cannot be evaluated, so keep the variable's earlier JVM flags. The skipped
+                    // statement is reported below.
                     (false, _) if name.ends_with("JVMFLAGS") => continue,
                     (false, _) => UNKNOWN.into(),
                 };

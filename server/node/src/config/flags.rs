@@ -143,7 +143,8 @@ impl JvmFlags {
 
     fn add(&mut self, variable: &'static str, text: &str) {
         let mut java_only = Vec::new();
-        // Strip leading placeholders: they usually come from an unset `$JVMFLAGS`, as in `JVMFLAGS="$JVMFLAGS ..."`.
+        // Strip leading `UNKNOWN` characters, which stand for text that could not be evaluated. They usually come from
+        // an unset `$JVMFLAGS`, as in `JVMFLAGS="$JVMFLAGS ..."`.
         for word in words(text)
             .into_iter()
             .map(|word| word.trim_start_matches(UNKNOWN))

@@ -120,7 +120,8 @@ pub(super) fn clients(
     let realm = conf.default_realm.as_ref().unwrap_or(service_realm);
     let without_host = r.boolean("kerberos.removeHostFromPrincipal", false)?;
     let without_realm = r.boolean("kerberos.removeRealmFromPrincipal", false)?;
-    // Linux distributions ship a `krb5.conf` with a placeholder `default_realm`, so warn about a mismatch.
+    // Warn if `default_realm` differs from this server's realm: Linux distributions ship a `krb5.conf` with a
+    // placeholder value.
     if realm != service_realm && (without_host || without_realm) {
         r.warn(format!(
             "{} has default_realm = {realm}, but this server is in realm {service_realm}: names of {service_realm} are not \

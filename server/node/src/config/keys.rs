@@ -89,8 +89,8 @@ pub(super) fn find(name: &str) -> Option<Key> {
     })
 }
 
-/// Suggests the intended key for the unknown key `name`, if `name` has the wrong letter case or is a heading from
-/// Apache's administrator's guide.
+/// Suggests the intended key for the unknown key `name`, if `name` has the wrong letter case or is the heading under
+/// which Apache's administrator's guide describes a differently named key.
 pub(super) fn suggest(name: &str) -> Option<String> {
     let heading = HEADINGS.iter().find(|(heading, _)| *heading == name);
     let below = heading.map(|(_, key)| (*key).to_owned());

@@ -125,7 +125,8 @@ fn included_files(dir: &Path) -> Result<Vec<PathBuf>, String> {
     };
     let list = || -> std::io::Result<Vec<PathBuf>> {
         let paths = std::fs::read_dir(dir)?.map(|entry| entry.map(|entry| entry.path()));
-        // This limit never hides a file: together with `krb5.conf`, a full list exceeds `FILES_MAX` and is an error.
+        // Taking only `FILES_MAX` entries never drops a file silently: together with `krb5.conf` itself, that many
+        // files already exceed the limit and cause an error.
         let paths = paths.filter(|path| path.as_ref().map_or(true, is_included));
         let mut paths: Vec<_> = paths.take(FILES_MAX).collect::<Result<_, _>>()?;
         paths.sort();

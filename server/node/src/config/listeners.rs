@@ -129,7 +129,8 @@ pub(super) fn client_address(
                 );
                 return Err(r.invalid(KEY, why));
             }
-            // Only warn if either side is a host name, because both may resolve to the same address.
+            // If `clientPortAddress` or the server line gives a host name, a mismatch is only a warning, because both
+            // may resolve to the same address.
             (Err(_), _) | (_, Err(_)) if !host.eq_ignore_ascii_case(&own.host) => r.warn(format!(
                 "{KEY}={host}: ignored, because this server's own server line has {own}"
             )),

@@ -94,7 +94,8 @@ fn parse_members(r: &Reader, dynamic: Option<&Reader>) -> Result<Membership, Con
         }
     }
     if membership.servers.is_empty() && membership.version > 0 {
-        // A versioned file comes from a reconfiguration, so having no servers is an error, not standalone mode.
+        // A membership with a version comes from a reconfiguration, so having no servers is an error, not standalone
+        // mode.
         return Err(source.contradiction("there is no server line"));
     }
     let groups = membership.check_groups();

@@ -23,8 +23,8 @@ use super::reader::Reader;
 const FROM: &str = "quorate.migration.from.";
 const TO: &str = "quorate.migration.to.";
 
-/// Added to the server id while a migrating server is a non-voter. The server with the higher id initiates the election
-/// connection, so the old servers never need to dial the non-voter.
+/// Added to the server id to form the temporary id of a new server that does not vote yet. The server with the higher
+/// id initiates the election connection, so the old servers never need to dial the non-voter.
 const NON_VOTER_OFFSET: i64 = 100;
 
 /// The marker file in the data directory that makes a migrating server a voter. A server that loses its disk therefore
@@ -187,8 +187,8 @@ impl Migration {
         has_moved(&self.new_servers, members)
     }
 
-    /// Rewrites `configs` so that every other migrating member has both its new and its old address. Only the server
-    /// that currently holds the vote listens, so either address may be the live one.
+    /// Rewrites `configs` so that every other migrating member has both its new and its old address. Of the old and the
+    /// new server with one id, only the current voter listens, so either address may be the live one.
     #[must_use]
     pub fn with_both_addresses(&self, mut configs: Configs) -> Configs {
         if self.is_complete(&configs.committed) {

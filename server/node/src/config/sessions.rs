@@ -1,4 +1,5 @@
-//! Settings for session timeouts, suspended connections, heartbeats, and optional session and znode types.
+//! Settings for session timeouts, client connections that stay open during a leader change, heartbeats, and optional
+//! session and znode types.
 
 use zk_core::config::HEARTBEAT_TIMEOUT_MS;
 use zk_core::{HoldSettings, NodeSettings, SessionModes};

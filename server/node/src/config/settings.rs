@@ -342,7 +342,7 @@ fn reconfig(
 ) -> Result<ReconfigSettings, ConfigError> {
     let members = matches!(mode, Mode::Ensemble { .. });
     // The initial config keeps version 0 unless `reconfigEnabled=true` is set explicitly and no migration is in
-    // progress. This lets Apache servers without `reconfigEnabled` be members and become leader.
+    // progress. Version 0 lets Apache servers without `reconfigEnabled` be members and become leader.
     Ok(ReconfigSettings {
         enabled: r.boolean("reconfigEnabled", members)?,
         versions_initial_config: r.boolean("reconfigEnabled", false)? && !migrates,

@@ -1,7 +1,8 @@
-//! A request channel to the core, for admin inputs and for data that the published status lacks.
+//! A request channel to the core (the server's state machine), for admin inputs and for data that the core's published
+//! status lacks.
 //!
-//! Queries are rare and mostly administrative. The driver runs them under the core's lock, so a query must only read
-//! and copy data, and finish quickly.
+//! Queries are rare and mostly administrative. The driver task runs them under the core's lock, so a query must only
+//! read and copy data, and finish quickly.
 
 use tokio::sync::{mpsc, oneshot};
 use zk_core::{Input, Peer};
@@ -11,7 +12,7 @@ use crate::disk::SaveOutcome;
 /// Capacity of the query channel. Senders wait while it is full.
 const QUERIES_MAX: usize = 16;
 
-/// A request that the driver executes on the core during a turn.
+/// A request from another task, which the driver executes on the core while it holds the core's lock.
 pub enum Query {
     /// Runs a read-only closure on the core. The closure sends its own reply.
     Inspect(Box<dyn FnOnce(&Peer) + Send>),

@@ -82,7 +82,7 @@ pub struct RecoveredDir {
     pub recovery: Recovery,
     /// The durations of the recovery, for the startup metrics.
     pub timings: RecoveryTimings,
-    /// The zxid of a state restored from a backup that is staged in the data directory but not yet adopted.
+    /// The zxid of a restored backup that waits in the data directory and has not become the server's data yet.
     pub restored: Option<Zxid>,
 }
 
@@ -134,7 +134,8 @@ pub fn read(
             recovery.history_state = HistoryState::Damaged;
             recovery
         }
-        // The files are intact, so do not report them as damaged. An administrator has to decide what to do.
+        // The directory is marked as having diverged from a quorum's data. Its files are intact, so do not report them
+        // as damaged. An administrator has to decide what to do.
         Err(outvoted @ StorageError::Outvoted { .. }) => return Err(outvoted.into()),
         Err(damage) if damage.is_damage() => return Err(OpenError::DamagedWithoutReplica(damage)),
         other => other?,
@@ -162,8 +163,8 @@ fn check_members(settings: &Settings, recovery: &Recovery) -> Result<(), OpenErr
         return Ok(());
     };
     let version = file.version;
-    // Skip hand-written lists. They all have version 0, so the tree may legitimately hold a different list of that
-    // version.
+    // Skip hand-written member lists. They all have version 0, so the config stored in the data tree may legitimately
+    // list different members under that version.
     if version <= 0 || version != tree.version || file.same_members(&tree) {
         return Ok(());
     }

@@ -11,8 +11,9 @@ use zk_wire::Zxid;
 
 use crate::config::{Mode, Settings};
 
-/// Runs before recovery and moves an adopted restored state into place. A standalone server without data adopts a
-/// staged state automatically, because it has no ensemble to coordinate with.
+/// Runs before recovery. If a restored backup has been adopted (confirmed as this server's data), moves its files into
+/// place. A standalone server without data adopts a waiting backup automatically, because it has no ensemble to
+/// coordinate with.
 pub(super) fn finish_adoption(settings: &Settings) -> Result<(), StorageError> {
     let dir = &settings.data_dir;
     let is_alone = matches!(settings.mode, Mode::Standalone);
@@ -22,8 +23,8 @@ pub(super) fn finish_adoption(settings: &Settings) -> Result<(), StorageError> {
     restored::finish_commit(dir, &settings.data_log_dir)
 }
 
-/// Runs after recovery and returns the zxid of a staged restored state. A server that has data discards the staged
-/// state; any other server keeps it and does not vote.
+/// Runs after recovery and returns the zxid of a restored backup that waits in the data directory. A server that has
+/// data discards that backup; any other server keeps it and does not vote.
 pub(super) fn check_staged(
     settings: &Settings,
     recovery: &mut Recovery,
@@ -51,7 +52,8 @@ pub(super) fn check_staged(
     Ok(Some(zxid))
 }
 
-/// The zxid of a state restored from a backup that is staged in the data directory but not yet adopted.
+/// The zxid of a restored backup that is staged: it waits in the data directory and has not become the server's data
+/// yet.
 #[derive(Debug, Default)]
 pub struct StagedRestore(Mutex<Option<Zxid>>);
 

@@ -22,15 +22,15 @@ use crate::config::ConfigFiles;
 use crate::context::ServerContext;
 use crate::shutdown::{exit_code, fatal};
 
-/// Largest batch for which the storage thread itself runs the core's turn that sends the acknowledgements, instead of
-/// waking the driver. It does so only if no further operations are queued.
+/// Largest batch of disk operations after which the storage thread itself runs the core to send the acknowledgements,
+/// instead of waking the driver task. It does so only if no further operations are queued.
 const INLINE_ACK_BATCH_MAX: u64 = 16;
 
 /// Starts the storage thread, which exits when the queue is closed and empty. A disk error terminates the process,
 /// because continuing could acknowledge writes that are not durable.
 ///
-/// `handle_reports` runs the core's turn for the queued reports on the storage thread, and returns false if the driver
-/// must still be woken.
+/// The storage thread calls `handle_reports` to pass the queued completion reports directly to the core. The callback
+/// returns false if the driver task must still be woken.
 ///
 /// # Errors
 /// Fails if the thread cannot be spawned.
@@ -56,7 +56,8 @@ pub fn spawn(
     std::thread::Builder::new()
         .name("quorate-storage".into())
         .spawn(move || {
-            // Enter the tokio runtime, because this thread sometimes runs a turn of the core, which may spawn tasks.
+            // Enter the tokio runtime, because this thread sometimes runs the core and executes its outputs, which may
+            // spawn tasks.
             let _runtime = runtime.enter();
             while let Some(ops) = worker.queue.take() {
                 if let Err(e) = worker.batch(ops) {
@@ -172,8 +173,8 @@ impl Worker {
         }
     }
 
-    /// Reports that a batch of `count` operations is durable. After a small batch, this thread runs the core's turn
-    /// itself if it can; otherwise it wakes the driver.
+    /// Reports that a batch of `count` operations is durable. After a small batch, this thread passes the report to the
+    /// core itself if it can; otherwise it wakes the driver task.
     fn acknowledge(&self, through: DiskSeq, count: u64) {
         self.queue.push_report(DiskReport::Done(through));
         let has_time = count <= INLINE_ACK_BATCH_MAX && self.queue.is_empty();
@@ -226,7 +227,8 @@ impl Worker {
         Ok(())
     }
 
-    /// Deletes a staged restored state, which is obsolete once this server has data from a leader.
+    /// Deletes a restored backup that still waits in the data directory. It is obsolete once this server has data from
+    /// a leader.
     fn discard_restored(&self) -> Result<(), StorageError> {
         if self.staged.replace(None).is_some() {
             info!("this server has data of the ensemble: removing the restored state");

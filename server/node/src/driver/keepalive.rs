@@ -1,5 +1,5 @@
-//! Sends heartbeats during a long turn of the core, so that other servers can distinguish a busy server from a dead
-//! one.
+//! Sends heartbeats during a long turn (the core's handling of one batch of inputs), so that other servers can
+//! distinguish a busy server from a dead one.
 //!
 //! Turns have a work budget, but a single transaction can take long: closing a session may delete millions of
 //! ephemerals. A dedicated thread then repeats the last heartbeat of each link. It does so only while the process uses
@@ -16,16 +16,18 @@ use zk_core::LinkId;
 
 use crate::net::outbox::Outbox;
 
-/// Maximum interval at which the keepalive thread checks for a long-running turn.
+/// Maximum interval at which the keepalive thread checks whether the core is still handling the same batch of inputs.
 const INTERVAL_MAX: Duration = Duration::from_millis(100);
 
 /// The process counts as busy if it used at least `1 / BUSY_DIVISOR` of one CPU since the last check.
 const BUSY_DIVISOR: u32 = 10;
 
-/// State shared between the thread that runs the core's turn and the keepalive thread.
+/// State shared between the thread that runs the core and the keepalive thread, which repeats heartbeats while the core
+/// is busy.
 #[derive(Debug, Default)]
 pub struct Keepalive {
-    /// Incremented at the start and at the end of each turn of the core, so the value is odd during a turn.
+    /// Incremented before and after each turn (the core's handling of one batch of inputs), so the value is odd during
+    /// a turn.
     turns: AtomicU64,
     /// The send queue and the last encoded heartbeat of each peer link.
     links: Mutex<HashMap<LinkId, (Weak<Outbox>, Bytes)>>,
@@ -36,7 +38,8 @@ fn cpu_time() -> Duration {
 }
 
 impl Keepalive {
-    /// Starts the keepalive thread, which exits when `self` is dropped. It covers turns of up to `turn_max`.
+    /// Starts the keepalive thread, which exits when `self` is dropped. While the core is busy with one batch of
+    /// inputs, the thread repeats heartbeats for up to `turn_max`.
     ///
     /// # Errors
     /// Fails if the thread cannot be spawned.
@@ -72,7 +75,7 @@ impl Keepalive {
         thread.spawn(watch).map(drop)
     }
 
-    /// Marks the start or the end of a turn of the core.
+    /// Records that the core starts or has finished handling a batch of inputs.
     pub(super) fn mark_turn(&self) {
         // A separate load and store suffice, because only the holder of the core's lock writes this counter.
         self.turns.store(self.turns.load(Relaxed) + 1, Relaxed);

@@ -1,5 +1,5 @@
-//! Collects the disk queue and the connections that received data during a turn. Flushing them takes system calls, so
-//! it is deferred until the core is unlocked.
+//! Collects the disk queue and the send queues that received data while the core handled a batch of inputs. Flushing
+//! them takes system calls, so it is deferred until the core is unlocked.
 
 use std::sync::Arc;
 
@@ -7,11 +7,11 @@ use crate::disk::DiskQueue;
 use crate::net::client_port::Client;
 use crate::net::outbox::Outbox;
 
-/// Maximum number of sockets that the turn's thread writes to directly. The remaining sockets are written by their own
-/// tasks, in parallel on all threads.
+/// Maximum number of sockets that the thread that ran the core writes to directly. The remaining sockets are written by
+/// their own tasks, in parallel on all threads.
 const INLINE_WRITES_MAX: usize = 4;
 
-/// The queues that received data during a turn and must be flushed, without duplicates.
+/// The queues that received data while the core handled a batch of inputs, and must be flushed. Each is listed once.
 #[derive(Debug, Default)]
 #[must_use]
 pub(super) struct PendingFlush {

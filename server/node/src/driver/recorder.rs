@@ -54,7 +54,7 @@ impl Recorder {
         self.time.elapsed
     }
 
-    /// Records the number of client messages that wait at the start of a turn.
+    /// Records the number of client messages that are waiting when the core starts on a batch.
     pub(super) fn on_queue_len(&mut self, len: usize) {
         self.flow
             .record_queue_len(&self.context.metrics, len as u64);
@@ -71,7 +71,8 @@ impl Recorder {
         self.flow.on_peer_input(&self.context.metrics, input);
     }
 
-    /// Records the end of one input, which the core received at `began` and had handled at `decided`.
+    /// Records the stage timings of one input after its outputs were dispatched. The core received the input at `began`
+    /// and returned at `decided`.
     pub(super) fn end_step(&mut self, began: Duration, decided: Duration) {
         let done = self.read_clock();
         self.flow.end_step(

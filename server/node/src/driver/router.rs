@@ -106,7 +106,8 @@ impl Router {
         self.feedback.pop_front()
     }
 
-    /// Ends a turn, and returns the queues that received data, which the caller must flush after unlocking the core.
+    /// Finishes a batch of inputs, and returns the queues that received data, which the caller must flush after
+    /// unlocking the core.
     pub(super) fn end_turn(&mut self) -> PendingFlush {
         self.recorder.end_turn();
         self.links.end_turn();
@@ -179,7 +180,7 @@ impl Router {
         }
     }
 
-    /// Runs a large read on another thread, and hands its reply back to the core.
+    /// Runs a read that is too slow for the core's lock on a blocking thread, and hands its reply back to the core.
     fn read(&self, read: Box<LargeRead>) {
         let queries = self.subscribers.core.queries.clone();
         spawn_blocking(move || queries.send_input_blocking(Input::ReadDone(read.run())));
@@ -196,7 +197,7 @@ impl Router {
     }
 
     fn event(&mut self, event: &PeerEvent) {
-        // Fast path for the namespace metrics events, which occur with every request.
+        // Events for the per-namespace metrics occur with every request, so they skip the general event handling.
         if !self.context.metrics.record_namespace_event(event) {
             self.subscribers.notify(&self.context, event);
             self.recorder.on_event(event);
@@ -254,7 +255,7 @@ impl Router {
 fn discard(old: Discarded) {
     let thread = std::thread::Builder::new().name("quorate-discard".into());
     if let Err(e) = thread.spawn(move || drop(old)) {
-        // The failed spawn has already dropped the value on this thread, which only costs time.
+        // The failed spawn has already dropped `old` on this thread, which is slow but harmless.
         debug!("no thread to give memory back: {e}");
     }
 }

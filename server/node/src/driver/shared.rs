@@ -1,8 +1,8 @@
-//! The lock around the core: one thread runs a turn, or many answer shared reads.
+//! The reader-writer lock around the core. Either one thread runs a turn (handles a batch of inputs) under the write
+//! lock, or many threads answer client reads under the read lock.
 //!
-//! A turn queues its replies and notifications before it unlocks, and a shared read queues its reply before it
-//! unlocks. So each connection gets its frames in the order of the states that they show. Sockets are written to
-//! outside of the lock.
+//! Both queue their replies and notifications before they unlock, so each connection gets its frames in the order of
+//! the states that they show. Sockets are written to outside of the lock.
 
 use std::sync::{Arc, PoisonError};
 
@@ -16,10 +16,10 @@ use crate::net::client_port::SharedPeer;
 #[derive(Debug, Default)]
 pub struct SharedCore(ShardedLock<Option<Core>>);
 
-/// The result of a turn that determines when the driver runs the next turn.
+/// Tells the driver when to run the next turn (the core's handling of one batch of inputs).
 #[derive(Debug, Default)]
 pub(super) struct NextTurn {
-    /// Whether the core has deferred work, so that the next turn must run immediately.
+    /// Whether the core has deferred work, so that the driver must run the core again without waiting for input.
     pub(super) has_work: bool,
     /// The new deadline for the driver's timer; `None` leaves the timer unchanged.
     pub(super) alarm: Option<Mono>,
@@ -39,7 +39,8 @@ impl SharedCore {
         self.lock().take()
     }
 
-    /// Runs one turn of the core under the write lock, then flushes the disk queue and the sockets after unlocking.
+    /// Lets the core handle one batch of inputs under the write lock, then flushes the disk queue and the sockets after
+    /// unlocking.
     pub(super) fn turn(&self, inputs: impl FnOnce(&mut Core)) -> NextTurn {
         let mut locked = self.lock();
         let Some(core) = locked.as_mut() else {
@@ -55,7 +56,7 @@ impl SharedCore {
         next
     }
 
-    /// Returns the callback with which the storage thread runs a turn for its own reports.
+    /// Returns the callback with which the storage thread passes its completion reports directly to the core.
     pub(crate) fn disk_report_handler(self: &Arc<Self>) -> impl Fn() -> bool + Send + use<> {
         let core = self.clone();
         move || core.handle_disk_reports()
@@ -67,7 +68,8 @@ impl SharedCore {
         let Ok(mut locked) = self.0.try_write() else {
             return false;
         };
-        // Leave the turn to the driver if the core has deferred work, which would keep the storage thread from writing.
+        // Leave the reports to the driver if the core has deferred work. Doing that work on the storage thread would
+        // delay disk writes.
         let Some(core) = locked.as_mut().filter(|core| !core.peer().has_work()) else {
             return false;
         };

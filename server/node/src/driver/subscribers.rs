@@ -15,7 +15,7 @@ use crate::shutdown::RestartSignal;
 pub struct Subscribers {
     /// Receives the status and the results of leadership transfers, bootstrap requests and large reads.
     pub core: Arc<CoreHandle>,
-    /// Receives the ids of servers that were refused as duplicates.
+    /// Receives the ids of servers that were refused because another server already uses the same id.
     pub peer_failures: Arc<PeerFailures>,
     /// Signalled if a new membership needs a restart.
     pub restart: RestartSignal,

@@ -23,7 +23,8 @@ const PUBLISH_BUSY_MS: u64 = 20;
 /// Interval at which the status is published while idle. `/livez` uses the age of the status to detect a stuck driver.
 const PUBLISH_IDLE_MS: u64 = 1000;
 
-/// Time budget of each message source (peers, clients) in one turn. Remaining messages wait for the next turn.
+/// Time budget of each message source (peers, clients) in one batch of inputs. Remaining messages wait for the next
+/// batch.
 const SOURCE_BUDGET: Duration = Duration::from_millis(5);
 
 /// Capacity to which the output buffer shrinks after each input.
@@ -144,7 +145,7 @@ impl Core {
     }
 
     /// Returns a new deadline for the driver's timer, or `None` to leave it unchanged. The timer is reset only if it
-    /// has expired or would fire too late, because firing early costs just one empty turn.
+    /// has expired or would fire too late, because firing early costs just one needless wakeup.
     pub(super) fn set_alarm(&mut self) -> Option<Mono> {
         let is_over = self.alarm.as_ms() <= self.router.context.clock.elapsed_ms();
         (is_over || !self.alarm_is_in_time()).then(|| {
@@ -165,8 +166,8 @@ impl Core {
     }
 
     fn handle(&mut self, input: Input) {
-        // The cached clock reading is recent enough: it was taken after the input arrived, at the start of the turn or
-        // when the disk report was popped.
+        // The cached clock reading is recent enough: it was taken after the input arrived, at the start of this batch
+        // of inputs or when the disk report was popped.
         let began = self.router.recorder.time;
         self.peer.handle(began.now, input, &mut self.out);
         let decided = self.router.recorder.read_clock();

@@ -146,7 +146,7 @@ fn with_users(new: &Settings, before: &RuntimeSettings, pending: &[String]) -> R
     if pending.iter().any(|key| affects_sasl_users(key)) {
         settings.keep_users(before);
     } else if !settings.has_sasl() && before.has_sasl() {
-        // Keep the previous users, because a partially written JAAS file also looks like one without users.
+        // Keep the previous SASL users, because a JAAS file that seems to have no users may be only partially written.
         warn!(
             "the file of {JAAS_KEY} has no users for clients; the previous users stay valid until the next \
              start"

@@ -199,7 +199,8 @@ async fn run_components(
     Ok(reason)
 }
 
-/// Creates the heartbeat keepalive, and starts its thread if this server has peers and a heartbeat timeout.
+/// Creates the `Keepalive`, which repeats heartbeats while the core is busy, and starts its thread if this server has
+/// peers and a heartbeat timeout.
 fn start_keepalive(s: &Settings, has_peers: bool) -> std::io::Result<Arc<Keepalive>> {
     let keepalive = Arc::new(Keepalive::default());
     if has_peers && s.heartbeat_timeout_ms > 0 {
@@ -234,7 +235,8 @@ fn read_data(
     Ok((peer, opened.storage))
 }
 
-/// Stops the driver after its current turn, and waits up to `SHUTDOWN_MAX` for the storage thread to drain its queue.
+/// Stops the driver after its current batch of inputs, and waits up to `SHUTDOWN_MAX` for the storage thread to drain
+/// its queue.
 async fn stop(
     stop: watch::Sender<bool>,
     driver: tokio::task::JoinHandle<()>,

@@ -24,7 +24,8 @@ use crate::observability::repeated::RateLimitedLog;
 /// reconnect storm, clients send that request faster than new connections are accepted.
 const CLIENTS_MAX: usize = 4096;
 
-/// Limits the unidentified connections on one port, or on all client ports together, by evicting idle ones.
+/// Limits the connections that have not identified themselves yet, on one port or on all client ports together. Each
+/// holds one of a fixed number of slots, and idle ones are evicted when the slots run out.
 #[derive(Debug)]
 pub struct ConnectionLimiter {
     /// The port's name in log messages.
@@ -113,7 +114,8 @@ impl PendingConnections {
 }
 
 impl ConnectionLimiter {
-    /// Creates the limiter for a non-client port. Each time the slots are exhausted, `limit` is counted in `reached`.
+    /// Creates the limiter for a non-client port. Each time its slots are exhausted, the metric `reached` is
+    /// incremented with the label `limit`.
     #[must_use]
     pub fn new(
         name: &'static str,
@@ -254,8 +256,8 @@ impl ConnectionLimiter {
     }
 }
 
-/// Moves the socket to the lowest free file descriptor. If it kept a high number, the next connection would get the low
-/// one and wrongly appear to leave enough descriptors free.
+/// Moves the socket to the lowest free file descriptor. A new socket's descriptor number is used to estimate how many
+/// are free, so a low number left unused would make the next connection wrongly appear to leave enough.
 fn move_to_lowest_fd(stream: TcpStream) -> std::io::Result<TcpStream> {
     let high = stream.into_std()?;
     TcpStream::from_std(high.try_clone()?)

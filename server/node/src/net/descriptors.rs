@@ -17,8 +17,8 @@ use tracing::warn;
 /// A file descriptor limit below this value causes a warning at startup.
 const LOW_LIMIT_WARNING: u64 = 512;
 
-/// Each non-client port (admin, metrics, election, quorum, observer master) may use one eighth of the reserved file
-/// descriptors, so five eighths in total.
+/// Each non-client port (admin, metrics, election, quorum, observer master) may use one eighth of the file descriptors
+/// that are withheld from client connections, so five eighths in total.
 const PORT_SHARE_DIVISOR: u64 = 8;
 
 /// The class of a connection, which determines how many file descriptors it must leave free.
@@ -71,8 +71,9 @@ impl DescriptorLimit {
         (self.limit / 4).clamp(128, 2048).min(self.limit / 2)
     }
 
-    /// Whether enough file descriptors remain after accepting `socket`. A client connection must leave the whole
-    /// reserve free. Other connections must leave a quarter of it, for the log, snapshots and outgoing connections.
+    /// Whether enough file descriptors remain after accepting `socket`. A client connection must leave all `reserved()`
+    /// descriptors free. Other connections must leave a quarter of them, for the log, snapshots and outgoing
+    /// connections.
     #[must_use]
     pub fn allows(self, class: ConnectionClass, socket: &impl AsRawFd) -> bool {
         let kept = match class {
@@ -83,7 +84,7 @@ impl DescriptorLimit {
         number < self.limit - kept
     }
 
-    /// Returns the number of connection slots for each non-client port.
+    /// Returns the capacity of the `ConnectionLimiter` of each non-client port, in connections.
     #[must_use]
     pub fn slots_per_port(self) -> usize {
         usize::try_from(self.reserved() / PORT_SHARE_DIVISOR)

@@ -20,7 +20,8 @@ pub fn at_start(settings: &Settings) -> Option<(Sid, Configs)> {
     Some((*sid, with_addresses(settings, configs)))
 }
 
-/// Applies the address overrides of a migration to `configs`. Returns them unchanged if no migration is in progress.
+/// During a live migration, gives every other migrating member in `configs` both its new and its old address. Otherwise
+/// returns `configs` unchanged.
 #[must_use]
 pub fn with_addresses(settings: &Settings, configs: Configs) -> Configs {
     match &settings.migration {

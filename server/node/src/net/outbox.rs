@@ -1,8 +1,8 @@
 //! Per-socket send queues, and the accounting of queued bytes across all client connections.
 //!
-//! A turn of the core queues frames without blocking. They are then written together: by the thread that ran the turn
-//! if the socket accepts them immediately, and otherwise by the socket's task. A slow reader consumes memory up to a
-//! limit and is then disconnected, but never stalls the core.
+//! While the core handles a batch of inputs, its frames are queued without blocking. They are then written together: by
+//! the thread that ran the core if the socket accepts them immediately, and otherwise by the socket's task. A slow
+//! reader consumes memory up to a limit and is then disconnected, but never stalls the core.
 
 mod direct;
 
@@ -237,7 +237,7 @@ impl Outbox {
         state.chunks.push_back(Chunk::Stream(Box::new(pieces)));
     }
 
-    /// Wakes the socket's task to write the queued bytes. One call per turn of the core is enough.
+    /// Wakes the socket's task to write the queued bytes. One call after a series of pushes is enough.
     pub fn flush(&self) {
         self.lock().flush_pending = false;
         self.wake.notify_one();
@@ -418,7 +418,7 @@ impl Outbox {
         }
     }
 
-    /// Resolves `DRAIN_TIMEOUT` after the outbox is finished, or at once if it is discarded, so that a stalled write
+    /// Resolves `DRAIN_TIMEOUT` after [`Outbox::finish`], or at once after [`Outbox::discard`], so that a stalled write
     /// cannot keep the socket open.
     async fn drain_deadline(&self) {
         loop {

@@ -130,8 +130,8 @@ impl PeerAuth {
         };
         let dialogue = async {
             let from = stream.remote_ip().ok_or("closed by the other side")?;
-            // EOF here is not recorded as a failure: a server with a smaller id that does not use SASL closes after
-            // requesting a dial-back.
+            // EOF before the first SASL packet is not recorded as a failure. On the election port, a server with a
+            // smaller id that does not use SASL closes the connection after asking to be dialed back.
             let head = stream.read_u64().await.map_err(|e| e.to_string())?;
             stream.put_back(&head.to_be_bytes());
             let outcome = verify(self, &settings, head, stream).await;

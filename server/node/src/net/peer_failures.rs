@@ -36,7 +36,8 @@ pub struct PeerFailures {
     /// failures, which anyone can cause, cannot displace outgoing ones.
     recent: Mutex<BTreeMap<(bool, String), (Instant, String)>>,
     log: RateLimitedLog,
-    /// When a second server with each id was last refused. Contains only ids of running servers.
+    /// For each server id, the last time that a server was refused because another server already used that id.
+    /// Contains only ids of running servers.
     duplicates: Mutex<BTreeMap<Sid, Instant>>,
 }
 

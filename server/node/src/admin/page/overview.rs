@@ -47,7 +47,7 @@ struct Overview {
     elections: Vec<Election>,
     fsync: Fsync,
     top_clients: TopClients,
-    /// The former name of `topClients`, which released clients read.
+    /// A copy of `topClients` under its former name, which clients of earlier releases still read.
     talkers: TopClients,
     limits: Vec<LimitUsage>,
 }

@@ -188,8 +188,8 @@ impl PortFactory<'_> {
 /// Spawns the election listener, which rebinds whenever the membership changes its address. A bind failure terminates
 /// the process.
 fn open_election_port(settings: &Settings, ports: &PeerPorts) {
-    // During a migration, keep the port closed until this server has the vote: peers treat any listener at this address
-    // as the voter.
+    // During a migration, keep the election port closed until this server has taken over the old server's vote. Peers
+    // treat any listener at this address as that voter.
     if settings.migration.as_ref().is_some_and(|m| !m.votes) {
         return;
     }

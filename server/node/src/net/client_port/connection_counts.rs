@@ -25,7 +25,8 @@ struct OpenConnections {
 pub(super) struct ConnectionPermit {
     counts: Arc<ConnectionCounts>,
     ip: IpAddr,
-    /// The connection's slot in the `ConnectionLimiter`, held until the client sends a connect request.
+    /// The connection's slot in the `ConnectionLimiter`, which caps the connections that have not sent a connect
+    /// request yet.
     slot: Option<Arc<connection_limiter::ConnectionSlot>>,
 }
 
@@ -37,7 +38,7 @@ impl ConnectionPermit {
     }
 
     /// Releases the connection's `ConnectionLimiter` slot when its connect request arrives. Returns false if the
-    /// connection was already evicted and must close.
+    /// limiter has already evicted the connection to make room for another, so that it must close.
     pub(super) fn release_slot(&self) -> bool {
         self.slot.as_ref().is_none_or(|place| place.release())
     }

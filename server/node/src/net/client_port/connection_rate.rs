@@ -34,7 +34,8 @@ impl ConnectRateLimiter {
     /// Creates a limiter from `rules`, with a full token bucket at `now_ms`.
     pub(super) fn new(rules: &ConnectionThrottle, now_ms: u64) -> Self {
         Self(rules.tokens.map(|tokens| {
-            // The configured token counts are in units of new global sessions, so scale them by that weight.
+            // The configured token counts are in units of new global sessions, so multiply them by the token cost of
+            // such a session.
             let unit = rules.weights.map_or(1, |weights| weights.global);
             let size = tokens.saturating_mul(unit);
             RateLimitState {
@@ -149,7 +150,8 @@ impl RandomDrop {
             return;
         }
         let change = if left < price {
-            // Increase by one step only: intervals in which no request arrived were not overloaded.
+            // Raise the drop probability by one step only, however many intervals have elapsed: intervals in which no
+            // request arrived were not overloaded.
             self.rise
         } else if left > self.decrease_threshold {
             -self.fall * as_f64(checks)

@@ -28,7 +28,8 @@ const AHEAD_MAX: usize = 64 * 1024;
 /// A frame received from a client, without its length prefix.
 pub(super) struct Frame {
     pub(super) payload: Bytes,
-    /// The permits that the request holds because of its size. `None` for a small request.
+    /// A large request's reservations against `largeRequestMaxBytes` and in the memory budget. `None` for a small
+    /// request.
     pub(super) permits: Option<SizePermits>,
 }
 
@@ -71,7 +72,8 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
         Some((usize::try_from(len).ok()?, op))
     }
 
-    /// Whether a complete frame is buffered that needs no memory permit, so that `next` returns without waiting.
+    /// Whether a complete frame is buffered that is small enough to bypass the memory budget, so that `next` returns
+    /// without waiting.
     pub(super) fn has_short_frame(&self) -> bool {
         self.peek_header().is_some_and(|(len, op)| {
             4 + len <= self.buf.len() && large::is_short(large::estimated_memory(len, op))

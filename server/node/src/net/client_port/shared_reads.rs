@@ -7,8 +7,8 @@ use crate::net::client_port::client::Client;
 use crate::net::client_port::state::ClientPort;
 use crate::observability::metrics::AnsweredRead;
 
-/// If more than this many reply bytes are queued for a client, its reads go through the driver, so that the
-/// connection's task gets to write the backlog.
+/// If more than this many reply bytes are queued for a client, its connection task stops answering reads itself and
+/// forwards them to the driver. This leaves the task time to write the queued replies.
 const UNREAD_MAX_BYTES: usize = 32 * 1024;
 
 /// Tries to answer a read under the core's shared lock, and queues the reply. `raw` is the encoded request. Returns

@@ -26,7 +26,7 @@ const TRACE_MASK: i64 = 306;
 
 /// Read access to the core's state machine, in parallel with other readers. The driver implements it.
 pub trait SharedPeer: std::fmt::Debug + Send + Sync {
-    /// Runs `read` under the core's shared lock. Returns `None` instead of blocking if a turn is in progress.
+    /// Runs `read` under the core's shared lock. Returns `None` instead of blocking if the core is locked for writing.
     fn try_read(&self, read: &mut dyn FnMut(&Peer) -> Option<()>) -> Option<()>;
 }
 
@@ -113,8 +113,8 @@ impl ClientPort {
         ConnId(self.next.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Admits a connect request, or returns the reason for rejecting it: the connection was evicted, or the rate limit
-    /// is exceeded. In-process clients have no `permit` and are always admitted.
+    /// Admits a connect request, or returns the reason for rejecting it: the connection was evicted to make room for
+    /// another, or the rate limit is exceeded. In-process clients have no `permit` and are always admitted.
     pub(super) fn reject_reason(
         &self,
         permit: Option<&ConnectionPermit>,

@@ -12,7 +12,7 @@ use zk_wire::client::Request;
 use super::in_process::{InProcessClient, superuser_identities};
 use super::state::ClientPort;
 
-/// Timeout for one request. Longer than a connection stays suspended during a leader change, and shorter than the
+/// Timeout for one request. Longer than the server keeps a request waiting during a leader change, and shorter than the
 /// session timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 

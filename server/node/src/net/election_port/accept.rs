@@ -75,7 +75,8 @@ async fn accept_at(
     Ok(())
 }
 
-/// Accepts election connections until the task is cancelled. Each holds a limiter slot only during its handshake.
+/// Accepts election connections until the task is cancelled. Each counts against the port's `ConnectionLimiter` only
+/// during its handshake.
 pub(super) async fn accept_all(port: &Arc<ElectionPort>, listener: TcpListener) {
     loop {
         let (stream, address, slot) = port.limiter.accept_with_slot(&listener).await;

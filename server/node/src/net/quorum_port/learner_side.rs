@@ -24,8 +24,8 @@ use crate::net::peer_auth::PeerAuth;
 use crate::net::tls::{PeerSecurity, PeerStream};
 use crate::observability::metrics::Summary;
 
-/// Connection attempts stop after this many times `retry_delay`. A new leader opens its port at once, so a new election
-/// is better than a longer wait. Apache makes 5 attempts.
+/// The learner stops dialing the leader once `ATTEMPTS * retry_delay` has elapsed. A new leader opens its port at once,
+/// so a new election is better than a longer wait. Apache makes 5 attempts.
 const ATTEMPTS: u32 = 10;
 
 /// Initial delay between connection attempts. Doubles after each, up to `leaderConnectDelayDuringRetryMs`.
