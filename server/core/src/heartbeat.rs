@@ -18,7 +18,8 @@ const INTERVAL_MAX_MS: u64 = 200;
 /// is shorter.
 const MISSED_MIN: u64 = 5;
 
-/// Returns the time between heartbeats, in ms. With heartbeats disabled, this is still the server's wake-up interval.
+/// Returns the time between heartbeats, in ms. If heartbeats are disabled (`timeout_ms` is 0), the result is only used
+/// as the interval at which the server wakes up.
 fn interval_ms(timeout_ms: u64) -> u64 {
     match timeout_ms {
         0 => INTERVAL_MAX_MS,
@@ -58,14 +59,14 @@ impl LivenessClock {
     }
 
     /// Advances the clock to `now`. The process wakes at least once per heartbeat interval, so a gap of more than two
-    /// intervals is treated as a pause and counts as only one.
+    /// intervals means that it was paused. Such a gap counts as only one interval of running time.
     pub(crate) fn advance(&mut self, now: Mono) {
         let gap_ms = ms(self.at, now);
         self.at = now;
         let late = gap_ms > 2 * self.interval_ms;
         self.ran_ms += if late { self.interval_ms } else { gap_ms };
-        // Only the first of consecutive pauses starts a grace period. The process reads input between them, and must
-        // time out peers eventually.
+        // After a pause of this process, defer peer timeouts for one interval. Do not repeat that for consecutive
+        // pauses: the process reads input between them, and must time out peers eventually.
         if late && !self.late {
             self.grace_until = now.plus(self.interval_ms);
         }

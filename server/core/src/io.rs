@@ -146,7 +146,7 @@ pub enum Input {
         cause: ElectionCause,
     },
     /// An operator confirms that this server's empty data directory never held data, so that the server may vote in a
-    /// new ensemble. The reply is the event `Bootstrapped`, once that is durable, or `BootstrapRefused`.
+    /// new ensemble. The reply is the event `Bootstrapped`, once the confirmation is on disk, or `BootstrapRefused`.
     Bootstrap,
     /// This server is about to stop. The reply is the event `MayLeave`, once its leader has a quorum without it. There
     /// is no reply if the leader does not support this request.
@@ -192,7 +192,7 @@ pub enum ClientFrame {
         /// The client's request id, echoed in the reply.
         xid: Xid,
     },
-    /// A SASL token that the shell has already evaluated.
+    /// A SASL token that the shell (the IO layer around the core) has already evaluated.
     Sasl {
         /// The client's request id, echoed in the reply.
         xid: Xid,
@@ -219,13 +219,14 @@ impl ClientFrame {
             return Ok(Self::Unimplemented { xid });
         };
         if op == OpCode::CreateSession {
-            // Only servers issue createSession. Apache rejects a client's, because its timeout field is missing.
+            // Only servers issue createSession. Apache rejects one from a client, because the timeout field is missing.
             return Ok(Self::Undecodable { xid, op, body });
         }
         Ok(match Request::decode(op, body.clone(), field_len_max) {
             Ok(Some(request)) => Self::Request { xid, request, body },
             Ok(None) => Self::Unimplemented { xid },
-            // Apache, too, decodes such a multiRead and fails on the null only while it builds the reply.
+            // A null field in a multiRead gets the same error reply as writes in a multiRead. Apache decodes such a
+            // request successfully, and fails on the null only while it builds the reply.
             Err(DecodeError::Null(_)) if op == OpCode::MultiRead => Self::WritesInMultiRead { xid },
             Err(_) if op == OpCode::MultiRead && is_multi_of_writes(&body, field_len_max) => {
                 Self::WritesInMultiRead { xid }
@@ -273,8 +274,8 @@ pub enum DiskOp {
     /// Write the marker file `initialize`, which declares the data directory legitimately empty. The marker is removed
     /// as soon as the directory has data.
     Initialize,
-    /// Durably mark the data on disk as differing from the quorum's. Nothing more is appended to it, and the next
-    /// [`DiskOp::InstallSnapshot`] moves it aside instead of deleting it.
+    /// Durably mark the data on disk as having diverged from the quorum's data. Nothing more is appended to the marked
+    /// data, and the next [`DiskOp::InstallSnapshot`] moves it aside instead of deleting it.
     MarkOutvoted,
     /// Truncate the log after `to`, discard newer snapshots, and recover the state. Completed by [`Input::Truncated`]
     /// or [`Input::TruncateImpossible`].
@@ -376,8 +377,8 @@ pub enum Output {
     },
     /// Drop this replaced state outside of the core's lock, because freeing a large tree can take seconds.
     Discard(Discarded),
-    /// An event for logs and metrics, or the reply to a control input. The shell must not drop events: see
-    /// [`PeerEvent`].
+    /// An event for logs and metrics, or the reply to a control input such as `Transfer` or `Bootstrap`. No event may
+    /// be dropped: see [`PeerEvent`].
     Event(PeerEvent),
 }
 
@@ -415,7 +416,7 @@ pub struct SharedRead<'a> {
     pub traffic: Option<(&'a str, u64)>,
 }
 
-/// A replaced database and its recent transactions, passed to the shell only to be dropped.
+/// A replaced database and its recent transactions, returned to the caller to be freed outside of the core's lock.
 #[derive(Debug)]
 pub struct Discarded {
     _database: Box<Database>,

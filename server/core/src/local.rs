@@ -48,12 +48,13 @@ use tail::Tail;
 /// Capacity that the reusable buffer of znode changes keeps between transactions.
 const CHANGES_CAPACITY: usize = 16;
 
-/// The path by which a transaction gets applied.
+/// How a transaction came to be applied: by a normal commit, or from the uncommitted end of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ApplySource {
     /// Committed during the broadcast phase.
     Live,
-    /// Taken from the uncommitted tail, normally because a new leader has established it as history.
+    /// Logged earlier without a known commit, and applied now, normally because a new leader has made it part of the
+    /// committed history.
     Tail,
 }
 
@@ -76,8 +77,8 @@ pub(crate) struct Local {
     pub(crate) clients: Clients,
     pub(crate) resuming: Resuming,
     pub(crate) moves: MoveTable,
-    /// Set while this server's data is a restored backup that no quorum has adopted. Such a server supports only
-    /// leaders that also have a restored history.
+    /// Set while this server's data is a restored backup that no quorum has adopted. Such a server votes only for
+    /// candidates that were also restored from a backup.
     pub(crate) restored: Option<RestoredState>,
     /// True once a leader has reported another running server with this server's id. This server then takes no role
     /// until it restarts.
@@ -88,7 +89,8 @@ pub(crate) struct Local {
     error_overrides: BTreeMap<(SessionId, Xid), ErrorCode>,
     pub(crate) disk: DiskTracker,
     pub(crate) snapshots: SnapshotSchedule,
-    /// The in-flight disk operation that bootstraps this server's empty data directory.
+    /// The in-flight write of the `initialize` marker file, which declares this server's empty data directory to be
+    /// new.
     pub(crate) bootstrap_seq: Option<DiskSeq>,
     /// Tracks pauses of this process, which must not count towards timeouts.
     pub(crate) awake: LivenessClock,
@@ -110,8 +112,8 @@ pub(crate) struct Epochs {
     pub(crate) accepted: Epoch,
     /// `currentEpoch`: the last epoch whose initial history this server has. Invariant: at most `accepted`.
     pub(crate) current: Epoch,
-    /// The highest epoch that a voter had already accepted from another leader, causing this server's leadership to
-    /// fail. Its next epoch must be higher, or that voter could never join.
+    /// The highest epoch that a voter had already accepted from another leader, which made this server's attempt to
+    /// lead fail. The next epoch that this server proposes must be higher, or that voter could never join.
     pub(crate) promised_elsewhere: Epoch,
 }
 
@@ -123,9 +125,9 @@ impl Local {
             None => Ensemble::standalone(cfg.sid),
         };
         if cfg.reconfig.enabled && cfg.membership.is_some() {
-            // The last proposed config is in the recovered tree, unless it arrived with a snapshot, whose tree shows
-            // only the committed config; then it is in the config file. A config in the file that is newer than the end
-            // of the log was truncated or never acknowledged.
+            // Recover the last proposed config. It is normally in the recovered tree. If it arrived with a leader's
+            // snapshot, whose tree has only the committed config, it is in the config file instead. Ignore a config in
+            // the file that is newer than the end of the log: its transaction was truncated or never acknowledged.
             let last = recovery.database.last_applied();
             let in_file = cfg.proposed.clone().filter(|m| is_in_history(m, last));
             let seen = [in_file, config_from_tree(&recovery.database)];
@@ -321,13 +323,14 @@ impl Local {
         goes_on
     }
 
-    /// Completes the lease renewal in flight.
+    /// Completes the renewal of session leases (guarantees that sessions do not expire yet) after the leader has
+    /// confirmed it. `all_alive` is true if the leader found all of the renewed sessions alive.
     pub(crate) fn leases_renewed(&mut self, all_alive: bool, out: &mut Outputs) {
         let released = self.clients.end_renewal(&self.db, all_alive, out);
         self.resuming.released.extend(released);
     }
 
-    /// The sessions created by transactions in the uncommitted tail.
+    /// The sessions created by transactions that are logged but not known to be committed.
     pub(crate) fn sessions_in_tail(&self) -> BTreeSet<SessionId> {
         let creates = |entry: &&LogEntry| matches!(entry.txn.body, TxnBody::CreateSession { .. });
         let created = self.tail.iter().filter(creates);
@@ -427,8 +430,9 @@ impl Local {
         self.snapshot_if_due(out);
     }
 
-    /// Adopts the state recovered after a log truncation. The in-memory tree is kept if dropping the truncated part of
-    /// the tail makes the history end at the same zxid; otherwise it is replaced.
+    /// Adopts the state recovered from disk after a log truncation. The in-memory tree is kept if this server's
+    /// history, without the truncated transactions that were not yet applied, ends at the recovered zxid. Otherwise the
+    /// tree is replaced.
     pub(crate) fn adopt_truncated(&mut self, recovery: Recovery, now: Now, out: &mut Outputs) {
         let to = recovery.database.last_applied();
         self.tail.truncate(to);
@@ -461,7 +465,7 @@ impl Local {
         self.snapshots.reset();
     }
 
-    /// Swaps in another database and clears the recent transactions. The shell frees the old ones.
+    /// Swaps in another database and clears the recent transactions. The old data is freed outside of the core's lock.
     fn replace_state(&mut self, database: Database, out: &mut Outputs) {
         let old = std::mem::replace(&mut self.db, database);
         let old = Discarded::new(old, self.history.take());
@@ -482,9 +486,10 @@ impl Local {
         }
     }
 
-    /// The last zxid that this server reports to its leader. It reports zero, like an empty server, to get a snapshot.
+    /// The last zxid that this server reports to its leader. If the server needs a snapshot, it reports zero, like an
+    /// empty server.
     pub(crate) fn reported_zxid(&self) -> Zxid {
-        // A restored server needs a snapshot, too: two restores can give different states the same zxid.
+        // A server restored from a backup also needs a snapshot: two restores can give different states the same zxid.
         if self.integrity.wants_snapshot || self.restored.is_some() {
             Zxid::ZERO
         } else {
@@ -503,7 +508,8 @@ impl Local {
         if !self.ensemble.is_voter(self.cfg.sid) || !self.has_vote() {
             return Vote::NOBODY;
         }
-        // No quorum has established a restored epoch, so a restored server's vote must lose against any live history.
+        // A server restored from a backup votes with epoch 0. No quorum has established the epoch that the restore
+        // assigned, so the vote must lose against any server with live data.
         let epoch = match self.restored {
             Some(_) => Epoch(0),
             None => self.epochs.current,

@@ -99,7 +99,8 @@ impl Peer {
         .min()
     }
 
-    /// Whether work remains that did not fit into the budget of the last input. [`Peer::deadline`] is then already due.
+    /// Whether work remains that the last call to [`Peer::handle`] postponed to limit its running time.
+    /// [`Peer::deadline`] is then already due.
     #[must_use]
     pub fn has_work(&self) -> bool {
         let local = &self.local;
@@ -375,8 +376,8 @@ impl Peer {
                 .last_contact
                 .extend(leading.last_contacts()),
             Role::Learner(learner) => {
-                // If no observer master was available, dial the leader next: masters serve only after the leader does,
-                // and a pending reconfiguration may need this observer's vote.
+                // If no observer master was available, dial the leader next time: observer masters serve only after the
+                // leader does, and a pending reconfiguration may need this observer's vote.
                 self.local.ballot.bypass_masters |= learner.found_no_master();
                 let leader = learner.last_contact_at.map(|at| (learner.leader, at));
                 self.local.ballot.last_contact.extend(leader);
@@ -413,8 +414,8 @@ impl Peer {
                 if learner.schedule_redial(now) {
                     return Ok(());
                 }
-                // Only a direct connection says anything about the leader: an observer master can fail while the leader
-                // is fine.
+                // Record the leader as lost only if this connection went directly to it: an observer master can fail
+                // while the leader is fine.
                 if self.local.serving && learner.follows_leader() {
                     self.local.ballot.lost_leader = Some(learner.leader);
                 }

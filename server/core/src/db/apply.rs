@@ -224,8 +224,8 @@ impl Database {
         Some(head)
     }
 
-    /// Builds the header of a new, childless znode. An owner that looks like a TTL marker is a session if the session
-    /// table has it.
+    /// Builds the header of a new, childless znode. If its `ephemeralOwner` could be either a TTL value or a session
+    /// id, the node is ephemeral only if that session exists.
     pub(super) fn new_header(
         &self,
         path: &str,
@@ -240,7 +240,8 @@ impl Database {
         head
     }
 
-    /// Adds a new znode to the data size, the tree digest, and the index of ephemeral or of container and TTL nodes.
+    /// Accounts for a new znode in the total data size and the tree digest. Also indexes the node if it is an
+    /// ephemeral, container or TTL node.
     pub(super) fn index_node(&mut self, path: &str, data: Option<&[u8]>, head: &NodeHeader) {
         let owner = head.stat.ephemeral_owner;
         self.approximate_data_bytes += len_of(data) + path.len() as u64;
@@ -421,8 +422,9 @@ impl Database {
         TxnOutcome::SessionClosed
     }
 
-    /// Deletes one batch of ephemeral nodes for a closeSession that lists none or very many, so that its changes need
-    /// not all be in memory at once. Returns false when the caller should finish with [`Database::apply`].
+    /// Deletes one batch of the session's ephemeral nodes if `txn` is a closeSession whose list of paths is absent,
+    /// empty or very long. Batching keeps the resulting changes from all being in memory at once. Returns false when
+    /// the caller should finish with [`Database::apply`].
     pub(crate) fn apply_close_batch(&mut self, txn: &Txn, changes: &mut Vec<Change>) -> bool {
         matches!(&txn.body, TxnBody::CloseSession { paths } if !paths.as_ref().is_some_and(|paths| (1..=16 * DELETE_BATCH_LEN).contains(&paths.len())))
             && self.delete_ephemeral_batch(Ctx::from_header(&txn.header), changes)

@@ -3,7 +3,8 @@
 
 use zk_wire::StatPersisted;
 
-/// Maximum number of bytes that are copied into one buffer to be hashed in a single call.
+/// Maximum total length of a node's path, data and stat for which they are copied into one buffer and hashed in a
+/// single call.
 const JOINED_MAX: usize = 384;
 
 /// Returns the CRC-32 of one znode, or 0 for nodes under `/zookeeper/`, which servers change without transactions.

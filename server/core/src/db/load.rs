@@ -12,7 +12,8 @@ use super::{Database, parent_of};
 pub(super) struct SnapshotLoad {
     tree: TreeBuilder,
     acl_id: i64,
-    /// Number of consecutive nodes with `acl_id`. Their ACL references are counted in one update.
+    /// Number of consecutively loaded nodes that use the ACL `acl_id`. They are added to that ACL's reference count in
+    /// one update.
     acl_run_len: u32,
 }
 

@@ -210,8 +210,9 @@ impl EncodedNode {
     }
 }
 
-/// Whether a stored `ephemeralOwner` is unambiguously a session id. A session id from an Apache server with id 255
-/// looks like a TTL marker if that machine's uptime was under five hours; only the session table can resolve that case.
+/// Whether a stored `ephemeralOwner` is unambiguously a session id. Apache builds session ids from the server id and
+/// the machine's uptime, so with server id 255 and an uptime under five hours they look like the value of a TTL node.
+/// Only the session table can resolve that case.
 fn is_session_id(stored: i64) -> bool {
     stored != 0 && stored != container_owner() && ttl_of(stored).is_none()
 }

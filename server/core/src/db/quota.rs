@@ -84,7 +84,8 @@ impl QuotaValues {
         self.0.insert(BYTES.to_owned(), bytes);
     }
 
-    /// Formats the values. The odd `=` before the keys that ZooKeeper 3.4 does not know makes its parser skip them.
+    /// Formats the values as the data of a quota node. An extra `=` precedes the keys that ZooKeeper 3.4 does not know,
+    /// which makes the 3.4 parser skip them.
     fn to_text(&self) -> String {
         let mut text = format!("{COUNT}={},{BYTES}={}", self.count(), self.bytes());
         let mut others = self

@@ -60,7 +60,8 @@ pub enum HistoryState {
     /// The history contains every transaction that this server ever acknowledged.
     #[default]
     Whole,
-    /// The history is missing and the server was not bootstrapped, so acknowledged transactions may have been lost.
+    /// The history is missing, and no operator has declared the empty data directory to be new (bootstrapped it).
+    /// Acknowledged transactions may therefore have been lost.
     Lost,
     /// The data on disk is unusable and must be replaced by a snapshot from a leader.
     Damaged,
@@ -146,7 +147,8 @@ impl RecoveryBuilder {
         self.database.digest()
     }
 
-    /// Number of znodes loaded so far. The root counts once here, unlike in [`Database::node_count`].
+    /// Number of znodes loaded so far. Counts the root once, whereas [`Database::node_count`] counts it twice like
+    /// Apache.
     #[must_use]
     pub fn node_count(&self) -> u64 {
         match &self.loading {

@@ -17,10 +17,12 @@ use super::{CONFIG_PATH, Database};
 /// Number of epochs that a restore skips, because the old ensemble may have held elections after the backup.
 const EPOCH_GAP: u32 = Epoch::RECOVERY_GAP;
 
-/// 2026-01-01T00:00:00Z in seconds since the Unix epoch. One epoch per second from then on lasts until 2093.
+/// 2026-01-01T00:00:00Z as Unix time in seconds. After a restore, the first leader's Zab epoch is derived from the
+/// seconds since this date, which fit into an epoch number until 2093.
 const CLOCK_ORIGIN_S: i64 = 1_767_225_600;
 
-/// Number of epochs kept in reserve for elections, even if the wall clock is far in the future.
+/// Number of epochs at the top of the range that an epoch derived from the wall clock never uses, so that elections
+/// remain possible even if the clock is far in the future.
 const EPOCHS_RESERVED: u32 = 1 << 24;
 
 /// The highest usable epoch, because Apache ZooKeeper treats zxids as signed integers.
@@ -37,7 +39,7 @@ pub fn restored_epoch(highest: Zxid) -> Option<Epoch> {
 /// Describes a database restored from a backup, to which no transaction has been applied since.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RestoredState {
-    /// The epoch of the restore's transactions, which never had a leader.
+    /// The epoch of the transactions that the restore itself generated. No leader was ever elected for this epoch.
     pub(crate) epoch: Epoch,
     /// The time at which the backup ends, in ms since the Unix epoch; 0 if unknown.
     backup_ms: i64,
@@ -47,9 +49,12 @@ impl RestoredState {
     /// Returns the epoch for the first leader of this restored state at time `wall_ms`. It grows by one per second, so
     /// it exceeds the epochs of an earlier restore unless that ensemble held more than one election per second.
     ///
-    /// The result is the highest of three candidates. The next epoch is the minimum. The seconds since a fixed origin
-    /// order restores from different backups. The next epoch plus the backup's age in seconds orders restores of an
-    /// ensemble whose epoch is ahead of the clock because it was itself restored recently.
+    /// The result is the highest of three candidates:
+    ///
+    /// - The restored epoch plus one, as the lower bound.
+    /// - The seconds since `CLOCK_ORIGIN_S`. This orders restores from different backups.
+    /// - The restored epoch plus one, plus the backup's age in seconds. This orders restores of an ensemble whose epoch
+    ///   is ahead of the clock because it was itself restored recently.
     pub(crate) fn first_epoch(self, wall_ms: i64) -> Epoch {
         let (next, now_s) = (self.epoch.0.saturating_add(1), wall_ms / 1000);
         let age_s = (self.backup_ms > 0).then(|| now_s - self.backup_ms / 1000);

@@ -121,8 +121,8 @@ impl Iterator for SnapshotChunks {
             };
             if to.len() >= self.chunk_len && !matches!(next, SnapshotCursor::Done) {
                 if let SnapshotCursor::Nodes { level, from } = &next {
-                    // Release the pages already serialized: while this clone shares them, a write to the live tree has
-                    // to copy them.
+                    // Release the pages already serialized. While the snapshot's clone of the tree shares them, a write
+                    // to the live tree has to copy them.
                     self.db.tree.release_before(*level, from);
                 }
                 self.next = next;

@@ -12,8 +12,8 @@ use zk_wire::txn::{CreateKind, CreateTxn, TxnBody};
 use super::node::Node;
 use super::{BUILT_IN, Database, container_owner, is_valid, parent_of, quota, ttl_of};
 
-/// Name of the child that is created and deleted in one multi to raise its parent's sequence counter, which only a
-/// create can do.
+/// Name of a temporary child that one multi creates and deletes, in order to raise the parent's counter for sequential
+/// node names. Only a create can raise that counter.
 const TEMPORARY_CHILD: &str = "quorate-restore-counter";
 
 /// The effect of a subtree restore on one znode.
@@ -199,8 +199,8 @@ impl<E> RestorePlanner<'_, E> {
         let missing = children()
             .filter(|(path, _)| present.node(path).is_none())
             .count();
-        // Each create must raise the counter, or `pzxid` would not advance and reconnecting clients would miss the
-        // change.
+        // Leave room for each create to raise the parent's sequence counter (`cversion`) by one. Otherwise `pzxid`
+        // would not advance, and reconnecting clients would miss the new children.
         let later = i32::try_from(missing.saturating_sub(1)).unwrap_or(i32::MAX);
         for (path, node) in children() {
             self.restore_node(&path, &node, counter.saturating_sub(later))?;

@@ -56,7 +56,8 @@
 use super::node::{EncodedNode, Node, NodeHeader};
 use super::paged::{BulkLoader, Entry, Iter, PagedMap, ValuePatch};
 
-/// Once a node has this many children, the rest are counted with rank queries instead of one by one.
+/// After a bulk load, a node's children are counted one by one up to this number. A larger count is computed from the
+/// B+ tree positions (ranks) at which the children begin and end.
 const LINEAR_COUNT_MAX: u32 = 32;
 
 /// All znodes, in one ordered map per depth.
@@ -325,8 +326,8 @@ impl Tree {
         })
     }
 
-    /// Drops all levels above `level`, and the pages of `level` before `path`. Only for a clone that is read once, in
-    /// order.
+    /// Drops all nodes at depths less than `level`, and the pages at depth `level` that precede `path`. Only for a
+    /// clone of the tree that is read once, in order.
     pub(super) fn release_before(&mut self, level: usize, path: &[u8]) {
         let above = self.levels.iter_mut().take(level);
         for map in above.filter(|map| map.len() > 0) {

@@ -91,8 +91,8 @@ pub(crate) struct Looking {
     /// Whether this server may vote. If not, it supports no candidate and only joins an already elected leader, like an
     /// Apache server whose last zxid is -1.
     has_vote: bool,
-    /// The epoch of the backup from which this server was restored, if any. A restored server has forgotten its
-    /// acknowledgements, so it adopts only votes for a restored history.
+    /// The epoch that a restore from backup assigned to this server's data, if any. A restored server has forgotten
+    /// which transactions it acknowledged, so it supports only candidates that were also restored from a backup.
     pub(crate) restored: Option<Epoch>,
     /// True if this server is a voter only according to its own config file: the other voters' committed config lacks
     /// it.
@@ -206,8 +206,8 @@ impl Looking {
     /// Whether to reply to `from` with this server's proposal because the vote in `n` is for the same round and worse.
     /// The sender may have started looking after the proposal was broadcast.
     ///
-    /// False for a repeated vote. A server that cannot adopt the better vote replies to it, so the exchange would never
-    /// end.
+    /// False if `from` has sent the same vote before. A sender that cannot adopt the better vote answers with its own
+    /// again, so the exchange would never end.
     pub(crate) fn should_send_better_vote(&self, from: Sid, n: &Notification) -> bool {
         let vote = Vote::from_wire(n.vote);
         let better = n.round == self.round && self.proposal.beats(&vote);
@@ -252,9 +252,10 @@ impl Looking {
     fn tally(&mut self, ensemble: &Ensemble, now: Mono) -> Option<Outcome> {
         let with = self.cast(self.proposal);
         let leader = self.proposal.leader?;
-        // Ignore a locally uncommitted reconfiguration if the candidate is from a later epoch, because the candidate
-        // knows its outcome. The candidate may win with this server's vote but without a quorum of the proposed config,
-        // and would then wait for this server to follow.
+        // If this server has an uncommitted reconfiguration from an epoch before the candidate's, require only a quorum
+        // of the committed config: the candidate knows whether the reconfiguration committed. The candidate may win
+        // with this server's vote but without a quorum of the proposed config, and would then wait for this server to
+        // follow.
         let epoch = self.proposal.epoch.filter(|_| leader != self.me);
         let quorum = if epoch.is_some_and(|epoch| ensemble.was_proposed_before(epoch)) {
             self.this_round
@@ -345,8 +346,8 @@ impl Looking {
         let leader = vote
             .leader
             .filter(|sid| electable(*sid) && ensemble.may_lead(*sid));
-        // Join the sender's later round even though its vote has no electable candidate. Its support may be needed, and
-        // it ignores votes from earlier rounds.
+        // Join the sender's later round even though its vote has no electable candidate. The sender's support may be
+        // needed, and it ignores votes from earlier rounds.
         if leader.is_none() && is_looking && n.round > self.round {
             let own = self.initial_vote(n.round, ensemble);
             self.enter_round(n.round, own, ensemble, now, out);
@@ -453,8 +454,8 @@ impl Looking {
                 return round == n.round && tally.has_quorum(ensemble, cast);
             }
             // Require only a quorum of the committed config. If the leader never logged the reconfiguration that is
-            // proposed here, no quorum of that config will ever follow it. If it did, the leader waits for that quorum
-            // itself.
+            // pending on this server, no quorum of the proposed config will ever follow that leader. If the leader did
+            // log it, the leader itself waits for that quorum.
             tally.claims_leadership(leader) && tally.has_quorum(&ensemble.without_proposed(), cast)
         };
         if n.round == self.round {

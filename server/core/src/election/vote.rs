@@ -25,9 +25,9 @@ impl Vote {
         (self.epoch, self.zxid, self.leader) > (other.epoch, other.zxid, other.leader)
     }
 
-    /// Whether the candidate's history is a restored backup, judged by a server whose own restored backup ends in epoch
-    /// `restored`. True if the candidate's history ends in that epoch too, or if it votes with epoch 0 for a history
-    /// from a later epoch.
+    /// Whether the candidate's data was restored from a backup. `restored` is the epoch that this server's own restore
+    /// assigned. True if the candidate's last zxid is in that epoch too, or if the vote has epoch 0 although its zxid
+    /// has a higher epoch, which is how restored servers vote.
     pub(crate) fn is_for_restored(&self, restored: Epoch) -> bool {
         let history = self.zxid.map(Zxid::epoch);
         history == Some(restored) || self.epoch == Some(Epoch(0)) && history > self.epoch

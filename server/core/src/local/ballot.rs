@@ -37,11 +37,13 @@ pub(crate) struct ElectionMemory {
     /// The vote that led to the current role. It is the reply to servers that are looking for a leader.
     pub(crate) vote: Vote,
     pub(crate) round: Round,
-    /// The time of the last message from each server, not counting the connections of the current role.
+    /// The time of the last message from each server. Messages on the current role's quorum connections are added only
+    /// when that role ends.
     pub(crate) last_contact: BTreeMap<Sid, Mono>,
     /// The leader whose connection was lost. Consumed by the next election.
     pub(crate) lost_leader: Option<Sid>,
-    /// The latest notification from each voter that arrived while this server was waiting for its disk to drain.
+    /// The latest notification from each voter that arrived between roles, while this server was waiting for its
+    /// pending disk writes. They are replayed when the election starts.
     pub(crate) early_votes: BTreeMap<Sid, Notification>,
     /// The successor chosen by a leadership transfer. Consumed by the next election.
     pub(crate) successor: Option<Successor>,
@@ -60,14 +62,15 @@ pub(crate) struct ElectionMemory {
 /// every election even though no server can reach its quorum port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Abstention {
-    /// The abstention timer has not started, because no other voter has voted yet.
+    /// This server abstains from voting, but the time limit for that starts only when another voter's vote arrives.
     Waiting,
     /// This server abstains until this time. After that it votes again, because the others may need its vote.
     Until(Mono),
 }
 
 impl ElectionMemory {
-    /// Returns `base_ms` doubled for each failed attempt, up to a factor of 16.
+    /// Returns `base_ms` doubled for each consecutive role that ended before this server began to serve, up to a factor
+    /// of 16.
     pub(crate) fn backoff_ms(&self, base_ms: u64) -> u64 {
         base_ms << self.failed_attempts.min(BACKOFF_DOUBLINGS_MAX)
     }

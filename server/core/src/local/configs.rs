@@ -15,8 +15,9 @@ fn same_quorum_address(a: &ServerSpec, b: &ServerSpec) -> bool {
     a.quorum_addresses() == b.quorum_addresses()
 }
 
-/// Whether a history that ends at `last` can contain the proposal of `config`. The version that the first leader
-/// assigns has counter 0 and no transaction, so it counts as part of every history.
+/// Whether a history that ends at `last` can contain the transaction that proposed `config`. A config's version is that
+/// transaction's zxid. The exception is the initial config, to which the first leader assigns a zxid with counter 0 and
+/// no transaction; it counts as part of every history.
 pub(super) fn is_in_history(config: &Membership, last: Zxid) -> bool {
     let proposed_at = Zxid::from_wire(config.version);
     proposed_at <= last || proposed_at.counter() == 0
@@ -36,8 +37,9 @@ impl Local {
         }
     }
 
-    /// Forgets a proposed config whose transaction was truncated. If the link fails before NEWLEADER names the leader's
-    /// config, this server could otherwise be elected and activate a config that is in no log.
+    /// Forgets a proposed config whose transaction was truncated. Otherwise, if the connection to the leader fails
+    /// before NEWLEADER delivers the leader's config, this server could be elected and activate a config that is in no
+    /// log.
     pub(super) fn drop_truncated_config(&mut self, last: Zxid, out: &mut Outputs) {
         let proposed = self.ensemble.proposed();
         if proposed.is_some_and(|next| !is_in_history(next, last)) {
@@ -113,7 +115,8 @@ impl Local {
         let voter = |m: &Membership| m.voters().any(|sid| sid == leader);
         match (before.servers.get(&leader), now.servers.get(&leader)) {
             (Some(old), Some(new)) if voter(before) && voter(now) => !same_quorum_address(old, new),
-            // A leader that was not a voter before was elected to commit the config that makes it one, so it stays.
+            // A leader that becomes a voter only with the new config was elected to commit that config, so it stays
+            // leader.
             (_, Some(_)) => voter(before) || !voter(now),
             _ => true,
         }

@@ -26,8 +26,8 @@ pub(crate) enum OnDurable {
 }
 
 impl OnDurable {
-    /// Replaces `self` with `later` and returns true if both acknowledge proposals, since such acknowledgements are
-    /// cumulative.
+    /// If both `self` and `later` acknowledge proposals, replaces `self` with `later` and returns true. Such
+    /// acknowledgements are cumulative, so only the later one is needed.
     pub(crate) fn absorb(&mut self, later: Self) -> bool {
         let both = self.acks_a_proposal() && later.acks_a_proposal();
         if both {
@@ -47,7 +47,8 @@ impl OnDurable {
 pub(crate) struct DiskTracker {
     issued: u64,
     done: u64,
-    /// Pending actions as (sequence number, role generation, action). Those of an earlier role are dropped.
+    /// Actions that wait for a disk operation, as (operation's sequence number, `Local::role_generation`, action).
+    /// Actions queued under an earlier role are dropped.
     waiting: VecDeque<(u64, u64, OnDurable)>,
     /// Log appends that are not yet durable, as (sequence number, zxid, memory in bytes).
     appends: VecDeque<(u64, Zxid, u64)>,
@@ -58,7 +59,7 @@ pub(crate) struct DiskTracker {
 }
 
 impl DiskTracker {
-    /// Issues a disk operation to the shell and returns its sequence number.
+    /// Emits a disk operation as an output and returns its sequence number.
     pub(crate) fn submit(
         &mut self,
         op: DiskOp,

@@ -125,8 +125,9 @@ impl History {
         if epoch_start || self.contains(learner) {
             return SyncPlan::Diff;
         }
-        // The learner's zxid is within the range but not in the history: it is an uncommitted proposal of an old
-        // leader. The learner also has all older committed transactions, or that leader's epoch could not have begun.
+        // The learner's last zxid lies between the oldest and newest transaction in memory, but is none of them. So it
+        // is an uncommitted proposal of an old leader. The learner also has all older committed transactions, or that
+        // leader's epoch could not have begun.
         // #[gamma::skip(relational.lt_to_le, reason = "the learner is at no known entry")]
         let older = self.recent.partition_point(|e| e.zxid() < learner);
         let older = older.checked_sub(1).and_then(|at| self.recent.get(at));

@@ -20,16 +20,18 @@ pub(crate) struct DataIntegrity {
     /// Whether this server has every transaction that it ever acknowledged. If not, it has no vote until a leader has
     /// synchronized it.
     pub(crate) history_state: HistoryState,
-    /// True if the leader cannot continue the history on this disk, so this server must ask for a snapshot.
+    /// True if the data on this server's disk cannot be brought up to date with DIFF or TRUNC, so this server must ask
+    /// the leader for a snapshot.
     pub(crate) wants_snapshot: bool,
     /// Digests are not checked before this zxid, because the leader's snapshot was fuzzy (as Apache's are) and may
     /// already contain later changes.
     pub(crate) fuzzy_until: Option<Zxid>,
     /// Number of transactions after which the tree digest differed from the leader's.
     pub(crate) mismatches: u64,
-    /// True if a live transaction had a digest mismatch that has not been reported to the leader yet.
+    /// True if a transaction committed in the broadcast phase had a digest mismatch that has not been reported to the
+    /// leader yet.
     pub(crate) has_unreported_mismatch: bool,
-    /// True if the quorum's data differs from this server's, which will be abandoned when the current role ends.
+    /// True if this server's data differs from the quorum's. This server abandons its data when the current role ends.
     pub(crate) outvoted: bool,
     /// Tree digests sampled every `DIGEST_INTERVAL` zxids, oldest first.
     pub(crate) digests: VecDeque<(Zxid, u64)>,

@@ -9,8 +9,8 @@ use crate::io::{DiskOp, Output, Outputs};
 use crate::status::PeerEvent;
 
 impl Local {
-    /// Records that this server's data differs from the quorum's. The mark goes to disk before any other reaction, so
-    /// that a server that crashes now does not serve the data after a restart.
+    /// Records that this server's data differs from the quorum's. A marker is written to disk before any other
+    /// reaction, so that a server that crashes now does not serve the data after a restart.
     pub(crate) fn mark_outvoted(&mut self, out: &mut Outputs) {
         let sid = self.cfg.sid;
         out.push(Output::Event(PeerEvent::Outvoted { sid }));
@@ -18,9 +18,9 @@ impl Local {
         self.submit_to_disk(DiskOp::MarkOutvoted, None, out);
     }
 
-    /// Requests a snapshot because the leader's history was continued without a quorum (the epoch leaped) and without
-    /// this server. The two histories may diverge anywhere, and zxids do not show where. Voters are exempt: they
-    /// compare their histories with the leader's before it leads.
+    /// Requests a snapshot because the leader's epoch is far ahead of this server's, which indicates a restore or a
+    /// forced recovery from quorum loss that this server missed. The two histories may diverge anywhere, and zxids do
+    /// not show where. Voters are exempt: they compare their histories with the leader's before it leads.
     pub(crate) fn resync_after_epoch_leap(&mut self, out: &mut Outputs) {
         if self.reported_zxid() == Zxid::ZERO || self.ensemble.is_committed_voter(self.cfg.sid) {
             return;
@@ -32,8 +32,8 @@ impl Local {
         self.submit_to_disk(DiskOp::MarkOutvoted, None, out);
     }
 
-    /// If this server was outvoted, marks its history as damaged and closes its clients. Call this after the role has
-    /// ended.
+    /// If this server's data was found to differ from the quorum's, marks its history as damaged and closes its client
+    /// connections. Call this after the role has ended.
     pub(crate) fn abandon_outvoted_state(&mut self, out: &mut Outputs) {
         if !std::mem::take(&mut self.integrity.outvoted) {
             return;

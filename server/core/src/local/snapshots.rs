@@ -41,9 +41,9 @@ impl SnapshotSchedule {
         self.bytes += len as u64;
     }
 
-    /// Whether a snapshot is due, given its estimated size in bytes. A large snapshot waits until the log has a quarter
-    /// of its size, so that it is not rewritten for a few changes, but not so long that replay after a restart gets
-    /// slow.
+    /// Whether a snapshot is due, given its estimated size in bytes. To avoid rewriting a large tree for a few changes,
+    /// the snapshot waits until the log has grown by a quarter of that size. The wait is capped so that replay after a
+    /// restart stays fast.
     pub(super) fn is_due(&self, snapshot_len: u64) -> bool {
         let is_long =
             self.bytes >= snapshot_len / 4 || self.txns > SNAP_COUNT_FACTOR_MAX * self.count;
@@ -54,7 +54,8 @@ impl SnapshotSchedule {
     /// so that the members do not all write snapshots at once.
     pub(super) fn reset(&mut self) {
         (self.txns, self.bytes) = (0, 0);
-        // Numerical Recipes' 64-bit LCG; the quality does not matter, the spread does.
+        // A 64-bit linear congruential generator (from Numerical Recipes). Its quality does not matter: it only has to
+        // give the members different snapshot thresholds.
         self.random = self
             .random
             .wrapping_mul(6_364_136_223_846_793_005)

@@ -41,7 +41,8 @@ impl Peer {
         }
     }
 
-    /// Returns the reason why this server cannot be bootstrapped, if any. Data from a leader always takes precedence.
+    /// Returns the reason why this server cannot be bootstrapped (allowed to vote with an empty data directory), if
+    /// any. A server that has data, or is getting it from a leader, is always refused.
     fn bootstrap_refusal(&self) -> Option<String> {
         let local = &self.local;
         if local.integrity.history_state == HistoryState::Damaged {

@@ -201,7 +201,7 @@ impl Peer {
         self.route_frame(conn, frame, now, out)
     }
 
-    /// Queues, defers or executes a client frame, whether newly arrived or released from a queue.
+    /// Queues, defers or executes a client frame, whether it has just arrived or had to wait earlier.
     pub(super) fn route_frame(
         &mut self,
         conn: ConnId,
@@ -214,14 +214,15 @@ impl Peer {
         };
         if self.local.clients.is_suspended(conn) {
             if self.local.role_change.is_some() {
-                // During a role change the leader is still up and expiring sessions, so keep this one alive.
+                // While this server switches between follower and observer, the leader is still up and expiring
+                // sessions, so keep this session alive.
                 self.touch(session, timeout_ms, now);
             }
             self.queue_suspended_frame(conn, frame, out);
             return Ok(());
         }
         if !self.touch(session, timeout_ms, now) {
-            // The session is closing and will take its connection with it, so send no reply.
+            // The session is closing, which will also close its connection, so send no reply.
             return Ok(());
         }
         let Some(frame) = self.local.clients.queue_if_blocked(conn, frame, out) else {
@@ -234,7 +235,8 @@ impl Peer {
         }
     }
 
-    /// Executes expensive requests that were deferred, until the work budget of one input is spent.
+    /// Executes the expensive requests that the fair scheduler postponed, until their total cost reaches
+    /// `INPUT_BUDGET`.
     pub(super) fn run_deferred(&mut self, now: Now, out: &mut Outputs) -> Result<(), RoleOver> {
         let mut spent = 0;
         while spent < INPUT_BUDGET
@@ -251,7 +253,8 @@ impl Peer {
         Ok(())
     }
 
-    /// Executes a client frame that no longer has to wait. `cost` is 0 unless the frame was deferred.
+    /// Executes a client frame that no longer has to wait. `cost` is the frame's estimated CPU cost if the fair
+    /// scheduler postponed it, and 0 otherwise.
     fn execute(
         &mut self,
         (conn, session): (ConnId, SessionId),
@@ -331,7 +334,8 @@ impl Peer {
     }
 
     /// Upgrades a local session to a global one before it creates its first ephemeral node. If upgrading is disabled,
-    /// returns the error code for the client, to replace that of the leader, which sees the session as expired.
+    /// the leader will fail the create as if the session had expired; the return value is then the error code that the
+    /// client should get instead.
     fn upgrade_if_due(
         &mut self,
         conn: ConnId,
@@ -349,12 +353,14 @@ impl Peer {
             if let Some((session, negotiated_ms)) = self.local.clients.session_of(conn)
                 && let Some(first_ms) = self.local.local_sessions.remove(session)
             {
-                // Use the longer timeout: a connection's lease must not outlast the timeout with which the session is
-                // created.
+                // Create the global session with the longer of its original and its current timeout. The connection's
+                // lease (the time for which it relies on the session not expiring) must not outlast the session's
+                // timeout.
                 let timeout_ms = first_ms.max(negotiated_ms);
                 self.local.clients.begin_lease(conn);
                 self.create_session(session, timeout_ms, now, out)?;
-                // The leader tracks the session's expiry from now on; this request is its first touch.
+                // The leader tracks the session's expiry from now on. Report this request to it as the session's first
+                // activity.
                 self.touch(session, timeout_ms, now);
             }
             return Ok(None);

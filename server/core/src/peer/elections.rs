@@ -70,7 +70,7 @@ impl Peer {
         );
         looking.set_lost_leader(local.ballot.lost_leader.take());
         looking.restored = local.restored.map(|state| state.epoch);
-        // A joining server may already be a voter in a config that it has not received yet.
+        // A server that is joining the ensemble may already be a voter in a config that it has not received yet.
         let may_be_asked = local.ensemble.is_voter(local.cfg.sid)
             || local.cfg.joining == Some(MemberRole::Participant);
         if !local.has_vote() && may_be_asked || stands_back {
@@ -88,7 +88,8 @@ impl Peer {
         }
     }
 
-    /// The time at which this server's abstention ends; `None` if it is not abstaining or the timer has not started.
+    /// The time at which this server votes again, if it is abstaining after a failed attempt to lead; `None` if it is
+    /// not abstaining or the timer has not started.
     pub(super) fn abstention_deadline(&self) -> Option<Mono> {
         match (&self.role, self.local.ballot.abstention) {
             (Role::Looking(_), Some(Abstention::Until(at))) => Some(at),
@@ -96,7 +97,8 @@ impl Peer {
         }
     }
 
-    /// Ends an expired abstention by starting a new election round, in which this server votes.
+    /// Starts a new election round in which this server votes again, once its time to abstain after a failed attempt to
+    /// lead is over.
     pub(super) fn vote_again_if_due(&mut self, now: Now, out: &mut Outputs) {
         if self.abstention_deadline().is_some_and(|at| at <= now.mono) {
             self.local.ballot.abstention = None;
@@ -124,7 +126,8 @@ impl Peer {
         let (Some(outcome), Role::Looking(looking)) = (outcome, &self.role) else {
             return;
         };
-        // Other servers may still name this one as leader from before it lost its history, but it must not lead.
+        // A server that has lost its history must not lead, even if other servers still name it as their leader from
+        // before the loss.
         let leads = outcome.leader == self.local.cfg.sid;
         if leads && !self.local.has_vote() {
             return;
@@ -137,8 +140,9 @@ impl Peer {
         self.begin_role(outcome, took, patience_ms, now, out);
     }
 
-    /// Begins the role under `leader` after a leadership transfer, without an election. The round advances by one, so
-    /// that the vote stays comparable. The timeout is `syncLimit`, instead of `initLimit` as after an election.
+    /// Begins the role under `leader` after a leadership transfer, without an election. The election round advances by
+    /// one, so that the recorded vote stays comparable with those of other servers. The timeout for establishing the
+    /// new leader is `syncLimit`, instead of `initLimit` as after an election.
     fn begin_role_after_transfer(&mut self, leader: Sid, now: Now, out: &mut Outputs) {
         let local = &self.local;
         let vote = Vote {
@@ -179,8 +183,8 @@ impl Peer {
         local.role_generation += 1;
         local.ballot.abstention = None;
         local.ballot.vote = outcome.vote;
-        // The leader that a reconfiguration chose is valid only with the vote recorded with it, which was just
-        // replaced.
+        // Forget any leader that a reconfiguration chose. That choice is valid only together with `ballot.vote`, which
+        // was just overwritten.
         local.ballot.reconfig_leader = None;
         local.ballot.round = outcome.round;
         let leader = Some(outcome.leader);
@@ -207,8 +211,8 @@ impl Peer {
     ) {
         self.local.ballot.last_contact.insert(from, now.mono);
         let is_looking = n.state == ServerState::Looking;
-        // The elected leader is looking again. End the role now, because its quorum connection may never be seen to
-        // close.
+        // The elected leader has started a new election. Stop following it now, because this server may never notice
+        // that the quorum connection to it has closed.
         if let Role::Learner(learner) = &self.role
             && (learner.leader, learner.phase()) == (from, Phase::Discovery)
             && is_looking

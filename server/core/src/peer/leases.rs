@@ -1,4 +1,5 @@
-//! Sends the lease renewals of this server's connections to the leader (`request/clients/lease.rs`).
+//! Asks the leader to renew the session leases of this server's client connections. A lease guarantees that a session
+//! does not expire before a given time (`request/clients/lease.rs`).
 
 use super::{Peer, Role};
 use crate::io::Outputs;

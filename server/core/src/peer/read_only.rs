@@ -28,7 +28,8 @@ impl Peer {
             return None;
         };
         let cfg = &self.local.cfg;
-        // A server whose history is lost or damaged must not serve reads, because its state may be unlike any other's.
+        // A server whose history is lost or damaged must not serve reads, because its state may be one that no other
+        // server ever had.
         let wanted = cfg.session_modes.read_only_mode
             && self.local.has_vote()
             && !self.local.clients.is_read_only();

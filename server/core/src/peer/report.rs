@@ -1,4 +1,4 @@
-//! Read-only accessors through which the shell inspects a `Peer`.
+//! Read-only accessors through which the real server and the simulator inspect a `Peer`.
 
 use zk_wire::{SessionId, Zxid};
 

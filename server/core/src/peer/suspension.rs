@@ -8,7 +8,8 @@ use crate::time::Now;
 use crate::zab::leader::RoleOver;
 
 impl Peer {
-    /// Suspends the client connections at the end of a role. Local sessions end instead, as in Apache ZooKeeper.
+    /// Suspends the client connections at the end of a role: they stay open and wait for the next leader. Local
+    /// sessions end instead, as in Apache ZooKeeper.
     pub(super) fn suspend_clients(&mut self, now: Now, out: &mut Outputs) {
         let local = &mut self.local;
         local.resuming.due = false;
@@ -21,7 +22,7 @@ impl Peer {
         local.forget_local_sessions();
     }
 
-    /// Queues a frame that arrived on a suspended connection.
+    /// Queues a frame that arrived on a suspended connection (one that is waiting for a leader).
     pub(super) fn queue_suspended_frame(
         &mut self,
         conn: ConnId,
@@ -34,7 +35,8 @@ impl Peer {
             .queue_while_suspended(&local.db, conn, frame, out);
     }
 
-    /// Resumes the suspended connections if a leader was established during this input.
+    /// Resumes the client connections that were waiting for a leader, if one was established during the current call to
+    /// `Peer::handle`.
     pub(super) fn resume_clients(&mut self, now: Now, out: &mut Outputs) {
         if !std::mem::take(&mut self.local.resuming.due) {
             return;
@@ -69,8 +71,9 @@ impl Peer {
         }
     }
 
-    /// Handles the requests that have stopped waiting: for each connection first the resubmitted ones, then the queued
-    /// frames.
+    /// Handles the requests of connections that are no longer blocked by a session handshake, a lease renewal or a
+    /// missing leader. For each connection, first resubmits the unanswered requests, then handles the frames that
+    /// arrived meanwhile.
     pub(super) fn handle_released(&mut self, now: Now, out: &mut Outputs) {
         while let Some(mut released) = self.local.resuming.released.pop() {
             if let Err(RoleOver(why)) = self.handle_requests(&mut released, now, out) {

@@ -120,8 +120,8 @@ pub(super) fn authenticated<'a>(
 
 /// Removes duplicate ACL entries, keeping the first.
 ///
-/// Fails with `MarshallingError` where Apache's comparison throws: if an entry has a null scheme or name, and its
-/// preceding fields equal those of an earlier entry.
+/// Fails with `MarshallingError` where Apache's comparison of two entries throws on a null. That happens if an entry
+/// has a null scheme and the same permissions as an earlier entry, or a null name and the same permissions and scheme.
 fn without_duplicates(acl: &[Acl]) -> Result<Vec<&Acl>, ErrorCode> {
     if let [only] = acl {
         return Ok(vec![only]);

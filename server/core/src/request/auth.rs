@@ -68,7 +68,8 @@ pub(crate) fn authenticate(
                 .chain([Id::new("digest", &identity)])
                 .collect())
         }
-        // These schemes add nothing: a connection has its `ip` and `x509` identities from the start, or never.
+        // An auth packet of these schemes adds no identity: a connection gets its `ip` and `x509` identities only when
+        // it is opened.
         "ip" | "x509" => {
             let has = identities
                 .iter()

@@ -86,24 +86,26 @@ pub(crate) struct Clients {
     by_session: BTreeMap<SessionId, ConnId>,
     watches: WatchTable,
     limits: ClientLimits,
-    /// Total size of the read replies produced while handling the current input.
+    /// Total size of the read replies produced during the current call to `Peer::handle`.
     turn_bytes: u64,
     /// The accumulated cost of the watch notifications for the transaction that is being applied.
     notified_cost: u64,
     scheduler: Scheduler,
-    /// Number of listings that are running outside the core's lock, including those of closed connections.
+    /// Number of expensive reads (such as a long getChildren) that are running outside the core's lock, including those
+    /// of closed connections.
     large_reads: usize,
     auditor: Auditor,
     /// Whether this server is in read-only mode, serving reads without a quorum.
     read_only: bool,
     suspension_limits: HoldSettings,
-    /// Number and size of the frames in the backlogs of all connections.
+    /// Number and size of the request frames, over all connections, that wait for a session handshake, a leader or a
+    /// lease renewal.
     backlog_totals: BacklogTotals,
     /// Number of connections that have completed the session handshake.
     established: u64,
-    /// Number of queued and deferred requests over all connections.
+    /// Number of requests, over all connections, that wait for their reply or for the fair scheduler.
     pending_requests: u64,
-    /// The earliest time at which a suspended connection times out.
+    /// The earliest time at which a suspended connection (one that is waiting for a leader) times out.
     next_suspension_deadline: Option<Mono>,
     renewals: Renewals,
     /// The time of the input that the core is handling.
@@ -272,8 +274,8 @@ impl Clients {
             self.close(id, "the session has expired", out);
             return None;
         }
-        // Cap the timeout at the value in the session's createSession. A new leader knows only that value, so no lease
-        // can cover a longer timeout.
+        // Cap the timeout at the value in the session's createSession. A new leader knows only that value, so this
+        // server cannot guarantee the client that its session survives for longer.
         let created_with = db.session_timeout_ms(conn.session);
         if let Some(timeout_ms) = created_with.filter(|ms| *ms < conn.timeout_ms)
             && let Some(lease) = &mut conn.lease
@@ -296,7 +298,8 @@ impl Clients {
         Some(released)
     }
 
-    /// Closes a connection after the frames already sent. Frames that are waiting for a lease renewal are dropped.
+    /// Closes a connection after the frames already sent. Outgoing frames that are still withheld until the leader
+    /// confirms that the session is alive (a lease renewal) are dropped.
     pub(crate) fn close(&mut self, conn: ConnId, why: impl Into<CloseCause>, out: &mut Outputs) {
         out.push(Output::CloseClient {
             conn,

@@ -14,10 +14,11 @@ use crate::db::{Database, acl_weight, parent_of};
 /// A request up to this cost is cheap: it is executed on arrival instead of being deferred.
 pub(crate) const CHEAP_MAX: u64 = 64 << 10;
 
-/// A listing above this cost is executed outside the core's lock.
+/// A read that returns a list, such as getChildren, is executed outside the core's lock if it costs more than this.
 pub(crate) const LOCKED_READ_MAX: u64 = 256 << 10;
 
-/// The cost budget for queued work per input to the core. Once it is spent, the remaining work waits for a later input.
+/// The cost budget for queued work in one call to `Peer::handle`. Once it is spent, the remaining work waits for a
+/// later call.
 pub(crate) const INPUT_BUDGET: u64 = 1 << 20;
 
 /// The cost of preparing and applying a change to one node.
@@ -183,8 +184,8 @@ impl Estimator<'_> {
         entries.sum()
     }
 
-    /// Returns the cost of a write that does `work`. Includes the client's identities, which a learner forwards with
-    /// each write.
+    /// Returns the cost of a write, where `work` is the part that depends on the operation, such as its ACL checks.
+    /// Includes the client's identities, which a learner forwards with each write.
     fn write_cost(self, request: &Request, work: u64) -> u64 {
         CHANGE + work + self.txn_bytes(request) + identities_bytes(self.identities)
     }

@@ -82,7 +82,8 @@ impl BulkLoader {
             return;
         };
         let last = self.runs.last().and_then(|run| run.last()?.last());
-        // An equal key also starts a new run, so that the merge detects the duplicate.
+        // Start a new sorted run unless the buffered keys all follow the last run. If the buffer's first key equals
+        // that run's last key, the new run lets the merge detect the duplicate.
         if last.is_none_or(|last| last.key() >= first.key()) {
             self.runs.push(Vec::new());
         }
@@ -299,7 +300,7 @@ fn merge(runs: Vec<Vec<Page>>) -> BulkLoader {
         }
     }
     all.pack();
-    // The merge produces a second run only if there is a duplicate key.
+    // The merged keys ascend, so they form a single sorted run. A second run can only begin with a duplicate key.
     let second = all.runs.get(1).and_then(|run| run.first()?.entry(0));
     all.duplicate = all
         .duplicate

@@ -41,7 +41,7 @@ pub(super) struct Page {
     prefix: Box<[u8]>,
     slots: Vec<Slot>,
     entries: Vec<u8>,
-    /// The out-of-line buffers of those entries that have one, in entry order.
+    /// The attachments (buffers stored outside the page) of those entries that have one, in entry order.
     attached: Vec<Bytes>,
     /// Index of the last insertion. `run` counts the insertions at consecutive positions that led up to it.
     added_at: u32,
@@ -332,7 +332,8 @@ impl Page {
         at.clamp(1, self.len() - 1)
     }
 
-    /// The position of the last insertion, if it continued a run of ascending keys.
+    /// The index of the last insertion if the page is being filled sequentially, that is, after at least
+    /// `SEQUENTIAL_RUN_MIN` insertions at consecutive positions.
     pub(super) fn run_end(&self) -> Option<usize> {
         (self.run >= SEQUENTIAL_RUN_MIN).then_some(self.added_at as usize)
     }

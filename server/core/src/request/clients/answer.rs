@@ -40,7 +40,8 @@ fn ready_frame(head: &PendingRequest) -> Option<FrameKind> {
 }
 
 impl Clients {
-    /// Answers the ready requests at the head of a connection's queue, then schedules its next deferred request.
+    /// Answers the ready requests at the head of a connection's queue, then passes the connection's next postponed
+    /// request to the fair scheduler.
     pub(super) fn drain(&mut self, db: &Database, id: ConnId, out: &mut Outputs) {
         self.answer_ready(db, id, out);
         self.schedule(db, id);
@@ -52,7 +53,9 @@ impl Clients {
             let Some(kind) = conn.queue.front().and_then(ready_frame) else {
                 return;
             };
-            // Send a connection's final reply only under a valid lease: if it were withheld, the close would drop it.
+            // A reply that is followed by a disconnect must stay queued until the session lease (the guarantee that the
+            // session is alive) permits sending. Otherwise `send` would withhold the reply, and the close would drop
+            // it.
             let is_last = matches!(
                 conn.queue.front(),
                 Some(PendingRequest::Disconnect { frame: Some(_), .. })
@@ -260,7 +263,8 @@ impl Clients {
         let ended = outcome == TxnOutcome::SessionClosed;
         let frame = encode_outcome(header.xid, header.zxid, outcome);
         if ended {
-            // No lease is needed to send these frames: a client that has closed its session holds no lock.
+            // Send the withheld frames and the reply without checking the session lease. The lease protects lock
+            // holders from an unnoticed session expiry, and a client that has closed its session holds no lock.
             self.flush(id, out);
             out.push(Output::ToClient { conn: id, frame });
         } else {

@@ -1,7 +1,8 @@
 //! Backlogs: the request frames that a connection cannot handle yet, because its session handshake is incomplete, it is
-//! suspended, or its lease awaits renewal.
+//! waiting for a leader (`suspension.rs`), or its session lease awaits renewal (`lease.rs`).
 //!
-//! The limits apply to all backlogs together, so frames enter and leave a backlog only through `BacklogTotals`.
+//! The limits on the number and size of frames apply to all backlogs together, so frames enter and leave a backlog only
+//! through `BacklogTotals`.
 
 use std::collections::VecDeque;
 

@@ -75,23 +75,24 @@ pub(super) struct Conn {
     pub(super) read_only: Option<bool>,
     /// Whether the session handshake is complete. Until then, request frames wait in the backlog.
     pub(super) established: bool,
-    /// The session lease that permits sending to the client; `None` for a local session.
+    /// The session lease: the guarantee that the session does not expire yet, which is needed to send to the client.
+    /// `None` for a local session.
     pub(super) lease: Option<Lease>,
     /// The deadline at which this connection closes, if it is suspended (waiting for a leader).
     pub(super) suspended_until: Option<Mono>,
-    /// The id of the reconnect that opened this connection; `None` if the connection created its session, or the leader
-    /// assigns no move ids.
+    /// The id that the leader assigned to the reconnect that opened this connection; these ids order a session's
+    /// reconnects. `None` if the connection created its session, or the leader assigns no such ids.
     pub(super) move_id: Option<MoveId>,
     /// True if the session is known to have reconnected after this connection was opened. Invariant: such a connection
-    /// is never resumed.
+    /// is closed, not resumed, after a leader change.
     pub(super) moved: bool,
     /// Whether a request that ends the connection is queued. Later frames are discarded.
     pub(super) closing: bool,
     pub(super) backlog: Backlog,
     pub(super) deferred: Deferred,
     pub(super) queue: VecDeque<PendingRequest>,
-    /// Outgoing frames that must follow the reply to the large read in progress; `None` if there is no such read.
-    /// Invariant: `queue` is empty while this is `Some`.
+    /// Outgoing frames that must follow the reply to a read that is running outside the core's lock; `None` if there is
+    /// no such read. Invariant: `queue` is empty while this is `Some`.
     pub(super) behind_read: Option<Vec<(FrameKind, Bytes)>>,
 }
 

@@ -10,7 +10,8 @@ use crate::io::ClientFrame;
 pub(super) enum Lane {
     CheapWrite,
     ExpensiveWrite,
-    /// Any expensive request that is not a write. It may need the slot for a large read.
+    /// Any expensive request that is not a write. It may have to run outside the core's lock, which only one read may
+    /// do at a time.
     ExpensiveRead,
     CheapRead,
 }
@@ -18,11 +19,11 @@ pub(super) enum Lane {
 /// The requests of one connection that wait for the fair scheduler, and the connection's scheduling state.
 #[derive(Debug, Default)]
 pub(super) struct Deferred {
-    /// The deferred requests, oldest first. All are older than the frames in the connection's backlog.
+    /// The requests that wait for the fair scheduler, oldest first. All are older than the frames in `Conn::backlog`.
     pub(super) frames: VecDeque<ClientFrame>,
     /// The virtual finish time (fair queueing) of the connection's most recently scheduled request.
     pub(super) finish: u64,
-    /// The lane in which the connection is scheduled. Invariant: if this is `None` and `frames` is not empty, the
+    /// The scheduler queue that the connection is in. Invariant: if this is `None` and `frames` is not empty, the
     /// connection is not ready to execute its first frame.
     pub(super) lane: Option<Lane>,
 }

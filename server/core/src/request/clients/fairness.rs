@@ -66,7 +66,7 @@ const LANES: [Lane; 4] = [
 /// A fair-queueing scheduler for the deferred requests of all connections.
 #[derive(Debug, Default)]
 pub(super) struct Scheduler {
-    /// The scheduled connections of each lane, ordered by virtual finish time.
+    /// One queue of connections per request class (`Lane`), ordered by the virtual finish time of their next request.
     lanes: [BTreeSet<(u64, ConnId)>; LANES.len()],
     /// The highest virtual finish time of any request dequeued so far.
     virtual_time: u64,
@@ -84,7 +84,7 @@ impl Scheduler {
         }
     }
 
-    /// Removes a connection from its scheduler lane, if it is in one.
+    /// Removes a connection from its scheduler queue, if it is in one.
     pub(super) fn unschedule(&mut self, id: ConnId, deferred: &mut Deferred) {
         if let Some(lane) = deferred.lane.take() {
             self.lane(lane).remove(&(deferred.finish, id));
@@ -131,8 +131,9 @@ impl Conn {
         (lane, cost)
     }
 
-    /// Whether the connection may execute a deferred request of this lane. An expensive read must wait for an empty
-    /// queue: behind a write, it would run unscheduled as soon as that write is applied.
+    /// Whether the connection may execute a deferred request of the class `lane`. An expensive read must wait until all
+    /// earlier requests are answered: if it were queued behind a write, it would bypass the scheduler and run as soon
+    /// as that write is applied.
     fn is_ready_for(&self, lane: Lane) -> bool {
         self.suspended_until.is_none()
             && self.behind_read.is_none()
@@ -167,7 +168,8 @@ impl Clients {
         None
     }
 
-    /// Puts a connection into a scheduler lane, if it is ready to execute its first deferred request.
+    /// Puts a connection into the scheduler queue for its first deferred request, if it is ready to execute that
+    /// request.
     pub(super) fn schedule(&mut self, db: &Database, id: ConnId) {
         let Some(conn) = self
             .conns
@@ -188,7 +190,8 @@ impl Clients {
         }
     }
 
-    /// Returns the earliest virtual finish time and its connection, among the lanes whose resource is available.
+    /// Returns the connection with the earliest virtual finish time, and that time. Skips the request classes that are
+    /// at their limit of writes in flight or of concurrent large reads.
     fn next_in_line(&self) -> Option<(u64, ConnId)> {
         let window = &self.scheduler.window;
         let open = LANES
@@ -205,7 +208,7 @@ impl Clients {
             .copied()
     }
 
-    /// Whether a deferred request is scheduled in a lane that can run now.
+    /// Whether the scheduler has a deferred request that can run now.
     pub(crate) fn has_deferred(&self) -> bool {
         self.next_in_line().is_some()
     }
@@ -242,7 +245,8 @@ impl Clients {
         }
     }
 
-    /// Starts an expensive listing outside the core's lock. Returns any other frame for the caller to execute now.
+    /// Starts an expensive read that returns a list (children, ephemerals or multiRead results) outside the core's
+    /// lock. Returns any other frame for the caller to execute now.
     pub(crate) fn offload(
         &mut self,
         db: &Database,
@@ -268,7 +272,8 @@ impl Clients {
         self.schedule(db, id);
     }
 
-    /// Adds a submitted write to the write window. A sync does not count.
+    /// Adds a submitted write to the write window (this server's writes in flight, whose total cost is capped). A sync
+    /// does not count.
     pub(crate) fn enter_window(&mut self, db: &Database, submission: &Submission) {
         let estimator = Estimator {
             db,
@@ -291,7 +296,8 @@ impl Clients {
         window.cost += cost;
     }
 
-    /// Removes an applied write from the write window, along with any earlier writes that the leader has dropped.
+    /// Removes an applied write from the write window (this server's writes in flight), along with any earlier writes
+    /// that the leader has dropped.
     pub(super) fn leave_window(&mut self, header: &TxnHeader) {
         let window = &mut self.scheduler.window;
         // Xid 0 marks a transaction that no client request caused, such as a session expiry.
@@ -313,7 +319,7 @@ impl Clients {
         }
     }
 
-    /// Empties the write window after the leader is lost.
+    /// Empties the write window (the record of this server's writes in flight) after the leader is lost.
     pub(crate) fn reset_window(&mut self) {
         self.scheduler.window = Window::default();
     }

@@ -34,8 +34,9 @@ const UNKNOWN_ZXID: i64 = -1;
 const TOO_MANY_IDENTITIES: &str = "it has too many identities, or too long ones";
 
 impl Clients {
-    /// Returns the frame if it may be handled now. Adds it to the backlog during the session handshake or while replies
-    /// wait for a lease renewal, and discards it if the connection is closing.
+    /// Returns the frame if it may be handled now. Queues it in the connection's backlog during the session handshake,
+    /// or while replies wait for the leader to confirm that the session is alive (a lease renewal). Discards it if the
+    /// connection is closing.
     pub(crate) fn queue_if_blocked(
         &mut self,
         id: ConnId,
@@ -96,8 +97,8 @@ impl Clients {
         self.drain(db, id, out);
     }
 
-    /// Queues a request that is ready to execute, and answers it at once if possible. Returns a submission if the
-    /// request needs the leader.
+    /// Queues a request that is ready to execute, and answers it at once if possible. If the request needs the leader,
+    /// returns it for the caller to submit.
     pub(crate) fn handle_frame(
         &mut self,
         db: &Database,
@@ -120,7 +121,8 @@ impl Clients {
         let mut login = None;
         let mut admitted = admit(&self.settings, self.limits, conn, frame, &mut login);
         let mut oversized = None;
-        // Reject an oversized write before forwarding it, because an Apache leader would propose it.
+        // Reject an oversized write before forwarding it, because an Apache leader would propose it instead of
+        // rejecting it.
         if is_oversized && matches!(admitted.0, PendingRequest::Write { .. }) {
             let code = ErrorCode::BadArguments;
             admitted = (PendingRequest::Error { xid, code }, None);
@@ -170,8 +172,8 @@ impl Clients {
     }
 }
 
-/// Converts a frame to its queue entry and, if it needs the leader, its submission. Sets `login` if the frame completes
-/// an authentication attempt.
+/// Converts a frame to its entry in the connection's queue and, if it needs the leader, the operation to submit there.
+/// Sets `login` if the frame completes an authentication attempt.
 fn admit(
     settings: &AuthSettings,
     limits: ClientLimits,
@@ -217,7 +219,8 @@ fn admit(
             let why = "it did not log in with a required scheme (enforce.auth.schemes)";
             (error_then_disconnect(xid, NO_ZXID, code, why), None)
         }
-        // Only the superuser may restore. Other clients get the unknown-opcode error, as they would from Apache.
+        // Only the superuser may send Quorate's restore request. Other clients get the unknown-opcode error, as they
+        // would from Apache.
         ClientFrame::Request {
             request: Request::Restore(_),
             ..
@@ -273,8 +276,8 @@ fn error_then_disconnect(
     PendingRequest::Disconnect { frame, reason }
 }
 
-/// Admits a request that failed to decode. As in Apache, most malformed multis and writes with a null path fail as
-/// transactions; the others get an error reply without a transaction.
+/// Builds the queue entry for a request that failed to decode. As in Apache, most malformed multis and writes with a
+/// null path go to the leader and fail as transactions. Other requests get an error reply without a transaction.
 fn undecodable(
     conn: &Conn,
     xid: Xid,

@@ -1,5 +1,5 @@
-//! Large reads: listings that are too slow to run under the core's lock. The IO shell runs them on a snapshot of the
-//! tree.
+//! Large reads: requests that return a list (getChildren, getEphemerals, multiRead) and are too slow to run under the
+//! core's lock. The caller of the core runs them on a snapshot of the tree.
 //!
 //! The read takes effect when the snapshot is taken, and its watch is set at that moment. Until the reply is ready, the
 //! connection's later requests and outgoing frames wait behind it.
@@ -22,10 +22,10 @@ use crate::watch::{Mode, Registry};
 /// Maximum number of concurrent large reads. Each keeps a snapshot and a reply in memory, and occupies a CPU core.
 pub(super) const IN_PROGRESS_MAX: usize = 1;
 
-/// Size of a listing reply without its names: the header, the name count and a `Stat`.
+/// Size of a reply that lists names, excluding the names: the header, the name count and a `Stat`.
 const REPLY_FRAME_BYTES: usize = 88;
 
-/// Whether a request is a listing, whose cost is not limited by the size of a single node.
+/// Whether a request returns a list, so that its cost is not limited by the size of a single node.
 fn is_listing(request: &Request) -> bool {
     matches!(
         request,
@@ -113,8 +113,8 @@ impl LargeRead {
 }
 
 impl Clients {
-    /// Starts a listing as a large read outside the core's lock. Returns the request instead if it is not a listing, or
-    /// its watch exceeds the limit.
+    /// Starts a read that returns a list outside the core's lock. Hands the request back instead if it is of another
+    /// kind, or if its watch would exceed the memory limit for watches.
     pub(super) fn start_large_read(
         &mut self,
         db: &Database,

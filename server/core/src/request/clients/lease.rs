@@ -1,9 +1,9 @@
 //! Session leases: a server sends to a client only while the session cannot expire before the client's read timeout.
 //!
 //! With a session timeout T, a client library reports a disconnect after 2T/3 of silence, and the application assumes
-//! that it holds its locks until then. Every frame restarts that timer. Suppose that this server sends a touch at time
-//! S, and the leader confirms with a quorum that it still leads. Then neither that leader nor a later one expires the
-//! session before S + T:
+//! that it holds its locks until then. Every frame restarts that timer. Suppose that this server sends the leader a
+//! touch (a keep-alive for the session) at time S, and the leader confirms with a quorum that it still leads. Then
+//! neither that leader nor a later one expires the session before S + T. That guarantee is the lease:
 //!
 //! ```text
 //! S        S + T/5                        S + 13T/15    S + T
@@ -13,8 +13,8 @@
 //! The margin covers network delay and clock drift. The guarantee does not depend on when a failure is detected.
 //!
 //! If too little of the lease is left, outgoing frames are withheld in order until a renewal, and later requests wait
-//! in the backlog. A session without ephemeral nodes holds no lock, so only its ping replies need a lease. Local
-//! sessions have no lease.
+//! in the backlog (`backlog.rs`). A session without ephemeral nodes holds no lock, so only its ping replies need a
+//! lease. Local sessions have no lease.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -28,8 +28,8 @@ use crate::io::{ConnId, Output, Outputs};
 use crate::status::HoldEndReason;
 use crate::time::Mono;
 
-/// The remaining lease required to send a frame, in twentieths of the session timeout. Covers the client's read timeout
-/// and a margin.
+/// The lease (the time for which the session cannot expire) that must remain for a frame to be sent, in twentieths of
+/// the session timeout. Covers the client's read timeout and a margin.
 const RESERVE: u64 = 16;
 
 /// A request triggers a renewal if less lease remains than this, in twentieths of the session timeout. Renewing early
@@ -44,19 +44,19 @@ const RENEWAL_MIN: u64 = 17;
 /// after a third of the timeout, so a longer silence means a missed ping.
 const SILENCE_MAX: u64 = 8;
 
-/// Allowance for clock drift when an unexpired lease serves as proof that its session is alive, in twentieths of the
-/// session timeout.
+/// Allowance for clock drift, in twentieths of the session timeout. If the leader does not report whether a session is
+/// alive, the session counts as alive only while this much of its lease remains.
 const DRIFT: u64 = 4;
 
-/// Maximum batching delay for lease renewals that are not urgent (for pings, or ahead of need). Also capped at 1/40 of
-/// the session timeout.
+/// Maximum time for which a non-urgent lease renewal (for a ping reply, or requested early) waits to be batched with
+/// others. Also capped at 1/40 of the session timeout.
 const BATCH_MAX_MS: u64 = 100;
 
-/// A renewal batch of this size is sent without delay, because unanswered pings count against the server's limit of
-/// requests in progress.
+/// Once this many lease renewals are waiting, they are sent to the leader without delay. Pings stay unanswered until
+/// their renewal, and count against the server's limit of requests in progress.
 const BATCH_FULL: usize = 64;
 
-/// Memory overhead of a withheld frame, in bytes.
+/// Memory overhead in bytes of an outgoing frame that waits for a lease renewal.
 const FRAME_OVERHEAD: u64 = 64;
 
 fn full_timeout_ms(timeout_ms: i32) -> u64 {
@@ -92,8 +92,9 @@ pub(super) struct Lease {
 }
 
 impl Lease {
-    /// Creates the lease for a session whose creation or revalidation starts at `now`. This is safe because the leader
-    /// touches the session after `now`, and confirms its leadership before the handshake completes.
+    /// Creates the lease for a session whose creation or revalidation starts at `now`, valid for one session timeout.
+    /// This is safe because the leader restarts the session's expiry timer after `now`, and confirms its leadership
+    /// before the handshake completes.
     pub(super) fn new(now: Mono, timeout_ms: i32) -> Self {
         Self {
             valid_until: now.plus(full_timeout_ms(timeout_ms)),
@@ -123,9 +124,9 @@ impl Lease {
             && now <= self.last_active_at.plus(twentieths(1, timeout_ms))
     }
 
-    /// Returns the timeout to send in a touch at `now`, so that the session expires one session timeout after the
-    /// client's last activity (but not sooner than `RENEWAL_MIN` allows). `None` if the client has been silent for too
-    /// long.
+    /// Returns the timeout for a keep-alive that is sent to the leader at `now`, chosen so that the session expires one
+    /// session timeout after the client's last activity (but not sooner than `RENEWAL_MIN` allows). `None` if the
+    /// client has been silent for too long.
     fn renewal_ms(&self, timeout_ms: i32, now: Mono) -> Option<u64> {
         let silent_ms = now.as_ms().saturating_sub(self.last_active_at.as_ms());
         let min_ms = twentieths(RENEWAL_MIN, timeout_ms);
@@ -138,13 +139,14 @@ impl Lease {
 #[derive(Debug, Default)]
 pub(super) struct Renewals {
     requested: BTreeSet<ConnId>,
-    /// The time at which the next batch is due; `None` if no renewal is requested.
+    /// The time at which the next batch of lease renewals is due; `None` if no renewal is requested.
     due: Option<Mono>,
     /// The time at which the last renewal batch was sent.
     sent_at: Option<Mono>,
     /// The renewal batch in flight: each connection, and its new `valid_until` once the leader confirms.
     in_flight: Option<Vec<(ConnId, Mono)>>,
-    /// Invariant: the total memory (`weight`) of the withheld frames of all connections.
+    /// Invariant: the total memory (`weight`) of the outgoing frames that wait for a lease renewal, over all
+    /// connections.
     withheld_bytes: u64,
 }
 
@@ -162,7 +164,7 @@ impl Renewals {
         self.due = Some(self.due.map_or(at, |due| due.min(at)));
     }
 
-    /// Removes and returns the withheld frames of a lease, and updates `withheld_bytes`.
+    /// Removes and returns the outgoing frames that wait for the renewal of `lease`, and updates `withheld_bytes`.
     fn take_withheld(&mut self, lease: &mut Lease) -> VecDeque<Bytes> {
         self.withheld_bytes -= lease.withheld.iter().map(weight).sum::<u64>();
         std::mem::take(&mut lease.withheld)
@@ -174,7 +176,8 @@ impl Renewals {
         self.take_withheld(lease);
     }
 
-    /// Discards the batch in flight after the leader is lost. Connections request a new renewal when they resume.
+    /// Discards the lease renewals in flight after the leader is lost. Connections request a new renewal when they
+    /// resume under the next leader.
     pub(super) fn abort(&mut self) {
         self.in_flight = None;
     }
@@ -260,7 +263,7 @@ impl Clients {
         }
     }
 
-    /// Sends all withheld frames of a connection, without checking its lease.
+    /// Sends all frames of a connection that were waiting for a lease renewal, without checking the lease.
     pub(super) fn flush(&mut self, id: ConnId, out: &mut Outputs) {
         if let Some(lease) = self.conns.get_mut(&id).and_then(|c| c.lease.as_mut()) {
             let frames = self.renewals.take_withheld(lease).into_iter();
@@ -274,8 +277,8 @@ impl Clients {
         renewals.due.filter(|_| renewals.in_flight.is_none())
     }
 
-    /// Starts the next renewal batch if it is due, and returns the sessions and timeouts for the leader to touch.
-    /// [`Clients::end_renewal`] completes the batch.
+    /// Starts the next batch of lease renewals if it is due, and returns the sessions that the leader should keep
+    /// alive, each with a timeout. [`Clients::end_renewal`] completes the batch.
     pub(crate) fn begin_renewal(&mut self) -> Option<Vec<(SessionId, i32)>> {
         let now = self.now;
         self.renewal_deadline().filter(|due| *due <= now)?;
@@ -302,12 +305,12 @@ impl Clients {
         Some(touches)
     }
 
-    /// Extends the leases of the batch in flight, which the leader has confirmed. Returns the requests that are now
-    /// unblocked.
+    /// Extends the leases whose renewal was in flight, now that the leader has confirmed it. Returns the requests that
+    /// were waiting for the renewal.
     ///
-    /// `all_alive` means that the leader found every session of the batch alive, which an Apache leader does not
-    /// report. Without it, only an unexpired lease proves that the touch arrived in time, and the other connections
-    /// close.
+    /// `all_alive` means that the leader found all of those sessions alive, which an Apache leader does not report. If
+    /// it is false, only a lease that is still valid proves that the keep-alive reached the leader before the session
+    /// could expire. Connections without such a lease are closed.
     pub(crate) fn end_renewal(
         &mut self,
         db: &Database,

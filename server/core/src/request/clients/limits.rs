@@ -93,8 +93,9 @@ impl Clients {
         true
     }
 
-    /// Charges one watch notification to the transaction that is being applied; false if its budget is exhausted. A
-    /// transaction can cause as many notifications as its changes times the recursive watches above them.
+    /// Adds the cost of one watch notification to the total for the transaction that is being applied; false if that
+    /// total is already over the limit. The limit is needed because each of a transaction's changes can fire every
+    /// recursive watch on its ancestors.
     pub(super) fn may_notify(&mut self, cost: u64, out: &mut Outputs) -> bool {
         let fits = self.notified_cost <= self.limits.replies_bytes.min(NOTIFIED_COST_MAX);
         self.notified_cost += cost + NOTIFICATION_BYTES;
@@ -114,16 +115,17 @@ impl Clients {
         self.watches.needs_purge()
     }
 
-    /// Sets the current time and resets the reply budget before the core handles an input.
+    /// Sets the current time and resets the count of reply bytes, which is limited per call to `Peer::handle`.
     pub(crate) fn begin_turn(&mut self, now: Mono) {
         self.now = now;
         self.turn_bytes = 0;
     }
 
-    /// Charges a reply of `len` bytes to the budget of the current input; false if it does not fit. The first reply
-    /// always fits.
+    /// Counts a reply of `len` bytes against the limit for the current call to `Peer::handle`; false if it does not
+    /// fit. The first reply always fits.
     ///
-    /// Replies are buffered until the input is handled, and one commit can unblock thousands of reads of large nodes.
+    /// The limit is needed because replies are buffered until that call returns, and one commit can unblock thousands
+    /// of reads of large nodes.
     pub(super) fn fits_this_turn(&mut self, len: usize, out: &mut Outputs) -> bool {
         let before = self.turn_bytes;
         self.turn_bytes = before.saturating_add(len as u64);

@@ -15,8 +15,9 @@ use crate::request::read::{ReadContext, read};
 use crate::time::Mono;
 
 impl Clients {
-    /// Answers a cheap read of one node without a watch, if the connection has no pending requests and a fresh lease.
-    /// Returns `None` if the request must take the exclusive lock.
+    /// Answers a cheap read of one node without a watch, if the connection has no pending requests and its session
+    /// lease (the guarantee that the session is alive) needs no update. Returns `None` if the request must take the
+    /// exclusive lock.
     pub(crate) fn read_shared<'a>(
         &self,
         db: &Database,

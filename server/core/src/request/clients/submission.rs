@@ -1,4 +1,5 @@
-//! Client requests that the connection queues pass back to the current role, to be submitted to the leader.
+//! Client requests that need the leader. `Clients` returns them to its caller, which proposes them if this server leads
+//! and forwards them otherwise.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -32,8 +33,8 @@ pub(crate) enum SubmissionKind {
     Sync(Bytes),
 }
 
-/// The requests of a connection that is no longer blocked. The caller resubmits `submissions` first, then handles
-/// `frames`.
+/// The requests of a connection that has stopped waiting for its session handshake, a leader or a lease renewal. The
+/// caller resubmits `submissions` to the leader first, then handles `frames`.
 #[derive(Debug)]
 pub(crate) struct ReleasedRequests {
     pub(crate) conn: ConnId,
@@ -42,7 +43,7 @@ pub(crate) struct ReleasedRequests {
 }
 
 impl ReleasedRequests {
-    /// Releases only backlog frames, with no writes to resubmit.
+    /// Creates a value with only the frames that arrived while the connection was blocked, and no writes to resubmit.
     pub(super) fn frames(conn: ConnId, frames: VecDeque<ClientFrame>) -> Self {
         Self {
             conn,

@@ -94,8 +94,8 @@ impl Conn {
         })
     }
 
-    /// Whether a closeSession is deferred or in the backlog. The leader executes a closeSession without checking which
-    /// server owns the session.
+    /// Whether the client has sent a closeSession that is not yet submitted to the leader. This needs its own check
+    /// because the leader executes a closeSession even if the session has moved to another server.
     fn has_queued_close(&self) -> bool {
         self.deferred
             .frames
@@ -192,7 +192,8 @@ impl Clients {
         self.update_suspension_deadline();
     }
 
-    /// Marks a session's connection as `moved`, if the reconnect `id` is later than the one that opened the connection.
+    /// Marks a session's connection as `moved` (superseded), if the reconnect `id` is later than the one that opened
+    /// the connection.
     pub(crate) fn session_moved(&mut self, session: SessionId, id: MoveId) {
         let conn = self.by_session.get(&session);
         if let Some(conn) = conn.and_then(|conn| self.conns.get_mut(conn)) {
@@ -207,7 +208,7 @@ impl Clients {
         }
     }
 
-    /// Discards the lease renewal in flight after the leader is lost.
+    /// Discards the renewal of session leases (`lease.rs`) that is in flight, after the leader is lost.
     pub(crate) fn abort_renewal(&mut self) {
         self.renewals.abort();
     }
@@ -276,7 +277,8 @@ impl Clients {
         self.update_suspension_deadline();
     }
 
-    /// Closes a connection that cannot resume or has exceeded a backlog limit, and reports the reason as an event.
+    /// Closes a connection that cannot resume under a new leader or has exceeded a limit on buffered frames, and
+    /// reports the reason as an event.
     pub(super) fn end_suspension(&mut self, id: ConnId, why: HoldEndReason, out: &mut Outputs) {
         out.push(Output::Event(PeerEvent::HoldEnded { reason: why }));
         self.close(id, why.reason(), out);
@@ -289,7 +291,8 @@ impl Clients {
             .is_some_and(|c| c.suspended_until.is_some())
     }
 
-    /// Adds a frame of a suspended connection to its backlog. Pings are answered instead, subject to the session lease.
+    /// Queues a frame of a suspended connection until a leader is established. A ping is answered instead, as long as
+    /// the session lease (the guarantee that the session is alive) lasts.
     pub(crate) fn queue_while_suspended(
         &mut self,
         db: &Database,
@@ -314,7 +317,8 @@ impl Clients {
         }
     }
 
-    /// Returns released frames to the front of a connection's backlog, if the role ended before they were handled.
+    /// Puts frames back at the front of a connection's backlog of waiting requests. Used if they were taken out to be
+    /// handled, but this server's role ended first.
     pub(crate) fn put_back(&mut self, id: ConnId, frames: VecDeque<ClientFrame>) {
         if let Some(conn) = self.conns.get_mut(&id) {
             self.backlog_totals.put_back(&mut conn.backlog, frames);
@@ -322,7 +326,8 @@ impl Clients {
     }
 
     /// Resumes the suspended connections under a newly established leader, and closes those for which that is unsafe.
-    /// Returns the connections that must repeat their session handshake, and the released requests of the others.
+    /// Returns the connections that must repeat their session handshake and, for the other connections, the requests to
+    /// resubmit or handle now.
     pub(crate) fn resume(
         &mut self,
         db: &Database,
@@ -378,7 +383,8 @@ impl Clients {
     }
 
     /// Closes all connections after the database was replaced, for example by a snapshot: the outcomes of their writes
-    /// and the watch events that they missed are unknown. The server is not serving, so all of them are suspended.
+    /// and the watch events that they missed are unknown. This happens only while the server is not serving, so every
+    /// connection is a suspended one.
     pub(crate) fn state_replaced(&mut self, out: &mut Outputs) {
         for id in self.ids_where(|_, _| true) {
             self.end_suspension(id, HoldEndReason::Unknowable, out);

@@ -13,7 +13,8 @@ use crate::status::PeerEvent;
 /// Bytes that each read counts for the node's `Stat` (Apache's `DataTree.STAT_OVERHEAD_BYTES`).
 const STAT_BYTES: u64 = 68;
 
-/// In a batch of at least this many changes, consecutive deletions in one namespace are reported as a single event.
+/// If at least this many znode changes are reported together, consecutive deletions under one top-level znode are
+/// merged into a single metrics event.
 const BULK_MIN: usize = 1024;
 
 fn len(bytes: usize) -> u64 {
