@@ -51,7 +51,8 @@ figures! {
     AllNotified = "last_told_ms", "all told ms", 2;
     /// CPU time of all servers per request, in microseconds.
     ServerTime = "server_us_per_request", "server us/request", 1;
-    /// Time for which Quorate's servers held the core lock, as a percentage of their CPU time.
+    /// Time that Quorate's servers spent in serial request processing, under their core lock, as a percentage of their
+    /// CPU time.
     CoreLockShare = "serial_percent", "serial %", 1;
     /// CPU time that the servers use to start up, in seconds.
     StartupCpu = "server_cpu_seconds", "server cpu s", 2;
@@ -105,7 +106,8 @@ pub struct Line {
 /// The result of one measurement.
 #[derive(Debug, Clone)]
 pub struct Outcome {
-    /// Label of the case within its scenario, such as `10 x 1`.
+    /// Label of the measured case (parameter combination), such as `10 x 1` for 10 clients with 1 request in flight
+    /// each.
     pub case: String,
     /// The measured metrics and their values.
     pub figures: Figures,

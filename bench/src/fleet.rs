@@ -47,7 +47,8 @@ pub struct Fleet {
 pub struct Usage {
     /// Total CPU time of all servers.
     pub cpu_time: Duration,
-    /// Total time for which the servers held their core locks. `None` if any server does not report this metric.
+    /// Total time that the servers spent in serial request processing, under their core lock. `None` if any server does
+    /// not report this metric.
     pub locked: Option<Duration>,
     /// Resident memory of each server, in bytes.
     pub resident: Vec<u64>,
@@ -165,8 +166,8 @@ impl Fleet {
     }
 }
 
-/// Reads how long a server has held its core lock. `None` for Apache, which lacks the metric, and for a server that is
-/// not serving.
+/// Reads how long a server has spent in serial request processing, under its core lock. `None` for Apache, which lacks
+/// the metric, and for a server that is not serving.
 fn locked_time(server: &Server) -> Option<Duration> {
     let seconds = four_letter::monitored(server.client_address(), "zk_core_busy_seconds_total");
     Duration::try_from_secs_f64(seconds.ok()?.parse().ok()?).ok()

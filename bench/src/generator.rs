@@ -492,7 +492,8 @@ mod tests {
     fn a_burst_is_due_at_once() {
         let size = NonZeroU64::new(8).unwrap();
         let schedule = Schedule::Bursts { rate: 100, size };
-        // Two bursts of 8 are scheduled, at 0 and 80 ms. Evenly spaced requests would total only 10.
+        // At 100 requests per second, two bursts of 8 fall into 100 ms, at 0 and 80 ms. Evenly spaced requests would
+        // total only 10.
         let until = RunLimits::time(Duration::from_millis(100));
         let (record, served) = run(1, Duration::ZERO, schedule, until);
         assert_eq!((record.replies(), served), (16, 16));
@@ -504,7 +505,8 @@ mod tests {
         let pause = Duration::from_millis(300);
         let (record, served) = run(1, pause, Schedule::Open(1_000), until);
         assert_eq!((record.replies(), served), (500, 500));
-        // Requests scheduled in the first 200 ms (40 % of all) waited more than 100 ms.
+        // The server stalled for the first 300 ms, so the requests scheduled in the first 200 ms (40 % of all) waited
+        // more than 100 ms.
         assert!(record.quantile(0.61) > 99.0, "{}", record.quantile(0.61));
         assert!(record.max() > 290.0 && record.longest_pause() > 290.0);
     }

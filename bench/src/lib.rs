@@ -45,7 +45,7 @@ pub struct Run {
     pub servers: usize,
     /// The server implementation: Quorate or Apache.
     pub kind: Kind,
-    /// The round number, starting at 1.
+    /// Which repetition of the measurement this is (see `--rounds`), starting at 1.
     pub round: usize,
     /// The measured metrics and charts.
     pub outcome: Outcome,

@@ -14,7 +14,8 @@ use rustix::time::{
     timerfd_settime,
 };
 
-/// Maximum number of events per `epoll_wait`. Kept small, because the last socket in a batch waits for all the others.
+/// Maximum number of events per `epoll_wait`. Kept small, because the last ready socket is read only after all the
+/// others.
 const EVENTS_MAX: usize = 32;
 
 /// The epoll key that identifies the timerfd.

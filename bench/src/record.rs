@@ -54,8 +54,8 @@ impl LatencyRecorder {
         })
     }
 
-    /// Starts or resumes recording at `now`, in ns on the generator's clock. The gap before a resume does not count as
-    /// a pause.
+    /// Starts or resumes recording at `now`, in ns on the generator's clock. The gap before a resume does not count
+    /// toward the longest interval without a reply.
     pub fn begin(&mut self, now: u64) {
         self.began.get_or_insert(now);
         self.last_reply = now;

@@ -121,7 +121,8 @@ impl DiskBudgetMonitor {
             let (space, done) = (Arc::clone(&space), Arc::clone(&done));
             move || {
                 while !done.load(Ordering::Relaxed) {
-                    // Ignore errors: the measuring thread runs the same check and reports them.
+                    // Ignore errors on this background thread: the benchmark's measuring thread runs the same disk
+                    // check and reports them.
                     drop(lock_and_enforce(&space));
                     thread::park_timeout(INTERVAL);
                 }

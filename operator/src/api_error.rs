@@ -8,7 +8,8 @@ use kube::core::Status;
 
 use crate::quantity::Size;
 
-/// Part of the message with which the chart's admission policy rejects the pod of a migrated server.
+/// Part of the message with which the Helm chart's admission policy rejects the pod of an old ZooKeeper server that a
+/// migration has replaced.
 pub(crate) const FENCE_MESSAGE: &str = "has the vote of this server";
 
 /// The properties of an error response that the operator acts on.
@@ -22,7 +23,7 @@ pub(crate) struct ApiError<'a> {
     pub(crate) has_undeclared_field: bool,
     /// Whether an admission webhook does not support dry runs.
     pub(crate) is_dry_run_unsupported: bool,
-    /// Whether the migration's admission policy rejected the pod.
+    /// Whether the admission policy that keeps old ZooKeeper servers stopped during a migration rejected the pod.
     pub(crate) is_fenced: bool,
     /// Whether the error is about a PriorityClass, which the API server does not attribute to a field.
     pub(crate) concerns_priority_class: bool,

@@ -1,18 +1,19 @@
-//! Aggregates the rounds of each case into medians, and picks a representative round.
+//! Aggregates the rounds (repetitions) of each benchmark case into medians, and picks a representative round.
 
 use crate::Run;
 use crate::figure::{Figure, Figures, median};
 use crate::options::Scenario;
 use quorate_e2e::peers::Kind;
 
-/// The aggregated results of one case for each server implementation.
+/// The aggregated results of one case (a scenario with one combination of parameters) for each server implementation.
 #[derive(Debug)]
 pub struct Summary<'a> {
     /// The scenario that was run.
     pub scenario: Scenario,
     /// Number of servers in the ensemble.
     pub servers: usize,
-    /// Label of the case within its scenario, such as `10 x 1`.
+    /// Label of the measured case (parameter combination), such as `10 x 1` for 10 clients with 1 request in flight
+    /// each.
     pub case: &'a str,
     /// Results per server implementation, in the order in which they ran.
     pub kinds: Vec<Rounds<'a>>,

@@ -54,7 +54,8 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
         let follower = replace_a_follower(&mut fleet, leader, options.nice_follower)?;
         let meter = Meter::new(&mut fleet)?;
         let mut record = LatencyRecorder::new(SLICE)?;
-        // Not a scoped thread, so that a failed request returns at once instead of waiting for this thread's timeout.
+        // Not a scoped thread: if a request of the load generator fails, this function must return without waiting for
+        // the thread to time out.
         let joining = thread::spawn(move || first_write(follower, nodes, limit));
         while !joining.is_finished() {
             generator.run(&mut traffic, schedule, RunLimits::time(SLICE), &mut record)?;
@@ -89,7 +90,8 @@ fn replace_a_follower(fleet: &mut Fleet, leader: u8, low_priority: bool) -> Resu
     follower.empty()?;
     follower.low_priority = low_priority;
     std::fs::create_dir(follower.data_directory().join("version-2"))?;
-    // Sync the deletion of the old files now: a new machine would not cause this I/O on the shared disk.
+    // Flush the deletion of the follower's old files to disk before measuring: a follower on a new machine would not
+    // cause this I/O on the disk that all servers share.
     rustix::fs::syncfs(std::fs::File::open(follower.data_directory())?)?;
     let address = follower.client_address();
     fleet.ensemble.configure()?;

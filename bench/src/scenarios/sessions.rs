@@ -13,8 +13,7 @@ use crate::request::Request;
 /// Default for `--clients`: the number of idle sessions.
 const CLIENTS: usize = 5_000;
 
-/// The session count divided by this number is opened before the baseline memory sample, to exclude one-time
-/// allocations.
+/// One in this many sessions is opened before the baseline memory sample, so that one-time allocations are not counted.
 const BASELINE_DIVISOR: usize = 10;
 
 /// Time that the servers get to settle before their memory is sampled.

@@ -1,5 +1,5 @@
-//! Soak test: sustained writes at 70 % of peak throughput, with a leadership transfer in every period. Latency, memory
-//! and open files should stay flat.
+//! Soak test: sustained writes at 70 % of peak throughput, with one leadership transfer per period (a minute by
+//! default). Latency, memory and open files should stay flat.
 
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
@@ -24,10 +24,10 @@ const PERIOD_SECONDS: u64 = 60;
 /// The sustained load, as a fraction of peak throughput.
 const LOAD: f64 = 0.7;
 
-/// Number of report rows into which the periods are grouped.
+/// Number of report rows for the sustained load. Each row summarizes `PERIODS` load periods.
 const ROWS: u32 = 6;
 
-/// Number of periods per report row.
+/// Number of load periods per report row. A period lasts `--seconds` and includes one leadership transfer.
 const PERIODS: u32 = 10;
 
 /// Measures peak throughput, then runs the soak periods.

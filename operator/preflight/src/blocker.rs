@@ -36,14 +36,15 @@ impl std::fmt::Display for Blocker {
 /// A parsed entry of `status.migration.blockers`, which the CRD stores as plain text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordedBlocker<'a> {
-    /// The entry of [`Blocker::not_authorized`].
+    /// The old StatefulSet lacks the annotation that lets the operator scale it; see [`Blocker::not_authorized`].
     NotAuthorized,
     /// Any other entry, with its message.
     Other(&'a str),
 }
 
 impl<'a> RecordedBlocker<'a> {
-    /// Parses an entry. It relies only on the annotation's key, because the wording differs between operator versions.
+    /// Parses an entry of `status.migration.blockers`. Looks only for the key of the `quorate.dev/migrate-to`
+    /// annotation, because the wording around it differs between operator versions.
     pub fn parse(entry: &'a str) -> Self {
         match entry.contains(MIGRATE_TO_ANNOTATION) {
             true => Self::NotAuthorized,

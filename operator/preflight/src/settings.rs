@@ -15,7 +15,8 @@ const TICK_MS: i64 = 2000;
 /// Maximum length of a setting value that is copied to the new ensemble.
 const VALUE_LEN_MAX: usize = 256;
 
-/// The constraint on a setting's new value, relative to its old value. The number is the `ZkEnsemble` default.
+/// The constraint on a setting's value after the migration, relative to its value on the old servers. A variant's
+/// number is the setting's default in a `ZkEnsemble`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Rule {
     Equal(i64),

@@ -91,7 +91,8 @@ fn scan(values: &mut Values, text: &str) {
         .map(|line| line.trim_matches(['\u{feff}', ' ', '\t']));
     for line in lines.filter(|line| !line.starts_with(['#', '!'])) {
         for part in line.split(['"', '\'', '\\']) {
-            // A lone `key=value` may have spaces in its value, as in a list. Otherwise split on whitespace.
+            // If this text is a single `key=value`, the value may contain spaces, as a list does. Otherwise treat each
+            // whitespace-separated word as a possible `key=value`.
             match part.split_once('=') {
                 Some((key, value))
                     if is_known(normalize_key(key.trim())) && !value.contains('=') =>

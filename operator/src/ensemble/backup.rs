@@ -1,6 +1,6 @@
-//! Derives the `BackupHealthy` condition and `status.backup` from the backup agent's report.
+//! Derives the `BackupHealthy` condition and `status.backup` from the report of the backup agent (the upload sidecar).
 //!
-//! The recorded archive time advances in coarse steps, so that a healthy backup rarely causes a status write.
+//! `status.backup.archivedUntil` advances in coarse steps, so that a healthy backup rarely causes a status write.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;

@@ -78,8 +78,8 @@ pub struct DesiredObjects {
     /// The StatefulSet of the backup observer, if backups are enabled. It has no PodDisruptionBudget, because a budget
     /// for a single pod would block drains forever.
     pub backup: Option<StatefulSet>,
-    /// EndpointSlices that add the new servers to the Services of a migrated ensemble. They depend on the observed
-    /// pods, so `build` leaves this empty.
+    /// EndpointSlices that add the new servers to the Services of the old ensemble that is migrated from. They depend
+    /// on the observed pods, so `build` leaves this empty.
     pub old_services: Vec<EndpointSlice>,
 }
 
@@ -105,13 +105,15 @@ impl ClaimSettings {
     }
 }
 
-/// The config hash of each StatefulSet's pod template: the revision of the runtime settings that it was created with.
-/// The hash stays pinned while servers reload those settings, so that no pod restarts; see `plan/settings.rs`.
+/// The config hash of each StatefulSet's pod template: a hash of the runtime-reloadable settings as they were when the
+/// template was created. It stays pinned while servers reload changed settings, so that no pod restarts; see
+/// `plan/settings.rs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConfigHashes {
-    /// The pinned config hash of each pod template, by StatefulSet name.
+    /// The hash of the runtime-reloadable settings that each pod template keeps, by StatefulSet name.
     pub config_hashes: BTreeMap<String, String>,
-    /// Per-setting hashes for the templates that running pods were created from, by StatefulSet name.
+    /// A hash of each restart-only setting in the templates of running pods, by StatefulSet name. Used to name the
+    /// settings that cause a restart.
     pub known: BTreeMap<String, KnownSettings>,
 }
 
@@ -125,7 +127,8 @@ impl From<BTreeMap<String, String>> for ConfigHashes {
 }
 
 impl ConfigHashes {
-    /// Returns the pinned config hash of this group's StatefulSet, or else the hash of the current settings.
+    /// Returns the hash of the runtime-reloadable settings for this group's pod template: the one pinned for its
+    /// StatefulSet, or else that of the current settings.
     fn for_group(&self, ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> String {
         let known = self.config_hashes.get(&servers.set_name(ensemble));
         known

@@ -43,8 +43,8 @@ pub fn next_action(
     match &ensemble.tls.source {
         CertificateSource::Operator => decide::next_action(seen?, &names::required(ensemble), now),
         CertificateSource::Secret(_) => None,
-        // The issuer or a host name is forbidden. Leave any cert-manager `Certificate` from when it was allowed
-        // unchanged.
+        // The operator's allowlists forbid the issuer or a host name. If a cert-manager `Certificate` was created while
+        // they were allowed, leave it unchanged.
         CertificateSource::Issuer(_) if ensemble.issuing_violation.is_some() => None,
         CertificateSource::Issuer(_) => decide::next_cert_manager_action(seen?),
     }

@@ -32,7 +32,7 @@ pub struct Context<M> {
     pub members: M,
     /// Leader election state; confirms that this operator holds the Lease.
     pub leadership: Arc<Leadership>,
-    /// Operator-wide settings and the root key.
+    /// Operator-wide settings, and the root key from which the operator derives its password for each ensemble.
     pub defaults: OperatorSettings,
     /// The operator's Prometheus metrics.
     pub metrics: Metrics,

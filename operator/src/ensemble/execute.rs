@@ -30,15 +30,16 @@ use crate::members::Members;
 pub(super) struct Outcome {
     /// Whether a certificate was issued. The observed state is then stale, so the reconcile stops and requeues.
     pub(super) certificate_issued: bool,
-    /// Objects that the API server rejected. The cause can disappear without a watch event.
+    /// Objects that the API server rejected. The cause, such as a full quota, can disappear without a watch event, so
+    /// the operator has to poll.
     pub(super) rejections: Vec<Rejection>,
     /// The ensemble whose rollout must finish before this ensemble may restart a pod.
     pub(super) waiting_for: Option<PermitHolder>,
-    /// Whether the plan's step was attempted.
+    /// Whether the plan's single disruptive step, such as a pod restart, was attempted.
     pub(super) step_attempted: bool,
     /// Error message from a server or the API server, if the plan's step failed.
     pub(super) step_failure: Option<String>,
-    /// The error that interrupted the writes, if the status may still be written after it.
+    /// The error that interrupted the writes, if it is of a kind that still allows the status to be updated.
     pub(super) error: Option<ReconcileError>,
     /// Changes by other writers that the apply reverted.
     reverted: Vec<RevertedChange>,
@@ -49,12 +50,13 @@ pub(super) struct Outcome {
     claim_annotation_failed: bool,
 }
 
-/// Executes a persisted plan, and publishes Events for reverted changes and rejected objects.
+/// Executes a plan whose decisions are already saved in the status, and publishes Events for reverted changes and
+/// rejected objects.
 ///
 /// # Errors
 ///
-/// Fails if the status must not be written either: an object changed since it was observed, the Lease is lost, or the
-/// namespace is being deleted. Any other error is returned in the `Outcome`.
+/// Fails only on errors that also rule out the status update: an object changed since it was observed, the Lease is
+/// lost, or the namespace is being deleted. Any other error is returned in the `Outcome`.
 pub(super) async fn execute<M: Members>(
     context: &Context<M>,
     persisted: &PersistedPlan<'_>,
@@ -70,7 +72,8 @@ pub(super) async fn execute<M: Members>(
     Ok(outcome)
 }
 
-/// Makes the writes in order. Results recorded in `outcome` before an error are kept.
+/// Issues a due certificate, applies the objects and executes the plan's step, in that order. Results recorded in
+/// `outcome` before an error are kept.
 async fn write<M: Members>(
     context: &Context<M>,
     persisted: &PersistedPlan<'_>,

@@ -400,8 +400,8 @@ fn is_owned_by_predecessor(metadata: &ObjectMeta, ensemble: &ValidatedEnsemble) 
     })
 }
 
-/// Classifies the objects that have the ensemble's names by owner: this ensemble, a deleted predecessor, or someone
-/// else.
+/// Classifies the objects whose names the ensemble needs by their owner: this ensemble, a deleted ensemble of the same
+/// name, or someone else.
 #[derive(Default)]
 struct ObjectOwners {
     versions: BTreeMap<String, String>,

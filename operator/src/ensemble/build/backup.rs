@@ -91,7 +91,7 @@ fn claim_volume(name: &str, claim: &str, read_only: bool) -> Volume {
         name: name.to_owned(),
         persistent_volume_claim: Some(PersistentVolumeClaimVolumeSource {
             claim_name: claim.to_owned(),
-            // The kubelet does not change file ownership on a read-only volume.
+            // Mark the volume itself read-only, so that the kubelet does not change the ownership of its files.
             read_only: read_only.then_some(true),
         }),
         ..Volume::default()

@@ -25,13 +25,13 @@ pub(super) const FILE_NAME: &str = "zoo.cfg";
 /// The file on the data volume in which a server stores its latest known membership.
 const MEMBERS_FILE: &str = "/data/members";
 
-/// Runtime settings that older operator versions treated as requiring a restart.
+/// Settings that servers reload at runtime, but that older operator versions treated as requiring a restart.
 const LEGACY_RESTART_KEYS: [&str; 2] = [
     "DigestAuthenticationProvider.superDigest",
     "quorate.operatorDigest",
 ];
 
-/// Number of leading SHA-256 bytes that form a settings revision.
+/// Number of leading SHA-256 bytes that form a settings revision (the hash of the runtime-reloadable settings).
 const REVISION_BYTES: usize = 16;
 
 /// Prefix of the keys `quorate.zone.<id>`, which give the zone of each server.
@@ -63,8 +63,8 @@ pub(super) fn config_map(
 
 /// Renders the `zoo.cfg` settings that take effect only on restart; their fingerprint goes into the pod template.
 ///
-/// For a legacy `config_hash` the result also includes the password digests, as it did in older operator versions. An
-/// operator upgrade therefore restarts no pod, and the legacy template is replaced when a digest changes.
+/// If an older operator version wrote `config_hash`, the result also includes the password digests, as it did in that
+/// version. An operator upgrade therefore restarts no pod, and the old template is replaced when a digest changes.
 pub(super) fn restart_settings(ensemble: &ValidatedEnsemble, config_hash: &str) -> String {
     let is_earlier = is_legacy_hash(config_hash);
     let stays = |key: &str| is_earlier && LEGACY_RESTART_KEYS.contains(&normalize_key(key));
@@ -79,8 +79,8 @@ pub(super) fn restart_settings(ensemble: &ValidatedEnsemble, config_hash: &str) 
 pub fn revision(ensemble: &ValidatedEnsemble) -> String {
     let settings = settings(ensemble).into_iter();
     let mut text = lines(settings.filter(|(key, _)| is_runtime(key)));
-    // Hash the peer TLS phase too, so that a server that reports this revision has read this phase's file (see
-    // `plan/peer_tls.rs`). The variant names are hashed, so renaming one changes the revision.
+    // Hash the rollout phase of peer TLS too, so that a server that reports this hash has provably read the `zoo.cfg`
+    // of that phase (see `plan/peer_tls.rs`). The variant names are hashed, so renaming one changes the hash.
     if let phase @ (PeerTlsPhase::Accept | PeerTlsPhase::Prefer) = ensemble.tls.peer_phase {
         push_line(&mut text, &format!("{phase:?}"));
     }
@@ -94,7 +94,8 @@ fn is_runtime(key: &str) -> bool {
     RUNTIME_KEYS.contains(&key) || key.starts_with(ZONE_KEY_PREFIX)
 }
 
-/// Renders the header and all settings of `zoo.cfg`, including the settings revision.
+/// Renders the header and all settings of `zoo.cfg`, including the settings revision (the hash of the
+/// runtime-reloadable settings).
 fn render_settings(ensemble: &ValidatedEnsemble) -> String {
     let mut settings = settings(ensemble);
     settings.insert("quorate.settings.revision".to_owned(), revision(ensemble));
@@ -110,7 +111,8 @@ fn lines(settings: impl Iterator<Item = (String, String)>) -> String {
     text
 }
 
-/// Merges the defaults, the user's settings and the operator's own. Excludes the revision, zones and members.
+/// Merges the default, the user's and the operator's `zoo.cfg` settings. Excludes `quorate.settings.revision` and the
+/// zone and member lines.
 fn settings(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     let mut settings: BTreeMap<&str, &str> = DEFAULTS.into();
     settings.extend(tls::defaults(ensemble));
@@ -131,9 +133,10 @@ fn settings(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
     settings.extend([
         ("admin.serverPort", admin_port.as_str()),
         ("dataDir", DATA_DIR),
-        // An empty volume must not vote: it may have replaced one that held data.
+        // A server with an empty volume must not vote: the volume may have replaced one that held data.
         ("db.autocreate", "false"),
-        // 0 retries binding the election port forever: a pod keeps its DNS name while its IP address changes.
+        // Retry binding the election port forever (0 means unlimited): a pod keeps its DNS name while its IP address
+        // changes.
         ("electionPortBindRetry", "0"),
         // The pod's own DNS name may not resolve yet when the server starts to listen.
         ("quorumListenOnAllIPs", "true"),
@@ -148,7 +151,7 @@ fn settings(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
 }
 
 /// Renders the zone of each server, for display on the admin page. An entry in `spec.config` takes precedence. These
-/// lines are not part of the settings revision, so the operator does not wait for servers to load them.
+/// lines are left out of the settings hash that servers report, so the operator does not wait for servers to load them.
 fn zone_list(ensemble: &ValidatedEnsemble, zones: &Zones) -> String {
     let mut text = String::new();
     for (id, zone) in zones.iter() {

@@ -1,6 +1,6 @@
-//! Records a short hash of each setting per config fingerprint, so that an event can name the changed settings that
-//! cause a pod restart. The record is an annotation of the StatefulSet, not of its pod template, so updating it
-//! restarts no pod.
+//! Records a short hash of each setting per config fingerprint (the hash of all settings that require a restart), so
+//! that an Event can name the changed settings that cause a pod restart. The record is an annotation of the
+//! StatefulSet, not of its pod template, so updating it restarts no pod.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,8 @@ pub(in crate::ensemble) const KNOWN_SETTINGS_ANNOTATION: &str =
 /// Maps each setting key to a short hash of its value.
 type Hashes = BTreeMap<String, String>;
 
-/// Per-setting hashes of the settings that require a restart, keyed by the config fingerprint of a pod template.
+/// A hash of each setting that requires a restart, keyed by the config fingerprint (the combined hash of those
+/// settings) of a pod template.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KnownSettings(BTreeMap<String, Hashes>);
 

@@ -55,8 +55,8 @@ fn budget(
                 match_labels: Some(labels::selector_labels(ensemble, role, None)),
                 ..LabelSelector::default()
             }),
-            // A server that is briefly unready during an election still counts, so its eviction must respect the
-            // budget.
+            // A server that is briefly unready during an election is still needed, so its eviction must respect the
+            // budget too.
             unhealthy_pod_eviction_policy: Some("IfHealthyBudget".to_owned()),
             ..PodDisruptionBudgetSpec::default()
         }),

@@ -22,8 +22,8 @@ use crate::ensemble::validate::{DATA_VOLUME, ValidatedEnsemble};
 /// `minDomains` of the topology spread constraints when `voters.spread` is `Required`.
 const DOMAINS_MIN: i32 = 3;
 
-/// Config hash suffix that marks a pod template with `nodeTaintsPolicy: Honor`. Templates from older operator versions
-/// lack it, and are kept until something else changes them.
+/// Suffix of a pod template's settings hash, which marks that the template has `nodeTaintsPolicy: Honor`. Templates
+/// from older operator versions lack it, and are kept until they have to change for another reason.
 const HONORS_TAINTS_SUFFIX: &str = "-taints";
 
 /// The well-known node label for the availability zone.
@@ -117,8 +117,8 @@ impl ServerGroup<'_> {
         labels
     }
 
-    /// Returns the config hash for a new pod template: the settings `revision`, plus a suffix if the template honors
-    /// taints.
+    /// Returns the config hash for a new pod template: `revision` (the hash of the runtime-reloadable settings), plus a
+    /// suffix if the template has `nodeTaintsPolicy: Honor`.
     pub(super) fn config_hash(self, ensemble: &ValidatedEnsemble, revision: String) -> String {
         match self.spreads_strictly(ensemble) {
             true => revision + HONORS_TAINTS_SUFFIX,
@@ -159,8 +159,8 @@ impl ServerGroup<'_> {
             max_skew: 1,
             // Without `minDomains`, a single-zone cluster would count as evenly spread.
             min_domains: strictly.then_some(DOMAINS_MIN),
-            // By default a tainted node counts as a domain with zero voters, which would limit all other domains to
-            // one.
+            // By default a tainted node counts as a topology domain with zero voters, so `maxSkew: 1` would allow only
+            // one voter in each other domain.
             node_taints_policy: (strictly && honors_taints).then(|| "Honor".to_owned()),
             when_unsatisfiable: if strictly {
                 "DoNotSchedule".to_owned()

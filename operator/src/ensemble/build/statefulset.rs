@@ -37,12 +37,12 @@ const GRACE_PERIOD_S: i32 = 30;
 /// template, which triggers a rollout.
 pub(in crate::ensemble) const CONFIG_ANNOTATION: &str = "quorate.dev/config-fingerprint";
 
-/// Pod annotation with the config hash: the revision of the runtime settings when the template was first created. If
-/// the servers cannot reload settings, it is updated to the latest revision, which restarts them.
+/// Pod annotation with the config hash: the hash of the runtime-reloadable settings when the template was first
+/// created. If the servers cannot reload settings, it is updated to the latest hash, which restarts them.
 pub(in crate::ensemble) const SETTINGS_ANNOTATION: &str = "quorate.dev/settings-revision";
 
-/// Builds the StatefulSet of a server group. `known` holds the per-setting hashes for its existing pods. `claims` is
-/// ignored for groups without persistent volumes.
+/// Builds the StatefulSet of a server group. `known` holds a hash of each setting of its existing pods, so that a
+/// restart can name the changed settings. `claims` is ignored for groups without persistent volumes.
 pub(super) fn stateful_set(
     ensemble: &ValidatedEnsemble,
     servers: ServerGroup<'_>,

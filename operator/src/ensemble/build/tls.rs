@@ -43,7 +43,8 @@ pub(super) fn defaults(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'sta
     if ensemble.tls.client != ClientTlsMode::Disabled {
         settings.push(("ssl.clientAuth", "none"));
     }
-    // The old ensemble's Service routes plaintext and TLS clients to the same port, even after the migration.
+    // If the ensemble that is migrated from served plaintext and TLS on one port, its Service routes both kinds of
+    // client to the same port, even after the migration.
     let old = ensemble.migration.as_ref();
     if ensemble.tls.client == ClientTlsMode::Allow
         && old.is_some_and(MigrationSpec::has_unified_port)
@@ -84,9 +85,9 @@ pub(super) fn settings(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'sta
             ("ssl.quorum.keyStore.location", TLS_DIR),
             ("ssl.quorum.trustStore.location", TLS_DIR),
             ("ssl.quorum.clientAuth", "need"),
-            // Verify host names strictly, or any certificate from the CA could impersonate any server.
-            // `fips-mode=false` and the explicit `hostnameVerification` each disable the exception for X.509 v1
-            // certificates.
+            // Verify host names strictly, or any certificate from the CA could impersonate any server. By default,
+            // servers may skip this check for X.509 v1 certificates; `fips-mode=false` and an explicit
+            // `hostnameVerification` each prevent that.
             ("fips-mode", "false"),
             ("ssl.quorum.hostnameVerification", "true"),
             // A pod's IP has no reverse DNS entry before the pod is ready, so a connecting peer's name cannot be
@@ -97,8 +98,8 @@ pub(super) fn settings(ensemble: &ValidatedEnsemble) -> Vec<(&'static str, &'sta
     settings
 }
 
-/// Builds the volume with the certificate, key and CA bundle; `None` without TLS. For a legacy `config_hash` it mounts
-/// the whole Secret, as older operator versions did.
+/// Builds the volume with the certificate, key and CA bundle; `None` without TLS. If an older operator version created
+/// the pod template, as `config_hash` shows, the whole Secret is mounted as in that version.
 pub(super) fn volume(ensemble: &ValidatedEnsemble, config_hash: &str) -> Option<Volume> {
     let keys = (!is_legacy_hash(config_hash)).then(|| mounted_keys(ensemble));
     let volume = || secret_volume(TLS_VOLUME, &ensemble.tls_secret_name(), keys.as_deref());

@@ -8,8 +8,8 @@ use crate::ensemble::validate::{DATA_VOLUME, LOG_VOLUME, ValidatedEnsemble};
 /// Mount path of the data volume.
 pub(super) const DATA_DIR: &str = "/data";
 
-/// Mount path of the separate transaction log volume. All servers share one `zoo.cfg`, so on zone observers this is a
-/// plain subdirectory of the data volume.
+/// Mount path of the separate transaction log volume. Per-zone observers have no such volume but share the same
+/// `zoo.cfg`, so for them this is a plain subdirectory of the data volume.
 pub(super) const LOG_DIR: &str = "/data/txlog";
 
 /// Returns the mounts of the data volume and, if the group has one, the transaction log volume.

@@ -93,7 +93,7 @@ fn usable_leaf<'a>(
         );
         return Err(("SecretRefused", message));
     }
-    // A certificate that was requested before its issuer or host name became forbidden stays in use.
+    // A certificate stays in use if it was requested before the operator's allowlists forbade its issuer or host name.
     let request = seen.and_then(|seen| seen.request.as_ref());
     let asked = matches!(
         request,

@@ -17,7 +17,8 @@ const REQUEST_ANNOTATION: &str = "cert-manager.io/certificate-name";
 /// Name suffix of the cert-manager `Certificate` objects that the operator creates.
 const REQUEST_SUFFIX: &str = "-tls-issued";
 
-/// Name suffix of the Secret with the operator's root key, and the field that holds the key.
+/// Name suffix of the Secret with the root key from which the operator derives its passwords, and the field that holds
+/// the key.
 const OPERATOR_KEY: (&str, &str) = ("-key", "key");
 
 /// Returns the reason why servers must not mount `secret`, phrased to follow "Secret NAME"; `None` if they may.

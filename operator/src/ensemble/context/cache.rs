@@ -8,12 +8,13 @@ use k8s_openapi::jiff::Timestamp;
 use crate::ensemble::rejection::Rejection;
 use crate::ensemble::status::Incident;
 
-/// Seconds after which a pod that was not observed missing again is assumed to exist, and its entry is dropped.
+/// Seconds without a new observation of a pod as missing, after which the pod is assumed to exist and its record is
+/// dropped.
 const MISSING_EXPIRY_S: i64 = 60;
 
 /// In-memory state kept between reconciles, mainly the fingerprint and `resourceVersion` of each applied object, to
-/// skip redundant writes. After an operator restart every object is applied once more, and every ongoing rejection
-/// and incident is reported once more.
+/// skip redundant writes. After an operator restart every object is applied once more, and every ongoing API rejection
+/// and server incident (such as a crash) is reported once more.
 #[derive(Debug, Default)]
 pub struct ReconcileCache {
     entries: Mutex<BTreeMap<String, Entry>>,
@@ -42,7 +43,8 @@ struct Entry {
 }
 
 impl ReconcileCache {
-    /// Records the ensemble's current rejections, and returns those of its previous reconcile.
+    /// Records the ensemble's objects that the API server currently rejects, and returns those of the previous
+    /// reconcile.
     pub(in crate::ensemble) fn replace_rejections(
         &self,
         namespace: &str,
@@ -54,7 +56,8 @@ impl ReconcileCache {
         std::mem::replace(&mut reported.rejections, current)
     }
 
-    /// Records the ensemble's current incidents, and returns those of its previous reconcile.
+    /// Records the ensemble's current server incidents, such as crashes and evictions, and returns those of the
+    /// previous reconcile.
     pub(in crate::ensemble) fn replace_incidents(
         &self,
         namespace: &str,
@@ -66,7 +69,7 @@ impl ReconcileCache {
         std::mem::replace(&mut reported.incidents, current)
     }
 
-    /// Drops the ensemble's recorded rejections and incidents.
+    /// Forgets which rejected objects and server incidents (such as crashes) were already reported for the ensemble.
     pub(super) fn forget_reported(&self, namespace: &str, name: &str) {
         lock(&self.reported).remove(&format!("{namespace}/{name}"));
     }

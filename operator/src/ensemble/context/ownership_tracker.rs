@@ -15,15 +15,17 @@ use std::sync::{Mutex, PoisonError};
 use k8s_openapi::jiff::Timestamp;
 use quorate_crd::ManagingOperator;
 
-/// Seconds that an ensemble's owner has to respond to a challenge before another operator takes over. Longer than a
-/// reconcile, and than a Lease failover between the owner's replicas.
+/// Seconds that the operator managing an ensemble has to answer another operator's takeover request (a challenge)
+/// before it loses the ensemble. Longer than a reconcile, and than a Lease failover between the managing operator's
+/// replicas.
 pub(in crate::ensemble) const CHALLENGE_TIMEOUT_S: i64 = 90;
 
-/// Seconds to wait, after finding another operator active, before challenging it again.
+/// Seconds to wait, after finding that another operator actively manages an ensemble, before requesting a takeover
+/// again.
 const CHALLENGE_INTERVAL_S: i64 = 300;
 
-/// This operator's ownership state for each ensemble, by uid. Held in memory only, so a pending challenge's timeout
-/// starts over after a restart.
+/// This operator's knowledge of who manages each ensemble, by uid. Held in memory only, so the timeout of a pending
+/// takeover request starts over after a restart.
 #[derive(Debug, Default)]
 pub struct OwnershipTracker(Mutex<BTreeMap<String, OwnershipState>>);
 
@@ -32,7 +34,7 @@ pub struct OwnershipTracker(Mutex<BTreeMap<String, OwnershipState>>);
 pub(in crate::ensemble) enum OwnershipState {
     /// `status.operator` names this operator.
     Owned,
-    /// This operator's challenge to the owner has been pending since the given time.
+    /// This operator's request to take over from the managing operator has been unanswered since the given time.
     Challenging(Timestamp),
     /// Another operator was found to be active at the given time.
     OtherActive(Timestamp),
@@ -40,14 +42,14 @@ pub(in crate::ensemble) enum OwnershipState {
     Unsupported,
 }
 
-/// The action to take after reading the claim in `status.operator`.
+/// The action to take after reading `status.operator`, which names the operator that manages the ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::ensemble) enum OwnershipAction {
-    /// Reconcile the ensemble; no claim needs to be written.
+    /// Reconcile the ensemble; `status.operator` needs no update.
     Manage,
-    /// Write this claim to `status.operator`, then reconcile the ensemble.
+    /// Claim the ensemble by writing this value to `status.operator`, then reconcile it.
     Claim(ManagingOperator),
-    /// Write this challenge to `status.operator`, and do not reconcile the ensemble.
+    /// Request a takeover by writing this value to `status.operator`, and do not reconcile the ensemble.
     Challenge(ManagingOperator),
     /// Leave the ensemble alone for `seconds`. `is_new` is set if the other operator was only just found to be active.
     Wait { seconds: i64, is_new: bool },
@@ -75,7 +77,8 @@ pub(in crate::ensemble) fn decide(
     match (claim, *seen) {
         (None, Some(OwnershipState::Unsupported)) => OwnershipAction::Manage,
         (None, None | Some(OwnershipState::Challenging(_))) => OwnershipAction::Claim(mine()),
-        // Another operator was recently found active: neither claim nor challenge until the interval has passed.
+        // Another operator was recently found active: neither claim the ensemble nor request a takeover until
+        // `CHALLENGE_INTERVAL_S` has passed.
         (_, Some(OwnershipState::OtherActive(since))) if passed(since) < CHALLENGE_INTERVAL_S => {
             OwnershipAction::Wait {
                 seconds: CHALLENGE_INTERVAL_S - passed(since),
@@ -103,7 +106,8 @@ pub(in crate::ensemble) fn decide(
                 is_new: false,
             }
         }
-        // Another operator is active: it removed this operator's claim or responded to its challenge.
+        // Another operator is active: it removed this operator from `status.operator`, or cleared this operator's
+        // takeover request.
         (None, Some(OwnershipState::Owned)) | (Some(_), Some(OwnershipState::Challenging(_))) => {
             *seen = Some(OwnershipState::OtherActive(now));
             OwnershipAction::Wait {

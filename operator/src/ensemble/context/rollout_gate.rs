@@ -1,9 +1,9 @@
 //! Limits rollouts that no user requested to one ensemble at a time.
 //!
-//! An operator upgrade changes the server image of every ensemble without `spec.image`. The permit staggers these
-//! rollouts, which gives an administrator time to notice a broken image. It does not contain one: if a rollout stalls,
-//! its permit expires after `PERMIT_TIMEOUT_S` and the next ensemble starts. Rollouts caused by a spec change never
-//! wait.
+//! An operator upgrade changes the server image of every ensemble without `spec.image`. A single operator-wide permit
+//! staggers these rollouts, which gives an administrator time to notice a broken image. The permit does not stop a
+//! broken image from spreading: if a rollout stalls, its permit expires after `PERMIT_TIMEOUT_S` and the next ensemble
+//! starts. Rollouts caused by a spec change never wait.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,12 +13,13 @@ use k8s_openapi::jiff::Timestamp;
 use crate::ensemble::plan::{RestartReason, Step};
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// Seconds after an ensemble's last pod restart at which its rollout permit expires. A rollout that stalls, on a closed
-/// update window or a failing pod, is reported separately and must not block other ensembles forever.
+/// Seconds after an ensemble's last pod restart at which its rollout permit (the exclusive right to roll out an
+/// operator upgrade) expires. A rollout that stalls, on a closed update window or a failing pod, is reported separately
+/// and must not block other ensembles forever.
 const PERMIT_TIMEOUT_S: i64 = 900;
 
-/// Grants a single rollout permit across all ensembles. Held in memory only: after an operator restart, every rollout
-/// already in progress needs the permit.
+/// Grants the single rollout permit, which an ensemble needs for a rollout that no user requested. Held in memory only:
+/// after an operator restart, every rollout already in progress needs the permit.
 #[derive(Debug, Default)]
 pub struct RolloutGate(Mutex<State>);
 
@@ -42,8 +43,8 @@ struct UserChange {
     pending: bool,
 }
 
-/// Whether `step` needs the rollout permit. Only template updates of working pods do; restarts of absent or unready
-/// pods, or for volume growth, restore or recovery, do not.
+/// Whether `step` needs the permit that limits rollouts to one ensemble at a time. Only template updates of working
+/// pods do; restarts of absent or unready pods, or for volume growth, restore or recovery, do not.
 fn needs_permit(step: &Step) -> bool {
     let Step::Restart { reason: why, .. } = step else {
         return false;
@@ -71,8 +72,8 @@ impl RolloutGate {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Tracks whether a user's change to the ensemble is pending, and releases the ensemble's rollout permit once it
-    /// has converged. `reported` is the `observedGeneration` of the previous status.
+    /// Tracks whether a user's change to the ensemble is pending. Once the ensemble has converged, releases its rollout
+    /// permit, so that the next ensemble can start. `reported` is the `observedGeneration` of the previous status.
     pub(in crate::ensemble) fn observe(
         &self,
         ensemble: &ValidatedEnsemble,
@@ -122,7 +123,7 @@ impl RolloutGate {
         Ok(())
     }
 
-    /// Releases the ensemble's rollout permit when the restart did not happen after all.
+    /// Releases the ensemble's rollout permit when the pod restart for which it was acquired is not carried out.
     pub(in crate::ensemble) fn release(&self, ensemble: &ValidatedEnsemble) {
         let key = key(&ensemble.namespace, &ensemble.name);
         self.lock().holder.take_if(|(who, _)| *who == key);

@@ -48,7 +48,8 @@ pub(super) async fn apply_and_prune<M: Members>(
     let rejected: Vec<&str> = rejections.iter().map(|r| r.name.as_str()).collect();
     wanted.old_services = old_services::endpoint_slices(ensemble, observed, record, &rejected);
     Box::pin(objects(client, namespace, cache, wanted, observed, outcome)).await?;
-    // Added only after the apply, so that a rejected selector patch does not block the servers from starting.
+    // Record the rejected Service selector patches only after the apply, which would otherwise treat them as a reason
+    // not to start the servers.
     outcome.rejections.extend(rejections);
     if !outcome.rejections.is_empty() {
         return Ok(());

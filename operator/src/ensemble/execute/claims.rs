@@ -50,10 +50,10 @@ struct OriginUpdate {
     origin: VolumeOrigin,
 }
 
-/// Returns the volume claims whose origin annotations need updating.
+/// Returns the volume claims whose ensemble id or membership annotation needs updating.
 ///
-/// A claim qualifies if it already carries this ensemble's id, or if its server is a member or has responded: that
-/// server's disk holds either this id or nothing.
+/// A claim qualifies only if it already carries this ensemble's id, or if its server is a member or has responded to
+/// the operator. The disk of such a server cannot belong to another ensemble: it holds either this id or nothing.
 fn pending_updates(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -88,8 +88,8 @@ fn pending_updates(
         .collect()
 }
 
-/// Writes the origin annotations to a volume claim, with its observed `resourceVersion` as a precondition. Returns the
-/// `Rejection` if the patch is rejected.
+/// Writes the ensemble id and membership annotations to a volume claim, with its observed `resourceVersion` as a
+/// precondition. Returns the `Rejection` if the patch is rejected.
 ///
 /// # Errors
 ///
@@ -153,7 +153,8 @@ mod tests {
             "data-demo-voter-2",
         ];
         assert_eq!(claims(due(&observed, true)), voters);
-        // Before there was a leader, a silent server may have refused another ensemble's volume.
+        // Until bootstrap is complete, the claim of an unresponsive server is skipped: the server may have refused to
+        // start because the volume belongs to another ensemble.
         assert_eq!(claims(due(&observed, false)), [voters[0], voters[2]]);
         for noted in due(&observed, true) {
             let mut volumes = observed.volumes.values_mut();

@@ -8,8 +8,8 @@ use kube::api::{Api, DeleteParams, Preconditions};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-/// Timeout of a deletion. Shorter than the Lease duration, because a deletion that arrives late could add to a
-/// disruption started by the next operator.
+/// Timeout of a deletion. Shorter than the Lease duration, because a late deletion could take down a second server
+/// after the next Lease holder has begun its own disruption.
 pub(super) const DELETE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Result of a delete request.

@@ -104,8 +104,8 @@ pub(super) fn outdated_pods(
     outdated.collect()
 }
 
-/// Reports a pod's missing PersistentVolumeClaim as a `Rejection`. If the pod passes a dry run, the StatefulSet
-/// controller must be failing to create the claim, which it does first.
+/// Reports a pod's missing PersistentVolumeClaim as a `Rejection`. The StatefulSet controller creates the claim before
+/// the pod, so if a missing pod passes a dry run, creating the claim must be what fails.
 pub(super) fn missing_claim_rejection(wanted: &DryRunTarget) -> Option<Rejection> {
     let (name, set) = (wanted.claim.as_ref()?, &wanted.set);
     Some(Rejection {

@@ -9,8 +9,8 @@ use crate::ensemble::plan::Step;
 use crate::error::ReconcileError;
 use crate::members::Members;
 
-/// Executes the plan's step, unless a rejection forbids it, another ensemble's rollout goes first, or the pod to
-/// restart could not be recreated.
+/// Executes the plan's step, unless a write that the API server rejected makes it unsafe, another ensemble's rollout
+/// goes first, or the pod to restart could not be recreated.
 pub(super) async fn try_step<M: Members>(
     context: &Context<M>,
     persisted: &PersistedPlan<'_>,
@@ -53,9 +53,10 @@ pub(super) async fn try_step<M: Members>(
 }
 
 /// Whether `step` restarts a pod of a StatefulSet whose dry-run pod was rejected, or changes the membership while the
-/// volume claims do not record the current one.
+/// annotations of the volume claims do not record the current membership.
 ///
-/// The claims' annotations may lag by at most one config: only quorums of consecutive configs are certain to intersect.
+/// A recreated `ZkEnsemble` starts from those annotations, so they may lag by at most one reconfiguration: only quorums
+/// of consecutive configs are certain to intersect.
 fn is_blocked_by_rejection(step: &Step, outcome: &Outcome) -> bool {
     if let Step::Restart { pod, .. } = step {
         let mut rejections = outcome.rejections.iter();

@@ -23,7 +23,8 @@ impl PodState {
         }
     }
 
-    /// Runs the readiness probe. A failure takes effect at once, a success only if `is_prompt`.
+    /// Simulates the readiness probe. The pod becomes unready as soon as its server stops serving. It becomes ready
+    /// only if `is_prompt` is set too, which lets tests delay readiness.
     pub(in crate::ensemble) fn probe(&mut self, serves: bool, now: i64, is_prompt: bool) {
         match self.ready_since {
             None if serves && is_prompt => self.ready_since = Some(now),

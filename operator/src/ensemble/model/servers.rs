@@ -41,7 +41,7 @@ pub(in crate::ensemble) struct Disk {
     pub(in crate::ensemble) whole: bool,
     /// The latest committed membership that the server knows.
     pub(in crate::ensemble) known: Membership,
-    /// A log restored from a backup that the server has not adopted yet.
+    /// A log that was restored from a backup. It becomes the server's log when the server accepts a bootstrap request.
     pub(in crate::ensemble) restored: Option<Vec<Entry>>,
 }
 
@@ -50,7 +50,7 @@ impl Disk {
         self.log.last().map_or(0, Entry::zxid)
     }
 
-    /// Returns the newest logged config, unless the server knows that it is committed.
+    /// Returns the newest membership in the log if, as far as this server knows, it is not committed yet.
     pub(in crate::ensemble) fn seen(&self) -> Option<Membership> {
         let newest = self.log.iter().rev().find_map(Entry::config)?;
         (newest.version > self.known.version).then_some(newest)
@@ -114,8 +114,8 @@ impl Servers {
         self.end_lost_lead();
     }
 
-    /// Handles a bootstrap request. It takes effect only on an empty server with this `instance_id`, and only if
-    /// `restored` matches its disk.
+    /// Handles a bootstrap request, which lets a server without history vote. It takes effect only if the server's
+    /// process has this `instance_id`, and `restored` matches whether its disk holds a restored backup.
     pub(in crate::ensemble) fn form(&mut self, id: u8, instance_id: &str, restored: bool) {
         let processes = self.processes.get(&id).map(u32::to_string);
         if !self.up.contains(&id) || processes.as_deref() != Some(instance_id) {
@@ -135,7 +135,8 @@ impl Servers {
         }
     }
 
-    /// Whether the server's vote counts for any config that lists it, even one that the server does not know.
+    /// Whether the server can vote: it is running and has lost no acknowledged data. Its vote counts in any membership
+    /// that lists it, even one that the server has not seen.
     fn votes(&self, id: u8) -> bool {
         self.up.contains(&id) && self.disks.get(&id).is_some_and(|disk| disk.whole)
     }
@@ -235,7 +236,7 @@ impl Servers {
         }
     }
 
-    /// Holds an election among the servers without a leader.
+    /// Holds an election among the running servers that are not in sync with a leader.
     pub(in crate::ensemble) fn elect(&mut self, dice: &mut SeededRng) {
         self.end_lost_lead();
         let led = self
@@ -329,7 +330,8 @@ impl Servers {
         }
     }
 
-    /// Proposes a write or a config, which may reach only some followers. Returns whether it was acknowledged.
+    /// Proposes a write, or a reconfiguration if `voters` is set. The proposal may reach only some followers. Returns
+    /// whether a quorum acknowledged it.
     pub(in crate::ensemble) fn propose(
         &mut self,
         voters: Option<BTreeSet<u8>>,
@@ -430,7 +432,7 @@ impl Servers {
         }
     }
 
-    /// Returns the voters whose disks have all that they ever acknowledged, whether or not they run.
+    /// Returns the voters, running or not, whose disks still hold every transaction that they acknowledged.
     pub(in crate::ensemble) fn with_data(&self) -> Vec<u8> {
         let members = self.members().voters.into_iter();
         let whole = |id: &u8| self.disks.get(id).is_some_and(|disk| disk.whole);
@@ -446,7 +448,7 @@ impl Servers {
     }
 
     /// Applies a forced recovery from server `id`: entries that it lacks no longer count as acknowledged. Records a
-    /// violation if a quorum still had data.
+    /// safety violation in `lost` if a quorum of voters still had their data.
     pub(in crate::ensemble) fn continues_from(&mut self, id: u8) {
         if self.with_data().len() >= self.members().quorum() {
             self.lost = Some(format!(

@@ -99,8 +99,8 @@ fn annotations(pod: &Pod, template: &PodTemplateSpec, known: &KnownSettings) -> 
         .filter(|(key, value)| was.get(*key) != Some(*value))
     {
         match key.as_str() {
-            // This annotation records a settings revision of the operator. It does not describe the pod's content, so
-            // it is not reported as a change.
+            // This annotation only holds the operator's hash of the runtime-reloadable settings. It does not describe
+            // the pod's content, so it is not reported as a change.
             SETTINGS_ANNOTATION => {}
             CONFIG_ANNOTATION => {
                 let before = was.get(key).map_or("", String::as_str);

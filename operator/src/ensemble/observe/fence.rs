@@ -1,5 +1,5 @@
-//! Tests the fencing of a migration: the Helm chart's admission policy, which rejects the pods of old servers whose
-//! votes have moved.
+//! Tests the fencing of a migration: the Helm chart's admission policy, which rejects the pod of an old ZooKeeper
+//! server once a new server has taken over its vote.
 //!
 //! The policy may be missing, bound to other namespaces, or not yet loaded by the API server. So the operator does not
 //! read the policy. It creates pods as dry runs and expects them to be rejected.
@@ -14,8 +14,8 @@ use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
 use crate::error::{ApiResultExt, ReconcileError};
 
-/// The admission policy always rejects a pod named after the old StatefulSet with this suffix, so that the policy can
-/// be tested before any vote has moved.
+/// The migration's admission policy always rejects a pod named after the old StatefulSet with this suffix, so that the
+/// policy can be tested before any old server has been replaced.
 const PROBE_SUFFIX: &str = "fence-probe";
 
 /// Builds a pod that passes the restricted Pod Security Standard, so that the dry run reaches the migration's admission
@@ -37,8 +37,8 @@ fn probe(ensemble: &ValidatedEnsemble, name: &str) -> Result<Pod, serde_json::Er
     }))
 }
 
-/// Checks by dry runs that the admission policy rejects the old pod of every moved id, or the probe pod if no vote has
-/// moved yet. Returns `None` if so, and otherwise a description of the gap.
+/// Checks by dry runs that the admission policy rejects the pod of every old server that the migration has replaced, or
+/// a probe pod if there is none yet. Returns `None` if so, and otherwise the reason why the check failed.
 pub(super) async fn gap(
     client: &Client,
     ensemble: &ValidatedEnsemble,

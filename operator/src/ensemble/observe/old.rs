@@ -34,9 +34,9 @@ pub struct OldEnsemble {
     pub pods: BTreeMap<u8, OldPod>,
     /// The Services that route, or used to route, to the old pods.
     pub services: Vec<OldService>,
-    /// Findings of the preflight checks. Empty once the first vote has moved.
+    /// Problems that the migration's preflight checks found. Empty once a new server has taken over the first vote.
     pub findings: Vec<Blocker>,
-    /// Why the admission policy is not known to reject old pods after their votes have moved. `None` if the fencing
+    /// Why it is not certain that an admission policy keeps replaced old servers from restarting. `None` if the policy
     /// works, the user accepted the risk, or no migration is in progress.
     pub fence_gap: Option<String>,
 }

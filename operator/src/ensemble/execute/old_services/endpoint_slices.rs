@@ -44,8 +44,8 @@ pub(in crate::ensemble) fn endpoint_slices(
             .voters
             .iter()
             .filter(|(id, _)| is_needed && has_moved(id));
-        // Always mark the peer Service's endpoints ready: a new server is unready without a leader, but the old servers
-        // must resolve its name to elect one.
+        // During the migration, always mark the peer Service's endpoints ready: a new server is unready without a
+        // leader, but the old servers must resolve that server's DNS name to elect a leader.
         let names_voters = service.name == record.peer_service && !ensemble.formation.complete;
         let is_always_ready = service.publishes_unready || names_voters;
         let endpoints = servers
