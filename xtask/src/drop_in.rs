@@ -27,12 +27,12 @@ for p in var/cache/apt/archives/*.deb; do dpkg-deb -f "$p" > "var/lib/dpkg/statu
 ln -s bash bin/sh; ln -s nc.openbsd bin/nc; ln -s mawk usr/bin/awk
 rm -rf etc/hostname etc/resolv.conf usr/share/info usr/share/locale usr/share/man"#;
 
-/// The definition of one drop-in image.
+/// The definition of one image that is a drop-in replacement for a third-party ZooKeeper image.
 #[derive(Debug)]
 pub struct Flavor {
     /// Name of the image's repository.
     pub name: &'static str,
-    /// User id of the original image, which owns the directories.
+    /// The id of the `zookeeper` user, who owns `directories`. The same as in the image that is replaced.
     uid: u64,
     directories: &'static [&'static str],
     /// Scripts to install, as pairs of path in the image and source file in `deploy/drop-in`.
@@ -41,7 +41,7 @@ pub struct Flavor {
     pub settings: fn() -> Value,
 }
 
-/// The drop-in images for the official, Bitnami and Confluent originals.
+/// The drop-in replacements for the official, Bitnami and Confluent ZooKeeper images.
 pub const FLAVORS: [Flavor; 3] = [
     Flavor {
         name: "quorate-for-official",
@@ -126,7 +126,7 @@ const COMMON_SCRIPTS: [(&str, &str); 2] = [
     ("usr/local/bin/zkServer.sh", "zkServer.sh"),
 ];
 
-/// The layers that all drop-in images of one architecture share.
+/// The layers that all replacements for third-party ZooKeeper images share, for one architecture.
 #[derive(Debug)]
 pub struct Base {
     architecture: &'static str,

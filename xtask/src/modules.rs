@@ -35,9 +35,9 @@ pub struct ModuleGraph(BTreeMap<Segments, Module>);
 pub struct Dependency {
     /// The path of the module that depends on `to`.
     pub from: String,
-    /// The path of its sibling.
+    /// The path of the sibling module that `from` depends on.
     pub to: String,
-    /// The module and the path that cause the dependency.
+    /// An example of the dependency: a module, and the item path that it uses.
     pub cause: String,
 }
 
@@ -184,7 +184,8 @@ impl Module {
         }
     }
 
-    /// Records a qualified path. A single name is either local, or imported by a `use` that is recorded itself.
+    /// Records a path with several segments. A single name needs no record: it is either local, or imported by a `use`
+    /// whose path is recorded.
     fn record(&mut self, path: Segments) {
         if path.len() > 1 {
             self.paths.insert(path);

@@ -158,7 +158,8 @@ impl Restore {
         Ok(summary)
     }
 
-    /// Opens a superuser session, syncs, and returns a copy of the database that includes all earlier commits.
+    /// Opens a superuser session and sends a `sync`. Returns the session, and a copy of the database that includes all
+    /// earlier commits.
     async fn connect(&self) -> Result<(Superuser, Database), CallError> {
         let mut client = Superuser::connect(&self.port).await?;
         client
@@ -175,8 +176,8 @@ impl Restore {
         Ok((client, present.await.ok_or_else(stops)?))
     }
 
-    /// Compares the trees and writes the difference, one request at a time, so that other clients wait for at most one
-    /// batch.
+    /// Compares the current tree with `earlier` and writes the difference, one small request at a time, so that other
+    /// clients wait for at most one such request.
     async fn attempt(
         &self,
         earlier: &Database,
@@ -202,7 +203,8 @@ impl Restore {
         }
         drop(batches);
         client.close().await;
-        // The planner fails to send only if the receiver was dropped early, which happens only after a failed request.
+        // The planning task fails only if `batches` was dropped before the plan ended, which happens only after a
+        // failed request.
         let is_sent = planning.await?.is_ok();
         debug_assert!(is_sent || outcome.is_err());
         Ok(outcome)

@@ -63,8 +63,9 @@ pub(crate) fn create_dirs<F: Fs>(fs: &F, dir: &Path) -> Result<(), StorageError>
     sync_parent(fs, dir)
 }
 
-/// Makes the entry of an existing directory durable: an earlier process may have died between creating and syncing it.
-/// That cannot have happened in a parent that this process may not write to, or that cannot be synced at all.
+/// Fsyncs the parent of an existing directory, because an earlier process may have died between creating the directory
+/// and that fsync. Skips a parent that this process may not write to or that cannot be synced at all, where no such
+/// fsync can be outstanding.
 fn sync_existing<F: Fs>(fs: &F, dir: &Path) -> Result<(), StorageError> {
     use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
     let parent = match dir.parent() {

@@ -37,8 +37,8 @@ pub(crate) fn load<F: Fs>(
     let accepted = read(fs, dir, ACCEPTED)?;
     let current = read(fs, dir, CURRENT)?;
     if accepted.is_none() && current.is_some() {
-        // `acceptedEpoch` is always written before `currentEpoch`, so it was lost. It may have held a later epoch than
-        // any other file.
+        // `acceptedEpoch` is always written before `currentEpoch`, so its absence here means that it was lost. It
+        // cannot be reconstructed: it may have held a later epoch than any other file.
         return Err(StorageError::Missing {
             path: dir.join(ACCEPTED),
             reason: format!(
@@ -77,8 +77,8 @@ pub(crate) fn load<F: Fs>(
     Ok((accepted, current))
 }
 
-/// Loads the accepted and the current epoch of the only voter. Damaged files are tolerated by using the highest known
-/// epochs, because no other server relies on this server's promises.
+/// Loads the accepted and the current epoch of an ensemble's only voter. If the epoch files are damaged, uses the
+/// highest known epochs: no other server relies on this server's promise to reject older epochs.
 pub(crate) fn load_as_sole_voter<F: Fs>(
     fs: &F,
     dir: &Path,

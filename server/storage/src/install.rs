@@ -24,7 +24,8 @@ const TMP: &str = "quorate-install.tmp";
 const MARKER_LEN_MAX: u64 = 64;
 /// Name prefix of the directory that damaged files are moved to. The suffix is the zxid that the server continued from.
 const SET_ASIDE_PREFIX: &str = "quorate-set-aside";
-/// The keyword in the install marker that says to set the old files aside instead of removing them.
+/// The keyword in the marker file `quorate.install` that means: move the old files to a subdirectory instead of
+/// removing them.
 const SET_ASIDE_KEYWORD: &str = "aside";
 
 /// Selects whether a snapshot installation removes or keeps the files that it replaces.
@@ -37,7 +38,8 @@ pub(crate) enum OldFiles {
     SetAside,
 }
 
-/// A snapshot installation that is committed but not finished.
+/// A snapshot installation whose commit point (the marker file `quorate.install`) is on disk, but whose renames and
+/// removals may be unfinished.
 #[derive(Debug, Clone)]
 pub(crate) struct PendingInstall {
     pub(crate) zxid: Zxid,
@@ -56,7 +58,7 @@ pub(crate) fn install<F: Fs>(
 ) -> Result<(), StorageError> {
     let tmp = dirs.snap.join(TMP);
     writer::write(fs, &tmp, body, sections)?;
-    // The temporary file's directory entry must be durable before the marker is written.
+    // The temporary snapshot's directory entry must be durable before the marker file commits the installation.
     durable::sync_parent(fs, &tmp)?;
     let zxid = sections.last_zxid;
     let text = match old {
@@ -92,8 +94,8 @@ pub(crate) fn pending<F: Fs>(
     Ok(Some(PendingInstall { zxid, old, file }))
 }
 
-/// Completes a committed installation: renames the snapshot, disposes of the old files and removes the marker. Can be
-/// repeated after a crash.
+/// Completes a snapshot installation whose marker file is on disk: renames the snapshot, disposes of the old files and
+/// removes the marker. Can be repeated after a crash.
 pub(crate) fn finish<F: Fs>(
     fs: &F,
     dirs: &Dirs,
@@ -122,8 +124,8 @@ pub(crate) fn finish<F: Fs>(
             put_away(&dirs.snap, &snapshot.file)?;
         }
     }
-    // The diverged files are gone. A crash here is safe: while the install marker exists, recovery uses only the new
-    // snapshot.
+    // The old files are gone, so clear any record that they had diverged from the quorum. A crash here is safe: while
+    // `quorate.install` exists, recovery uses only the new snapshot.
     outvoted::clear(fs, &dirs.snap)?;
     fs.sync_dir(&dirs.snap).on("sync", &dirs.snap)?;
     durable::remove(fs, &dirs.snap.join(MARKER))?;

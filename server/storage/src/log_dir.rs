@@ -20,8 +20,8 @@ fn exists<F: Fs>(fs: &F, file: &Path) -> Result<bool, StorageError> {
     Ok(fs.len(file).on("access", file)?.is_some())
 }
 
-/// Fails if the server had a separate log directory that is now empty or no longer configured. Moving the log files
-/// without their marker is allowed.
+/// Fails if the server had a separate log directory that is now empty or no longer configured. Log files that were
+/// moved without the marker file `quorate.log-dir` are accepted.
 pub(crate) fn check<F: Fs>(fs: &F, dirs: &Dirs) -> Result<(), StorageError> {
     let marker = dirs.snap.join(BESIDE_SNAPSHOTS);
     let is_lost = exists(fs, &marker)?
@@ -42,10 +42,11 @@ pub(crate) fn check<F: Fs>(fs: &F, dirs: &Dirs) -> Result<(), StorageError> {
     })
 }
 
-/// Creates or removes the markers of a separate log directory. Call only when both directories hold one consistent
-/// history.
+/// Creates the marker files that record a separate log directory, or removes them if the log is not separate. Call only
+/// when the snapshots and the log form one consistent history.
 pub(crate) fn record<F: Fs>(fs: &F, dirs: &Dirs) -> Result<(), StorageError> {
-    // Create in this order and remove in reverse, so that a crash never leaves only the marker beside the snapshots.
+    // Create in this order and remove in reverse. If a crash left only the marker in the snapshot directory, the log
+    // directory could appear lost.
     let markers = [dirs.log.join(BESIDE_LOG), dirs.snap.join(BESIDE_SNAPSHOTS)];
     if dirs.log != dirs.snap {
         for marker in &markers {

@@ -24,20 +24,21 @@ use names::{Entry, NameChange, Names};
 pub enum Tearing {
     /// A prefix of the write.
     Prefix,
-    /// Any subset of its sectors, the last of which may be cut. The file may also keep its old or its new length.
+    /// Any subset of the write's sectors, the last of which may be incomplete. Independently, the file may have its old
+    /// or its new length.
     Sectors,
 }
 
-/// Counts the calls of one kind, and marks the one that fails.
+/// Counts the file system calls of one kind, and selects the call at which a failure is injected.
 #[derive(Debug, Clone, Copy, Default)]
 struct CallCounter {
     calls: usize,
-    /// The 1-based number of the call that fails.
+    /// The 1-based number of the call at which a failure is injected, if any.
     failing: Option<usize>,
 }
 
 impl CallCounter {
-    /// Counts a call, and returns whether it is the one that fails.
+    /// Counts a call, and returns whether a failure must be injected into it.
     fn count(&mut self) -> bool {
         self.calls += 1;
         self.failing == Some(self.calls)
@@ -57,7 +58,8 @@ struct Disk {
     inodes: Vec<Inode>,
     names: Names,
     locked: BTreeSet<PathBuf>,
-    /// Mutating calls. After the one that fails, all fail.
+    /// Counts the calls that modify the disk. After an injected failure, all later ones fail too, which simulates a
+    /// crash.
     mutations: CallCounter,
     syncs: CallCounter,
     reads: CallCounter,
@@ -125,7 +127,8 @@ impl MemFs {
         self.disk().mutations.fail_after(calls);
     }
 
-    /// Clears the crash point, and returns whether it was reached.
+    /// Cancels the failures scheduled by [`Self::set_crash_point`], and returns whether any call has failed because of
+    /// them.
     pub fn clear_crash_point(&self) -> bool {
         let mut disk = self.disk();
         let reached = disk.mutations.has_failed();
@@ -143,25 +146,27 @@ impl MemFs {
         self.disk().reads.fail_after(calls);
     }
 
-    /// Whether the read that [`Self::fail_read_after`] chose has happened.
+    /// Whether the read failure scheduled by [`Self::fail_read_after`] has occurred.
     #[must_use]
     pub fn failed_a_read(&self) -> bool {
         self.disk().reads.has_failed()
     }
 
-    /// Simulates a power loss, and clears the crash point. `below(n)` must return a random number in `0..n`.
+    /// Simulates a power loss, and cancels any [`Self::set_crash_point`]. `below(n)` must return a random number in
+    /// `0..n`.
     pub fn lose_power(&self, tearing: Tearing, mut below: impl FnMut(usize) -> usize) {
         self.clear_crash_point();
         let mut disk = self.disk();
         for inode in &mut disk.inodes {
             inode.lose_power(&mut below, tearing);
         }
-        // Each change of a directory survives with the same probability, from never to always.
+        // Pick one survival probability for all unsynced directory changes: 0, 1/4, 1/2, 3/4 or 1.
         let quarters = below(5);
         disk.names.lose_power(|| below(4) < quarters);
     }
 
-    /// Simulates a power loss that keeps the unsynced sectors that `keeps` selects, and no unsynced names.
+    /// Simulates a power loss that keeps the unsynced sectors that `keeps` selects, and loses all unsynced directory
+    /// changes.
     pub fn lose_power_keeping(&self, keeps: impl Fn(usize) -> bool) {
         self.clear_crash_point();
         let mut disk = self.disk();

@@ -292,8 +292,9 @@ fn newest_snapshot<F: Fs>(
     Ok((found, skipped))
 }
 
-/// Returns the last transaction of a corrupt snapshot, normally the zxid in its name. A leader names its first snapshot
-/// after the start of its epoch (counter 0), which is not a transaction; the file's trailer is then used if readable.
+/// Returns the last transaction of a corrupt snapshot, normally the zxid in its file name. A leader's first snapshot is
+/// named with counter 0 of its epoch, which is not a transaction; the zxid in the file's trailer is then used if
+/// readable.
 fn last_zxid_in_snapshot<F: Fs>(
     fs: &F,
     zxid: Zxid,

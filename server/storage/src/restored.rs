@@ -20,7 +20,7 @@ const PENDING: &str = "restored";
 const COMMITTED: &str = "restored.taken";
 const PARTIAL: &str = "restored.part";
 
-/// Returns the directory that holds a pending restored state.
+/// Returns the directory that holds a restored backup until the server adopts it as its data.
 #[must_use]
 pub fn path(data_dir: &Path) -> PathBuf {
     data_dir.join(PENDING)
@@ -36,7 +36,8 @@ pub fn begin(data_dir: &Path) -> Result<PathBuf, StorageError> {
     Ok(part)
 }
 
-/// Durably renames a completed restore from its temporary path, which makes it the pending restored state.
+/// Durably renames a completely restored backup from its temporary path to `<data>/restored`, where it waits to be
+/// adopted.
 ///
 /// # Errors
 /// Fails on an I/O error.
@@ -52,7 +53,8 @@ fn rename(data_dir: &Path, from: &str, to: &str) -> Result<(), StorageError> {
     StdFs.sync_dir(data_dir).on("sync", data_dir)
 }
 
-/// Whether the data directory has a restored state, either pending or committed but not yet moved into place.
+/// Whether the data directory holds a restored backup, either awaiting adoption or adopted but not yet moved into
+/// `version-2`.
 ///
 /// # Errors
 /// Fails on an I/O error.
@@ -61,7 +63,7 @@ pub fn exists(data_dir: &Path) -> Result<bool, StorageError> {
     Ok(pending_zxid(data_dir)?.is_some() || StdFs.is_dir(&taken).on("access", &taken)?)
 }
 
-/// Returns the last zxid of the pending restored state, or `None` if there is no such state.
+/// Returns the last zxid of the restored backup that awaits adoption, or `None` if there is none.
 ///
 /// # Errors
 /// Fails on an I/O error.
@@ -74,7 +76,8 @@ pub fn pending_zxid(data_dir: &Path) -> Result<Option<Zxid>, StorageError> {
     Ok(found.iter().find(|s| s.complete).map(|s| s.zxid))
 }
 
-/// Durably commits to the pending restored state. [`finish_commit`] moves it into place before the next recovery.
+/// Durably adopts the restored backup as the server's data. [`finish_commit`] moves it into `version-2` before the next
+/// recovery.
 ///
 /// # Errors
 /// Fails on an I/O error.
@@ -82,8 +85,8 @@ pub fn commit(data_dir: &Path) -> Result<(), StorageError> {
     rename(data_dir, PENDING, COMMITTED)
 }
 
-/// Moves a committed restored state into `version-2`, or deletes it if the server already has data. The caller must
-/// hold the directory lock.
+/// Moves a restored backup that [`commit`] adopted into `version-2`, or deletes it if the server already has data. The
+/// caller must hold the directory lock.
 ///
 /// # Errors
 /// Fails on an I/O error or an invalid epoch file.
@@ -102,7 +105,8 @@ pub fn finish_commit(data_dir: &Path, log_dir: &Path) -> Result<(), StorageError
             epochs::write(&StdFs, &to, epochs::ACCEPTED, accepted)?;
             epochs::write(&StdFs, &to, epochs::CURRENT, epoch)?;
         }
-        // Move the snapshot last: once it is in place, a retry after a crash sees data and skips the epochs.
+        // Move the snapshot last: once it is in place, a retry after a crash finds data and does not write the epoch
+        // files.
         if let Some(snapshot) = snapshots(&from)?.into_iter().find(|s| s.complete) {
             let name = snapshot.path.file_name().unwrap_or_default();
             let path = to.join(name);
@@ -113,7 +117,7 @@ pub fn finish_commit(data_dir: &Path, log_dir: &Path) -> Result<(), StorageError
     StdFs.sync_dir(data_dir).on("sync", data_dir)
 }
 
-/// Deletes a pending restored state that is no longer needed.
+/// Deletes a restored backup that was not adopted and is no longer needed.
 ///
 /// # Errors
 /// Fails on an I/O error.

@@ -137,7 +137,7 @@ impl<F: Fs> Storage<F> {
         self.check_not_poisoned()?;
         let read = |name| match epochs::read(&self.fs, &self.dirs.snap, name) {
             Err(io @ StorageError::Io { .. }) => Err(io),
-            // Treat a corrupt epoch file as absent: its promise is lost along with the rest of the data.
+            // Treat a corrupt epoch file as absent: the epoch that it recorded is lost along with the rest of the data.
             other => Ok(other.ok().flatten()),
         };
         let current_epoch = read(epochs::CURRENT)?;
@@ -439,8 +439,8 @@ impl<F: Fs> Storage<F> {
             reason = "a rule of thumb needs no precision"
         )]
         let limit = ((newest as f64 * factor) as u64).min(LOG_DIFF_LEN_MAX);
-        // A zxid with counter 0 marks the start of an epoch and has no log record, so the log must reach back before
-        // it.
+        // A zxid with counter 0 marks the start of an epoch and has no log record, so a DIFF from such a zxid needs a
+        // log that starts before it.
         let at_start = zxid.counter() == 0;
         if zxid < self.base || (at_start && zxid == self.base) {
             return Ok(None);
@@ -452,8 +452,8 @@ impl<F: Fs> Storage<F> {
             return Ok(None);
         }
         let (mut out, mut len, mut common) = (Vec::new(), 0, at_start.then_some(zxid));
-        // Read from the start of the file that would contain `zxid`. If `zxid` is absent, the record before it is the
-        // common point.
+        // Read from the start of the file that would contain `zxid`. If the log lacks `zxid`, the record before it is
+        // the last one shared with the learner.
         // #[gamma::skip(relational.le_to_lt, reason = "reads one file more")]
         let file = logs.iter().rev().find(|first| **first <= zxid);
         for record in self.read_txns_from(file.copied().unwrap_or(zxid))? {

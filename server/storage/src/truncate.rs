@@ -70,8 +70,8 @@ fn remove_newer<F: Fs>(
     let mut to_remove = Vec::new();
     for first in files::logs(fs, &dirs.log)? {
         if first > keep_log {
-            // Rank 1 removes a log file before a snapshot with the same zxid, because the log extends past that
-            // snapshot.
+            // The sort key 1 (snapshots have 0) makes a log file be removed before a snapshot with the same zxid,
+            // because the log extends past that snapshot.
             to_remove.push((first, 1, &dirs.log, log_format::path(&dirs.log, first)));
         }
     }

@@ -50,7 +50,8 @@ pub enum Packet {
     Commit(Zxid),
     /// PING (type 5) from the leader to a learner.
     Ping {
-        /// Zxid of the leader's last proposal, or a [`probe_zxid`] for confirming the leadership.
+        /// Zxid of the leader's last proposal, or a [`probe_zxid`], which learners echo to confirm that the sender
+        /// still leads.
         zxid: Zxid,
     },
     /// A learner's reply to PING (type 5). Its data is never null, because Apache's leader would fail on that.
@@ -124,7 +125,8 @@ pub enum Packet {
     Comparison(ComparisonPacket),
     /// A heartbeat (type 1103, a Quorate extension), sent only to servers that announced support for it.
     Heartbeat(Heartbeat),
-    /// A packet about session leases or session moves (type 1104, a Quorate extension).
+    /// A packet about session leases (guarantees that a session does not expire yet) or session reconnects (type 1104,
+    /// a Quorate extension).
     Sessions(SessionPacket),
     /// Rejects a learner because another running server has its id. Replaces LEADERINFO (type 1105, a Quorate
     /// extension).
@@ -166,14 +168,14 @@ fn epoch_to_wire(epoch: Option<Epoch>) -> i32 {
     epoch.map_or(-1, |e| e.0.cast_signed())
 }
 
-/// Returns the zxid for a PING that confirms the leadership: the negated round number (rounds start at 1). Every
-/// learner, including Apache's, echoes the zxid in its reply.
+/// Returns the zxid for a PING with which the leader checks that it still leads: the negated number of the check
+/// (`round`, from 1). Every learner, including Apache's, echoes the zxid in its reply.
 #[must_use]
 pub fn probe_zxid(round: u64) -> Zxid {
     Zxid::from_u64(round.wrapping_neg())
 }
 
-/// Extracts the round number from a [`probe_zxid`]; `None` for an ordinary zxid.
+/// Extracts the number of the leadership check from a [`probe_zxid`]; `None` for an ordinary zxid.
 #[must_use]
 pub fn probe_round(zxid: Zxid) -> Option<u64> {
     (zxid.to_wire() < 0).then(|| zxid.as_u64().wrapping_neg())

@@ -63,8 +63,9 @@ pub(super) fn publish(
     Ok(pushed)
 }
 
-/// Records the image references in the chart's annotations, and returns the chart's version. Default values would not
-/// work: `helm upgrade --reuse-values` would keep the old digests, and a digest would override the user's `tag`.
+/// Records the image references in the chart's annotations, and returns the chart's version. Defaults in `values.yaml`
+/// would not work: `helm upgrade --reuse-values` would keep the old digests, and a digest would override the user's
+/// `tag`.
 fn pin_images(chart: &Path, operator: &str, server: &str) -> Result<String> {
     let file = chart.join("Chart.yaml");
     let mut metadata: serde_json::Map<String, Value> =

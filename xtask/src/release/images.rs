@@ -85,7 +85,8 @@ impl Registry {
         })
     }
 
-    /// Pushes each drop-in image for all architectures, and returns the references of their indexes by digest.
+    /// Pushes each replacement for a third-party ZooKeeper image, for all architectures. Returns the references of
+    /// their indexes by digest.
     pub(super) fn push_drop_ins(&self, built: &[Binaries]) -> Result<Vec<String>> {
         let bases = built
             .iter()

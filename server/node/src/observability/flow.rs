@@ -60,7 +60,7 @@ impl FlowMetrics {
         }
     }
 
-    /// Records a client's connect request as a pending write on its connection.
+    /// Records a client's connect request as pending on its connection. The metrics count it as a write.
     pub(crate) fn on_client_opened(&mut self, conn: ConnId, at: ClockReading) {
         self.steps.on_client_opened(conn, at.elapsed);
     }
@@ -263,8 +263,8 @@ impl FlowMetrics {
             m.stages.propagation_latency.observe_ms(age);
             m.propagation_duration.observe(age);
         }
-        // The time from commit to apply is always 0, because the core applies a transaction in the step that commits
-        // it.
+        // The time from commit to apply is always 0, because the core commits and applies a transaction while handling
+        // the same input.
         if asked_here {
             m.stages.local_write_committed.observe(0);
         } else {

@@ -113,7 +113,7 @@ pub struct Metrics {
     pub connection_revalidate: Counter,
     /// Clients that disconnected without closing their session.
     pub connection_drop: Counter,
-    /// Connections closed because they sent no connect request in time.
+    /// Connections closed because they sent no connect request within `nio.sessionlessCnxnTimeout`.
     pub sessionless_expired: Counter,
     /// Requests refused by `largeRequestMaxBytes`.
     pub large_requests_rejected: Counter,
@@ -125,7 +125,8 @@ pub struct Metrics {
     pub throttled_ops: Counter,
     /// Requests that were already older than their session timeout when they passed the request throttle.
     pub stale_requests: Counter,
-    /// Stale requests dropped at the request throttle.
+    /// Requests dropped at the request throttle because their client disconnected or they waited longer than the
+    /// session timeout.
     pub stale_requests_dropped: Counter,
     /// Tokens missing from the connection throttle's bucket, sampled at each connect request.
     pub connection_token_deficit: Summary,
@@ -177,7 +178,7 @@ pub struct Metrics {
     pub election_duration: Histogram,
     /// Total time that this server has spent without a leader.
     pub leaderless: OutageTimer,
-    /// Total time spent in the core's turns, which run under its exclusive lock, in ns.
+    /// Total time that the core spent handling inputs under its exclusive lock, in ns.
     pub core_busy_ns: Counter,
     /// Successful leadership transfers from this server.
     pub transfers: Counter,
@@ -185,13 +186,13 @@ pub struct Metrics {
     pub transfers_failed: Counter,
     /// Number of times that this server gave up its role because its disk was too slow.
     pub disk_step_downs: Counter,
-    /// Client connections that were suspended during a leader change and then resumed.
+    /// Client connections that were suspended (kept open without service) during a leader change and then resumed.
     pub held_connections: Counter,
-    /// Requests that waited on suspended connections during a leader change.
+    /// Requests that waited for a new leader, on connections that were kept open during a leader change.
     pub held_requests: Counter,
     /// Requests that were resubmitted to the new leader after a leader change.
     pub resubmitted_requests: Counter,
-    /// Suspended client connections that were closed instead of resumed, by cause.
+    /// Client connections that were kept open during a leader change but then closed instead of resumed, by cause.
     pub holds_ended: LabelledCounter<HoldEndReason>,
     /// Learners synchronized by DIFF or TRUNC.
     pub diff: Counter,
@@ -229,7 +230,7 @@ pub struct Metrics {
     pub link_closing: Arc<Summary>,
     /// Duration of transaction log fsyncs, in ms.
     pub fsync: Summary,
-    /// Number of disk operations in each batch of the storage thread.
+    /// Number of disk operations that the storage thread takes from its queue at once.
     pub batch_size: Summary,
     /// Time to write a snapshot, in ms.
     pub snapshot: Summary,
@@ -259,7 +260,8 @@ pub struct Metrics {
     pub stages: StageMetrics,
     /// Equivalents of the metrics of Apache's request processors.
     pub processors: ProcessorMetrics,
-    /// Per-thread counts of reads answered under the shared lock, not yet merged into the other metrics.
+    /// Per-thread counts of client reads answered while the core was locked in shared mode, not yet merged into the
+    /// other metrics.
     pub shared_reads: SharedReads,
 }
 

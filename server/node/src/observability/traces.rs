@@ -107,7 +107,7 @@ impl RequestTraces {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .take();
-        // The task exits only when it receives `None`, because `shared` keeps the channel open.
+        // The span export task exits only when it receives `None`, because `shared` keeps the channel open.
         if let (Some(task), Ok(())) = (task, shared.queue.send(None).await)
             && let Err(e) = task.await
         {

@@ -6,20 +6,21 @@ use zk_core::db::RestoreStep;
 use zk_wire::client::{Request, RequestHeader};
 use zk_wire::txn::TxnBody;
 
-/// The maximum size of a batch in bytes. It is small because other clients wait while a batch is applied.
+/// The maximum size in bytes of a multi that holds restore writes. It is small because other clients wait while the
+/// multi is applied.
 const BATCH_LEN_MAX: usize = 16 << 10;
 
-/// The receiver of the batches was dropped.
+/// The channel for the restore's writes is closed, because its receiver was dropped.
 #[derive(Debug)]
 pub(super) struct ReceiverDropped;
 
-/// Returns the size in bytes of a request that holds only this write. Inside a batch, the write takes less.
+/// Returns the size in bytes of a request that holds only this write. Inside a multi, the write takes fewer bytes.
 pub(super) fn request_len(body: &TxnBody) -> usize {
     RequestHeader::LEN + Request::Restore(body.clone()).encode().len()
 }
 
-/// Plans the restore and sends its writes to a channel, in batches of at most `len_max` bytes. A larger write or a
-/// setACL is sent on its own. Blocks.
+/// Plans the restore and sends its writes to a channel, packed into multis of at most `len_max` bytes. A larger write
+/// or a setACL is sent on its own. Blocks the calling thread.
 pub(super) fn send(
     present: &Database,
     earlier: &Database,

@@ -26,7 +26,7 @@ pub(crate) struct Summary {
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Nodes {
     count: usize,
-    /// The first `LISTED_MAX` paths of the znodes counted.
+    /// The paths of the first `LISTED_MAX` znodes with this kind of change.
     paths: Vec<String>,
 }
 

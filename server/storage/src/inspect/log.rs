@@ -106,7 +106,8 @@ impl RawLog {
         self.version
     }
 
-    /// Returns the header's `dbid` field. Apache ignores it, and Quorate stores its durability watermark there.
+    /// Returns the header's `dbid` field. Apache ignores it; Quorate uses it to encode the offset up to which the file
+    /// is known to be synced.
     #[must_use]
     pub fn dbid(&self) -> i64 {
         self.dbid
@@ -187,7 +188,7 @@ pub fn validate_log(path: &Path, progress: &mut dyn FnMut(u64)) -> Result<LogEnd
     }
 }
 
-/// Returns the header of a new log file as Apache writes it, without a watermark.
+/// Returns the header of a new log file as Apache writes it, without Quorate's synced offset in the `dbid` field.
 #[must_use]
 pub fn file_header() -> [u8; HEADER_LEN] {
     [b'Z', b'K', b'L', b'G', 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 0]

@@ -13,7 +13,7 @@ fn to_index(offset: u64) -> io::Result<usize> {
 }
 
 impl Disk {
-    /// Counts a mutating call, and fails from the crash point on.
+    /// Counts a call that modifies the disk. Fails once the call count set with `MemFs::set_crash_point` is used up.
     fn count_mutation(&mut self) -> io::Result<()> {
         self.mutations.count();
         if self.mutations.has_failed() {
@@ -48,7 +48,8 @@ pub struct MemFile {
 impl FsFile for MemFile {
     fn write_all_at(&mut self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let mut disk = self.fs.disk();
-        // The write that hits the crash point may still reach the disk.
+        // The first write that fails in a simulated crash may still reach the disk, so record it before returning the
+        // error.
         if !disk.mutations.has_failed() {
             let change = Change::Write(to_index(offset)?, bytes.to_vec());
             disk.inode(self.inode)?.change(change);
@@ -75,12 +76,13 @@ impl FsFile for MemFile {
     }
 }
 
-/// A file that is open for reading. As an operating system may, it interrupts the first read and returns short reads.
+/// A file that is open for reading. To mimic what an operating system may do, the first read fails with `Interrupted`,
+/// and later reads can be short.
 #[derive(Debug)]
 pub struct MemReader {
     fs: MemFs,
     inode: usize,
-    /// The content for direct I/O. `None` reads the page cache, including later writes.
+    /// With direct I/O, the file's on-disk content. If `None`, reads come from the page cache and see later writes.
     direct: Option<Content>,
     offset: usize,
     interrupted: bool,

@@ -87,14 +87,15 @@ impl Inode {
             .for_each(|change| self.durable.apply(&change));
     }
 
-    /// Models a failed fsync: the writes stay readable, but never become durable. Lengths are in the file system's
-    /// journal, and are not affected.
+    /// Models a failed fsync: the unsynced writes stay readable, but never become durable. Changes of the file length
+    /// are not affected, because they go through the file system's journal.
     pub(super) fn fail_sync(&mut self) {
         self.unsynced
             .retain(|change| matches!(change, Change::SetLen(_)));
     }
 
-    /// Returns the content that direct I/O would read, which writes back the page cache first.
+    /// Returns the content that a direct read would see. Direct I/O first writes back the dirty pages of the page
+    /// cache.
     pub(super) fn on_disk(&self) -> Content {
         let mut synced = self.clone();
         synced.sync();
@@ -113,7 +114,8 @@ impl Inode {
     pub(super) fn lose_power(&mut self, below: &mut impl FnMut(usize) -> usize, tearing: Tearing) {
         if !self.unsynced.is_empty() {
             let lengths = [self.durable.len, self.cached.len];
-            // Independent choices would rarely keep all of many changes, or none.
+            // Sometimes lose or keep all unsynced changes, because independent random choices would rarely produce
+            // these two cases.
             match below(6) {
                 0 => self.unsynced.clear(),
                 1 => self.sync(),
@@ -151,7 +153,8 @@ impl Inode {
         }
     }
 
-    /// Keeps all unsynced lengths, and the unsynced sectors that `keeps` selects.
+    /// Simulates a power loss that keeps all unsynced changes of the file length, and the unsynced sectors that `keeps`
+    /// selects.
     pub(super) fn lose_power_keeping(&mut self, keeps: impl Fn(usize) -> bool) {
         for change in self.unsynced.drain(..) {
             match change {

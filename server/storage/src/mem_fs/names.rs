@@ -77,13 +77,14 @@ impl Names {
         }
     }
 
-    /// Keeps the unsynced changes that `keeps` selects. A directory that is lost takes its entries with it.
+    /// Simulates a power loss that keeps the unsynced directory changes that `keeps` selects. If a directory is lost,
+    /// so are its entries.
     pub(super) fn lose_power(&mut self, mut keeps: impl FnMut() -> bool) {
         for change in self.unsynced.drain(..).filter(|_| keeps()) {
             change.apply(&mut self.durable);
         }
         self.cached.clear();
-        // A directory sorts before its entries.
+        // A directory sorts before its entries, so a single pass drops all entries whose parent was lost.
         for (path, entry) in std::mem::take(&mut self.durable) {
             if self.has_parent(&path) {
                 self.cached.insert(path, entry);

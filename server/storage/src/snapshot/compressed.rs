@@ -224,8 +224,8 @@ mod tests {
         raw.resize(raw.len() + CHUNK_LEN_MAX, 7);
         assert_eq!(decompress(&raw).map(|out| out.len()), Some(CHUNK_LEN_MAX));
 
-        // The file has a length but no chunk data, so an accepted length gives `UnexpectedEof` and a rejected one
-        // `InvalidData`.
+        // The test file declares a chunk length but has no chunk data, so an accepted length gives `UnexpectedEof` and
+        // a rejected one `InvalidData`.
         let error_at = |len: usize| {
             let len = u32::try_from(len).unwrap().to_be_bytes();
             let file = [&MAGIC[..], &[0; 8], &len].concat();

@@ -34,8 +34,8 @@ impl Trailer {
     /// Returns the highest zxid that the snapshot may contain, given the zxid `name` in its file name.
     pub(crate) fn highest_zxid(&self, name: Zxid) -> Zxid {
         let digest = self.digest.map_or(name, |(zxid, _)| zxid);
-        // The name can be higher than the trailer's zxids: a leader names its first snapshot after the start of its
-        // epoch.
+        // The zxid in the file name can be higher than the trailer's zxids: a leader's first snapshot is named with
+        // counter 0 of its new epoch.
         name.max(digest).max(self.last_zxid.unwrap_or(name))
     }
 }

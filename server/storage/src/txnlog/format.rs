@@ -24,9 +24,11 @@ pub(crate) const END_OF_RECORD: u8 = b'B';
 pub const BODY_LEN_MAX: u32 = 64 << 20;
 const MAGIC: [u8; 4] = *b"ZKLG";
 
-/// Granularity in bytes of the durability watermark in the log header.
+/// Granularity in bytes of the watermark: the offset, stored in the log header, up to which the file is known to be
+/// synced.
 const PAGE_LEN: u64 = 4096;
-/// Byte offset of the watermark (the `dbid` field) in the log header.
+/// Position in the log header of the `dbid` field, which holds the watermark (the offset up to which the file is known
+/// to be synced).
 pub(crate) const WATERMARK_AT: u64 = 8;
 
 /// Builds a log header whose watermark says that the file is durable up to offset `end`.

@@ -88,7 +88,8 @@ impl<F: Fs> LogReader<F> {
         let file_len = fs.len(&path).on("access", &path)?.unwrap_or(0);
         let disk_from = match source {
             Source::Cached => u64::MAX,
-            // A cached watermark is safe to use: the data before it was synced before the watermark was written.
+            // The watermark (the offset known to be synced) may itself be read from the page cache: the data before it
+            // was synced before the watermark was written.
             Source::Disk => watermark_of(fs, &path)?.unwrap_or(0),
         };
         Ok(Self {
@@ -236,7 +237,8 @@ impl<F: Fs> LogReader<F> {
         Err(self.corrupt(why))
     }
 
-    /// Whether `rest` is only a record prefix plus some or all of the transaction with the next expected zxid.
+    /// Whether `rest` holds only a record's checksum and length fields, followed by some or all of the transaction with
+    /// the next expected zxid.
     fn is_next_transaction(&self, rest: &Bytes) -> bool {
         let body = rest.slice(PREFIX_LEN.min(rest.len())..);
         let name = self.path.file_name().and_then(|name| name.to_str());
@@ -325,7 +327,7 @@ fn input<F: Fs>(fs: &F, path: &Path, offset: u64, disk_from: u64) -> Result<Inpu
     Ok(BufReader::with_capacity(BUFFER_LEN, reader))
 }
 
-/// Reads the durability watermark from a log file's header, if it has one.
+/// Reads the watermark (the offset up to which the file is known to be synced) from a log file's header, if it has one.
 // #[gamma::skip(all, reason = "only how much is read from the cache")]
 fn watermark_of<F: Fs>(fs: &F, path: &Path) -> Result<Option<u64>, StorageError> {
     let mut header = [0; HEADER_LEN];
@@ -380,7 +382,8 @@ fn is_altered_record(rest: &[u8], offset: u64) -> bool {
         .body_len()
         .is_some_and(|len| len as usize == body.len())
     {
-        // The checksum can match here if a running server completed the record after the first read.
+        // The checksum that failed earlier can match now, if a running server has finished writing the record in the
+        // meantime.
         !prefix.matches(body) && !has_unwritten_sector(rest, offset, rest.len())
     } else {
         // If the checksum matches, the record is complete and only its length field is corrupt.

@@ -48,7 +48,8 @@ pub(crate) struct LogChain<F: Fs> {
     remaining_files: Vec<Zxid>,
     open: Option<OpenLogFile<F>>,
     base: Zxid,
-    /// Whether the first record after `base` must directly follow it. True for recovery, false for inspection.
+    /// Whether a gap between the starting zxid `base` and the first record is an error. True for recovery, false for
+    /// inspection.
     anchored: bool,
     source: Source,
     /// The highest zxid to read. Reading stops before any later record.
@@ -78,8 +79,8 @@ impl<F: Fs> OpenLogFile<F> {
         last: Option<Zxid>,
         base: Zxid,
     ) -> Result<Option<Skipped>, StorageError> {
-        // The next valid record must be at most `base` + 1. If it were later, even in a new epoch, the damage could
-        // hide a transaction after `base`.
+        // The first valid record after the damage must be at most `base` + 1. If it were later, even in a new epoch,
+        // the damage could hide a transaction that the snapshot at `base` lacks.
         // #[gamma::skip(relational.lt_to_le, reason = "a record that comes twice is refused by accept")]
         let is_below = |zxid| last < Some(zxid) && (zxid <= base || base.next() == Some(zxid));
         if self.reader.skip_damage(is_below)? {
@@ -88,8 +89,8 @@ impl<F: Fs> OpenLogFile<F> {
             return Ok(Some(Skipped::ToRecord));
         }
         let covers_next_record = match last {
-            // Require the same epoch: the damaged record after an older epoch could start any later epoch, even one
-            // after `base`.
+            // Require `last` to be in the epoch of the snapshot at `base`. If `last` were in an older epoch, the
+            // damaged record could start any later epoch, even one that the snapshot lacks.
             Some(last) if self.has_records => last.epoch() == base.epoch() && last < base,
             _ => self.name <= base,
         };

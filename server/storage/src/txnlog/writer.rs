@@ -12,8 +12,8 @@ use crate::fs::{Fs, FsFile};
 
 /// Batch size in bytes at which buffered records are written without waiting for a flush, to bound memory use.
 const BATCH_LEN_MAX: usize = 1 << 20;
-/// Minimum advance in bytes before the header's durability watermark is updated. This amortizes the extra write over
-/// many batches.
+/// Bytes by which the synced offset must advance before the log header's copy of it (the watermark) is updated. This
+/// amortizes the extra write over many flushes.
 const WATERMARK_LAG: u64 = 256 << 10;
 /// Preallocated bytes that must remain free before the file is extended again, as in Apache's `FilePadding`.
 const HEADROOM: u64 = 4096;
@@ -146,8 +146,8 @@ impl<F: Fs> OpenLog<F> {
         })
     }
 
-    /// Advances the header's watermark to `end` if it lags by at least `WATERMARK_LAG`. Call only when all written data
-    /// is synced.
+    /// Writes the synced offset `end` to the header (the watermark) if the stored value lags by at least
+    /// `WATERMARK_LAG`. Call only when all written data is synced.
     fn update_watermark(&mut self) -> Result<(), StorageError> {
         if self.end - self.watermark < WATERMARK_LAG {
             return Ok(());

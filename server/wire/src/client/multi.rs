@@ -102,7 +102,8 @@ pub(crate) fn decode_entries<T>(
 }
 
 pub(crate) fn decode_request(r: &mut Reader) -> Result<Vec<MultiOp>, DecodeError> {
-    // Apache reports null paths and all-read lists only after decoding the whole list, so defer those errors.
+    // Apache rejects a null path, or a multi that has only reads, only after decoding all operations, so defer those
+    // errors.
     let mut deferred_error = None;
     let mut first_is_read = None;
     let ops = decode_entries(r, |kind, r| {
@@ -167,7 +168,7 @@ fn decode_create(sent: CreateOp, path: String, r: &mut Reader) -> Result<MultiOp
         0..=3 if sent == CreateOp::Ttl => CreateOp::Create,
         0..=3 => sent,
         _ if sent == CreateOp::Ttl => sent,
-        // This includes the TTL flags 5 and 6, because only a createTTL record has a TTL field.
+        // The invalid flags include the TTL modes 5 and 6, because only a createTTL record has a TTL field.
         flags => return Err(DecodeError::Invalid(format!("create flags {flags}"))),
     };
     if op != CreateOp::Ttl {

@@ -33,7 +33,7 @@ pub struct LearnerInfo {
 /// Identifies one run of a learner's process, and reports the epoch of its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Instance {
-    /// The instance id. It changes at every start, so it distinguishes a server from its clone.
+    /// The instance id. It changes at every start, so it distinguishes two processes that have the same server id.
     pub id: u64,
     /// The learner's `currentEpoch`; `None` if the learner has lost or discarded its data.
     pub current_epoch: Option<Epoch>,
@@ -95,7 +95,7 @@ impl TransferPacket {
             5 => Some(Self::Leaves),
             6 => Some(Self::MayLeave),
             7 => Some(Self::Moved(SessionId(sid.0))),
-            // Step 8 is reserved: earlier releases send it before a reconfiguration that changes the leader.
+            // Subtype 8 is reserved: earlier releases send it before a reconfiguration that changes the leader.
             _ => None,
         })
     }

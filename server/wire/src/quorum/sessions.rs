@@ -1,7 +1,8 @@
-//! Packets that Quorate servers exchange about session leases and session moves (reconnects).
+//! Packets that Quorate servers exchange about session leases (guarantees that a session does not expire before a given
+//! time) and session moves (reconnects).
 //!
-//! A leader sends them only to a learner that announced an [`super::Instance`]. A learner sends them only after it has
-//! received one from its leader.
+//! A leader sends these packets only to a learner that announced an [`super::Instance`]. A learner sends them only
+//! after it has received such a packet from its leader.
 
 use bytes::Bytes;
 
@@ -22,12 +23,13 @@ pub struct MoveId {
     pub counter: u64,
 }
 
-/// A packet about session leases or session moves (reconnects).
+/// A packet about session leases (guarantees that a session does not expire yet) or session moves (reconnects).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SessionPacket {
     /// Leader to learner, before LEADERINFO: requests the learner's move table (the latest reconnect of each session).
     ReportMoves,
-    /// The latest reconnect of each listed session: either a chunk of a server's move table, or a new reconnect.
+    /// The latest reconnect of each listed session: either a chunk of a server's table of reconnects, or a new
+    /// reconnect.
     Moves(Vec<(SessionId, MoveId)>),
     /// Marks the end of a table of session reconnects that was sent as `Moves` packets.
     MovesEnd {
@@ -36,12 +38,13 @@ pub enum SessionPacket {
     },
     /// Leader to learner: the leader stops serving, and the learner has received every session reconnect of the epoch.
     EpochSealed,
-    /// Learner to leader: renews session leases. The leader touches each session (id, timeout in ms) and confirms its
-    /// leadership.
+    /// Learner to leader: asks for a guarantee (a lease) that these sessions (id, timeout in ms) do not expire yet. The
+    /// leader resets their expiry timers and confirms that it still leads.
     Renew(Vec<(SessionId, i32)>),
     /// Leader to learner: the learner's oldest pending `Renew` request has completed.
     Renewed {
-        /// Whether every session in the `Renew` request is known to have been alive when the leader touched it.
+        /// Whether every session in the `Renew` request is known to have been alive when the leader reset its expiry
+        /// timer.
         all_alive: bool,
     },
 }

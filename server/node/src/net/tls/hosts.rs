@@ -96,7 +96,8 @@ impl CertificateHosts {
         }
     }
 
-    /// Checks that the certificate is valid for the dialed `host`. The error is a phrase to follow "the certificate".
+    /// Checks that the certificate is valid for the dialed `host`. The error text completes a sentence that starts with
+    /// "the certificate".
     pub(super) fn check_dialed(&self, host: &str) -> Result<(), String> {
         if self.has(host) {
             return Ok(());
@@ -109,8 +110,8 @@ impl CertificateHosts {
         ))
     }
 
-    /// Checks that the certificate is valid for an incoming connection's source address. The error is a phrase to
-    /// follow "the certificate".
+    /// Checks that the certificate is valid for an incoming connection's source address. The error text completes a
+    /// sentence that starts with "the certificate".
     pub(super) async fn check_source(
         &self,
         address: IpAddr,
@@ -158,8 +159,8 @@ async fn resolves_to(name: &str, address: IpAddr) -> bool {
     found.is_ok_and(|found| found.iter().any(|at| at.ip().to_canonical() == address))
 }
 
-/// Matches `host` against a certificate's DNS name. A wildcard matches any part of the first label, and only in names
-/// with more labels.
+/// Matches `host` against a certificate's DNS name. A wildcard counts only in the first of two or more labels, where it
+/// matches any part of that label.
 fn matches_name(pattern: &str, host: &str) -> bool {
     let [pattern, host] =
         [pattern, host].map(|name| name.trim_end_matches('.').to_ascii_lowercase());

@@ -115,8 +115,8 @@ fn allows_any_usage(fields: &[u8]) -> Option<bool> {
     Some(false)
 }
 
-/// A signature algorithm that substitutes the leaf's original bytes for its rewritten ones. The rewritten certificate
-/// cannot be abused as an issuer, because it has no basic constraints.
+/// A signature algorithm that verifies the leaf certificate's signature over its original bytes, not over the copy that
+/// was rewritten for webpki. That copy cannot be abused as an issuer, because it has no basic constraints.
 #[derive(Debug)]
 struct OriginalBytesAlgorithm<'a> {
     inner: &'static dyn SignatureVerificationAlgorithm,

@@ -43,9 +43,9 @@ struct PeerTls {
 }
 
 impl PeerTls {
-    /// Whether X.509 version 1 certificates are exempt from host name verification. They are if verification is on only
-    /// by default and this server's own version 1 certificate would fail it. Otherwise an ensemble with such
-    /// certificates would lose quorum on upgrade.
+    /// Whether peers' X.509 version 1 certificates are exempt from host name verification. They are if verification is
+    /// on by default, not by an explicit setting, and this server's own version 1 certificate would fail it. Without
+    /// the exemption, an ensemble with such certificates would lose quorum on upgrade.
     fn exempts_version_one(&self, context: &TlsContext) -> bool {
         let own = context.hosts(&context.chain);
         self.settings.server_host_verification == ServerHostVerification::CheckedByDefault

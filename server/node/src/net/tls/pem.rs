@@ -14,7 +14,7 @@ use super::pbes1;
 const BEGIN: &str = "-----BEGIN ENCRYPTED PRIVATE KEY-----";
 const END: &str = "-----END ENCRYPTED PRIVATE KEY-----";
 
-/// The PEM header of a key in OpenSSL's legacy encryption format, which it wrote up to version 1.
+/// The PEM header of a key in the legacy encryption format that OpenSSL wrote before version 3.
 const OLD_ENCRYPTION: &str = "Proc-Type: 4,ENCRYPTED";
 
 /// Whether `text` contains a PEM block.

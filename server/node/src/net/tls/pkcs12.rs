@@ -32,8 +32,8 @@ pub(super) fn identity(raw: &[u8], password: &str) -> Result<Identity, KeyStoreF
     })
 }
 
-/// Extracts the certificates marked as trusted from a PKCS#12 store. If it has neither marks nor a key, as OpenSSL
-/// writes trust stores, all certificates are trusted.
+/// Extracts the certificates marked as trusted from a PKCS#12 store. If the store has no private key and no marked
+/// certificate, like the trust stores that OpenSSL writes, all its certificates are trusted.
 pub(super) fn trusted(
     raw: &[u8],
     password: &str,

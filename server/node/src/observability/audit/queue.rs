@@ -28,14 +28,15 @@ struct State {
     waiting: VecDeque<TimestampedEntry>,
     bytes: usize,
     closed: bool,
-    /// Number of entries or lines lost since the writer thread took the last batch.
+    /// Number of audit entries dropped, plus lines that could not be written, since the writer thread last drained the
+    /// queue.
     lost: u64,
 }
 
 /// All entries that were queued when the writer thread drained the queue.
 pub(super) struct Batch {
     pub(super) entries: VecDeque<TimestampedEntry>,
-    /// Number of entries or lines lost since the previous batch.
+    /// Number of audit entries dropped, plus lines that could not be written, since the queue was last drained.
     pub(super) lost: u64,
 }
 
@@ -81,12 +82,13 @@ impl Queue {
         })
     }
 
-    /// Counts `lines` audit lines as lost after a write error. The next batch reports them, together with the
-    /// `unreported` earlier losses whose report was in the failed write.
+    /// Counts `lines` audit lines as lost after a write error, to be reported in the audit log with the next write.
+    /// `unreported` is the number of earlier losses that the failed write should have reported; they are reported
+    /// again.
     pub(super) fn record_write_failure(&self, lines: u64, unreported: u64) {
         self.counters.lost.add(lines);
         let mut state = self.lock();
-        // After the queue has closed, no later batch is left to report the loss.
+        // Once the queue is closed, the writer thread is about to exit and cannot report the loss in the audit log.
         if !state.closed {
             state.lost += lines + unreported;
         }

@@ -57,7 +57,7 @@ fn write_lines(
         if write(chunk.concat().as_bytes()) {
             queue.counters().written.add(len);
         } else {
-            // The loss report itself is not lost, because the next batch repeats it.
+            // Do not count the line that reports earlier losses as lost, because it is repeated with the next entries.
             queue.record_write_failure(len - u64::from(reported > 0), reported);
         }
     }
@@ -135,14 +135,14 @@ mod tests {
     #[test]
     fn a_loss_report_that_cannot_be_written_is_repeated() {
         let queue = Queue::default();
-        // The report of 7 earlier losses, and enough lines for a second chunk.
+        // The first line stands for a report of 7 earlier losses. The others make the total exceed one write call.
         let lines = vec![String::new(); 1 + LINES_PER_WRITE];
         write_lines(&queue, &lines, 7, |_| false);
         queue.close();
         let newly_lost = LINES_PER_WRITE as u64;
         assert_eq!(queue.take().unwrap().lost, 7 + newly_lost);
         assert_eq!(queue.counters().lost.value(), newly_lost);
-        // A failure after closing must not keep the writer thread alive.
+        // A write failure after the queue has closed must not keep the writer thread alive.
         write_lines(&queue, &lines, 7, |_| false);
         assert!(queue.take().is_none());
     }

@@ -35,11 +35,14 @@ pub enum Limit {
     LargeRequests,
     /// A client left too many reply bytes unread, so its connection is closed.
     UnreadReplies,
-    /// `quorate.hold.requestsMax` was reached during a leader change, so a suspended connection is closed.
+    /// `quorate.hold.requestsMax` was reached during a leader change, so a client connection that waits for the new
+    /// leader is closed.
     HoldRequests,
-    /// `quorate.hold.bytesMax` was reached during a leader change, so a suspended connection is closed.
+    /// `quorate.hold.bytesMax` was reached during a leader change, so a client connection that waits for the new leader
+    /// is closed.
     HoldBytes,
-    /// A leader change outlasted `quorate.hold.timeMaxMs`, so a suspended connection is closed.
+    /// A leader change outlasted `quorate.hold.timeMaxMs`, so a client connection that waits for the new leader is
+    /// closed.
     HoldTime,
     /// The admin port has its maximum number of connections, so an idle connection is evicted.
     AdminConnections,

@@ -114,7 +114,8 @@ pub struct NamespaceMetrics {
 impl NamespaceMetrics {
     /// Applies an event of the core to the per-namespace metrics. Returns false if the event concerns no namespace.
     ///
-    /// An event for a namespace beyond the limit is counted in `reached` instead.
+    /// If `NAMESPACES_MAX` namespaces are already tracked, an event for a new one only increments a counter in
+    /// `reached`.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others name none")]
     pub(super) fn record_event(&self, event: &PeerEvent, reached: &LabelledCounter<Limit>) -> bool {
         let counted = match event {

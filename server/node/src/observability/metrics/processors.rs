@@ -40,17 +40,17 @@ pub struct ProcessorMetrics {
     pub commits: Counter,
     /// Duration of each turn (input batch) of the core that answered a request or applied a transaction, in ms.
     pub turn: Summary,
-    /// Reads per turn of the core, whether answered in that turn or still pending.
+    /// Reads per turn (batch of inputs) of the core, whether answered in that turn or still pending.
     pub turn_reads: Summary,
-    /// Client writes per turn of the core, whether answered in that turn or still pending.
+    /// Client writes per turn (batch of inputs) of the core, whether answered in that turn or still pending.
     pub turn_writes: Summary,
-    /// Commits per turn of the core.
+    /// Commits per turn (batch of inputs) of the core.
     pub turn_commits: Summary,
-    /// Reads answered per turn of the core.
+    /// Reads answered per turn (batch of inputs) of the core.
     pub reads_answered: Summary,
-    /// Transactions applied per turn of the core, for turns that apply at least one.
+    /// Transactions applied per turn (batch of inputs) of the core, for turns that apply at least one.
     pub commits_applied: Summary,
-    /// Time spent applying transactions per turn of the core, in ms.
+    /// Time spent applying transactions per turn (batch of inputs) of the core, in ms.
     pub apply_time: Summary,
     /// Number of connections with pending requests, sampled when a write is answered.
     pub pending_connections: Summary,
@@ -58,9 +58,11 @@ pub struct ProcessorMetrics {
     pub connection_queue_len: Summary,
     /// For each answered write, the number of reads that waited behind it on its connection and were answered with it.
     pub reads_after_write: Summary,
-    /// Total number of reads unblocked by writes, per turn of the core that applies a transaction.
+    /// Reads that were answered after waiting behind a write on their connection, per turn (batch of inputs) of the
+    /// core that applies a transaction.
     pub turn_reads_after_write: Summary,
-    /// Connection queues unblocked by an answered write, per turn of the core that applies a transaction.
+    /// Connection queues unblocked by an answered write, per turn (batch of inputs) of the core that applies a
+    /// transaction.
     pub queues_drained: Summary,
     /// Time from when the core receives a read until it replies, in ms.
     pub read_wait: Summary,

@@ -23,7 +23,7 @@ thread_local! {
     static THREAD: usize = THREADS.fetch_add(1, Relaxed) % THREADS_MAX;
 }
 
-/// The measurements of one read that was answered under the shared lock.
+/// The measurements of one client read that was answered while the core was locked in shared mode.
 #[derive(Debug)]
 pub(crate) struct AnsweredRead<'a> {
     pub(crate) reply_bytes: u64,
@@ -49,7 +49,7 @@ fn lock(counts: &Mutex<Counts>) -> MutexGuard<'_, Counts> {
 }
 
 impl Metrics {
-    /// Records a read answered under the shared lock in the calling thread's counts.
+    /// Adds a client read, answered while the core was locked in shared mode, to the calling thread's counts.
     pub(crate) fn count_read(&self, read: &AnsweredRead<'_>) {
         let Some(counts) = self.shared_reads.0.get(THREAD.with(|thread| *thread)) else {
             return;

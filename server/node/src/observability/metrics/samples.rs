@@ -12,7 +12,8 @@ fn by_kind<'a, K: LabelValue>(name: &'static str, kinds: &'a LabelledCounter<K>)
     Sample::Counters(name, K::LABEL, kinds.iter().collect())
 }
 
-/// Metric names for closed suspended connections, in the order of `HoldEndReason::ALL`.
+/// Names of the counters of client connections that were closed while waiting for a new leader: one per cause, in the
+/// order of `HoldEndReason::ALL`.
 const HOLDS_ENDED: [&str; zk_core::HoldEndReason::ALL.len()] = [
     "zk_holds_ended_time_total",
     "zk_holds_ended_requests_total",

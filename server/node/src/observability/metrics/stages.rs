@@ -25,9 +25,9 @@ pub struct StageMetrics {
     pub commit_propagation_latency: Summary,
     /// Leader only: time from a proposal until a quorum has acknowledged it, in ms.
     pub quorum_ack_latency: Summary,
-    /// Time from commit to apply for writes of this server's clients. Always 0 ms, as both happen in one step.
+    /// Time from commit to apply for writes of this server's clients. Always 0 ms, as a commit is applied immediately.
     pub local_write_committed: Summary,
-    /// Time from commit to apply for writes of other servers' clients. Always 0 ms, as both happen in one step.
+    /// Time from commit to apply for writes of other servers' clients. Always 0 ms, as a commit is applied immediately.
     pub server_write_committed: Summary,
     /// Time from losing a role until this server serves clients again, in ms.
     pub unavailable: Summary,

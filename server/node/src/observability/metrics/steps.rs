@@ -25,16 +25,16 @@ pub(crate) struct StepTimes {
 /// Measurements collected while the core handles one input.
 #[derive(Debug, Default)]
 struct Step {
-    /// The connection whose request this step handles, if any.
+    /// The connection that sent the input being handled, if that input is a client request.
     conn: Option<ConnId>,
     proposes: bool,
-    /// Whether this step proposed a transaction that closes a session.
+    /// Whether the input being handled led to a proposal that closes a session.
     closes_session: bool,
     commits: u64,
     reads: u64,
     /// The connection whose write was answered last, and the number of its reads answered after that write.
     reads_after_write: Option<(ConnId, u64)>,
-    /// Time spent relaying commits to observers in this step.
+    /// Time spent relaying commits to observers while handling the current input.
     relay_time: Option<Duration>,
 }
 
@@ -69,7 +69,7 @@ pub(crate) struct StepTracker {
 }
 
 impl StepTracker {
-    /// Records a client's connect request as a pending write on its connection.
+    /// Records a client's connect request as pending on its connection. The metrics count it as a write.
     pub(crate) fn on_client_opened(&mut self, conn: ConnId, now: Duration) {
         self.queues.push(conn, RequestClass::Write, now);
     }
@@ -129,13 +129,13 @@ impl StepTracker {
         self.queues.remove(conn)
     }
 
-    /// Records that this leader proposed a transaction in the current step.
+    /// Records that this leader proposed a transaction while handling the current input.
     pub(crate) fn on_proposed(&mut self, ends_session: bool) {
         self.step.proposes = true;
         self.step.closes_session |= ends_session;
     }
 
-    /// Records that a committed transaction was applied in the current step.
+    /// Records that a committed transaction was applied while handling the current input.
     pub(crate) fn on_applied(&mut self) {
         self.step.commits += 1;
     }
@@ -145,7 +145,7 @@ impl StepTracker {
         *self.step.relay_time.get_or_insert_default() += took;
     }
 
-    /// Ends the current step and records its measurements in the metrics.
+    /// Ends the current step (the handling of one input by the core) and records its measurements in the metrics.
     pub(crate) fn end_step(&mut self, m: &ProcessorMetrics, at: StepTimes) {
         self.flush_reads_after_write(m);
         let step = std::mem::take(&mut self.step);
@@ -175,7 +175,8 @@ impl StepTracker {
         self.turn.began.get_or_insert(at.began);
     }
 
-    /// Ends the current turn and records its measurements, unless it answered and applied nothing.
+    /// Ends the current turn (a batch of inputs) and records its measurements, unless no request was answered and no
+    /// transaction applied.
     pub(crate) fn end_turn(&mut self, m: &ProcessorMetrics, now: Duration) {
         let turn = std::mem::take(&mut self.turn);
         let Some(began) = turn.began else { return };

@@ -9,7 +9,8 @@ use zk_wire::client::OpCode;
 use super::request::CompletedRequest;
 use crate::clock::Clock;
 
-/// Minimum admission delay that gets a `held` span. A shorter delay is normal processing overhead, not throttling.
+/// Minimum wait at the throttles and limits for which a request gets a child span, named `held`. A shorter wait is
+/// normal processing overhead.
 const HELD_MIN: Duration = Duration::from_micros(100);
 
 /// One stage of a request: span name, start time and end time.
