@@ -15,6 +15,7 @@ mod default_images;
 mod deletion;
 mod disaster_recovery;
 mod docs;
+mod examples;
 mod failed_rollouts;
 mod failpoints;
 mod faults;

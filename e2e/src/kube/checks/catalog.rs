@@ -4,11 +4,11 @@ use anyhow::Result;
 
 use super::{
     CheckContext, alerts, api_errors, backups, broken_pods, chart, chart_upgrades, clients,
-    credentials, data_recovery, default_images, deletion, disaster_recovery, docs, failed_rollouts,
-    failpoints, faults, hardened, idle, issuers, listeners, migration, network, node_loss,
-    observers, operators, platforms, plugin, random_scaling, refused_objects, repeated_restarts,
-    restarts, rule_costs, scaling, settings, steady_state, subtree, tls, traces, validation,
-    volume_loss, volumes, voter_replacement,
+    credentials, data_recovery, default_images, deletion, disaster_recovery, docs, examples,
+    failed_rollouts, failpoints, faults, hardened, idle, issuers, listeners, migration, network,
+    node_loss, observers, operators, platforms, plugin, random_scaling, refused_objects,
+    repeated_restarts, restarts, rule_costs, scaling, settings, steady_state, subtree, tls, traces,
+    validation, volume_loss, volumes, voter_replacement,
 };
 
 /// Determines which test runs include a check.
@@ -47,6 +47,7 @@ pub(super) const CHECKS: &[Check] = checks! {
     Quick clients::work_through_the_service "clients work through the Service";
     Quick clients::same_data_on_every_pod "the same data on every pod";
     Quick validation::refused_with_a_remedy "what must be refused is refused";
+    Quick examples::are_accepted "the API server accepts every example manifest";
     Short rule_costs::oldest_kubernetes_takes_the_rules "the oldest Kubernetes takes the rules of the API";
     Short refused_objects::refused_objects_are_reported "objects that the API server refuses are reported";
     Quick faults::leader_pod_dies "the leader's pod dies";
