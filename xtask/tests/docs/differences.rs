@@ -5,7 +5,6 @@
 //! function, a scenario in a text file, an injected bug in `server/sim/bugs` that the simulator must find, or a
 //! command on an executed documentation page.
 
-use std::collections::BTreeSet;
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
