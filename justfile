@@ -137,7 +137,8 @@ alias plugin := build
 _released:
     mkdir -p {{ released }}
     git archive {{ released_commit }} | tar -x -C {{ released }}
-    cargo build --manifest-path {{ released }}/Cargo.toml --target-dir {{ released }}/target {{ static }} -p quorate-server -p quorate-operator
+    cp -r .cargo {{ released }}
+    cd {{ released }} && CARGO_TARGET_DIR=target cargo build {{ static }} -p quorate-server -p quorate-operator
     cp {{ released }}/target/{{ host }}/debug/quorate{,-operator} {{ released }}
 
 _xtask:
