@@ -45,8 +45,8 @@ pub(crate) fn check<F: Fs>(fs: &F, dirs: &Dirs) -> Result<(), StorageError> {
 /// Creates the marker files that record a separate log directory, or removes them if the log is not separate. Call only
 /// when the snapshots and the log form one consistent history.
 pub(crate) fn record<F: Fs>(fs: &F, dirs: &Dirs) -> Result<(), StorageError> {
-    // Create in this order and remove in reverse. If a crash left only the marker in the snapshot directory, the log
-    // directory could appear lost.
+    // A marker file in each directory records that the log has its own directory. Create the log directory's first and
+    // remove it last: if a crash left only the other marker, the next start would take the log directory for lost.
     let markers = [dirs.log.join(BESIDE_LOG), dirs.snap.join(BESIDE_SNAPSHOTS)];
     if dirs.log != dirs.snap {
         for marker in &markers {

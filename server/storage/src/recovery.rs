@@ -305,7 +305,7 @@ fn last_zxid_in_snapshot<F: Fs>(
         return Ok(zxid);
     }
     let reported = reader::last_txn(fs, path)?;
-    // #[gamma::skip(relational.lt_to_le, reason = "both are equal then")]
+    // #[gamma::skip(relational.lt_to_le, reason = "equal zxids give the same result")]
     Ok(reported.filter(|reported| *reported < zxid).unwrap_or(zxid))
 }
 

@@ -54,7 +54,7 @@ pub(crate) fn purge<F: Fs>(
         removed += 1;
     }
     fs.sync_dir(log_dir).on("sync", log_dir)?;
-    // #[gamma::skip(relational, reason = "the same files are removed")]
+    // #[gamma::skip(relational, reason = "the condition does not affect which files are removed")]
     if removed > 0 {
         let kept = snap_format::path(snap_dir, oldest);
         tracing::info!(removed, oldest = %kept.display(), "removed old snapshots and logs");

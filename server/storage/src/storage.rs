@@ -446,7 +446,7 @@ impl<F: Fs> Storage<F> {
             return Ok(None);
         }
         let logs = files::logs(&self.fs, &self.dirs.log)?;
-        // #[gamma::skip(relational.lt_to_le, reason = "no file begins with the start of an epoch")]
+        // #[gamma::skip(relational.lt_to_le, reason = "no log file starts at counter 0")]
         if at_start && !logs.iter().any(|first| *first < zxid) {
             // Older log files were purged, so transactions may be missing between `zxid` and the first remaining file.
             return Ok(None);
@@ -454,7 +454,7 @@ impl<F: Fs> Storage<F> {
         let (mut out, mut len, mut common) = (Vec::new(), 0, at_start.then_some(zxid));
         // Read from the start of the file that would contain `zxid`. If the log lacks `zxid`, the record before it is
         // the last one shared with the learner.
-        // #[gamma::skip(relational.le_to_lt, reason = "reads one file more")]
+        // #[gamma::skip(relational.le_to_lt, reason = "the mutant only reads one more log file")]
         let file = logs.iter().rev().find(|first| **first <= zxid);
         for record in self.read_txns_from(file.copied().unwrap_or(zxid))? {
             let (txn, raw) = match record {

@@ -241,7 +241,7 @@ impl Looking {
                 notification: notification.clone(),
             });
         }
-        // #[gamma::skip(logical.and_to_or, reason = "who has no vote proposes nobody, and only voters are counted")]
+        // #[gamma::skip(logical.and_to_or, reason = "a server without a vote proposes no leader, and the tally counts only voters")]
         if self.has_vote && ensemble.is_voter(self.me) {
             self.this_round.put(self.me, self.cast(self.proposal));
         }

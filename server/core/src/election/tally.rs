@@ -51,7 +51,7 @@ impl Tally {
         last.is_some_and(|last| last.agrees(&cast))
     }
 
-    // #[gamma::skip(fn_value, reason = "votes of earlier rounds agree with none of this one")]
+    // #[gamma::skip(fn_value, reason = "stale votes never agree with a vote of the current round")]
     pub(super) fn clear(&mut self) {
         self.casts.clear();
     }

@@ -71,7 +71,7 @@ impl History {
 
     /// Whether the oldest transaction in memory is newer than `zxid`; false if there is none.
     pub(crate) fn begins_after(&self, zxid: Zxid) -> bool {
-        // #[gamma::skip(relational.gt_to_ge, reason = "a learner at the first entry gets DIFF before this is asked")]
+        // #[gamma::skip(relational.gt_to_ge, reason = "a learner at the first entry gets a DIFF before this check")]
         self.first().is_some_and(|first| first > zxid)
     }
 
@@ -103,7 +103,7 @@ impl History {
         }
         let (Some(first), Some(last)) = (self.recent.front(), self.recent.back()) else {
             // With no transactions in memory, only a learner that is ahead within the same epoch can avoid a snapshot.
-            // #[gamma::skip(relational.gt_to_ge, reason = "equality has returned before")]
+            // #[gamma::skip(relational.gt_to_ge, reason = "equal zxids return earlier")]
             return if learner > applied
                 && learner.epoch() == applied.epoch()
                 && applied != Zxid::ZERO
@@ -128,7 +128,7 @@ impl History {
         // The learner's last zxid lies between the oldest and newest transaction in memory, but is none of them. So it
         // is an uncommitted proposal of an old leader. The learner also has all older committed transactions, or that
         // leader's epoch could not have begun.
-        // #[gamma::skip(relational.lt_to_le, reason = "the learner is at no known entry")]
+        // #[gamma::skip(relational.lt_to_le, reason = "no entry has the learner's zxid here")]
         let older = self.recent.partition_point(|e| e.zxid() < learner);
         let older = older.checked_sub(1).and_then(|at| self.recent.get(at));
         match older.filter(|_| truncates_across_epochs) {

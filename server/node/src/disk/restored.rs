@@ -64,7 +64,8 @@ impl StagedRestore {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sets or clears the zxid of the staged state, and returns the previous value.
+    /// Sets or clears the last zxid of the restored backup that waits in the data directory to be put into use.
+    /// Returns the previous value.
     pub fn replace(&self, zxid: Option<Zxid>) -> Option<Zxid> {
         let mut staged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         std::mem::replace(&mut *staged, zxid)

@@ -43,7 +43,7 @@ impl Trailer {
 /// Whether the file ends with the snapshot end marker. Does not verify checksums.
 pub(crate) fn looks_complete<F: Fs>(fs: &F, path: &Path) -> Result<bool, StorageError> {
     let len = fs.len(path).on("access", path)?.unwrap_or(0);
-    // #[gamma::skip(relational.lt_to_le, reason = "no snapshot is as short as ten bytes")]
+    // #[gamma::skip(relational.lt_to_le, reason = "no valid snapshot has only ten bytes")]
     if len < 10 {
         return Ok(false);
     }
@@ -185,7 +185,7 @@ impl<R: Read> Input<R> {
     }
 
     /// Returns the earliest file offset at which the trailer can start. Later bytes are kept in `tail`.
-    // #[gamma::skip(fn_value, reason = "only the speed")]
+    // #[gamma::skip(fn_value, reason = "the mutant changes only the speed")]
     fn tail_start(&self) -> u64 {
         self.file_len.saturating_sub(TRAILER_LEN_MAX as u64)
     }
@@ -194,7 +194,7 @@ impl<R: Read> Input<R> {
     /// holds one incomplete field.
     fn read_more(&mut self) -> Result<bool, StorageError> {
         let room = CHUNK_LEN.max(self.buf.len());
-        // #[gamma::skip(relational.lt_to_le, reason = "grows by nothing")]
+        // #[gamma::skip(relational.lt_to_le, reason = "resizing to the current length changes nothing")]
         if self.chunk.len() < room {
             self.chunk.resize(room, 0);
         }
@@ -219,7 +219,7 @@ impl<R: Read> Input<R> {
     }
 
     fn header(&mut self) -> Result<(), StorageError> {
-        // #[gamma::skip(relational.lt_to_le, reason = "only the speed")]
+        // #[gamma::skip(relational.lt_to_le, reason = "the mutant changes only the speed")]
         while self.buf.len() < HEADER.len() {
             if !self.read_more()? {
                 return Err(self.corrupt("the file ends inside its header"));
@@ -235,7 +235,7 @@ impl<R: Read> Input<R> {
     /// Parses the optional sections after the snapshot body and verifies all checksums.
     fn trailer(mut self) -> Result<Trailer, StorageError> {
         while self.read_more()? {
-            // #[gamma::skip(relational.gt_to_ge, reason = "no trailer has this length")]
+            // #[gamma::skip(relational.gt_to_ge, reason = "no valid trailer has exactly this length")]
             if self.buf.len() > TRAILER_LEN_MAX {
                 break;
             }
@@ -244,7 +244,7 @@ impl<R: Read> Input<R> {
             Some(0) => (false, false),
             Some(n) if n == DIGEST_LEN + SEAL_LEN => (true, false),
             Some(n) if n == LAST_ZXID_LEN + SEAL_LEN => (false, true),
-            // #[gamma::skip(match_guard.always_true, reason = "an unknown layout has no right checksums")]
+            // #[gamma::skip(match_guard.always_true, reason = "a trailer of another length fails its checksums")]
             Some(n) if n == DIGEST_LEN + LAST_ZXID_LEN + 2 * SEAL_LEN => (true, true),
             _ => return Err(self.corrupt("the data after the tree has an unknown format")),
         };

@@ -62,7 +62,7 @@ pub(crate) fn write<F: Fs>(
     emit(body, sections, |bytes| {
         file.write_all_at(bytes, offset).on("write", path)?;
         offset += bytes.len() as u64;
-        // #[gamma::skip(relational.ge_to_gt, reason = "the same file is durable at the end")]
+        // #[gamma::skip(relational.ge_to_gt, reason = "the mutant only delays an intermediate fsync")]
         if offset - synced >= UNSYNCED_MAX {
             file.sync().on("sync", path)?;
             synced = offset;

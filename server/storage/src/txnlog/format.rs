@@ -131,7 +131,7 @@ pub fn follows(last: Zxid, next: Zxid) -> bool {
     if next.epoch() == last.epoch() {
         last.next() == Some(next)
     } else {
-        // #[gamma::skip(relational.gt_to_ge, reason = "the epochs differ here")]
+        // #[gamma::skip(relational.gt_to_ge, reason = "equal epochs are handled earlier")]
         next.epoch() > last.epoch() && next.counter() == 1
     }
 }

@@ -328,7 +328,7 @@ fn input<F: Fs>(fs: &F, path: &Path, offset: u64, disk_from: u64) -> Result<Inpu
 }
 
 /// Reads the watermark (the offset up to which the file is known to be synced) from a log file's header, if it has one.
-// #[gamma::skip(all, reason = "only how much is read from the cache")]
+// #[gamma::skip(all, reason = "the watermark only decides how much is read through the page cache")]
 fn watermark_of<F: Fs>(fs: &F, path: &Path) -> Result<Option<u64>, StorageError> {
     let mut header = [0; HEADER_LEN];
     let mut start = fs.open_read(path, 0).on("open", path)?;
@@ -362,7 +362,7 @@ fn has_unwritten_sector(rest: &[u8], offset: u64, record_len: usize) -> bool {
     let mut to = SECTOR_LEN - in_sector;
     while from < record_len.min(rest.len()) {
         let part = rest.get(from..to.min(rest.len())).unwrap_or_default();
-        // #[gamma::skip(arith.sub_to_add, reason = "the first part begins at 0, the others are whole sectors")]
+        // #[gamma::skip(arith.sub_to_add, reason = "the first part starts at 0, and later parts are whole sectors")]
         if part.iter().all(|b| *b == 0) && to - from >= ZERO_RUN_MIN {
             return true;
         }
@@ -400,13 +400,13 @@ fn record_at(rest: &[u8], at: usize) -> Option<Zxid> {
     let rest = rest.get(at..)?;
     let prefix = Prefix::decode(*rest.first_chunk()?);
     // The upper 32 bits of a real checksum are zero. This test and the end marker cheaply rule out nearly all offsets.
-    // #[gamma::skip(logical.or_to_and, reason = "only the speed")]
+    // #[gamma::skip(logical.or_to_and, reason = "the mutant changes only the speed")]
     if prefix.checksum >> 32 != 0 || prefix.checksum == 0 {
         return None;
     }
     let body = rest.get(PREFIX_LEN..)?;
     let (body, end) = body.split_at_checked(prefix.body_len()? as usize)?;
-    // #[gamma::skip(logical.or_to_and, reason = "the checksum decides")]
+    // #[gamma::skip(logical.or_to_and, reason = "the checksum rejects the same records")]
     if body.len() < Txn::HEADER_LEN || end.first() != Some(&END_OF_RECORD) {
         return None;
     }

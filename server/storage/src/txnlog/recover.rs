@@ -81,7 +81,7 @@ impl<F: Fs> OpenLogFile<F> {
     ) -> Result<Option<Skipped>, StorageError> {
         // The first valid record after the damage must be at most `base` + 1. If it were later, even in a new epoch,
         // the damage could hide a transaction that the snapshot at `base` lacks.
-        // #[gamma::skip(relational.lt_to_le, reason = "a record that comes twice is refused by accept")]
+        // #[gamma::skip(relational.lt_to_le, reason = "a duplicate zxid is rejected later")]
         let is_below = |zxid| last < Some(zxid) && (zxid <= base || base.next() == Some(zxid));
         if self.reader.skip_damage(is_below)? {
             // The damaged record may have been the file's first, so the next record need not match the file name.
@@ -104,7 +104,7 @@ impl<F: Fs> LogChain<F> {
     /// ascending.
     pub(crate) fn new(fs: &F, dir: PathBuf, names: &[Zxid], base: Zxid) -> Self {
         // Start with the file that may contain `base` + 1, and include all later files.
-        // #[gamma::skip(relational.le_to_lt, reason = "reads one file more")]
+        // #[gamma::skip(relational.le_to_lt, reason = "the mutant only reads one more log file")]
         let before = names.partition_point(|n| n.as_u64() <= base.as_u64().saturating_add(1));
         let mut todo: Vec<_> = names
             .iter()

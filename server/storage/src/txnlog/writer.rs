@@ -74,7 +74,7 @@ impl<F: Fs> LogWriter<F> {
             self.open = Some(OpenLog::create(&self.fs, &self.dir, zxid, self.prealloc)?);
         }
         format::encode_record(body, &mut self.batch);
-        // #[gamma::skip(relational.ge_to_gt, reason = "the same records are durable after the flush")]
+        // #[gamma::skip(relational.ge_to_gt, reason = "the mutant only delays a write until the flush")]
         if self.batch.len() >= BATCH_LEN_MAX {
             self.write_batch()?;
         }
@@ -131,7 +131,7 @@ impl<F: Fs> OpenLog<F> {
         file.write_all_at(&format::header(0), 0)
             .on("write", &path)?;
         let len = HEADER_LEN as u64 + prealloc;
-        // #[gamma::skip(relational.gt_to_ge, reason = "sets the length that the file has")]
+        // #[gamma::skip(relational.gt_to_ge, reason = "without preallocation, set_len keeps the current length")]
         if prealloc > 0 {
             file.set_len(len).on("extend", &path)?;
         }

@@ -33,7 +33,8 @@ pub enum SessionPacket {
     Moves(Vec<(SessionId, MoveId)>),
     /// Marks the end of a table of session reconnects that was sent as `Moves` packets.
     MovesEnd {
-        /// The first epoch from which the table has every session reconnect; `None` if it is complete for no epoch.
+        /// The sender's table of session reconnects has missed none since the start of this epoch. `None` if the sender
+        /// cannot rule out gaps in any epoch.
         complete_since: Option<Epoch>,
     },
     /// Leader to learner: the leader stops serving, and the learner has received every session reconnect of the epoch.

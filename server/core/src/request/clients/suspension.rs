@@ -201,7 +201,8 @@ impl Clients {
         }
     }
 
-    /// Records that the leader has revalidated a connection's session, and has assigned `move_id` to the reconnect.
+    /// Records that the leader has revalidated a connection's session. `move_id` orders this reconnect among the
+    /// session's reconnects to all servers, and is `None` if the leader does not number them.
     pub(crate) fn revalidated(&mut self, id: ConnId, move_id: Option<MoveId>) {
         if let Some(conn) = self.conns.get_mut(&id) {
             (conn.move_id, conn.moved) = (move_id, false);

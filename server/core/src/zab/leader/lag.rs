@@ -196,7 +196,7 @@ fn distance(from: Zxid, to: Zxid) -> u64 {
     } else {
         0
     };
-    // #[gamma::skip(relational.ge_to_gt, reason = "the difference is 0 then")]
+    // #[gamma::skip(relational.ge_to_gt, reason = "equal zxids give a distance of 0 either way")]
     if from >= to {
         return 0;
     }

@@ -95,7 +95,7 @@ impl Leading {
         let whole = first.is_some_and(|first| {
             // Check for a gap between the transactions read from disk and those in memory: entries evicted from memory
             // since the read are in neither.
-            // #[gamma::skip(relational.gt_to_ge, reason = "nothing of an epoch comes before its counter 1")]
+            // #[gamma::skip(relational.gt_to_ge, reason = "counter 1 cannot follow a zxid of the same epoch")]
             let begins = first.epoch() > last.epoch() && first.counter() == 1;
             last != Zxid::ZERO && (begins || last.next() == Some(first))
         });

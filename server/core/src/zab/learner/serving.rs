@@ -208,7 +208,7 @@ impl Learner {
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         match step {
-            // #[gamma::skip(match_guard.always_true, reason = "what completes a snapshot is applied before UPTODATE is done")]
+            // #[gamma::skip(match_guard.always_true, reason = "a fuzzy snapshot is complete before the learner serves")]
             ComparisonPacket::Ask if local.integrity.fuzzy_until.is_none() => {
                 let step = ComparisonPacket::Digest {
                     zxid: local.db.last_applied(),
@@ -297,7 +297,7 @@ impl Learner {
         if let Some((next, leader)) = next
             && local.activate_config(next, Some((leader, zxid)), now, out)
         {
-            // #[gamma::skip(logical.and_to_or, reason = "a leader is designated exactly when it is another one")]
+            // #[gamma::skip(logical.and_to_or, reason = "reconfig_leader is set exactly if the leader changes")]
             let stays = leader == self.leader && local.ballot.reconfig_leader.is_none();
             if !stays || !local.clients.can_suspend() || local.role_change.is_some() {
                 return Err(RoleOver("the members changed".into()));
