@@ -149,8 +149,8 @@ pub enum BackupError {
     },
     /// The recursive delete that `--before-delete` refers to may have started in a gap, or before the oldest log.
     #[error(
-        "the deletion of {path:?} may have begun where the backup has no log; the oldest known state with it is \
-         {before}, which you can give as --zxid"
+        "the deletion of {path:?} may have begun where the backup has no log; the state before its first known delete \
+         is {before}, which you can give as --zxid"
     )]
     DeleteStartInGap {
         /// The root of the deleted subtree.
