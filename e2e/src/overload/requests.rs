@@ -155,10 +155,17 @@ impl Run {
         self.client.close()?;
         let mut client = connect(self.follower)?;
         client.call(&login("super"))?;
-        let len = self.created.iter().map(String::len).max().unwrap_or(0) + 17;
-        let deletions = self.created.into_iter().rev();
-        let deletions = deletions.map(|path| MultiOp::Delete { path, version: -1 });
-        multis(&mut client, len, deletions).context("cannot delete the nodes")?;
+        // Batch by length. Otherwise a few long paths would force a request for each short one, and the number of
+        // requests would grow with the square of the scale.
+        let groups = self
+            .created
+            .chunk_by(|a, b| a.len().ilog2() == b.len().ilog2());
+        for paths in groups.rev() {
+            let len = paths.iter().map(String::len).max().unwrap_or(0) + 17;
+            let deletions = paths.iter().rev().cloned();
+            let deletions = deletions.map(|path| MultiOp::Delete { path, version: -1 });
+            multis(&mut client, len, deletions).context("cannot delete the nodes")?;
+        }
         Ok(client.close()?)
     }
 }
