@@ -127,6 +127,11 @@ fn thresholds_labels_and_addresses_come_from_the_values() {
         "_since_last) > 5000000\n",
     );
     contains("monitoring.rules.thresholds.quorumLost.for=3m", "for: 3m\n");
+    let released = "monitoring.rules.thresholds.handOverFailed.window=2h";
+    let current = "monitoring.rules.thresholds.leadershipTransferFailed.window=3h";
+    contains(released, "_failed_total[2h]");
+    contains(current, "_failed_total[3h]");
+    contains(&format!("{released},{current}"), "_failed_total[3h]");
     contains("monitoring.rules.labels.team=a", "    team: a\nspec:");
     contains(
         "monitoring.rules.runbookBaseUrl=https://w.example/r/",
