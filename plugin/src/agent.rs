@@ -5,6 +5,7 @@ use kube::ResourceExt as _;
 
 use crate::cluster::Cluster;
 use crate::failure::Failure;
+use crate::names::backup_pod;
 use crate::text::sanitize;
 use crate::{admin, exec};
 
@@ -29,7 +30,7 @@ impl Agent {
             let (name, namespace) = (name.to_owned(), namespace.clone());
             return Err(Failure::NoBackup { name, namespace });
         }
-        let pod = format!("{name}-backup-0");
+        let pod = backup_pod(name);
         let pods = cluster.pods(namespace, name).await?;
         let found = pods.iter().find(|found| found.name_any() == pod);
         let agent = found.and_then(Self::from_pod).ok_or_else(|| {

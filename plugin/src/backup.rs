@@ -11,6 +11,7 @@ use crate::agent::Agent;
 use crate::arguments::Backup;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
+use crate::names::backup_pod;
 use crate::text::{pad, sanitize};
 
 /// Runs `kubectl quorate backup` or `backup history`, and returns the exit code.
@@ -29,7 +30,7 @@ pub async fn run(cluster: &Cluster, args: &Backup) -> Result<u8, Failure> {
             namespace,
         });
     };
-    let pod = format!("{}-backup-0", args.name);
+    let pod = backup_pod(&args.name);
     let report = admin::backup(cluster, &namespace, &pod).await?;
     if let Some(error) = &report.error {
         return Err(Failure::Refused {

@@ -70,6 +70,11 @@ impl PodNameParser {
     }
 }
 
+/// Returns the name of the pod that runs the backup agent of `ensemble`.
+pub(crate) fn backup_pod(ensemble: &str) -> String {
+    format!("{ensemble}-backup-0")
+}
+
 /// Parses the ordinal suffix of a StatefulSet pod name. Accepts digits only, without a sign.
 fn ordinal(text: &str) -> Option<u8> {
     let digits = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());

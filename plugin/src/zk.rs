@@ -17,6 +17,7 @@ use crate::arguments::Zk;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::forward::{self, PortForward};
+use crate::names::backup_pod;
 use crate::pods;
 
 /// The servers' plaintext client port.
@@ -104,7 +105,7 @@ impl LocalProxy {
             .filter(|pod| pods::is_ready(pod))
             .map(kube::ResourceExt::name_any)
             // Skip the backup pod, whose server does not serve clients.
-            .filter(|name| *name != format!("{}-backup-0", self.ensemble))
+            .filter(|name| *name != backup_pod(&self.ensemble))
             .collect();
         let from = self.next_pod.fetch_add(1, Ordering::Relaxed);
         let from = from.checked_rem(ready.len()).unwrap_or(0);
