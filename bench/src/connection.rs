@@ -1,249 +1,158 @@
-//! One session of the load generator: its socket, its read and write buffers, and its requests in flight.
+//! One client of the load generator: a session on a non-blocking socket, and its write buffer.
+//!
+//! Each request is sent with its own write, and so in its own TLS record, as the Java and C clients, go-zookeeper and
+//! kazoo do. Coalescing a session's requests into one write would save the servers reads and wake-ups.
 
-use std::collections::VecDeque;
-use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
+mod framer;
+mod inbox;
+mod session;
+mod transport;
 
-use anyhow::{Context, Result, bail};
-use bytes::Bytes;
-use zk_wire::Zxid;
-use zk_wire::client::{ConnectRequest, ConnectResponse, ErrorCode, OpCode, event};
+use std::net::TcpStream;
 
-use super::request::{PING_XID, Request};
+use anyhow::Result;
+
+pub use self::inbox::{Body, EventType, Inbox, Received, STAT_LEN, Sent, ServerMessage};
+pub use self::session::{SESSION_TIMEOUT, Session};
+
+use self::framer::Framer;
+use self::session::HEADER_LEN;
+use self::transport::Transport;
+use super::conditions::Endpoint;
+use super::request::{LENGTH_LEN, Request};
 use quorate_e2e::peers::client::framed;
 
-/// Session timeout that the generator requests.
-pub const SESSION_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Timeout for the TCP connect and for the session handshake.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Initial size of the read buffer, in bytes. The buffer doubles whenever a read fills it.
-const READ_BUFFER_LEN: usize = 4 << 10;
-
-/// Size in bytes beyond which the read buffer grows only to fit a larger frame.
-const READ_BUFFER_LEN_MAX: usize = 1 << 20;
-
-/// Sizes in bytes of a frame's length prefix and of the reply header that follows it.
-const LENGTH_LEN: usize = 4;
-const HEADER_LEN: usize = 16;
-
-/// A message received from a server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ServerMessage {
-    /// The reply to the oldest request in flight.
-    Reply {
-        /// Time from which the request's latency is measured, in ns on the generator's clock.
-        due: u64,
-    },
-    /// A watch notification.
-    Event,
-}
-
-/// A request that is waiting for its reply.
-#[derive(Debug)]
-struct InFlightRequest {
-    due: u64,
-    xid: i32,
-    op: OpCode,
-}
+/// Minimum number of bytes kept of each frame: enough for the handshake's response.
+const KEPT_LEN_MIN: usize = 40;
 
 /// A ZooKeeper session on a non-blocking socket.
 #[derive(Debug)]
 pub struct Connection {
-    stream: TcpStream,
-    read_buffer: Vec<u8>,
-    /// Start and end of the bytes in `read_buffer` that have been received but not yet parsed.
-    filled: (usize, usize),
+    transport: Transport,
+    framer: Framer,
+    session: Session,
     write_buffer: Vec<u8>,
+    /// Number of bytes of `write_buffer` that have been sent.
     sent: usize,
-    in_flight: VecDeque<InFlightRequest>,
-    next_xid: i32,
+    /// The offset in `write_buffer` at which the current write ends: the end of a request, unless writes are coalesced.
+    write_end: usize,
     /// Time of the last write to the socket, in ns on the generator's clock.
     pub written_at: u64,
-    /// Whether the socket's send buffer was full, so that the poller watches it for writability.
+    /// Whether the poller watches the socket for writability, because it is connecting or its send buffer was full.
     pub awaits_writable: bool,
 }
 
 impl Connection {
-    /// Opens one session per address. The handshakes overlap, because each needs a quorum round trip in an ensemble.
+    /// Starts to connect, and buffers the handshake that creates or resumes `session`.
     ///
     /// # Errors
-    /// Fails if a server is unreachable or refuses the session.
-    pub fn open(addresses: &[SocketAddr]) -> Result<Vec<Self>> {
-        let request = ConnectRequest {
-            last_zxid_seen: Zxid::ZERO,
-            timeout_ms: i32::try_from(SESSION_TIMEOUT.as_millis())?,
-            session: None,
-            password: Bytes::from_static(&[0; 16]),
-            read_only: Some(false),
-        };
-        let request = framed(&request.encode());
-        let mut streams = Vec::new();
-        for address in addresses {
-            let mut stream = TcpStream::connect_timeout(address, CONNECT_TIMEOUT)
-                .with_context(|| format!("cannot connect to {address}"))?;
-            stream.set_nodelay(true)?;
-            stream.set_read_timeout(Some(CONNECT_TIMEOUT))?;
-            stream.write_all(&request)?;
-            streams.push(stream);
-        }
-        streams.into_iter().map(Self::finish_handshake).collect()
+    /// Fails if the socket cannot be created, or if the session has requests in flight.
+    pub fn open(endpoint: &Endpoint, mut session: Session) -> Result<Self> {
+        Ok(Self {
+            transport: Transport::connect(endpoint)?,
+            framer: Framer::default(),
+            write_buffer: framed(&session.start_handshake()?),
+            session,
+            sent: 0,
+            write_end: 0,
+            written_at: 0,
+            awaits_writable: true,
+        })
     }
 
-    fn finish_handshake(mut stream: TcpStream) -> Result<Self> {
-        let mut length = [0; LENGTH_LEN];
-        let no_session = "the server gave no session";
-        stream.read_exact(&mut length).context(no_session)?;
-        let mut frame = vec![0; usize::try_from(u32::from_be_bytes(length))?.min(READ_BUFFER_LEN)];
-        stream.read_exact(&mut frame).context(no_session)?;
-        if ConnectResponse::decode(frame.into())?.timeout_ms <= 0 {
-            bail!("{no_session}");
-        }
-        stream.set_nonblocking(true)?;
-        Ok(Self {
-            stream,
-            read_buffer: vec![0; READ_BUFFER_LEN],
-            filled: (0, 0),
-            write_buffer: Vec::new(),
-            sent: 0,
-            in_flight: VecDeque::new(),
-            next_xid: 1,
-            written_at: 0,
-            awaits_writable: false,
-        })
+    /// Closes the socket, and starts to resume the session at `endpoint`.
+    ///
+    /// # Errors
+    /// Fails if the socket cannot be created, or if requests are in flight.
+    pub fn reopen(&mut self, endpoint: &Endpoint) -> Result<()> {
+        *self = Self::open(endpoint, std::mem::take(&mut self.session))?;
+        Ok(())
     }
 
     /// The underlying socket.
     #[must_use]
     pub fn stream(&self) -> &TcpStream {
-        &self.stream
+        self.transport.stream()
     }
 
-    /// Number of requests that are waiting for a reply.
+    /// The state of the session.
     #[must_use]
-    pub fn in_flight(&self) -> usize {
-        self.in_flight.len()
+    pub fn session(&self) -> &Session {
+        &self.session
     }
 
-    /// Whether the write buffer holds unsent bytes.
+    /// Whether any bytes are waiting to be written to the socket.
     #[must_use]
     pub fn has_unsent(&self) -> bool {
-        !self.write_buffer.is_empty()
+        !self.write_buffer.is_empty() || self.transport.has_unsent()
     }
 
-    /// Appends a request to the write buffer. Its latency is measured from `due`.
-    pub fn enqueue(&mut self, request: &Request<'_>, due: u64) {
-        if matches!(request, Request::Ping) {
-            return request.encode(PING_XID, &mut self.write_buffer);
-        }
-        let xid = self.next_xid;
-        self.next_xid = xid.checked_add(1).unwrap_or(1);
+    /// Appends a request to the write buffer. `due` and `tag` are returned with the reply.
+    pub fn enqueue(&mut self, request: &Request<'_>, due: u64, tag: usize) {
+        let xid = self.session.register(request, due, tag);
         request.encode(xid, &mut self.write_buffer);
-        let op = request.op();
-        self.in_flight.push_back(InFlightRequest { due, xid, op });
     }
 
-    /// Writes buffered bytes until the socket would block. The remainder stays in the buffer.
+    /// Writes buffered requests until the socket would block: one write for each, or one for all if `coalesce` is set.
     ///
     /// # Errors
-    /// Fails if the connection is lost.
-    pub fn write(&mut self) -> Result<()> {
-        while let Some(rest) = self
-            .write_buffer
-            .get(self.sent..)
-            .filter(|rest| !rest.is_empty())
-        {
-            match self.stream.write(rest) {
-                Ok(len) => self.sent += len,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error).context("a connection was lost"),
+    /// Fails with an `io::Error` if the connection is lost.
+    pub fn write(&mut self, coalesce: bool) -> Result<()> {
+        self.transport.flush()?;
+        while self.sent < self.write_buffer.len() {
+            if coalesce {
+                self.write_end = self.write_buffer.len();
+            } else if self.sent == self.write_end {
+                let unread = self.write_buffer.get(self.sent..).unwrap_or_default();
+                self.write_end += LENGTH_LEN
+                    + Body {
+                        unread,
+                        full_len: 0,
+                    }
+                    .length()?;
+            }
+            let bytes = self.write_buffer.get(self.sent..self.write_end);
+            match self.transport.send(bytes.unwrap_or_default())? {
+                0 => return Ok(()),
+                len => self.sent += len,
             }
         }
         self.write_buffer.clear();
-        self.sent = 0;
+        (self.sent, self.write_end) = (0, 0);
         Ok(())
     }
 
-    /// Performs one non-blocking read from the socket into the read buffer.
+    /// Reads from the socket once, and adds the completed messages to `inbox` under the session index `key`, with the
+    /// arrival time that `now` returns.
     ///
     /// # Errors
-    /// Fails if the connection is lost.
-    pub fn read(&mut self) -> Result<()> {
-        let (begin, end) = self.filled;
-        if begin == end {
-            self.filled = (0, 0);
-        } else if end == self.read_buffer.len() {
-            self.read_buffer.copy_within(begin..end, 0);
-            self.filled = (0, end - begin);
-            if end - begin > end / 2 {
-                self.read_buffer.resize(end * 2, 0);
-            }
-        }
-        let room = self
-            .read_buffer
-            .get_mut(self.filled.1..)
-            .unwrap_or_default();
-        let all = room.len();
-        match self.stream.read(room) {
-            Ok(0) => bail!("the server closed a connection"),
-            Ok(len) => {
-                self.filled.1 += len;
-                if len == all && self.read_buffer.len() < READ_BUFFER_LEN_MAX {
-                    self.read_buffer.resize(self.read_buffer.len() * 2, 0);
+    /// Fails with an `io::Error` if the connection is lost, and otherwise if a reply is malformed, arrives out of order
+    /// or carries an error code.
+    pub fn read(
+        &mut self,
+        key: usize,
+        scratch: &mut [u8],
+        inbox: &mut Inbox,
+        now: impl Fn() -> u64,
+    ) -> Result<()> {
+        let kept_len = HEADER_LEN
+            .saturating_add(inbox.body_len_max())
+            .max(KEPT_LEN_MIN);
+        let ignored = self.framer.ignored(kept_len);
+        let mut arrival = None;
+        self.transport.receive(scratch, ignored, |bytes| {
+            self.framer.feed(bytes, kept_len, |start, len| {
+                if let Some((message, body)) = self.session.receive(start, len)? {
+                    let at = *arrival.get_or_insert_with(&now);
+                    inbox.push(Received {
+                        session: key,
+                        message,
+                        at,
+                        body,
+                    });
                 }
                 Ok(())
-            }
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(()),
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(()),
-            Err(error) => Err(error).context("a connection was lost"),
-        }
-    }
-
-    /// Parses the next buffered message, skipping ping replies. Returns `None` if no complete frame is left.
-    ///
-    /// # Errors
-    /// Fails if a reply is malformed, arrives out of order or carries an error code.
-    pub fn next_message(&mut self) -> Result<Option<ServerMessage>> {
-        while let Some((xid, error)) = self.take_header()? {
-            if xid == event::EVENT_XID.0 {
-                return Ok(Some(ServerMessage::Event));
-            }
-            if xid != PING_XID {
-                return self.complete_request(xid, error).map(Some);
-            }
-        }
-        Ok(None)
-    }
-
-    /// Consumes the next complete frame and returns the xid and error code from its header.
-    fn take_header(&mut self) -> Result<Option<(i32, i32)>> {
-        let unread = self.read_buffer.get(self.filled.0..self.filled.1);
-        let Some((length, rest)) = unread.and_then(<[u8]>::split_first_chunk::<LENGTH_LEN>) else {
-            return Ok(None);
-        };
-        let len = usize::try_from(u32::from_be_bytes(*length))?;
-        let Some(frame) = rest.get(..len) else {
-            return Ok(None);
-        };
-        let header = frame.first_chunk::<HEADER_LEN>();
-        let header = header.with_context(|| format!("a reply of {len} bytes"))?;
-        let [a, b, c, d, .., w, x, y, z] = *header;
-        self.filled.0 += LENGTH_LEN + len;
-        let xid = i32::from_be_bytes([a, b, c, d]);
-        Ok(Some((xid, i32::from_be_bytes([w, x, y, z]))))
-    }
-
-    fn complete_request(&mut self, xid: i32, error: i32) -> Result<ServerMessage> {
-        let request = self.in_flight.pop_front();
-        let request = request.filter(|request| request.xid == xid);
-        let request = request.with_context(|| format!("a reply to xid {xid}, which is not due"))?;
-        if error != 0 {
-            let name = ErrorCode::from_wire(error).map_or("unknown", ErrorCode::name);
-            bail!("{} was refused: {name} ({error})", request.op.name());
-        }
-        Ok(ServerMessage::Reply { due: request.due })
+            })
+        })
     }
 }

@@ -44,10 +44,8 @@ impl fmt::Debug for Poller {
 pub struct Ready {
     /// The key under which the socket was registered.
     pub key: usize,
-    /// Whether the socket is readable, closed or has a pending error.
+    /// Whether the socket is readable, closed or has a pending error. Otherwise it is only writable.
     pub read: bool,
-    /// Whether the socket is writable.
-    pub write: bool,
 }
 
 impl Poller {
@@ -68,13 +66,14 @@ impl Poller {
         })
     }
 
-    /// Registers `socket` for read events under `key`.
+    /// Registers a connecting `socket` for read and write events under `key`.
     ///
     /// # Errors
     /// Fails if `epoll_ctl` fails.
     pub fn add(&self, socket: impl AsFd, key: usize) -> Result<()> {
         let key = EventData::new_u64(u64::try_from(key)?);
-        Ok(epoll::add(&self.epoll, socket, key, EventFlags::IN)?)
+        let flags = EventFlags::IN | EventFlags::OUT;
+        Ok(epoll::add(&self.epoll, socket, key, flags)?)
     }
 
     /// Enables or disables write events for a registered socket.
@@ -121,7 +120,6 @@ impl Poller {
                 ready.push(Ready {
                     key: usize::try_from(data.u64())?,
                     read: flags.intersects(EventFlags::IN | EventFlags::ERR | EventFlags::HUP),
-                    write: flags.contains(EventFlags::OUT),
                 });
             }
         }
@@ -154,28 +152,20 @@ mod tests {
         let (mut near, far) = UnixStream::pair().unwrap();
         poller.add(&far, 7).unwrap();
         let mut ready = Vec::new();
-        let began = Instant::now();
-        poller.wait(Duration::from_micros(300), &mut ready).unwrap();
-        assert!(ready.is_empty() && began.elapsed() >= Duration::from_micros(300));
-        near.write_all(b"x").unwrap();
         poller.wait(Duration::from_secs(60), &mut ready).unwrap();
         assert!(matches!(
             ready[..],
             [Ready {
                 key: 7,
-                read: true,
-                write: false
+                read: false
             }]
         ));
-        poller.set_write_interest(&far, 7, true).unwrap();
+        poller.set_write_interest(&far, 7, false).unwrap();
+        let began = Instant::now();
+        poller.wait(Duration::from_micros(300), &mut ready).unwrap();
+        assert!(ready.is_empty() && began.elapsed() >= Duration::from_micros(300));
+        near.write_all(b"x").unwrap();
         poller.wait(Duration::from_secs(60), &mut ready).unwrap();
-        assert!(matches!(
-            ready[..],
-            [Ready {
-                read: true,
-                write: true,
-                ..
-            }]
-        ));
+        assert!(matches!(ready[..], [Ready { key: 7, read: true }]));
     }
 }

@@ -1,7 +1,11 @@
 //! Workloads: endless request streams of a single operation or a mix of two.
 
+mod random;
+
+pub use self::random::Random;
+
 use super::generator::Source;
-use super::request::Request;
+use super::request::{CreateMode, Request};
 use super::tree;
 
 /// The mix of operations that the clients send.
@@ -32,7 +36,7 @@ pub struct Traffic {
     /// Initial number of nodes. Random picks stay below it, because later creates may still be in flight.
     existing: u64,
     count: u64,
-    random: u64,
+    random: Random,
     path: Vec<u8>,
     data: Vec<u8>,
     /// For the churn workload: whether each session's own node currently exists.
@@ -48,19 +52,16 @@ impl Traffic {
             nodes,
             existing: nodes,
             count: 0,
-            random: 0x9e37_79b9_7f4a_7c15,
+            random: Random::default(),
             path: Vec::new(),
             data: vec![b'y'; data_len],
             own_node_exists: Vec::new(),
         }
     }
 
-    /// Picks a random node with xorshift and stores its path. The seed is fixed, so every run picks the same nodes.
+    /// Picks a random node and stores its path.
     fn choose(&mut self) {
-        self.random ^= self.random << 13;
-        self.random ^= self.random >> 7;
-        self.random ^= self.random << 17;
-        tree::path(self.random % self.existing.max(1), &mut self.path);
+        tree::path(self.random.number() % self.existing.max(1), &mut self.path);
     }
 
     fn churn(&mut self, session: usize) -> Request<'_> {
@@ -68,8 +69,8 @@ impl Traffic {
             self.own_node_exists.resize(session + 1, false);
         }
         self.path.clear();
-        self.path
-            .extend_from_slice(format!("/bench/0/own-{session}").as_bytes());
+        self.path.extend_from_slice(b"/bench/0/own-");
+        tree::digits(session as u64, &mut self.path);
         let made = self
             .own_node_exists
             .get_mut(session)
@@ -79,7 +80,11 @@ impl Traffic {
             return Request::Delete { path };
         }
         let data = &self.data;
-        Request::Create { path, data }
+        Request::Create {
+            path,
+            data,
+            mode: CreateMode::Persistent,
+        }
     }
 }
 
@@ -94,7 +99,11 @@ impl Source for Traffic {
                 tree::path(self.nodes, &mut self.path);
                 self.nodes += 1;
                 let (path, data) = (&self.path, &self.data);
-                return Request::Create { path, data };
+                return Request::Create {
+                    path,
+                    data,
+                    mode: CreateMode::Persistent,
+                };
             }
             Workload::Churn => return self.churn(session),
         };
@@ -121,14 +130,12 @@ mod tests {
         let mut traffic = Traffic::new(Workload::Mixed, 3, 5);
         let mut writes = 0;
         for _ in 0..1_000 {
-            let (path, write) = match traffic.next(0) {
-                Request::Set { path, .. } => (path.to_vec(), true),
-                Request::Get { path, .. } => (path.to_vec(), false),
-                request @ (Request::Exists { .. }
-                | Request::Create { .. }
-                | Request::Delete { .. }
-                | Request::Ping) => panic!("{request:?}"),
+            let request = traffic.next(0);
+            let write = matches!(request, Request::Set { .. });
+            let (Request::Set { path, .. } | Request::Get { path, .. }) = request else {
+                panic!("{request:?}")
             };
+            let path = path.to_vec();
             assert!(
                 ["/bench/0/0", "/bench/1/0", "/bench/2/0"]
                     .map(padded)

@@ -48,6 +48,18 @@ pub fn path(node: u64, out: &mut Vec<u8>) {
     out.resize(PATH_LEN, b'_');
 }
 
+/// Returns the number of the leaf at `path`, or `None` if it is not a leaf's path. The inverse of [`path`].
+#[must_use]
+pub fn node(path: &[u8]) -> Option<u64> {
+    let path = str::from_utf8(path)
+        .ok()?
+        .strip_prefix(ROOT)?
+        .strip_prefix('/')?;
+    let (parent, leaf) = path.trim_end_matches('_').split_once('/')?;
+    let first = leaf.parse::<u64>().ok()?.checked_mul(PARENTS)?;
+    first.checked_add(parent.parse().ok()?)
+}
+
 /// Returns the path of the last leaf in a tree of `nodes` leaves.
 pub(super) fn last_path(nodes: u64) -> Result<String> {
     path_text(nodes.saturating_sub(1))
@@ -60,7 +72,7 @@ fn path_text(node: u64) -> Result<String> {
 }
 
 /// Appends `number` in decimal. `write!` would take ten times as long.
-fn digits(mut number: u64, out: &mut Vec<u8>) {
+pub fn digits(mut number: u64, out: &mut Vec<u8>) {
     let begin = out.len();
     loop {
         out.extend(

@@ -40,8 +40,8 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     for nodes in options.nodes(NODES) {
         let mut fleet = Fleet::start(turn, nodes, nodes, options.snap_line(None))?;
         let leader = fleet.ensemble.leader()?;
-        let at_leader = fleet.ensemble.server(leader)?.client_address();
-        let mut generator = Generator::connect(&[at_leader], clients)?;
+        let at_leader = fleet.leader_endpoint()?;
+        let mut generator = Generator::connect(&[at_leader], clients)?.coalescing(options.coalesce);
         let mut traffic = Traffic::new(Workload::Set, nodes, options.data);
         let time = options.time(SECONDS);
         let (figures, charts) = measure(&mut fleet, &mut generator, &mut traffic, schedule, time)?;

@@ -57,7 +57,8 @@ pub fn run(turn: &mut ScenarioContext<'_>, growth: &Growth) -> Result<Vec<Outcom
     let mut fleet = Fleet::start(turn, 0, largest, options.snap_line(None))?;
     let clients = options.clients(&[growth.clients]);
     let clients = clients.first().copied().unwrap_or(growth.clients);
-    let mut generator = Generator::connect(&fleet.addresses(), clients)?;
+    let mut generator =
+        Generator::connect(&fleet.endpoints(), clients)?.coalescing(options.coalesce);
     let mut traffic = Traffic::new(Workload::Create, 0, options.data);
     let schedule = Schedule::Closed(options.in_flight.unwrap_or(growth.in_flight));
     let empty = fleet.usage()?;

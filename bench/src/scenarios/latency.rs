@@ -19,20 +19,19 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
     let nodes = options.nodes(NODES).first().copied().unwrap_or(NODES);
     let mut fleet = Fleet::start(turn, nodes, nodes, options.snap_line(None))?;
-    let leader = fleet.ensemble.leader()?;
-    let leader = fleet.ensemble.server(leader)?.client_address();
+    let leader = fleet.leader_endpoint()?;
     let follower = fleet
-        .addresses()
+        .endpoints()
         .into_iter()
-        .find(|address| *address != leader);
+        .find(|endpoint| endpoint.address != leader.address);
     let targets = match follower {
         Some(follower) => vec![("at the leader", leader), ("through a follower", follower)],
         None => vec![("alone", leader)],
     };
     let mut outcomes = Vec::new();
     for (job, name) in [(Workload::Set, "setData"), (Workload::Get, "getData")] {
-        for (target, address) in &targets {
-            let mut generator = Generator::connect(&[*address], 1)?;
+        for (target, endpoint) in &targets {
+            let mut generator = Generator::connect(std::slice::from_ref(endpoint), 1)?;
             let mut traffic = Traffic::new(job, nodes, options.data);
             let (schedule, time) = (Schedule::Closed(1), options.time(5));
             let (figures, charts) =

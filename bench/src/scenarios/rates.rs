@@ -26,7 +26,8 @@ pub fn run(turn: &mut ScenarioContext<'_>, job: Workload) -> Result<Vec<Outcome>
             let schedule = options
                 .rate
                 .map_or(Schedule::Closed(in_flight), Schedule::Open);
-            let mut generator = Generator::connect(&fleet.addresses(), clients)?;
+            let mut generator =
+                Generator::connect(&fleet.endpoints(), clients)?.coalescing(options.coalesce);
             let time = options.time(5);
             let (figures, charts) =
                 measure(&mut fleet, &mut generator, &mut traffic, schedule, time)?;

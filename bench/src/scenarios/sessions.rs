@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
+use crate::connection::Inbox;
 use crate::figure::{Figure, Outcome};
 use crate::fleet::{Fleet, ScenarioContext};
 use crate::generator::{Generator, nanos};
@@ -28,14 +29,14 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     let mut outcomes = Vec::new();
     for clients in options.clients(&[CLIENTS]) {
         let mut fleet = Fleet::start(turn, 0, 0, options.snap_line(None))?;
-        let addresses = fleet.addresses();
+        let endpoints = fleet.endpoints();
         let first = clients / BASELINE_DIVISOR;
-        let mut generator = Generator::connect(&addresses, first)?;
+        let mut generator = Generator::connect(&endpoints, first)?;
         settle(&mut generator)?;
         let before = fleet.usage()?;
         let remaining = clients - first;
         generator
-            .add(&addresses, remaining)
+            .add(&endpoints, remaining)
             .with_context(|| format!("{clients} sessions; `ulimit -n` may be too low"))?;
         settle(&mut generator)?;
         let after = fleet.usage()?;
@@ -59,9 +60,9 @@ fn settle(generator: &mut Generator) -> Result<()> {
     for session in 0..generator.sessions() {
         generator.enqueue(session, &Request::Ping, now)?;
     }
-    generator.write_all()?;
+    generator.flush()?;
     let end = generator.now().saturating_add(nanos(SETTLE_TIME));
-    let mut reported = Vec::new();
-    while generator.poll(end, &mut reported)? < end {}
+    let mut inbox = Inbox::default();
+    while generator.poll(end, &mut inbox)? < end {}
     Ok(())
 }

@@ -44,7 +44,8 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     let clients = options.clients.first().copied().unwrap_or(CLIENTS);
     let period = options.time(PERIOD_SECONDS);
     let mut fleet = Fleet::start(turn, nodes, nodes, options.snap_line(None))?;
-    let mut generator = Generator::connect(&fleet.addresses(), clients)?;
+    let mut generator =
+        Generator::connect(&fleet.endpoints(), clients)?.coalescing(options.coalesce);
     let mut traffic = Traffic::new(Workload::Set, nodes, options.data);
     let in_flight = options.in_flight.unwrap_or(IN_FLIGHT);
     let closed = Schedule::Closed(in_flight);

@@ -65,12 +65,9 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
 
 /// Writes `transactions` transactions, so that the servers have a log to replay after their snapshot when they restart.
 fn fill_log(fleet: &Fleet, nodes: u64, data_len: usize, transactions: u64) -> Result<()> {
-    let mut generator = Generator::connect(&fleet.addresses(), 10)?;
+    let mut generator = Generator::connect(&fleet.endpoints(), 10)?;
     let mut traffic = Traffic::new(Workload::Set, nodes, data_len);
-    let until = RunLimits {
-        time: Duration::MAX,
-        requests: transactions,
-    };
+    let until = RunLimits::requests(transactions);
     let mut record = LatencyRecorder::new(Duration::from_secs(1))?;
     generator.run(&mut traffic, Schedule::Closed(50), until, &mut record)
 }

@@ -27,7 +27,8 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
         let lines = options.snap_line(Some(SNAP_COUNT));
         let mut fleet = Fleet::start(turn, nodes, nodes, lines)?;
         for clients in options.clients(&[CLIENTS]) {
-            let mut generator = Generator::connect(&fleet.addresses(), clients)?;
+            let mut generator =
+                Generator::connect(&fleet.endpoints(), clients)?.coalescing(options.coalesce);
             let mut traffic = Traffic::new(Workload::Set, nodes, options.data);
             let (schedule, time) = (Schedule::Open(rate), options.time(SECONDS));
             let (figures, charts) =

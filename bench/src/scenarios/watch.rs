@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-use crate::connection::ServerMessage;
+use crate::connection::{Inbox, ServerMessage};
 use crate::figure::{Figure, Outcome, median};
 use crate::fleet::{Fleet, ScenarioContext};
 use crate::generator::{Generator, nanos};
@@ -31,9 +31,12 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     for clients in options.clients(&[CLIENTS]) {
         let mut fleet = Fleet::start(turn, 0, 0, options.snap_line(None))?;
         // One extra session performs the writes.
-        let mut generator = Generator::connect(&fleet.addresses(), clients + 1)?;
+        let mut generator = Generator::connect(&fleet.endpoints(), clients + 1)?;
         let mut record = LatencyRecorder::new(Duration::from_millis(100))?;
-        change(&mut generator, &mut LatencyRecorder::new(NOTIFY_TIMEOUT)?)?;
+        let warm = Instant::now() + options.warm_up();
+        while Instant::now() < warm {
+            change(&mut generator, &mut LatencyRecorder::new(NOTIFY_TIMEOUT)?)?;
+        }
         let meter = Meter::new(&mut fleet)?;
         let began = Instant::now();
         record.begin(generator.now());
@@ -63,27 +66,26 @@ fn change(generator: &mut Generator, record: &mut LatencyRecorder) -> Result<f64
     for session in 0..watching {
         generator.enqueue(session, &watch, now)?;
     }
-    generator.write_all()?;
-    generator.finish(&mut LatencyRecorder::new(NOTIFY_TIMEOUT)?)?;
+    generator.drain()?;
     let due = generator.now();
     let data = b"changed";
     generator.enqueue(watching, &Request::Set { path: PATH, data }, due)?;
-    generator.write_all()?;
-    let mut reported = Vec::new();
+    generator.flush()?;
+    let mut inbox = Inbox::default();
     let mut left = watching;
     let mut last = due;
     let end = due.saturating_add(nanos(NOTIFY_TIMEOUT));
     while left > 0 || generator.in_flight() > 0 {
-        if generator.poll(end, &mut reported)? >= end {
+        if generator.poll(end, &mut inbox)? >= end {
             bail!("{left} of {watching} clients were not notified of a change");
         }
-        for reported in reported
+        for received in inbox
             .iter()
-            .filter(|reported| reported.message == ServerMessage::Event)
+            .filter(|received| received.message == ServerMessage::Event)
         {
-            record.reply(due, reported.at)?;
+            record.reply(due, received.at)?;
             left -= 1;
-            last = reported.at;
+            last = received.at;
         }
     }
     Ok(Duration::from_nanos(last - due).as_secs_f64() * 1000.0)
