@@ -62,6 +62,8 @@ pub struct Server {
     pub data_log_directory: Option<PathBuf>,
     /// Whether the server starts with the lowest CPU priority.
     pub low_priority: bool,
+    /// `zoo.cfg` lines for this server only. They replace the ensemble's settings and members with the same keys.
+    pub overrides: Vec<String>,
     host: Ipv4Addr,
     namespace: Option<PathBuf>,
     directory: PathBuf,
@@ -91,6 +93,7 @@ impl Server {
             second_host: None,
             data_log_directory: None,
             low_priority: false,
+            overrides: Vec::new(),
             host: Ipv4Addr::LOCALHOST,
             namespace: None,
             directory,
@@ -162,7 +165,13 @@ impl Server {
             // Its admin server takes a while to start, and few tests need it.
             text.push_str("admin.enableServer=false\n");
         }
-        for line in settings.extra.iter().chain(members) {
+        let is_kept = |line: &&String| {
+            let key = line.split('=').next();
+            let mut overrides = self.overrides.iter();
+            overrides.all(|own| own.split('=').next() != key)
+        };
+        let shared = settings.extra.iter().chain(members).filter(is_kept);
+        for line in shared.chain(&self.overrides) {
             text.push_str(line);
             text.push('\n');
         }
