@@ -33,6 +33,8 @@ macro_rules! figures {
 figures! {
     /// Seconds from starting the server processes until all of them serve requests.
     Started = "seconds_until_served", "start s", 2;
+    /// Seconds from the loss of a server until all of its sessions are reconnected.
+    Recovered = "seconds_until_recovered", "recovered s", 2;
     /// Replies per second.
     Rate = "requests_per_second", "/s", 0;
     /// The lowest create rate of any step while the tree grows, in requests per second.
@@ -49,6 +51,22 @@ figures! {
     Pause = "longest_pause_ms", "longest pause ms", 1;
     /// Time from a write until the last watching client is notified, in ms.
     AllNotified = "last_told_ms", "all told ms", 2;
+    /// The lowest possible latency of a write: its measured round trips between servers plus one flush, in ms.
+    Floor = "floor_ms", "floor ms", 2;
+    /// Median latency divided by the floor.
+    FloorRatio = "p50_over_floor", "p50 / floor", 2;
+    /// Measured round-trip time between servers, in ms.
+    RoundTrip = "round_trip_ms", "round trip ms", 2;
+    /// Median duration of the probe's append and flush, in ms.
+    FlushP50 = "flush_p50_ms", "flush p50 ms", 2;
+    /// Maximum duration of the probe's append and flush, in ms.
+    FlushMax = "flush_max_ms", "flush max ms", 1;
+    /// Number of attempts of a latency measurement that were discarded, because the flush probe stalled.
+    Discarded = "discarded_attempts", "discarded", 0;
+    /// 1 if the flush probe also stalled in the last attempt of a latency measurement, which is the reported one.
+    Stalled = "stalled", "stalled", 0;
+    /// TCP payload between all servers per request, in bytes.
+    PeerBytes = "peer_bytes_per_request", "peer bytes/request", 0;
     /// CPU time of all servers per request, in microseconds.
     ServerTime = "server_us_per_request", "server us/request", 1;
     /// Time that Quorate's servers spent in serial request processing, under their core lock, as a percentage of their
@@ -72,7 +90,7 @@ figures! {
     GeneratorTime = "generator_us_per_request", "generator us/request", 1;
     /// 99th percentile of the delay between a request's scheduled and actual send time under fixed-rate load, in ms.
     SendDelay = "sent_late_p99_ms", "sent late p99 ms", 2;
-    /// Percentage of the machine's CPU capacity used by processes other than the servers and the generator.
+    /// Percentage of the machine's CPU capacity used by processes other than the servers and the benchmark.
     BackgroundCpu = "others_percent", "others %", 0;
 }
 
@@ -113,6 +131,21 @@ pub struct Outcome {
     pub figures: Figures,
     /// Charts of the measurement, such as latency over time.
     pub charts: Vec<Chart>,
+}
+
+impl Outcome {
+    /// The value of `figure`, or `None` if it was not measured.
+    #[must_use]
+    pub fn get(&self, figure: Figure) -> Option<f64> {
+        find(&self.figures, figure)
+    }
+}
+
+/// Returns the value of `figure`, or `None` if it was not measured.
+#[must_use]
+pub fn find(figures: &Figures, figure: Figure) -> Option<f64> {
+    let found = figures.iter().find(|(of, _)| *of == figure);
+    found.map(|(_, value)| *value)
 }
 
 /// Returns the median of `values`, or 0 if the slice is empty.

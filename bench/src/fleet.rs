@@ -1,11 +1,18 @@
 //! Runs the servers of one measurement: starts them on a fresh, prepopulated tree and stops them on drop.
 
+pub mod lease;
+
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use tempfile::TempDir;
 
+use self::lease::{FleetLease, FleetSlot};
+use super::conditions::disk::SlowDisk;
+use super::conditions::network::Network;
+use super::conditions::{Endpoint, tls};
 use super::options::Options;
 use super::space::{DiskBudget, DiskBudgetMonitor};
 use super::tree::TreeCache;
@@ -19,6 +26,9 @@ const HEAP_MIB: u64 = 1_000;
 /// Additional JVM heap per znode, in KiB, including headroom for garbage.
 const HEAP_KIB_PER_NODE: u64 = 1;
 
+/// The default backing directory of the simulated disk. It is in memory, so that the real disk's stalls do not matter.
+const MEMORY_DIRECTORY: &str = "/dev/shm";
+
 /// The parameters for running one scenario against one server implementation.
 #[derive(Debug)]
 pub struct ScenarioContext<'a> {
@@ -30,6 +40,8 @@ pub struct ScenarioContext<'a> {
     pub kind: Kind,
     /// Number of servers in the ensemble.
     pub servers: usize,
+    /// Keeps the servers running from one scenario to the next. With `None`, each scenario gets fresh servers.
+    pub slot: Option<&'a FleetSlot>,
 }
 
 /// A running ensemble under test, with a monitor of its disk usage.
@@ -37,9 +49,59 @@ pub struct ScenarioContext<'a> {
 pub struct Fleet {
     /// The server processes.
     pub ensemble: Ensemble,
+    endpoints: Vec<Endpoint>,
+    options: Options,
+    /// Number of nodes in the initial tree.
+    nodes: u64,
+    heap_mib: u64,
+    /// The configuration lines that the scenario asked for.
+    lines: Vec<String>,
     disk_monitor: DiskBudgetMonitor,
-    /// The transaction log directory. Declared last, so that it is removed after the servers have stopped.
-    _logs: Option<TempDir>,
+    network: Option<Network>,
+    /// Declared last, so that the logs are removed after the servers have stopped.
+    logs: Logs,
+}
+
+/// The location of the transaction logs.
+#[derive(Debug)]
+enum Logs {
+    /// In the data directories, which are under this directory.
+    WithData(PathBuf),
+    /// Under `--log-directory`.
+    Separate(TempDir),
+    /// On the disk of `--flush`.
+    Simulated(SlowDisk),
+}
+
+impl Logs {
+    fn new(options: &Options, servers: usize) -> Result<Self> {
+        let directory = options.log_directory.as_deref();
+        Ok(match (options.conditions.flush, directory) {
+            (Some(flush), _) => {
+                let backing = directory.unwrap_or(MEMORY_DIRECTORY.as_ref());
+                // One thread for the flush of each server and of the probe, and one for all other calls.
+                Self::Simulated(SlowDisk::mount(backing, flush, servers + 2)?)
+            }
+            (None, Some(directory)) => Self::Separate(
+                TempDir::new_in(directory).context("cannot write to --log-directory")?,
+            ),
+            (None, None) => Self::WithData(options.directory()?),
+        })
+    }
+
+    fn root(&self) -> &Path {
+        match self {
+            Self::WithData(directory) => directory,
+            Self::Separate(directory) => directory.path(),
+            Self::Simulated(disk) => disk.path(),
+        }
+    }
+
+    /// The `dataLogDir` of a server.
+    fn of(&self, server: &Server) -> Option<PathBuf> {
+        let is_separate = !matches!(self, Self::WithData(_));
+        is_separate.then(|| self.root().join(server.id.to_string()))
+    }
 }
 
 /// Resource usage of the servers since they started.
@@ -67,7 +129,7 @@ impl Usage {
 
 impl Fleet {
     /// Starts servers on a tree of `nodes` znodes, with a JVM heap sized for `nodes_max`. `lines` are appended to their
-    /// configuration.
+    /// configuration. Returns the servers in `turn.slot` instead, if they have these lines and enough nodes and heap.
     ///
     /// # Errors
     /// Fails if a server does not start serving.
@@ -76,51 +138,122 @@ impl Fleet {
         nodes: u64,
         nodes_max: u64,
         lines: Vec<String>,
+    ) -> Result<FleetLease> {
+        let heap_mib = HEAP_MIB + nodes_max * HEAP_KIB_PER_NODE / 1024;
+        let heap_mib = turn.options.heap.unwrap_or(heap_mib);
+        let kept = turn.slot.and_then(FleetSlot::take).filter(|kept| {
+            let all_run = kept.ensemble.servers.iter().all(Server::is_started);
+            all_run && kept.nodes >= nodes && kept.heap_mib >= heap_mib && kept.lines == lines
+        });
+        let fleet = match kept {
+            Some(mut kept) => {
+                kept.options = turn.options.clone();
+                kept
+            }
+            None => Self::start_fresh(turn, nodes, heap_mib, lines)?,
+        };
+        Ok(FleetLease::new(fleet, turn.slot))
+    }
+
+    fn start_fresh(
+        turn: &mut ScenarioContext<'_>,
+        nodes: u64,
+        heap_mib: u64,
+        lines: Vec<String>,
     ) -> Result<Self> {
         let options = turn.options;
         // Use production settings: durable writes and, unless overridden, the default snapshot interval.
         let settings = Settings {
             tick: Duration::from_secs(2),
-            extra: lines,
+            extra: lines.clone(),
             place: Some(options.directory()?),
             ..Settings::default()
         };
-        let heap = HEAP_MIB + nodes_max * HEAP_KIB_PER_NODE / 1024;
-        let heap = format!("-Xmx{}m", options.heap.unwrap_or(heap));
-        let kinds = vec![turn.kind; turn.servers];
-        let logs = options.log_directory.as_ref().map(TempDir::new_in);
-        let logs = logs
-            .transpose()
-            .context("cannot write to --log-directory")?;
-        let ensemble = Ensemble::placed(&kinds, &settings, |server| {
-            let own = |logs: &TempDir| logs.path().join(server.id.to_string());
-            server.data_log_directory = logs.as_ref().map(own);
-            server.give_java_options(vec![heap.clone()]);
+        let logs = Logs::new(options, turn.servers)?;
+        let mut ensemble = Ensemble::placed(&vec![turn.kind; turn.servers], &settings, |server| {
+            server.data_log_directory = logs.of(server);
+            // This replaces the options for tests, so the JVM has its default compilers and garbage collector.
+            server.give_java_options(vec![format!("-Xmx{heap_mib}m")]);
         })?;
+        let endpoints = ensemble.servers.iter_mut().map(|server| {
+            if options.conditions.tls {
+                return tls::enable(server);
+            }
+            let address = server.client_address();
+            Ok(Endpoint { address, tls: None })
+        });
+        let endpoints = endpoints.collect::<Result<_>>()?;
+        let delay = options.conditions.delay.filter(|_| turn.servers > 1);
+        let network = delay.map(|delay| Network::between(&mut ensemble.servers, delay));
+        let network = network.transpose()?;
+        ensemble.configure()?;
         let data = || ensemble.servers.iter().map(Server::data_directory);
         for directory in data() {
             turn.trees.install(nodes, options.data, &directory)?;
         }
-        let servers = ensemble.servers.iter();
-        let directories = data().chain(servers.filter_map(|s| s.data_log_directory.clone()));
+        let directories = data().chain(ensemble.servers.iter().filter_map(|s| logs.of(s)));
         let directories = directories.map(|data| data.join("version-2")).collect();
         let mut fleet = Self {
             disk_monitor: DiskBudgetMonitor::new(DiskBudget::new(directories, options.space << 30)),
             ensemble,
-            _logs: logs,
+            endpoints,
+            options: options.clone(),
+            nodes,
+            heap_mib,
+            lines,
+            network,
+            logs,
         };
         fleet.ensemble.start_all()?;
         fleet.ensemble.wait_serving()?;
+        if options.conditions.tls {
+            fleet.endpoints.iter().try_for_each(tls::wait_listening)?;
+        }
         Ok(fleet)
     }
 
-    /// The servers' client addresses.
+    /// The options of the running scenario.
+    #[must_use]
+    pub fn options(&self) -> &Options {
+        &self.options
+    }
+
+    /// The relays between the servers. `None` without `--delay`, and for a standalone server.
+    #[must_use]
+    pub fn network(&self) -> Option<&Network> {
+        self.network.as_ref()
+    }
+
+    /// A directory on the disk of the transaction logs.
+    #[must_use]
+    pub fn log_disk(&self) -> &Path {
+        self.logs.root()
+    }
+
+    /// The servers' plain client addresses, which are also open with `--tls`.
     #[must_use]
     pub fn addresses(&self) -> Vec<SocketAddr> {
         self.ensemble.addresses()
     }
 
-    /// Samples the servers' CPU and memory usage.
+    /// The servers' endpoints for the load generator, in the order of `ensemble.servers`.
+    #[must_use]
+    pub fn endpoints(&self) -> Vec<Endpoint> {
+        self.endpoints.clone()
+    }
+
+    /// The endpoint of the leader, or of the standalone server.
+    ///
+    /// # Errors
+    /// Fails if no server leads in time.
+    pub fn leader_endpoint(&self) -> Result<Endpoint> {
+        let leader = self.ensemble.leader()?;
+        let mut all = self.ensemble.servers.iter().zip(self.endpoints());
+        let found = all.find_map(|(server, endpoint)| (server.id == leader).then_some(endpoint));
+        found.with_context(|| format!("there is no server {leader}"))
+    }
+
+    /// Samples the CPU and memory usage of the servers, except those that were killed on purpose.
     ///
     /// # Errors
     /// Fails if a server has exited.
@@ -131,7 +264,7 @@ impl Fleet {
             resident: Vec::new(),
             peak: 0,
         };
-        for server in &mut self.ensemble.servers {
+        for server in self.ensemble.servers.iter_mut().filter(|s| s.is_started()) {
             let id = server.id;
             let locked = usage.locked.zip(locked_time(server));
             usage.locked = locked.map(|(sum, own)| sum + own);

@@ -7,10 +7,12 @@
 // Linux only, because the load generator uses epoll and timerfd.
 #![cfg(target_os = "linux")]
 
+pub mod conditions;
 pub mod connection;
 pub mod figure;
 pub mod fleet;
 pub mod generator;
+pub mod instructions;
 pub mod measure;
 pub mod options;
 pub mod poller;
@@ -20,6 +22,7 @@ pub mod request;
 pub mod scenarios;
 pub mod space;
 pub mod stop;
+pub mod suite;
 pub mod traffic;
 pub mod tree;
 pub mod usage;
@@ -29,9 +32,10 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 
 pub use self::options::Options;
 
+use self::conditions::{Conditions, floor};
 use self::figure::Outcome;
 use self::fleet::ScenarioContext;
-use self::options::Scenario;
+use self::scenarios::Scenario;
 use self::tree::TreeCache;
 use quorate_e2e::peers::Kind;
 use quorate_e2e::progress::Progress;
@@ -43,6 +47,8 @@ pub struct Run {
     pub scenario: Scenario,
     /// Number of servers in the ensemble.
     pub servers: usize,
+    /// The network and the disk.
+    pub conditions: Conditions,
     /// The server implementation: Quorate or Apache.
     pub kind: Kind,
     /// Which repetition of the measurement this is (see `--rounds`), starting at 1.
@@ -61,6 +67,12 @@ pub fn run(progress: &Progress, options: &Options) -> Result<()> {
     let mut files = getrlimit(Resource::Nofile);
     files.current = files.maximum;
     setrlimit(Resource::Nofile, files).context("cannot raise the limit of open files")?;
+    if options.instructions {
+        return instructions::run(progress, options);
+    }
+    if options.suite {
+        return suite::run(progress, options);
+    }
     let mut runs = Vec::new();
     let measured = measure_all(progress, options, &mut runs);
     report::show(options, &runs)?;
@@ -73,33 +85,51 @@ fn measure_all(progress: &Progress, options: &Options, runs: &mut Vec<Run>) -> R
         for &servers in &options.servers {
             for round in 1..=options.rounds {
                 for &kind in &options.kinds {
-                    stop::check()?;
-                    let name = format!(
-                        "{}, {servers} server(s) of {}",
-                        scenario.name(),
-                        kind.name()
-                    );
-                    progress.say(format!("round {round}: {name}"));
                     let mut turn = ScenarioContext {
                         options,
                         trees: &mut trees,
                         kind,
                         servers,
+                        slot: None,
                     };
-                    let outcomes = scenarios::run(&mut turn, scenario).context(name)?;
-                    for outcome in outcomes {
-                        progress.say(format!("  {}", report::table::brief(&outcome)));
-                        runs.push(Run {
-                            scenario,
-                            servers,
-                            kind,
-                            round,
-                            outcome,
-                        });
-                    }
+                    runs.extend(measure_one(progress, &mut turn, scenario, round)?);
                 }
             }
         }
     }
     Ok(())
+}
+
+/// Runs one round of one scenario, and returns a run for each of its cases.
+fn measure_one(
+    progress: &Progress,
+    turn: &mut ScenarioContext<'_>,
+    scenario: Scenario,
+    round: usize,
+) -> Result<Vec<Run>> {
+    stop::check()?;
+    let (servers, kind, conditions) = (turn.servers, turn.kind, turn.options.conditions);
+    let mut name = format!(
+        "{}, {servers} server(s) of {}",
+        scenario.name(),
+        kind.name()
+    );
+    if conditions != Conditions::default() {
+        name = format!("{name}, {}", conditions.describe());
+    }
+    progress.say(format!("round {round}: {name}"));
+    let outcomes = scenarios::run(turn, scenario).context(name)?;
+    let runs = outcomes.into_iter().map(|mut outcome| {
+        floor::add(&mut outcome);
+        progress.say(format!("  {}", report::table::brief(&outcome)));
+        Run {
+            scenario,
+            servers,
+            conditions,
+            kind,
+            round,
+            outcome,
+        }
+    });
+    Ok(runs.collect())
 }

@@ -1,18 +1,25 @@
 //! Runs the load generator and collects the run's latency and resource metrics.
 
+use std::process;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-use super::figure::{Chart, Figure, Figures, Line};
+use super::conditions::millis;
+use super::conditions::network::Network;
+use super::conditions::probe::FlushProbe;
+use super::figure::{Chart, Figure, Figures, Line, find, median};
 use super::fleet::{Fleet, Usage};
 use super::generator::{Generator, RunLimits, Schedule, Source};
 use super::record::{LatencyRecorder, Slice};
 use super::usage;
 
-/// The unmeasured warm-up lasts for the measurement's duration divided by this number.
-const WARM_UP_DIVISOR: u32 = 5;
+/// A flush of the probe that takes longer than this many ms, beyond `--flush`, is a stall of the disk.
+pub const STALL_MS: f64 = 100.0;
+
+/// Maximum number of attempts of a latency measurement while the disk stalls.
+const ATTEMPTS_MAX: u32 = 3;
 
 /// Number of time slices in a run's latency chart.
 const SLICES: u32 = 200;
@@ -21,13 +28,18 @@ const SLICES: u32 = 200;
 const SLICE_MIN: Duration = Duration::from_millis(20);
 
 /// A baseline of the resource usage of the servers, the generator and the machine, taken when a measurement starts.
+/// The flush probe runs as long as the meter exists.
 #[derive(Debug)]
 pub struct Meter {
     began: Instant,
     servers: Usage,
     generator: Duration,
+    /// CPU time of the whole benchmark process, which includes the relays and the simulated disk.
+    benchmark: Duration,
     machine: Duration,
     snapshots: usize,
+    peer_bytes: u64,
+    probe: FlushProbe,
 }
 
 impl Meter {
@@ -41,7 +53,10 @@ impl Meter {
             began: Instant::now(),
             servers: fleet.usage()?,
             generator: usage::thread_cpu_time()?,
+            benchmark: usage::process_cpu_time(process::id())?,
             machine: usage::machine_cpu_time()?,
+            peer_bytes: fleet.network().map_or(0, Network::bytes),
+            probe: FlushProbe::start(fleet.log_disk())?,
         })
     }
 
@@ -52,11 +67,12 @@ impl Meter {
     pub fn figures(&self, fleet: &mut Fleet, record: &LatencyRecorder) -> Result<Figures> {
         let servers = fleet.usage()?;
         let generator = usage::thread_cpu_time()?.saturating_sub(self.generator);
+        let benchmark = usage::process_cpu_time(process::id())?.saturating_sub(self.benchmark);
         let machine = usage::machine_cpu_time()?.saturating_sub(self.machine);
         let time = self.began.elapsed();
         let snapshots = fleet.snapshots()?.saturating_sub(self.snapshots);
         let processor = servers.cpu_time.saturating_sub(self.servers.cpu_time);
-        let others = machine.saturating_sub(processor + generator);
+        let others = machine.saturating_sub(processor + benchmark);
         let cores = thread::available_parallelism()?.get() as f64;
         let each = |time: Duration| time.as_secs_f64() * 1e6 / record.replies().max(1) as f64;
         let largest = servers.resident.iter().max().copied().unwrap_or_default();
@@ -82,11 +98,23 @@ impl Meter {
             let serial = each(now.saturating_sub(before)) / each(processor);
             figures.push((Figure::CoreLockShare, serial * 100.0));
         }
+        if let Some(network) = fleet.network() {
+            let bytes = network.bytes().saturating_sub(self.peer_bytes) as f64;
+            figures.push((Figure::PeerBytes, bytes / record.replies().max(1) as f64));
+            figures.push((Figure::RoundTrip, network.round_trip_ms));
+        }
+        let flushes = self.probe.durations_ms()?;
+        if let Some(longest) = flushes.iter().copied().reduce(f64::max) {
+            figures.push((Figure::FlushP50, median(&flushes)));
+            figures.push((Figure::FlushMax, longest));
+        }
         Ok(figures)
     }
 }
 
 /// Runs a warm-up, then measures for `time`.
+///
+/// A run at a fixed rate or with a single request in flight measures latency. It is repeated if the disk stalls.
 ///
 /// # Errors
 /// Fails if a request fails or a server has exited.
@@ -98,13 +126,30 @@ pub fn measure(
     time: Duration,
 ) -> Result<(Figures, Vec<Chart>)> {
     let slice = (time / SLICES).max(SLICE_MIN);
-    let warm_up = RunLimits::time(time / WARM_UP_DIVISOR);
+    let warm_up = RunLimits::time(fleet.options().warm_up_before(time));
     generator.run(source, schedule, warm_up, &mut LatencyRecorder::new(slice)?)?;
-    let meter = Meter::new(fleet)?;
-    let mut record = LatencyRecorder::new(slice)?;
-    generator.run(source, schedule, RunLimits::time(time), &mut record)?;
-    let figures = meter.figures(fleet, &record)?;
-    Ok((figures, vec![latency_chart(&record)]))
+    let is_latency = match schedule {
+        Schedule::Closed(in_flight) => in_flight * generator.sessions() == 1,
+        Schedule::Open(_) | Schedule::Bursts { .. } => true,
+    };
+    let stall_ms = STALL_MS + fleet.options().conditions.flush.map_or(0.0, millis);
+    let mut discarded = 0;
+    loop {
+        let meter = Meter::new(fleet)?;
+        let mut record = LatencyRecorder::new(slice)?;
+        generator.run(source, schedule, RunLimits::time(time), &mut record)?;
+        let mut figures = meter.figures(fleet, &record)?;
+        if is_latency {
+            let stalled = find(&figures, Figure::FlushMax).is_some_and(|ms| ms > stall_ms);
+            if stalled && discarded + 1 < ATTEMPTS_MAX {
+                discarded += 1;
+                continue;
+            }
+            figures.push((Figure::Discarded, discarded.into()));
+            figures.push((Figure::Stalled, stalled.into()));
+        }
+        return Ok((figures, vec![latency_chart(&record)]));
+    }
 }
 
 /// Builds a chart of median and maximum latency over time.

@@ -4,54 +4,31 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use clap::{Parser, ValueEnum};
-use serde::Serialize;
+use clap::Parser;
 
+use crate::conditions::Conditions;
+use crate::scenarios::Scenario;
 use quorate_e2e::cache;
 use quorate_e2e::peers::Kind;
 
-/// A benchmark scenario.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Scenario {
-    /// setData on random nodes.
-    Set,
-    /// Create new nodes.
-    Create,
-    /// getData on random nodes.
-    Get,
-    /// Nine getData for each setData.
-    Mixed,
-    /// Alternately create and delete a node, as a lock recipe does.
-    Churn,
-    /// setData at a fixed rate on a large tree, while the servers take snapshots.
-    Steady,
-    /// Create nodes as fast as possible up to a target size, sampling throughput and memory.
-    Flood,
-    /// Create nodes one at a time, measuring memory per node.
-    Trickle,
-    /// Time from starting the servers until they serve the whole tree.
-    Start,
-    /// setData on the leader while a new follower receives a snapshot; then the leader is killed.
-    Failover,
-    /// Latency of one client with one request in flight, on the leader and on a follower.
-    Latency,
-    /// Memory per idle session.
-    Idle,
-    /// Time to notify many clients that watch the same node.
-    Watch,
-    /// Sixty periods of setData at 70 % of peak throughput, each with a leadership transfer.
-    Soak,
-}
+/// The default warm-up lasts for the measurement's duration divided by this number.
+const WARM_UP_DIVISOR: u32 = 5;
 
-impl Scenario {
-    /// The scenario's name on the command line.
-    #[must_use]
-    pub fn name(self) -> String {
-        let value = self.to_possible_value();
-        value.map_or_else(String::new, |value| value.get_name().to_owned())
-    }
-}
+/// The duration of a measurement in most scenarios, in seconds.
+pub const SECONDS: u64 = 5;
+
+/// The options that each row of `--suite` and `--instructions` sets for itself.
+const SET_BY_ROWS: [&str; 9] = [
+    "scenarios",
+    "servers",
+    "clients",
+    "in_flight",
+    "rate",
+    "nodes",
+    "tls",
+    "delay",
+    "flush",
+];
 
 /// Compares rates, latencies, CPU time and memory of Quorate and Apache ZooKeeper.
 #[derive(Debug, Clone, Parser)]
@@ -59,6 +36,21 @@ pub struct Options {
     /// Scenarios to run.
     #[arg(value_enum, default_values = ["set", "create", "get"])]
     pub scenarios: Vec<Scenario>,
+    /// Measure the fixed list of rows of docs/benchmarks.md, and print them as one table.
+    #[arg(long, conflicts_with_all = SET_BY_ROWS)]
+    pub suite: bool,
+    /// Count Quorate's instructions per request with valgrind, and fail if a workload exceeds its budget.
+    #[arg(long, conflicts_with = "suite", conflicts_with_all = SET_BY_ROWS)]
+    pub instructions: bool,
+    /// With --instructions, record the counts as the new budgets.
+    #[arg(long, requires = "instructions")]
+    pub update: bool,
+    /// With --suite or --instructions, measure only the rows whose label contains this text. May be repeated.
+    #[arg(long, value_name = "TEXT")]
+    pub only: Vec<String>,
+    /// The network and the disk.
+    #[command(flatten)]
+    pub conditions: Conditions,
     /// Ensemble sizes.
     #[arg(long, value_delimiter = ',', default_value = "1,3")]
     pub servers: Vec<usize>,
@@ -70,12 +62,18 @@ pub struct Options {
         default_value = "apache,quorate"
     )]
     pub kinds: Vec<Kind>,
-    /// Number of runs per server implementation; the report shows the median.
-    #[arg(long, default_value_t = 2)]
+    /// Number of runs per server implementation; the report shows the median. With --suite, the default is 3.
+    #[arg(long, default_value_t = 2, default_value_if("suite", "true", "3"))]
     pub rounds: usize,
     /// Duration of each measurement in seconds [default: 5, failover: 10, steady: 30, each soak period: 60].
     #[arg(long)]
     pub seconds: Option<u64>,
+    /// Duration of the unmeasured load before each measurement in seconds [default: a fifth of the measurement].
+    #[arg(long, value_name = "SECONDS")]
+    pub warm_up: Option<u64>,
+    /// Send a session's pending requests in one write. By default each request is one write, as in client libraries.
+    #[arg(long)]
+    pub coalesce: bool,
     /// Client counts to measure [default: 1,10,100; flood, steady, failover: 10, idle: 5000, watch: 1000].
     #[arg(long, value_delimiter = ',')]
     pub clients: Vec<usize>,
@@ -130,10 +128,16 @@ impl Options {
     /// Validates the options.
     ///
     /// # Errors
-    /// Fails if a count is zero, or if `failover` is combined with fewer than three servers.
+    /// Fails if a count is zero, or if a scenario that kills a server is combined with fewer than three servers.
     pub fn check(&self) -> Result<()> {
-        if self.scenarios.contains(&Scenario::Failover) && self.servers.iter().any(|n| *n < 3) {
-            bail!("failover needs at least three servers; add --servers 3");
+        for scenario in [Scenario::Failover, Scenario::Reconnect] {
+            if self.scenarios.contains(&scenario) && self.servers.iter().any(|n| *n < 3) {
+                let name = scenario.name();
+                bail!("{name} needs at least three servers; add --servers 3");
+            }
+        }
+        if !self.only.is_empty() && !self.suite && !self.instructions {
+            bail!("--only needs --suite or --instructions");
         }
         let zeros = [
             ("--servers", self.servers.contains(&0)),
@@ -148,6 +152,12 @@ impl Options {
             Some((name, _)) => bail!("{name} has to be at least 1"),
             None => Ok(()),
         }
+    }
+
+    /// Whether `--only` selects the row with this label.
+    #[must_use]
+    pub fn selects(&self, label: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|text| label.contains(text))
     }
 
     /// The directory in which data directories are created.
@@ -165,6 +175,19 @@ impl Options {
     #[must_use]
     pub fn time(&self, default: u64) -> Duration {
         Duration::from_secs(self.seconds.unwrap_or(default))
+    }
+
+    /// The duration of the warm-up before a measurement of the usual length.
+    #[must_use]
+    pub fn warm_up(&self) -> Duration {
+        self.warm_up_before(self.time(SECONDS))
+    }
+
+    /// The duration of the warm-up before a measurement that lasts for `time`.
+    #[must_use]
+    pub fn warm_up_before(&self, time: Duration) -> Duration {
+        self.warm_up
+            .map_or(time / WARM_UP_DIVISOR, Duration::from_secs)
     }
 
     /// The client counts to measure: `--clients`, or `default`.

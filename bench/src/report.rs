@@ -17,11 +17,8 @@ use super::{Options, Run};
 /// Fails if a file cannot be written.
 pub fn show(options: &Options, runs: &[Run]) -> Result<()> {
     let summaries = summary::summarize(runs);
-    print!("{}", table::markdown(&summaries));
-    if let Some(file) = &options.json {
-        let text = json::text(runs)?;
-        fs::write(file, text).with_context(|| format!("cannot write {}", file.display()))?;
-    }
+    print!("{}", table::markdown(runs, &summaries));
+    write_json(options, runs)?;
     if let Some(directory) = &options.plots {
         fs::create_dir_all(directory)
             .with_context(|| format!("cannot write to {}", directory.display()))?;
@@ -30,4 +27,15 @@ pub fn show(options: &Options, runs: &[Run]) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Writes the JSON file, if the options request it.
+///
+/// # Errors
+/// Fails if the file cannot be written.
+pub fn write_json(options: &Options, runs: &[Run]) -> Result<()> {
+    let Some(file) = &options.json else {
+        return Ok(());
+    };
+    fs::write(file, json::text(runs)?).with_context(|| format!("cannot write {}", file.display()))
 }

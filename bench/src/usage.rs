@@ -1,6 +1,7 @@
 //! Reads CPU time and open file counts from the Linux kernel.
 
 use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -11,12 +12,27 @@ const TICK: Duration = Duration::from_millis(10);
 
 /// Returns the user plus system CPU time of a process.
 ///
+/// The kernel has two lower bounds: the process total is rounded down to ticks, and the exact times of the threads omit
+/// those that have exited. The larger one is returned.
+///
 /// # Errors
 /// Fails if the process has exited.
 pub fn process_cpu_time(id: u32) -> Result<Duration> {
     let path = format!("/proc/{id}/stat");
     let text = fs::read_to_string(&path).with_context(|| format!("no {path}"))?;
-    parse_process_time(&text).with_context(|| format!("no times in {path}"))
+    let total = parse_process_time(&text).with_context(|| format!("no times in {path}"))?;
+    let mut threads = Duration::ZERO;
+    for thread in fs::read_dir(format!("/proc/{id}/task"))? {
+        threads += exact_thread_time(&thread?.path()).unwrap_or_default();
+    }
+    Ok(total.max(threads))
+}
+
+/// Reads a thread's CPU time from its directory in `/proc`. `None` if the thread has exited, or if the kernel keeps no
+/// scheduler statistics.
+fn exact_thread_time(directory: &Path) -> Option<Duration> {
+    let text = fs::read_to_string(directory.join("schedstat")).ok()?;
+    Some(Duration::from_nanos(text.split(' ').next()?.parse().ok()?))
 }
 
 /// Parses `utime + stime` from `/proc/PID/stat`. Fields are counted from the last parenthesis, because the command name

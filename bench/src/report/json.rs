@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::Run;
 use crate::figure::Chart;
-use crate::options::Scenario;
+use crate::scenarios::Scenario;
 use quorate_e2e::peers::apache;
 
 #[derive(Serialize)]
@@ -23,6 +23,7 @@ struct Document<'a> {
 struct Entry<'a> {
     scenario: Scenario,
     servers: usize,
+    conditions: String,
     case: &'a str,
     kind: &'static str,
     round: usize,
@@ -38,6 +39,7 @@ pub fn text(runs: &[Run]) -> Result<String> {
     let runs = runs.iter().map(|run| Entry {
         scenario: run.scenario,
         servers: run.servers,
+        conditions: run.conditions.describe(),
         case: &run.outcome.case,
         kind: run.kind.name(),
         round: run.round,

@@ -1,8 +1,8 @@
 //! Aggregates the rounds (repetitions) of each benchmark case into medians, and picks a representative round.
 
 use crate::Run;
-use crate::figure::{Figure, Figures, median};
-use crate::options::Scenario;
+use crate::figure::{Figure, Figures, find, median};
+use crate::scenarios::Scenario;
 use quorate_e2e::peers::Kind;
 
 /// The aggregated results of one case (a scenario with one combination of parameters) for each server implementation.
@@ -34,8 +34,7 @@ impl Rounds<'_> {
     /// The median of `figure`, or `None` if it was not measured.
     #[must_use]
     pub fn median(&self, figure: Figure) -> Option<f64> {
-        let found = self.medians.iter().find(|(of, _)| *of == figure);
-        found.map(|(_, value)| *value)
+        find(&self.medians, figure)
     }
 }
 
@@ -97,15 +96,17 @@ fn rounds<'a>(first: &'a Run, all: &[&'a Run]) -> Rounds<'a> {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use super::*;
+    use crate::conditions::Conditions;
     use crate::figure::{Chart, Line, Outcome};
 
-    pub(in super::super) fn run(kind: Kind, round: usize, rate: f64) -> Run {
+    pub(crate) fn run(kind: Kind, round: usize, rate: f64) -> Run {
         let points = vec![(0.0, rate), (1.0, 2.0 * rate)];
         Run {
             scenario: Scenario::Set,
             servers: 3,
+            conditions: Conditions::default(),
             kind,
             round,
             outcome: Outcome {

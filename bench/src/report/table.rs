@@ -3,19 +3,29 @@
 use std::thread;
 
 use super::summary::Summary;
+use crate::Run;
 use crate::figure::{Figure, Outcome};
+use crate::measure::STALL_MS;
 use quorate_e2e::peers::{Kind, apache};
 
 /// Metrics omitted from the tables, because they describe the quality of the measurement and not the server.
-const NOT_SHOWN: [Figure; 2] = [Figure::SendDelay, Figure::BackgroundCpu];
+const NOT_SHOWN: [Figure; 4] = [
+    Figure::SendDelay,
+    Figure::BackgroundCpu,
+    Figure::Discarded,
+    Figure::Stalled,
+];
 
 /// Metrics included in a progress line.
-const BRIEF: [Figure; 8] = [
+const BRIEF: [Figure; 11] = [
     Figure::Started,
+    Figure::Recovered,
     Figure::Rate,
     Figure::P50,
     Figure::P99,
     Figure::AllNotified,
+    Figure::ServerTime,
+    Figure::Floor,
     Figure::Memory,
     Figure::NodeMemory,
     Figure::SessionMemory,
@@ -29,19 +39,48 @@ pub fn brief(outcome: &Outcome) -> String {
     let figures: Vec<String> = shown
         .map(|(figure, value)| format!("{} {}", text(*figure, *value), figure.title()))
         .collect();
-    format!("{}: {}", outcome.case, figures.join(", "))
+    let stalls = stall_note([outcome].into_iter());
+    format!("{}: {}.{stalls}", outcome.case, figures.join(", "))
+}
+
+/// Formats the sentences that precede the tables: the setup, and what disturbed the measurements.
+#[must_use]
+pub fn preamble(runs: &[Run]) -> String {
+    let cores = thread::available_parallelism().map_or(0, usize::from);
+    let outcomes = || runs.iter().map(|run| &run.outcome);
+    let shares = outcomes().filter_map(|outcome| outcome.get(Figure::BackgroundCpu));
+    let background = shares.reduce(f64::max).map_or_else(String::new, |most| {
+        format!(" Up to {most:.0} % of these were busy with something else.")
+    });
+    format!(
+        "Apache is {}. Medians of all rounds; servers and clients share one machine with {cores} \
+         cores.{background}{}\n",
+        apache::VERSION,
+        stall_note(outcomes())
+    )
+}
+
+/// Formats a sentence on the latency measurements in which the flush probe stalled. Empty if there are none.
+fn stall_note<'a>(outcomes: impl Iterator<Item = &'a Outcome> + Clone) -> String {
+    let sum = |figure| -> f64 { outcomes.clone().filter_map(|one| one.get(figure)).sum() };
+    let (discarded, stalled) = (sum(Figure::Discarded), sum(Figure::Stalled));
+    if discarded == 0.0 {
+        return String::new();
+    }
+    format!(
+        " The disk stalled for over {STALL_MS} ms: {discarded} attempt(s) were discarded and repeated, and \
+         {stalled} result(s) still include a stall."
+    )
 }
 
 /// Formats the report: a description of the setup, then one table per scenario.
 #[must_use]
-pub fn markdown(summaries: &[Summary<'_>]) -> String {
-    let cores = thread::available_parallelism().map_or(0, usize::from);
-    let mut text = format!(
-        "Apache is {}. Medians of all rounds; servers and clients share one machine with {cores} \
-         cores.{}\n",
-        apache::VERSION,
-        background_cpu_note(summaries)
-    );
+pub fn markdown(runs: &[Run], summaries: &[Summary<'_>]) -> String {
+    let mut text = preamble(runs);
+    let conditions = runs.first().map(|run| run.conditions.describe());
+    if let Some(conditions) = conditions.filter(|text| !text.is_empty()) {
+        text.push_str(&format!("Conditions: {conditions}.\n"));
+    }
     let mut rest = summaries;
     while let Some(first) = rest.first() {
         let own = rest
@@ -56,15 +95,6 @@ pub fn markdown(summaries: &[Summary<'_>]) -> String {
         ));
     }
     text
-}
-
-/// Formats a sentence on the highest CPU usage by unrelated processes. Empty if that was not measured.
-fn background_cpu_note(summaries: &[Summary<'_>]) -> String {
-    let rounds = summaries.iter().flat_map(|summary| &summary.kinds);
-    let shares = rounds.filter_map(|rounds| rounds.median(Figure::BackgroundCpu));
-    shares.reduce(f64::max).map_or_else(String::new, |most| {
-        format!(" Up to {most:.0} % of these were busy with something else.")
-    })
 }
 
 fn table(summaries: &[Summary<'_>]) -> String {
@@ -106,21 +136,26 @@ fn table(summaries: &[Summary<'_>]) -> String {
             });
         }
     }
-    aligned(&rows)
+    aligned(&rows, &[1, 2])
 }
 
-fn text(figure: Figure, value: f64) -> String {
-    format!("{value:.*}", figure.digits())
+/// Formats a value with the precision of its metric.
+#[must_use]
+pub fn text(figure: Figure, value: f64) -> String {
+    let is_low_rate = figure == Figure::Rate && value < 100.0;
+    format!("{value:.*}", if is_low_rate { 2 } else { figure.digits() })
 }
 
-/// Formats rows as a Markdown table with padded columns: text left-aligned, numbers right-aligned.
-fn aligned(rows: &[Vec<String>]) -> String {
+/// Formats rows as a Markdown table with padded columns: `text_columns` left-aligned, the others right-aligned.
+#[must_use]
+pub fn aligned(rows: &[Vec<String>], text_columns: &[usize]) -> String {
     let columns = rows.first().map_or(0, Vec::len);
-    let cell = |row: &Vec<String>, column| row.get(column).map_or(0, String::len);
+    let cell =
+        |row: &Vec<String>, column: usize| row.get(column).map_or(0, |cell| cell.chars().count());
     let widths: Vec<usize> = (0..columns)
         .map(|column| rows.iter().map(|row| cell(row, column)).max().unwrap_or(0))
         .collect();
-    let is_name = |column| column == 1 || column == 2;
+    let is_name = |column| text_columns.contains(&column);
     let mut out = String::new();
     for (number, row) in rows.iter().enumerate() {
         for (column, (cell, width)) in row.iter().zip(&widths).enumerate() {
@@ -151,7 +186,7 @@ mod tests {
     #[test]
     fn kinds_stand_below_each_other_with_their_ratio() {
         let runs = [run(Kind::Apache, 1, 100.0), run(Kind::Quorate, 1, 250.0)];
-        let text = markdown(&summary::summarize(&runs));
+        let text = markdown(&runs, &summary::summarize(&runs));
         let (_, table) = text.split_once("### set\n\n").unwrap();
         let expected = "\
             | servers | case   | kind             |   /s |\n\

@@ -1,0 +1,82 @@
+//! Runs a workload on a fresh server under valgrind's cachegrind, and reads the number of instructions it executed.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
+
+use super::workload::{DATA, Workload};
+use crate::tree::TreeCache;
+use quorate_e2e::peers::{
+    Ensemble, Kind, Process, Server, Settings, four_letter, quorate, wait_for,
+};
+
+/// Parent of the data directories. It is in memory, so that the disk's speed cannot change the server's work.
+pub(super) const DIRECTORY: &str = "/dev/shm";
+
+/// Timeout for a server to serve. Valgrind slows it down about tenfold.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Returns the instructions of a server from its start to its exit, with `units` of `workload` in between.
+pub(super) fn count(workload: &Workload, units: u64, trees: &mut TreeCache) -> Result<u64> {
+    // The server inherits the affinity, so it starts the same number of threads on every machine.
+    let mut one_cpu = CpuSet::new();
+    one_cpu.set(sched_getcpu());
+    sched_setaffinity(None, &one_cpu)?;
+    let settings = Settings {
+        tick: Duration::from_secs(2),
+        place: Some(DIRECTORY.into()),
+        ..Settings::default()
+    };
+    let mut ensemble = Ensemble::configured(&[Kind::Quorate], &settings)?;
+    let server = &*ensemble.server(1)?;
+    trees.install(workload.nodes(units), DATA.len(), &server.data_directory())?;
+    let mut process = start(server)?;
+    wait_serving(server.client_address(), &mut process)?;
+    workload.run(server.client_address(), units)?;
+    let status = process.terminate()?;
+    ensure!(status.success(), "{status}: {}", process.log_tail());
+    let profile = fs::read_to_string(profile_path(server))?;
+    parse_total(&profile).context("cachegrind's profile has no summary")
+}
+
+fn start(server: &Server) -> Result<Process> {
+    let serve = quorate::command(&server.config_path(), &[])?;
+    let mut command = Command::new("valgrind");
+    command
+        .args(["--tool=cachegrind", "--cache-sim=no", "--quiet"])
+        .arg(format!(
+            "--cachegrind-out-file={}",
+            profile_path(server).display()
+        ))
+        .arg(serve.get_program())
+        .args(serve.get_args());
+    Process::start(&mut command, &server.log_path())
+}
+
+fn wait_serving(address: SocketAddr, process: &mut Process) -> Result<()> {
+    let mode = wait_for("a server under valgrind", START_TIMEOUT, || {
+        if let Ok(Some(status)) = process.ended() {
+            return Ok(Err(anyhow::anyhow!("the server ended with {status}")));
+        }
+        four_letter::mode(address)
+            .map(Ok)
+            .map_err(|error| error.to_string())
+    });
+    mode.flatten().map(drop).with_context(|| process.log_tail())
+}
+
+fn profile_path(server: &Server) -> PathBuf {
+    server.log_path().with_file_name("cachegrind.out")
+}
+
+fn parse_total(profile: &str) -> Option<u64> {
+    let summary = profile
+        .lines()
+        .find_map(|line| line.strip_prefix("summary:"));
+    summary?.trim().parse().ok()
+}

@@ -1,0 +1,174 @@
+//! The suite: a fixed list of measurements that make up the table of docs/benchmarks.md.
+//!
+//! Three JVMs on two cores need 15 seconds and more until their hot paths are compiled. To pay for that only once, the
+//! steps of a group run one after the other on the same servers. Apache and Quorate alternate from group to group.
+
+mod rows;
+mod table;
+
+use std::iter;
+
+use anyhow::{Context, Result, ensure};
+use clap::Parser;
+
+use self::rows::{GROUPS, Group, Row, Step};
+use crate::fleet::ScenarioContext;
+use crate::fleet::lease::FleetSlot;
+use crate::options::{Options, SECONDS};
+use crate::scenarios::Scenario;
+use crate::tree::TreeCache;
+use crate::{Run, measure_one, report, scenarios, stop};
+use quorate_e2e::peers::Kind;
+use quorate_e2e::progress::Progress;
+
+/// The duration of the load that warms up fresh JVMs, as a multiple of a measurement's.
+const JIT_FACTOR: u64 = 4;
+
+/// A run of the suite, with its results so far.
+struct Suite<'a> {
+    progress: &'a Progress,
+    options: &'a Options,
+    trees: TreeCache,
+    runs: Vec<Run>,
+    /// For each result of a row, the row and the index in `runs`.
+    results: Vec<(&'static Row, usize)>,
+}
+
+/// Measures the selected rows and prints their table. A failure skips only the rest of its group in that round.
+///
+/// # Errors
+/// Fails if a group has failed, after printing the table.
+pub fn run(progress: &Progress, options: &Options) -> Result<()> {
+    let selected = |group: &&Group| group.selected_steps(options).next().is_some();
+    let groups: Vec<&Group> = GROUPS.iter().filter(selected).collect();
+    ensure!(!groups.is_empty(), "--only matches no row");
+    let mut suite = Suite {
+        progress,
+        options,
+        trees: TreeCache::new(&options.directory()?)?,
+        runs: Vec::new(),
+        results: Vec::new(),
+    };
+    let mut failures = Vec::new();
+    'rounds: for round in 1..=options.rounds {
+        for group in &groups {
+            for &kind in &options.kinds {
+                if let Err(error) = suite.measure_group(group, kind, round) {
+                    progress.say(format!("FAILED: {error:#}"));
+                    failures.push(format!("round {round}: {error:#}"));
+                    if stop::check().is_err() {
+                        break 'rounds;
+                    }
+                }
+            }
+        }
+    }
+    let results = suite.results.iter();
+    let results = results.filter_map(|(row, at)| Some((*row, suite.runs.get(*at)?)));
+    let table = table::markdown(&results.collect::<Vec<_>>());
+    print!("{}\n{table}", report::table::preamble(&suite.runs));
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    Ok(())
+}
+
+impl Suite<'_> {
+    fn measure_group(&mut self, group: &'static Group, kind: Kind, round: usize) -> Result<()> {
+        let slot = FleetSlot::default();
+        let seconds = self.options.seconds.unwrap_or(SECONDS);
+        let has_jit = kind == Kind::Apache;
+        if let Some(load) = group.jit_load.filter(|_| has_jit) {
+            self.progress.say("warming up Apache");
+            let (scenario, mut options) = step_options(self.options, group, load)?;
+            (options.seconds, options.warm_up) = (Some(seconds * JIT_FACTOR), Some(0));
+            let mut turn = context(&options, &mut self.trees, group, kind, &slot);
+            scenarios::run(&mut turn, scenario).context("the warm-up of Apache")?;
+        }
+        for step in group.selected_steps(self.options) {
+            let (scenario, mut options) = step_options(self.options, group, step.arguments)?;
+            if has_jit && options.warm_up.is_none() {
+                options.warm_up = match (group.jit_load, scenario) {
+                    (None, _) => Some(seconds * JIT_FACTOR),
+                    // The group's load has warmed up their code, so the default suffices.
+                    (Some(_), Scenario::Set | Scenario::Latency | Scenario::Locks) => None,
+                    (Some(_), _) => Some(seconds),
+                };
+            }
+            let mut turn = context(&options, &mut self.trees, group, kind, &slot);
+            let runs = measure_one(self.progress, &mut turn, scenario, round)?;
+            self.record(step, runs)?;
+        }
+        Ok(())
+    }
+
+    fn record(&mut self, step: &'static Step, runs: Vec<Run>) -> Result<()> {
+        for row in step
+            .rows
+            .iter()
+            .filter(|row| self.options.selects(row.label))
+        {
+            let at = runs.iter().position(|run| {
+                run.outcome.case.contains(row.case) && run.outcome.get(row.figure).is_some()
+            });
+            let at = at.with_context(|| format!("no result for the row {:?}", row.label))?;
+            self.results.push((row, self.runs.len() + at));
+        }
+        self.runs.extend(runs);
+        report::write_json(self.options, &self.runs)
+    }
+}
+
+/// Parses the arguments of a step. Options that rows do not set, such as the directories, come from `base`.
+fn step_options(base: &Options, group: &Group, arguments: &str) -> Result<(Scenario, Options)> {
+    let words = arguments.split(' ').chain(group.shared.split_whitespace());
+    let own = Options::try_parse_from(iter::once("bench").chain(words))?;
+    let scenario = *own.scenarios.first().context("a step has no scenario")?;
+    let options = Options {
+        clients: own.clients,
+        in_flight: own.in_flight,
+        rate: own.rate,
+        nodes: own.nodes,
+        conditions: own.conditions,
+        heap: base.heap.or(own.heap),
+        ..base.clone()
+    };
+    Ok((scenario, options))
+}
+
+fn context<'a>(
+    options: &'a Options,
+    trees: &'a mut TreeCache,
+    group: &Group,
+    kind: Kind,
+    slot: &'a FleetSlot,
+) -> ScenarioContext<'a> {
+    ScenarioContext {
+        options,
+        trees,
+        kind,
+        servers: group.servers,
+        slot: Some(slot),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn every_step_parses_and_every_label_is_unique() {
+        let base = Options::parse_from(["bench", "--suite", "--seconds", "7"]);
+        assert_eq!(base.rounds, 3);
+        let mut labels = BTreeSet::new();
+        for group in GROUPS {
+            for step in group.steps {
+                let (_, options) = step_options(&base, group, step.arguments).unwrap();
+                assert_eq!(options.seconds, Some(7));
+                for row in step.rows {
+                    assert!(labels.insert(row.label), "{}", row.label);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! The rows of the suite, and the scenarios that measure them.
+
+use crate::figure::Figure;
+use crate::options::Options;
+
+/// Steps that run on the same servers. A step must leave the tree usable for the later ones.
+#[derive(Debug)]
+pub(super) struct Group {
+    pub(super) servers: usize,
+    /// Command-line arguments that all steps share.
+    pub(super) shared: &'static str,
+    /// The arguments of the load that warms up Apache's JVMs. `None` if the only step needs fresh servers.
+    pub(super) jit_load: Option<&'static str>,
+    pub(super) steps: &'static [Step],
+}
+
+/// One scenario, and the rows that its cases yield.
+#[derive(Debug)]
+pub(super) struct Step {
+    /// The command-line arguments, starting with the scenario.
+    pub(super) arguments: &'static str,
+    pub(super) rows: &'static [Row],
+}
+
+/// One line of the table.
+#[derive(Debug)]
+pub(super) struct Row {
+    pub(super) label: &'static str,
+    /// A part of the label of the scenario's case.
+    pub(super) case: &'static str,
+    /// The main measure.
+    pub(super) figure: Figure,
+    pub(super) unit: &'static str,
+}
+
+impl Group {
+    /// The steps with a row that `--only` selects.
+    pub(super) fn selected_steps(&self, options: &Options) -> impl Iterator<Item = &'static Step> {
+        let is_selected = |step: &&Step| step.rows.iter().any(|row| options.selects(row.label));
+        self.steps.iter().filter(is_selected)
+    }
+}
+
+const SET: &str = "set --clients 30 --in-flight 8";
+const GET: &str = "get --clients 30 --in-flight 8";
+const CREATE: &str = "create --clients 30 --in-flight 8";
+const AT_LEADER: &str = "setData at the leader";
+const AT_FOLLOWER: &str = "setData through a follower";
+
+#[rustfmt::skip]
+pub(super) const GROUPS: &[Group] = &[
+    group(1, "", Some(SET), &[
+        step(GET, &[requests("getData, one server")]),
+        step(SET, &[requests("setData, one server")]),
+        step(CREATE, &[requests("create, one server")]),
+    ]),
+    group(3, "", Some(SET), &[
+        step(GET, &[requests("getData, three servers")]),
+        step("latency", &[
+            latency("one write at a time, leader", AT_LEADER),
+            latency("one write at a time, follower", AT_FOLLOWER),
+        ]),
+        step(SET, &[requests("setData, three servers")]),
+        step("set --clients 30 --rate 1000", &[latency("setData at 1,000/s", "")]),
+        step("watch", &[row("one change to 1,000 watchers", "", Figure::AllNotified, "ms until the last")]),
+        step("registry", &[
+            rate("registry: reads that set watches", "getData with a watch", "requests/s"),
+            rate("registry: 1,000 children, 1,000 watchers", "children", "changes/s"),
+        ]),
+        step(CREATE, &[requests("create, three servers")]),
+    ]),
+    // The tree has no leaves, as the locks need it. The heap suffices for the largest nodes.
+    group(3, "--heap 2500", Some("locks"), &[
+        step("locks", &[rate("contended locks", "", "acquisitions/s")]),
+        step("inserts", &[rate("ClickHouse inserts", "", "inserts/s")]),
+        step("large", &[
+            rate("large watched nodes, 100 kB", "100000 bytes", "changes/s"),
+            rate("large watched nodes, 1 MB", "1000000 bytes", "changes/s"),
+        ]),
+    ]),
+    group(3, "", None, &[
+        step("reconnect", &[row("reconnect of 10,000 sessions", "", Figure::Recovered, "s")]),
+    ]),
+    group(1, "", None, &[
+        step("idle", &[row("memory of an idle session", "", Figure::SessionMemory, "KiB")]),
+    ]),
+    group(1, "", None, &[
+        step("start", &[row("start with 1M nodes", "", Figure::Started, "s")]),
+    ]),
+    group(3, "--tls", Some(SET), &[
+        step(GET, &[requests("TLS: getData")]),
+        step(SET, &[requests("TLS: setData")]),
+    ]),
+    group(3, "--delay 1 --flush 2", Some(SET), &[
+        step("latency", &[
+            latency("1 ms apart, 2 ms flush: one write, leader", AT_LEADER),
+            latency("1 ms apart, 2 ms flush: one write, follower", AT_FOLLOWER),
+            peer_bytes("traffic between servers, one write at a time", AT_LEADER),
+        ]),
+        step(SET, &[peer_bytes("traffic between servers, full load", "")]),
+    ]),
+    group(3, "--delay 30 --flush 2", Some(SET), &[
+        step("latency", &[
+            latency("30 ms apart, 2 ms flush: one write, leader", AT_LEADER),
+            latency("30 ms apart, 2 ms flush: one write, follower", AT_FOLLOWER),
+        ]),
+        step(SET, &[requests("30 ms apart, 2 ms flush: setData")]),
+    ]),
+];
+
+const fn group(
+    servers: usize,
+    shared: &'static str,
+    jit_load: Option<&'static str>,
+    steps: &'static [Step],
+) -> Group {
+    Group {
+        servers,
+        shared,
+        jit_load,
+        steps,
+    }
+}
+
+const fn step(arguments: &'static str, rows: &'static [Row]) -> Step {
+    Step { arguments, rows }
+}
+
+const fn row(label: &'static str, case: &'static str, figure: Figure, unit: &'static str) -> Row {
+    Row {
+        label,
+        case,
+        figure,
+        unit,
+    }
+}
+
+const fn rate(label: &'static str, case: &'static str, unit: &'static str) -> Row {
+    row(label, case, Figure::Rate, unit)
+}
+
+const fn requests(label: &'static str) -> Row {
+    rate(label, "", "requests/s")
+}
+
+const fn latency(label: &'static str, case: &'static str) -> Row {
+    row(label, case, Figure::P50, "ms, median")
+}
+
+const fn peer_bytes(label: &'static str, case: &'static str) -> Row {
+    row(label, case, Figure::PeerBytes, "bytes/setData")
+}
