@@ -46,12 +46,12 @@ impl Connection {
     /// Starts to connect, and buffers the handshake that creates or resumes `session`.
     ///
     /// # Errors
-    /// Fails if the socket cannot be created, or if the session has requests in flight.
-    pub fn open(endpoint: &Endpoint, mut session: Session) -> Result<Self> {
+    /// Fails if the socket cannot be created.
+    pub fn open(endpoint: &Endpoint, session: Session) -> Result<Self> {
         Ok(Self {
             transport: Transport::connect(endpoint)?,
             framer: Framer::default(),
-            write_buffer: framed(&session.start_handshake()?),
+            write_buffer: framed(&session.connect_request()?),
             session,
             sent: 0,
             write_end: 0,
@@ -60,10 +60,18 @@ impl Connection {
         })
     }
 
-    /// Closes the socket, and starts to resume the session at `endpoint`.
+    /// Marks the session as disconnected, until `reopen` has resumed it.
     ///
     /// # Errors
-    /// Fails if the socket cannot be created, or if requests are in flight.
+    /// Fails if requests are in flight.
+    pub fn abandon(&mut self) -> Result<()> {
+        self.session.disconnect()
+    }
+
+    /// Closes the abandoned socket, and starts to resume the session at `endpoint`.
+    ///
+    /// # Errors
+    /// Fails if the socket cannot be created.
     pub fn reopen(&mut self, endpoint: &Endpoint) -> Result<()> {
         *self = Self::open(endpoint, std::mem::take(&mut self.session))?;
         Ok(())

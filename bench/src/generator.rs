@@ -2,6 +2,7 @@
 
 mod schedule;
 
+use std::collections::VecDeque;
 use std::io;
 use std::time::{Duration, Instant};
 
@@ -13,7 +14,7 @@ use super::conditions::Endpoint;
 use super::connection::{
     Body, Connection, Inbox, Received, SESSION_TIMEOUT, ServerMessage, Session,
 };
-use super::poller::{Poller, Ready};
+use super::poller::{EVENTS_MAX, Poller, Ready};
 use super::record::LatencyRecorder;
 use super::request::Request;
 use super::stop;
@@ -42,6 +43,8 @@ pub struct Generator {
     ready: Vec<Ready>,
     /// The sessions whose requests the next `flush` writes.
     unflushed: Vec<usize>,
+    /// The sessions that are waiting to reconnect, with their destinations.
+    reconnects: VecDeque<(usize, Endpoint)>,
     scratch: Vec<u8>,
     coalesce: bool,
     next_ping: u64,
@@ -59,6 +62,7 @@ impl Generator {
             connections: Vec::new(),
             ready: Vec::new(),
             unflushed: Vec::new(),
+            reconnects: VecDeque::new(),
             scratch: vec![0; SCRATCH_LEN],
             coalesce: false,
             next_ping: 0,
@@ -100,15 +104,32 @@ impl Generator {
         Ok(())
     }
 
-    /// Closes a session's connection, and starts to resume the session at `endpoint`. A later `poll` reports
+    /// Abandons a session's connection, to resume the session at `endpoint`. A later `poll` reports
     /// [`ServerMessage::Connected`] or [`ServerMessage::Refused`].
     ///
     /// # Errors
-    /// Fails if the socket cannot be created, or if the session has requests in flight.
+    /// Fails if the session has requests in flight.
     pub fn reconnect(&mut self, session: usize, endpoint: &Endpoint) -> Result<()> {
         let connection = self.connections.get_mut(session).context(NO_SESSION)?;
-        connection.reopen(endpoint)?;
-        self.poller.add(connection.stream(), session)
+        connection.abandon()?;
+        self.reconnects.push_back((session, endpoint.clone()));
+        self.poller.remove(connection.stream())
+    }
+
+    /// Starts some of the waiting reconnects, unless the last poll left sockets unserved. Independent clients answer
+    /// their servers promptly. Thousands of connections that this thread had opened but not yet served would instead
+    /// look like a flood of idle connections.
+    fn start_reconnects(&mut self) -> Result<()> {
+        if self.ready.len() >= EVENTS_MAX {
+            return Ok(());
+        }
+        let count = self.reconnects.len().min(OPENED_AT_ONCE);
+        for (session, endpoint) in self.reconnects.drain(..count) {
+            let connection = self.connections.get_mut(session).context(NO_SESSION)?;
+            connection.reopen(&endpoint)?;
+            self.poller.add(connection.stream(), session)?;
+        }
+        Ok(())
     }
 
     /// The generator's clock: nanoseconds since it was created.
@@ -234,7 +255,12 @@ impl Generator {
         if now >= self.next_ping {
             self.ping_idle_sessions(now)?;
         }
-        let until = until.min(self.next_ping);
+        self.start_reconnects()?;
+        let until = if self.reconnects.is_empty() {
+            until.min(self.next_ping)
+        } else {
+            now
+        };
         let limit = Duration::from_nanos(until.saturating_sub(now));
         self.poller.wait(limit, &mut self.ready)?;
         for at in 0..self.ready.len() {
@@ -310,3 +336,6 @@ fn record_replies(inbox: &Inbox, record: &mut LatencyRecorder) -> Result<()> {
 pub fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
+
+#[cfg(test)]
+mod tests;

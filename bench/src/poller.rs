@@ -16,7 +16,7 @@ use rustix::time::{
 
 /// Maximum number of events per `epoll_wait`. Kept small, because the last ready socket is read only after all the
 /// others.
-const EVENTS_MAX: usize = 32;
+pub const EVENTS_MAX: usize = 32;
 
 /// The epoll key that identifies the timerfd.
 const TIMER: u64 = u64::MAX;
@@ -74,6 +74,14 @@ impl Poller {
         let key = EventData::new_u64(u64::try_from(key)?);
         let flags = EventFlags::IN | EventFlags::OUT;
         Ok(epoll::add(&self.epoll, socket, key, flags)?)
+    }
+
+    /// Deregisters `socket`.
+    ///
+    /// # Errors
+    /// Fails if `epoll_ctl` fails.
+    pub fn remove(&self, socket: impl AsFd) -> Result<()> {
+        Ok(epoll::delete(&self.epoll, socket)?)
     }
 
     /// Enables or disables write events for a registered socket.

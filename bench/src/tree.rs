@@ -262,4 +262,14 @@ mod tests {
         adler.write(before);
         assert_eq!(seal[..8], u64::from(adler.finish()).to_be_bytes());
     }
+
+    #[test]
+    fn node_is_the_inverse_of_path() {
+        let mut out = Vec::new();
+        for number in [0, 7, 999, 1_000, 1_234_567] {
+            path(number, &mut out);
+            assert_eq!(node(&out), Some(number));
+        }
+        assert_eq!(node(b"/bench/7"), None);
+    }
 }

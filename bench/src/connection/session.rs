@@ -62,13 +62,17 @@ impl Session {
         self.in_flight.len()
     }
 
-    /// Starts a handshake, and returns the request that creates or resumes the session.
-    pub(super) fn start_handshake(&mut self) -> Result<Bytes> {
+    pub(super) fn disconnect(&mut self) -> Result<()> {
         ensure!(
             self.in_flight.is_empty(),
             "a session reconnects with requests in flight"
         );
         self.connected = false;
+        Ok(())
+    }
+
+    /// The request that creates or resumes the session.
+    pub(super) fn connect_request(&self) -> Result<Bytes> {
         let request = ConnectRequest {
             last_zxid_seen: Zxid::from_wire(self.last_zxid),
             timeout_ms: i32::try_from(SESSION_TIMEOUT.as_millis())?,

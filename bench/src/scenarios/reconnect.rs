@@ -37,12 +37,8 @@ const BACKLOG_LINE: &str = "clientPortListenBacklog=4096";
 /// Measures the recovery for each session count.
 ///
 /// # Errors
-/// Fails with fewer than three servers, or if a server does not start, a session is lost or a watch does not fire.
+/// Fails if a server does not start, a session is lost or a watch does not fire.
 pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
-    ensure!(
-        turn.servers >= 3,
-        "reconnect needs at least three servers; add --servers 3"
-    );
     let counts = turn.options.clients(&[SESSIONS]).into_iter();
     counts.map(|sessions| measure(turn, sessions)).collect()
 }
