@@ -9,17 +9,16 @@ use anyhow::{Result, anyhow};
 
 use super::millis;
 use super::relay::Relay;
-use crate::figure::median;
 use quorate_e2e::peers::Server;
 
-/// Number of pings whose median is the measured round-trip time.
+/// Number of pings whose minimum is the measured round-trip time. Noise must not raise the floor.
 const PINGS: usize = 21;
 
 /// A relay in front of each server's quorum port.
 #[derive(Debug)]
 pub struct Network {
     relays: Vec<Relay>,
-    /// The measured round-trip time through a relay on the idle machine, in ms.
+    /// The measured round-trip time through a relay before the servers start, in ms.
     pub round_trip_ms: f64,
 }
 
@@ -55,24 +54,24 @@ impl Network {
     }
 }
 
-/// Pings an echo server through a relay, and returns the median round-trip time in ms.
+/// Pings an echo server through a relay, and returns the shortest round-trip time in ms.
 fn measure_round_trip(round_trip: Duration) -> Result<f64> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let relay = Relay::start(listener.local_addr()?, round_trip)?;
     let mut client = TcpStream::connect(relay.address())?;
     let (server, _) = listener.accept()?;
     let echo = thread::spawn(move || io::copy(&mut &server, &mut &server));
-    let mut times = Vec::new();
+    let mut shortest = Duration::MAX;
     for _ in 0..PINGS {
         let began = Instant::now();
         client.write_all(&[0])?;
         client.read_exact(&mut [0])?;
-        times.push(millis(began.elapsed()));
+        shortest = shortest.min(began.elapsed());
     }
     drop(client);
     echo.join()
         .map_err(|_| anyhow!("the echo server panicked"))??;
-    Ok(median(&times))
+    Ok(millis(shortest))
 }
 
 #[cfg(test)]

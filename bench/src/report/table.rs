@@ -40,7 +40,8 @@ pub fn brief(outcome: &Outcome) -> String {
         .map(|(figure, value)| format!("{} {}", text(*figure, *value), figure.title()))
         .collect();
     let stalls = stall_note([outcome].into_iter());
-    format!("{}: {}.{stalls}", outcome.case, figures.join(", "))
+    let stop = if stalls.is_empty() { "" } else { "." };
+    format!("{}: {}{stop}{stalls}", outcome.case, figures.join(", "))
 }
 
 /// Formats the sentences that precede the tables: the setup, and what disturbed the measurements.
