@@ -248,6 +248,11 @@ bench *args:
     {{ build }} --bin quorate-bench --config .cargo/bench.toml
     QUORATE_BIN={{ target }}/{{ host }}/dist/quorate {{ debug }}/quorate-bench {{ args }}
 
+# Count the server's instructions per request with valgrind, and compare them with their budgets; `--update` records them.
+instructions *args: binaries
+    {{ build }} --bin quorate-bench
+    {{ optimized }} {{ debug }}/quorate-bench --instructions {{ args }}
+
 # `--kinds quorate` compares with the recorded results of Apache's servers.
 # Run the test suites of clients, and programs that use ZooKeeper, with Apache's servers and Quorate, in about an hour.
 suites *args: (lab "suites" args)
@@ -282,7 +287,7 @@ _short-simulation:
     {{ debug }}/quorate-sim run --seeds 300
 
 # Run the full tier, for nightly runs and releases: the quick tier, and all other tests that end within minutes each.
-test-full: _tests unit monitoring docs check binaries _interop-beside-simulations e2e cross drop-in-test release-test
+test-full: _tests unit monitoring docs check binaries instructions _interop-beside-simulations e2e cross drop-in-test release-test
 
 [parallel]
 _interop-beside-simulations: interop (_when-idle "_simulations")

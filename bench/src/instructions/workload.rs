@@ -7,8 +7,8 @@ use anyhow::{Result, ensure};
 use zk_wire::client::multi::{MultiOp, MultiResult};
 
 use crate::tree;
-use quorate_e2e::peers::Client;
 use quorate_e2e::peers::client::create_op;
+use quorate_e2e::peers::{Client, four_letter, wait_for};
 
 /// Number of nodes in the tree, unless the workload measures startup.
 const NODES: u64 = 4_000;
@@ -102,7 +102,16 @@ impl Workload {
             }
             Work::FanOut => fan_out(&mut client, address, units / WATCHERS),
             Work::Startup => get(&mut client, &tree::last_path(units)?, false),
-        }
+        }?;
+        client.close()?;
+        // Otherwise a race with the server's shutdown would decide whether the removal of watches is counted.
+        wait_for("the removal of all watches", TIMEOUT, || {
+            let summary = four_letter::ask(address, "wchs").map_err(|error| error.to_string())?;
+            summary
+                .contains("Total watches:0")
+                .then_some(())
+                .ok_or(summary)
+        })
     }
 }
 
@@ -148,5 +157,5 @@ fn fan_out(writer: &mut Client, address: SocketAddr, changes: u64) -> Result<()>
         }
         set(writer, &path)?;
     }
-    Ok(())
+    Ok(watchers.into_iter().try_for_each(Client::close)?)
 }
