@@ -74,6 +74,9 @@ pub struct Options {
     /// Send a session's pending requests in one write. By default each request is one write, as in client libraries.
     #[arg(long)]
     pub coalesce: bool,
+    /// In latency, measure setData only.
+    #[arg(long)]
+    pub writes_only: bool,
     /// Client counts to measure [default: 1,10,100; flood, steady, failover: 10, idle: 5000, watch: 1000].
     #[arg(long, value_delimiter = ',')]
     pub clients: Vec<usize>,

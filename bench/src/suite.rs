@@ -127,6 +127,8 @@ fn step_options(base: &Options, group: &Group, arguments: &str) -> Result<(Scena
         in_flight: own.in_flight,
         rate: own.rate,
         nodes: own.nodes,
+        writes_only: own.writes_only,
+        coalesce: base.coalesce || own.coalesce,
         conditions: own.conditions,
         heap: base.heap.or(own.heap),
         ..base.clone()

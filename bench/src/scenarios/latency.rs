@@ -29,7 +29,8 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
         None => vec![("alone", leader)],
     };
     let mut outcomes = Vec::new();
-    for (job, name) in [(Workload::Set, "setData"), (Workload::Get, "getData")] {
+    let reads = (!options.writes_only).then_some((Workload::Get, "getData"));
+    for (job, name) in [(Workload::Set, "setData")].into_iter().chain(reads) {
         for (target, endpoint) in &targets {
             let mut generator = Generator::connect(std::slice::from_ref(endpoint), 1)?;
             let mut traffic = Traffic::new(job, nodes, options.data);

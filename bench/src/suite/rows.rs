@@ -44,6 +44,8 @@ impl Group {
 const SET: &str = "set --clients 30 --in-flight 8";
 const GET: &str = "get --clients 30 --in-flight 8";
 const CREATE: &str = "create --clients 30 --in-flight 8";
+const GET_COALESCED: &str = "get --clients 30 --in-flight 8 --coalesce";
+const LATENCY: &str = "latency --writes-only";
 const AT_LEADER: &str = "setData at the leader";
 const AT_FOLLOWER: &str = "setData through a follower";
 
@@ -56,7 +58,8 @@ pub(super) const GROUPS: &[Group] = &[
     ]),
     group(3, "", Some(SET), &[
         step(GET, &[requests("getData, three servers")]),
-        step("latency", &[
+        step(GET_COALESCED, &[requests("getData, three servers, requests coalesced")]),
+        step(LATENCY, &[
             latency("one write at a time, leader", AT_LEADER),
             latency("one write at a time, follower", AT_FOLLOWER),
         ]),
@@ -92,7 +95,7 @@ pub(super) const GROUPS: &[Group] = &[
         step(SET, &[requests("TLS: setData")]),
     ]),
     group(3, "--delay 1 --flush 2", Some(SET), &[
-        step("latency", &[
+        step(LATENCY, &[
             latency("1 ms apart, 2 ms flush: one write, leader", AT_LEADER),
             latency("1 ms apart, 2 ms flush: one write, follower", AT_FOLLOWER),
             peer_bytes("traffic between servers, one write at a time", AT_LEADER),
@@ -100,7 +103,7 @@ pub(super) const GROUPS: &[Group] = &[
         step(SET, &[peer_bytes("traffic between servers, full load", "")]),
     ]),
     group(3, "--delay 30 --flush 2", Some(SET), &[
-        step("latency", &[
+        step(LATENCY, &[
             latency("30 ms apart, 2 ms flush: one write, leader", AT_LEADER),
             latency("30 ms apart, 2 ms flush: one write, follower", AT_FOLLOWER),
         ]),
