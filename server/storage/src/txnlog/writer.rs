@@ -17,6 +17,12 @@ const BATCH_LEN_MAX: usize = 1 << 20;
 const WATERMARK_LAG: u64 = 256 << 10;
 /// Preallocated bytes that must remain free before the file is extended again, as in Apache's `FilePadding`.
 const HEADROOM: u64 = 4096;
+/// Bytes of the preallocated space that are filled with zeros ahead of the records. Preallocated space is a hole, and a
+/// flush that writes into a hole must also make the new blocks' metadata durable, which takes twice as long. The zeros
+/// pay that price once for many flushes.
+const ZEROED_AHEAD: usize = 256 << 10;
+/// A larger batch writes no zeros ahead, because so few flushes would share them that writing twice costs more.
+const ZEROING_BATCH_MAX: usize = ZEROED_AHEAD / 8;
 
 /// Buffers records and appends them to the newest log file.
 pub(crate) struct LogWriter<F: Fs> {
@@ -38,6 +44,8 @@ struct OpenLog<F: Fs> {
     end: u64,
     /// The file length, including preallocated space.
     len: u64,
+    /// The offset up to which records or zeros have been written.
+    written: u64,
     /// The synced offset that was last recorded in the file header.
     watermark: u64,
 }
@@ -112,9 +120,15 @@ impl<F: Fs> LogWriter<F> {
         if !self.dirty {
             open.update_watermark()?;
         }
+        if end > open.written && self.batch.len() <= ZEROING_BATCH_MAX {
+            let room = usize::try_from(open.len.saturating_sub(end)).unwrap_or(usize::MAX);
+            let len = self.batch.len() + room.min(ZEROED_AHEAD);
+            self.batch.resize(len, 0);
+        }
         open.file
             .write_all_at(&self.batch, open.end)
             .on("write", &open.path)?;
+        open.written = open.written.max(open.end + self.batch.len() as u64);
         open.end = end;
         self.batch.clear();
         self.dirty = true;
@@ -142,6 +156,7 @@ impl<F: Fs> OpenLog<F> {
             file,
             end: HEADER_LEN as u64,
             len,
+            written: HEADER_LEN as u64,
             watermark: 0,
         })
     }
@@ -168,5 +183,44 @@ impl<F: Fs> OpenLog<F> {
         self.file.set_len(len).on("extend", &self.path)?;
         self.len = len;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fs::StdFs;
+
+    /// Flushes records of the lengths `lens`. Returns how far the file is written beyond the records after each.
+    fn zeroed_ahead(prealloc: u64, lens: &[usize]) -> Vec<u64> {
+        let dir = tempfile::tempdir().unwrap();
+        let mut writer = LogWriter::new(StdFs, dir.path().to_owned(), prealloc);
+        let mut expected = format::header(0).to_vec();
+        let mut ahead = Vec::new();
+        for (zxid, len) in (1..).zip(lens) {
+            let body = vec![7; *len];
+            format::encode_record(&body, &mut expected);
+            writer.append(Zxid::from_u64(zxid), &body).unwrap();
+            assert!(writer.flush().unwrap());
+            let open = writer.open.as_ref().unwrap();
+            let file = std::fs::read(&open.path).unwrap();
+            let (records, rest) = file.split_at(expected.len());
+            assert!(records[HEADER_LEN..] == expected[HEADER_LEN..]);
+            assert!(rest.iter().all(|byte| *byte == 0));
+            assert_eq!(file.len() as u64, open.len.max(open.end));
+            ahead.push(open.written - open.end);
+        }
+        ahead
+    }
+
+    #[test]
+    fn small_batches_write_zeros_ahead_within_the_preallocated_space() {
+        let (all, record) = (ZEROED_AHEAD as u64, 100 + 13);
+        assert_eq!(
+            zeroed_ahead(1 << 20, &[100, 100, ZEROED_AHEAD, 100]),
+            [all, all - record, 0, all]
+        );
+        assert_eq!(zeroed_ahead(8192, &[100]), [8192 - record]);
+        assert_eq!(zeroed_ahead(0, &[100, 100]), [0, 0]);
     }
 }
