@@ -54,6 +54,8 @@ struct PendingConnections {
 #[derive(Debug)]
 struct PendingConnection {
     ip: IpAddr,
+    /// Time at which the connection got its slot, on the clock of `last_active_ms`.
+    entered_ms: u64,
     /// Time of the connection's last I/O, in milliseconds since the limiter was created.
     last_active_ms: AtomicU64,
     /// Notified when the connection is evicted.
@@ -74,6 +76,7 @@ impl PendingConnections {
     fn insert(&mut self, ip: IpAddr, now_ms: u64) -> (u64, Arc<PendingConnection>) {
         let connection = Arc::new(PendingConnection {
             ip,
+            entered_ms: now_ms,
             last_active_ms: AtomicU64::new(now_ms),
             evicted: Notify::new(),
             closed: Notify::new(),
@@ -100,17 +103,30 @@ impl PendingConnections {
     /// `new_client`. Returns `None` if no connection holds a slot.
     fn evict(&mut self, new_client: IpAddr) -> Option<Arc<PendingConnection>> {
         let addresses = self.by_ip.iter().filter_map(|(ip, same)| {
-            let heard = same
-                .iter()
-                .map(|(number, guest)| (guest.last_active_ms.load(Relaxed), *number));
             let slots = same.len() + usize::from(*ip == new_client);
-            Some((slots, Reverse(heard.min()?), *ip))
+            Some((slots, Reverse(longest_idle(same)?), *ip))
         });
         let (_, Reverse((_, number)), ip) = addresses.max()?;
         let connection = self.remove(ip, number)?;
         connection.evicted.notify_one();
         Some(connection)
     }
+}
+
+/// Returns the time of the last I/O and the number of the connection that has been idle for longest.
+///
+/// The scan ends at the first connection that entered after that I/O, because it and all later ones have been idle for
+/// less time. In a reconnect storm, that is the second of thousands.
+fn longest_idle(connections: &BTreeMap<u64, Arc<PendingConnection>>) -> Option<(u64, u64)> {
+    let mut idlest: Option<(u64, u64)> = None;
+    for (number, connection) in connections {
+        if idlest.is_some_and(|(active_ms, _)| active_ms <= connection.entered_ms) {
+            break;
+        }
+        let this = (connection.last_active_ms.load(Relaxed), *number);
+        idlest = Some(idlest.map_or(this, |idlest| idlest.min(this)));
+    }
+    idlest
 }
 
 impl ConnectionLimiter {
