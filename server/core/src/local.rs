@@ -24,8 +24,8 @@ use zk_wire::{Epoch, SessionId, Sid, Xid, Zxid};
 use crate::audit::AuditEntry;
 use crate::config::{PeerConfig, disk_stall_ms};
 use crate::db::{
-    CONFIG_PATH, Change, Database, HistoryState, LogEntry, RecentTxn, Recovery, RestoredState,
-    TxnOutcome, config_from_tree,
+    CONFIG_PATH, Change, Database, HistoryState, LogEntry, Recovery, RestoredState, TxnOutcome,
+    config_from_tree,
 };
 use crate::election::Vote;
 use crate::ensemble::Ensemble;
@@ -257,7 +257,7 @@ impl Local {
     /// Applies a committed transaction to the database, then sends its watch notifications and replies.
     pub(crate) fn apply_committed(&mut self, entry: &LogEntry, out: &mut Outputs) {
         self.apply(entry, ApplySource::Live, out);
-        self.history.push(RecentTxn::new(entry.zxid(), &entry.raw));
+        self.history.record(entry);
         self.snapshot_if_due(out);
     }
 
@@ -390,7 +390,7 @@ impl Local {
     /// watches do not see it until a leader is established, whose TRUNC or SNAP first removes what was never committed.
     /// If the tail outgrows its limit, all client connections are closed and it is applied early.
     pub(crate) fn push_uncommitted(&mut self, entry: LogEntry, out: &mut Outputs) {
-        self.history.push(RecentTxn::new(entry.zxid(), &entry.raw));
+        self.history.record(&entry);
         self.tail.push(entry);
         if self.tail.exceeds_limit() {
             // Close all connections first, so that no client sees the effects of uncommitted transactions.

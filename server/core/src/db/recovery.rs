@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use zk_wire::membership::Membership;
 use zk_wire::recovery::RecoverySink;
 use zk_wire::snapshot::SnapshotItem;
@@ -14,7 +14,7 @@ use super::load::SnapshotLoad;
 use super::{Database, config_from_tree};
 use crate::config::HistoryLimits;
 
-/// A recent transaction, kept to synchronize learners. Only its encoded form is stored, in an allocation of exact size.
+/// A recent transaction, kept to synchronize learners. Only its encoded form is stored, without spare capacity.
 #[derive(Debug, Clone)]
 pub struct RecentTxn {
     zxid: Zxid,
@@ -24,6 +24,22 @@ pub struct RecentTxn {
 impl RecentTxn {
     pub(crate) fn new(zxid: Zxid, raw: &[u8]) -> Self {
         let raw = Bytes::copy_from_slice(raw);
+        Self { zxid, raw }
+    }
+
+    /// Like [`RecentTxn::new`], but appends a small transaction to `block`, which consecutive transactions share. They
+    /// are evicted in the same order, so a block is freed as a whole. Freeing each one alone, long after it has left the
+    /// CPU cache, would slow down the allocations that reuse its memory.
+    pub(crate) fn in_block(zxid: Zxid, raw: &[u8], block: &mut BytesMut) -> Self {
+        const BLOCK_BYTES: usize = 32 << 10;
+        if raw.len() > BLOCK_BYTES / 32 {
+            return Self::new(zxid, raw);
+        }
+        if block.capacity() < raw.len() {
+            *block = BytesMut::with_capacity(BLOCK_BYTES);
+        }
+        block.extend_from_slice(raw);
+        let raw = block.split().freeze();
         Self { zxid, raw }
     }
 

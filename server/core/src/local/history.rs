@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 
+use bytes::BytesMut;
 use zk_wire::Zxid;
 
 use crate::config::HistoryLimits;
-use crate::db::{RecentTxn, keep_recent};
+use crate::db::{LogEntry, RecentTxn, keep_recent};
 
 /// The most recent transactions, including any uncommitted tail. Oldest first, without gaps within an epoch.
 #[derive(Debug)]
@@ -13,6 +14,8 @@ pub(crate) struct History {
     recent: VecDeque<RecentTxn>,
     bytes: usize,
     max: HistoryLimits,
+    /// The unused rest of the memory block that holds the newest small transactions.
+    block: BytesMut,
 }
 
 /// The method by which a learner is synchronized with the leader's history.
@@ -35,6 +38,7 @@ impl History {
             recent: VecDeque::new(),
             bytes: 0,
             max,
+            block: BytesMut::new(),
         };
         for entry in recent {
             history.push(entry);
@@ -42,7 +46,13 @@ impl History {
         history
     }
 
-    pub(crate) fn push(&mut self, entry: RecentTxn) {
+    /// Appends a copy of a transaction, and evicts the oldest ones that exceed the limits.
+    pub(crate) fn record(&mut self, entry: &LogEntry) {
+        let entry = RecentTxn::in_block(entry.zxid(), &entry.raw, &mut self.block);
+        self.push(entry);
+    }
+
+    fn push(&mut self, entry: RecentTxn) {
         keep_recent(&mut self.recent, &mut self.bytes, entry, self.max);
     }
 
