@@ -9,6 +9,7 @@ mod connection_rate;
 mod first_frame;
 mod four_letter;
 mod frames;
+mod handshake;
 mod in_process;
 mod large;
 mod listener;

@@ -66,7 +66,8 @@ impl RequestThrottle {
         Self {
             per_connection: Semaphore::new(UNANSWERED_MAX),
             limits,
-            admitted: Mutex::default(),
+            // An idle connection has one request at a time. The first push would allocate room for four.
+            admitted: Mutex::new(VecDeque::with_capacity(1)),
         }
     }
 
