@@ -8,6 +8,7 @@
 
 mod acl;
 mod apply;
+mod child_list;
 mod config_node;
 mod digest;
 mod load;
@@ -35,6 +36,7 @@ pub use log_entry::LogEntry;
 pub use recovery::{HistoryState, RecentTxn, Recovery, RecoveryBuilder};
 
 pub(crate) use acl::acl_weight;
+pub(crate) use child_list::ChildList;
 pub(crate) use config_node::{config_from_tree, config_from_txn, parse_config};
 pub(crate) use digest::{digest_with_new_stat, node_digest};
 pub(crate) use node::{Node, NodeHeader, client_stat};
@@ -137,6 +139,16 @@ impl Database {
     /// Names of the children of `path`, in byte order.
     pub(crate) fn children(&self, path: &str) -> impl Iterator<Item = String> {
         self.tree.children(path)
+    }
+
+    /// The encoded names of the children of `path`.
+    pub(crate) fn child_list(&self, path: &str) -> ChildList {
+        self.tree.child_list(path)
+    }
+
+    /// The encoded names of the children of `path`, if they are cached.
+    pub(crate) fn cached_child_list(&self, path: &str) -> Option<ChildList> {
+        self.tree.cached_child_list(path)
     }
 
     /// The children of `path` with their names, in byte order.

@@ -12,6 +12,7 @@ use zk_wire::{DecodeError, Epoch, Id, SessionId, Sid, Xid, Zxid};
 use crate::config::{AuthSettings, ClientLimits, Credentials};
 use crate::db::{Database, LogEntry, RecentTxn, Recovery};
 use crate::ensemble::Configs;
+use crate::reply_frame::ReplyFrame;
 use crate::sasl::{NONCE_LEN, SaslOutcome};
 use crate::status::{ElectionCause, PeerEvent};
 use crate::virtual_nodes::VirtualNodes;
@@ -367,7 +368,7 @@ pub enum Output {
         /// The client connection to send on.
         conn: ConnId,
         /// The frame's payload, without the length prefix.
-        frame: Bytes,
+        frame: ReplyFrame,
     },
     /// Call [`LargeRead::run`] outside of the core's lock, and deliver the result as [`Input::ReadDone`].
     Read(Box<LargeRead>),
@@ -403,7 +404,7 @@ pub struct LargeRead {
 #[derive(Debug)]
 pub struct LargeReply {
     pub(crate) conn: ConnId,
-    pub(crate) frame: Bytes,
+    pub(crate) frame: ReplyFrame,
     /// Whether `frame` is an error reply, because the real reply would be too long.
     pub(crate) is_refused: bool,
     /// The paths that were read, each with the bytes to add to the read metrics of its namespace.
@@ -415,7 +416,7 @@ pub struct LargeReply {
 pub struct SharedRead<'a> {
     /// The encoded reply. It must be queued on its connection after all outputs of the last [`crate::Peer::handle`]
     /// and before the next call, so that a watch notification precedes any reply that could reveal its change.
-    pub reply: Bytes,
+    pub reply: ReplyFrame,
     /// The namespace and byte count for the read metrics, as in [`crate::PeerEvent::Read`].
     pub traffic: Option<(&'a str, u64)>,
 }

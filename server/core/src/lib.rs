@@ -31,6 +31,7 @@ pub mod io;
 mod local;
 mod namespaces;
 mod peer;
+mod reply_frame;
 pub mod report;
 mod request;
 pub mod sasl;
@@ -53,6 +54,7 @@ pub use io::{
     LinkId, Output, Outputs, SharedRead,
 };
 pub use peer::Peer;
+pub use reply_frame::ReplyFrame;
 pub use sasl::NONCE_LEN;
 pub use status::{ElectionCause, HoldEndReason, PeerEvent, Status};
 pub use time::{Mono, Now};

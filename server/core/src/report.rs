@@ -54,11 +54,7 @@ impl Peer {
     /// Lists the paths of data watches by session. Child watches are omitted, as in Apache ZooKeeper.
     #[must_use]
     pub fn watch_report(&self) -> BTreeMap<SessionId, Vec<String>> {
-        let watches = self.data_watches();
-        group_by_session(
-            watches.map(|(session, path)| (session, path.to_owned())),
-            LISTED_BYTES_MAX,
-        )
+        self.with_data_watches(|watches| group_by_session(watches, LISTED_BYTES_MAX))
     }
 
     /// Counts data watches: returns `[connections, paths, watches]`.

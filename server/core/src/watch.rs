@@ -7,9 +7,10 @@
 mod catch_up;
 mod fire;
 mod modes;
+mod shared;
 mod table;
 
 pub(crate) use catch_up::catch_up;
 pub(crate) use fire::fire;
 pub(crate) use modes::{Mode, Registry, WatcherType};
-pub(crate) use table::WatchTable;
+pub(crate) use shared::SharedWatchTable;

@@ -22,8 +22,8 @@ pub(crate) fn turn_us(outputs: &[Output]) -> Option<Us> {
         Output::Disk {
             op: DiskOp::Append { raw: bytes, .. },
             ..
-        }
-        | Output::ToClient { frame: bytes, .. } => bytes.len() as u64 * NS_PER_BYTE,
+        } => bytes.len() as u64 * NS_PER_BYTE,
+        Output::ToClient { frame, .. } => frame.size() as u64 * NS_PER_BYTE,
         Output::Event(PeerEvent::Wrote { count, .. } | PeerEvent::ChangesProposed { count }) => {
             count * NS_PER_CHANGE
         }

@@ -117,7 +117,9 @@ impl Process {
                     protocol_errors::check_close_reason(sid, &why)?;
                     self.close_link(cx, link);
                 }
-                Output::ToClient { conn, frame } => self.send_frame(cx, sid, conn, &frame),
+                Output::ToClient { conn, frame } => {
+                    self.send_frame(cx, sid, conn, &frame.into_bytes())
+                }
                 Output::CloseClient { conn, cause } => {
                     let why = cause.as_str();
                     trace(cx, "unclient", sid, &conn.0.to_le_bytes(), || {

@@ -53,6 +53,7 @@
 //! - Disk storage. Pages exist only in memory. Durability comes from the transaction log and snapshots.
 //! - Moving a subtree, which would rewrite all of its keys. ZooKeeper has no such operation.
 
+use super::child_list::{ChildList, ChildListCache};
 use super::node::{EncodedNode, Node, NodeHeader};
 use super::paged::{BulkLoader, Entry, Iter, PagedMap, ValuePatch};
 
@@ -64,6 +65,7 @@ const LINEAR_COUNT_MAX: u32 = 32;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Tree {
     levels: Vec<PagedMap>,
+    child_lists: ChildListCache,
 }
 
 /// Returns the depth of `path` and its key in the map of that depth; `None` if the path is not absolute.
@@ -157,6 +159,7 @@ impl Tree {
         if self.levels.len() <= level {
             self.levels.resize_with(level + 1, PagedMap::default);
         }
+        self.child_lists.invalidate(path);
         let EncodedNode { value, attached } = EncodedNode::new(head, data);
         self.levels
             .get_mut(level)
@@ -214,6 +217,7 @@ impl Tree {
     /// Removes a znode, which must have no children; returns false if it does not exist. The caller updates the
     /// parent's child count.
     pub(super) fn remove(&mut self, path: &str) -> bool {
+        self.child_lists.invalidate(path);
         self.map_of(path).is_some_and(|(map, key)| map.remove(key))
     }
 
@@ -281,8 +285,35 @@ impl Tree {
 
     /// Lengths of the names of a node's children, without allocating the names.
     pub(super) fn child_name_lens(&self, path: &str) -> impl Iterator<Item = usize> {
-        self.child_entries(path)
-            .map(|(entry, at)| entry.key_len() - at)
+        self.child_names(path).map(|[a, b]| a.len() + b.len())
+    }
+
+    /// The encoded names of a node's children.
+    pub(super) fn child_list(&self, path: &str) -> ChildList {
+        self.cached_child_list(path).unwrap_or_else(|| {
+            let list = ChildList::encode(self.child_names(path));
+            if let Some((_, key)) = level_and_key(path) {
+                self.child_lists.offer(key, &list);
+            }
+            list
+        })
+    }
+
+    /// The encoded names of a node's children, if they are cached.
+    pub(super) fn cached_child_list(&self, path: &str) -> Option<ChildList> {
+        self.child_lists.get(level_and_key(path)?.1)
+    }
+
+    /// Names of the children of a node, each in two pieces. The node's child count ends the scan (invariant 3), so no
+    /// key is compared.
+    fn child_names(&self, path: &str) -> impl Iterator<Item = [&[u8]; 2]> + Clone + use<'_> {
+        let below = level_and_key(path).and_then(|(level, key)| {
+            let count = self.node(path)?.header.children as usize;
+            let prefix = [key.as_bytes(), b"/"].concat();
+            let entries = self.levels.get(level + 1)?.iter_from(&prefix);
+            Some(entries.keys_from(prefix.len()).take(count))
+        });
+        below.into_iter().flatten()
     }
 
     /// The entries of the children, each with the offset of the name in its key.

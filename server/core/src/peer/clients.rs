@@ -147,7 +147,7 @@ impl Peer {
         }
         // Check the password before registering the connection, so that a wrong one cannot evict the session's owner.
         if request.password != session_password(session).as_slice() {
-            let frame = ConnectResponse::refusal(request.read_only).encode();
+            let frame = ConnectResponse::refusal(request.read_only).encode().into();
             out.push(Output::ToClient { conn, frame });
             out.push(Output::CloseClient {
                 conn,

@@ -93,8 +93,11 @@ impl Peer {
         self.role.leading().and_then(Leading::session_deadlines)
     }
 
-    pub(crate) fn data_watches(&self) -> impl Iterator<Item = (SessionId, &str)> {
-        self.local.clients.data_watches()
+    pub(crate) fn with_data_watches<T>(
+        &self,
+        report: impl FnOnce(&mut dyn Iterator<Item = (SessionId, String)>) -> T,
+    ) -> T {
+        self.local.clients.with_data_watches(report)
     }
 
     pub(crate) fn data_watch_counts(&self) -> [u64; 3] {

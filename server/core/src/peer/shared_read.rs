@@ -1,15 +1,15 @@
-//! The fast path for reads that change no state, which many threads can answer at once under a shared lock.
+//! The fast path for reads of one node, which many threads can answer at once under a shared lock.
 //!
-//! Most reads set no watch, wait for no earlier request, and come from a session that is known to be alive. Such a read
-//! gets the same reply as it would from [`Peer::handle`].
+//! Most reads wait for no earlier request, and come from a session that is known to be alive. Such a read gets the same
+//! reply and sets the same watch as it would from [`Peer::handle`].
 
 use super::{Peer, Role};
 use crate::io::{ClientFrame, ConnId, SharedRead};
 use crate::time::Mono;
 
 impl Peer {
-    /// Answers a frame if that changes no state; returns `None` if it must go through [`Peer::handle`]. All earlier
-    /// frames of the connection must have been handled.
+    /// Answers a frame if that changes nothing but the watches; returns `None` if it must go through [`Peer::handle`].
+    /// All earlier frames of the connection must have been handled.
     #[must_use]
     pub fn read_shared<'a>(
         &self,

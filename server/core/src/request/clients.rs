@@ -48,7 +48,7 @@ use crate::request::auth;
 use crate::sasl::{DigestMd5, NONCE_LEN, Service};
 use crate::time::Mono;
 use crate::virtual_nodes::VirtualNodes;
-use crate::watch::WatchTable;
+use crate::watch::SharedWatchTable;
 
 /// The transport-level details of a client that is connecting.
 #[derive(Debug)]
@@ -87,7 +87,7 @@ pub(crate) struct Clients {
     eager_check: bool,
     conns: BTreeMap<ConnId, Conn>,
     by_session: BTreeMap<SessionId, ConnId>,
-    watches: WatchTable,
+    watches: SharedWatchTable,
     limits: ClientLimits,
     /// Total size of the read replies produced during the current call to `Peer::handle`.
     turn_bytes: u64,
@@ -126,7 +126,7 @@ impl Clients {
             eager_check: config.auth.eager_acl_check && config.membership.is_some(),
             conns: BTreeMap::new(),
             by_session: BTreeMap::new(),
-            watches: WatchTable::default(),
+            watches: SharedWatchTable::default(),
             limits: config.limits,
             turn_bytes: 0,
             notified_cost: 0,
@@ -182,20 +182,23 @@ impl Clients {
     }
 
     pub(crate) fn watch_count(&self) -> u64 {
-        self.watches.len()
+        self.watches.lock().len()
     }
 
     /// Returns the number of connections with data watches, of watched paths, and of data watches.
     pub(crate) fn data_watch_counts(&self) -> [u64; 3] {
-        self.watches.data_counts()
+        self.watches.lock().data_counts()
     }
 
-    /// Returns the session and path of every data watch.
-    pub(crate) fn data_watches(&self) -> impl Iterator<Item = (SessionId, &str)> {
+    /// Calls `report` with the session and path of every data watch.
+    pub(crate) fn with_data_watches<T>(
+        &self,
+        report: impl FnOnce(&mut dyn Iterator<Item = (SessionId, String)>) -> T,
+    ) -> T {
         let session = |conn| self.session_of(conn).map(|(session, _)| session);
-        self.watches
-            .data_watches()
-            .filter_map(move |(conn, path)| Some((session(conn)?, path)))
+        let table = self.watches.lock();
+        let watches = table.data_watches();
+        report(&mut watches.filter_map(|(conn, path)| Some((session(conn)?, path.to_owned()))))
     }
 
     /// Number of requests that have not been answered yet.
@@ -245,7 +248,8 @@ impl Clients {
             keeper: KeeperUse::None,
             backlog: Backlog::default(),
             deferred: Deferred::default(),
-            queue: VecDeque::new(),
+            // An idle connection has one request at a time. The first push would allocate room for four.
+            queue: VecDeque::with_capacity(1),
             behind_read: None,
         };
         self.conns.insert(id, conn);
@@ -276,7 +280,7 @@ impl Clients {
     ) -> Option<ReleasedRequests> {
         let conn = self.conns.get_mut(&id).filter(|c| !c.established)?;
         if !valid {
-            let frame = ConnectResponse::refusal(conn.read_only).encode();
+            let frame = ConnectResponse::refusal(conn.read_only).encode().into();
             out.push(Output::ToClient { conn: id, frame });
             self.close(id, "the session has expired", out);
             return None;
@@ -330,7 +334,7 @@ impl Clients {
                 self.by_session.remove(&conn.session);
             }
         }
-        self.watches.remove_conn(id);
+        self.watches.get_mut().remove_conn(id);
     }
 
     pub(crate) fn close_all(&mut self, why: &'static str, out: &mut Outputs) {
@@ -346,6 +350,6 @@ impl Clients {
         self.renewals = Renewals::default();
         self.scheduler = Scheduler::default();
         (self.established, self.pending_requests) = (0, 0);
-        self.watches = WatchTable::default();
+        self.watches = SharedWatchTable::default();
     }
 }

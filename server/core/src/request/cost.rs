@@ -15,8 +15,11 @@ use crate::db::{Database, Node, acl_weight, parent_of};
 /// A request up to this cost is cheap: it is executed on arrival instead of being deferred.
 pub(crate) const CHEAP_MAX: u64 = 64 << 10;
 
-/// A read that returns a list, such as getChildren, is executed outside the core's lock if it costs more than this.
-pub(crate) const LOCKED_READ_MAX: u64 = 256 << 10;
+/// A read that returns a list, such as multiRead, is executed outside the core's lock if it costs more than this.
+const LOCKED_READ_MAX: u64 = 256 << 10;
+
+/// The same limit for getChildren, which encodes the names without allocating them, and caches the result.
+const LOCKED_LISTING_MAX: u64 = 4 * LOCKED_READ_MAX;
 
 /// The cost budget for queued work in one call to `Peer::handle`. Once it is spent, the remaining work waits for a
 /// later call.
@@ -39,6 +42,17 @@ pub(crate) const EPHEMERALS_LISTED_MAX: usize = 10_000;
 
 /// The fixed size of a transaction: its header, its digest and one list length.
 pub(crate) const TXN_FRAME_BYTES: u64 = 48;
+
+/// Returns the cost above which `request` is executed outside the core's lock, if it returns a list.
+pub(crate) fn locked_cost_max(request: &Request) -> u64 {
+    match matches!(
+        request,
+        Request::GetChildren { .. } | Request::GetChildren2 { .. }
+    ) {
+        true => LOCKED_LISTING_MAX,
+        false => LOCKED_READ_MAX,
+    }
+}
 
 /// The cost of checking `identities` against an ACL.
 pub(crate) fn acl_check(acl: Option<&[Acl]>, identities: &[Id]) -> u64 {
@@ -284,10 +298,13 @@ impl Estimator<'_> {
         let count = self.db.node(path).map_or(0, |node| node.header.children);
         let entries = u64::from(count) * ENTRY;
         let names = match entries {
-            1..=LOCKED_READ_MAX => self.db.child_name_lens(path).sum::<usize>() as u64,
+            1..=LOCKED_LISTING_MAX => self.db.cached_child_list(path).map_or_else(
+                || self.db.child_name_lens(path).sum(),
+                |list| list.name_bytes(),
+            ),
             _ => 0,
         };
-        self.acl_cost(path) + entries + names
+        self.acl_cost(path) + entries + names as u64
     }
 }
 

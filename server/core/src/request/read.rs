@@ -2,13 +2,15 @@
 
 pub(crate) mod keeper;
 
+use zk_wire::client::response::encode_error;
 use zk_wire::client::{ErrorCode, ReadOp, ReadResult, Request, Response};
 use zk_wire::data::perms;
-use zk_wire::{Id, SessionId, Stat};
+use zk_wire::{Id, SessionId, Stat, Xid};
 
 use super::{acl, auth, cost};
 use crate::config::{AuthSettings, ClientLimits};
-use crate::db::{Database, Node};
+use crate::db::{ChildList, Database, Node};
+use crate::reply_frame::ReplyFrame;
 use crate::virtual_nodes::VirtualNodes;
 use crate::watch::Registry;
 
@@ -48,9 +50,31 @@ pub(crate) struct RequestedWatch<'a> {
     pub(crate) registry: Registry,
 }
 
+/// The body of the reply to a successful read.
+pub(crate) enum ReadReply {
+    Response(Response),
+    /// The reply to getChildren or, with a `Stat`, to getChildren2.
+    Children(ChildList, Option<Stat>),
+}
+
+/// Encodes the result of a read. Large data and child lists are shared with the tree.
+pub(crate) fn encode(reply: Result<ReadReply, ErrorCode>, xid: Xid, db: &Database) -> ReplyFrame {
+    let zxid = db.last_applied().to_wire();
+    match reply {
+        Ok(ReadReply::Children(list, stat)) => {
+            ReplyFrame::with_value((xid, zxid), list.count, list.encoded, stat)
+        }
+        Ok(ReadReply::Response(Response::Data(Some(data), stat))) => {
+            ReplyFrame::with_value((xid, zxid), data.len(), data, Some(stat))
+        }
+        Ok(ReadReply::Response(response)) => response.encode(xid, zxid).into(),
+        Err(code) => encode_error(xid, zxid, code.to_wire()).into(),
+    }
+}
+
 /// The result of a read, and the watch to register, if any. A failed `exists` can still set a watch.
 pub(crate) struct ReadOutcome<'a> {
-    pub(crate) reply: Result<Response, ErrorCode>,
+    pub(crate) reply: Result<ReadReply, ErrorCode>,
     pub(crate) watch: Option<RequestedWatch<'a>>,
 }
 
@@ -60,7 +84,10 @@ pub(crate) fn read<'a>(
     context: ReadContext<'_>,
     request: &'a Request,
 ) -> ReadOutcome<'a> {
-    let plain = |reply| ReadOutcome { reply, watch: None };
+    let plain = |reply: Result<Response, ErrorCode>| ReadOutcome {
+        reply: reply.map(ReadReply::Response),
+        watch: None,
+    };
     if let Some(response) = keeper::unshadowed_virtual_node(db, context, request) {
         return plain(Ok(response));
     }
@@ -69,15 +96,13 @@ pub(crate) fn read<'a>(
         Request::GetData { path, watch } => {
             let reply = readable(db, context, path, perms::READ)
                 .map(|node| Response::Data(node.to_bytes(), node.stat()));
-            watched(reply, path, *watch, Registry::Data)
+            watched(reply.map(ReadReply::Response), path, *watch, Registry::Data)
         }
-        Request::GetChildren { path, watch } => {
-            let reply = children(db, context, path).map(|(names, _)| Response::Children(names));
-            watched(reply, path, *watch, Registry::Child)
-        }
-        Request::GetChildren2 { path, watch } => {
-            let reply = children(db, context, path)
-                .map(|(names, stat)| Response::ChildrenStat(names, stat));
+        Request::GetChildren { path, watch } | Request::GetChildren2 { path, watch } => {
+            let with_stat = matches!(request, Request::GetChildren2 { .. });
+            let reply = readable(db, context, path, perms::READ).map(|node| {
+                ReadReply::Children(db.child_list(path), with_stat.then(|| node.stat()))
+            });
             watched(reply, path, *watch, Registry::Child)
         }
         Request::GetAcl { path } => plain(get_acl(db, context, path)),
@@ -129,7 +154,7 @@ pub(super) fn readable<'a>(
 
 /// Adds the requested watch to a read's result, but only if the read succeeded.
 fn watched(
-    reply: Result<Response, ErrorCode>,
+    reply: Result<ReadReply, ErrorCode>,
     path: &str,
     wanted: bool,
     registry: Registry,
@@ -154,16 +179,8 @@ fn exists<'a>(
         path,
         registry: Registry::Data,
     });
+    let reply = reply.map(ReadReply::Response);
     ReadOutcome { reply, watch }
-}
-
-fn children(
-    db: &Database,
-    context: ReadContext<'_>,
-    path: &str,
-) -> Result<(Vec<String>, Stat), ErrorCode> {
-    let stat = readable(db, context, path, perms::READ)?.stat();
-    Ok((db.children(path).collect(), stat))
 }
 
 fn get_acl(db: &Database, context: ReadContext<'_>, path: &str) -> Result<Response, ErrorCode> {

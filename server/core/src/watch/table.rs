@@ -4,6 +4,7 @@
 //! once, and the common case of a single watcher needs no map.
 
 use std::collections::{BTreeMap, BTreeSet, btree_set};
+use std::ops::Bound;
 use std::sync::Arc;
 
 use super::modes::{Mode, Modes, Registry, WatcherType};
@@ -31,13 +32,6 @@ struct Watch {
 }
 
 impl Watch {
-    fn modes(self, registry: Registry) -> Modes {
-        match registry {
-            Registry::Data => self.data,
-            Registry::Child => self.child,
-        }
-    }
-
     fn modes_mut(&mut self, registry: Registry) -> &mut Modes {
         match registry {
             Registry::Data => &mut self.data,
@@ -108,18 +102,41 @@ impl Watchers {
         }
     }
 
-    fn set(&mut self, conn: ConnId, watch: Watch) {
+    /// Changes the watches of `conn`, and returns them as they were before and as they are now.
+    fn update(&mut self, conn: ConnId, change: impl FnOnce(Watch) -> Watch) -> [Watch; 2] {
         match self {
-            Self::One(only, mine) if *only == conn => *mine = watch,
-            Self::One(only, theirs) => {
-                *self = Self::Many(BTreeMap::from([(*only, *theirs), (conn, watch)]));
+            Self::One(only, watch) if *only == conn => {
+                let before = *watch;
+                *watch = change(before);
+                [before, *watch]
             }
-            Self::Many(all) if watch.is_empty() => {
-                all.remove(&conn);
+            Self::One(only, theirs) => {
+                let watch = change(Watch::default());
+                if !watch.is_empty() {
+                    *self = Self::Many(BTreeMap::from([(*only, *theirs), (conn, watch)]));
+                }
+                [Watch::default(), watch]
             }
             Self::Many(all) => {
-                all.insert(conn, watch);
+                let watch = all.entry(conn).or_default();
+                let (before, after) = (*watch, change(*watch));
+                *watch = after;
+                if after.is_empty() {
+                    all.remove(&conn);
+                }
+                [before, after]
             }
+        }
+    }
+
+    /// Changes the watches of every connection.
+    fn update_all(&mut self, mut change: impl FnMut(ConnId, Watch) -> Watch) {
+        match self {
+            Self::One(conn, watch) => *watch = change(*conn, *watch),
+            Self::Many(all) => all.retain(|conn, watch| {
+                *watch = change(*conn, *watch);
+                !watch.is_empty()
+            }),
         }
     }
 
@@ -142,29 +159,68 @@ impl Watchers {
 #[derive(Debug, Default)]
 pub(crate) struct WatchTable {
     by_path: BTreeMap<Arc<str>, Watchers>,
-    by_conn: BTreeMap<ConnId, BTreeSet<Arc<str>>>,
+    derived: Derived,
     /// Closed connections, each with the watched paths that have not been purged yet.
     closed: Vec<(ConnId, btree_set::IntoIter<Arc<str>>)>,
+}
+
+/// The index and the counters that follow from `WatchTable::by_path`.
+#[derive(Debug, Default)]
+struct Derived {
+    by_conn: BTreeMap<ConnId, BTreeSet<Arc<str>>>,
     len: u64,
     bytes: u64,
     /// Number of recursive watches. While it is 0, triggering a path skips the lookup of its ancestors.
     recursive: u64,
 }
 
+impl Derived {
+    /// Accounts for a change of a connection's watches on `path`.
+    fn record(&mut self, conn: ConnId, path: &Arc<str>, [before, after]: [Watch; 2]) {
+        self.len = self.len - before.count() + after.count();
+        self.recursive =
+            self.recursive - u64::from(before.is_recursive()) + u64::from(after.is_recursive());
+        if before.is_empty() == after.is_empty() {
+            return;
+        }
+        if before.is_empty() {
+            self.bytes += WATCHER_BYTES;
+            self.by_conn.entry(conn).or_default().insert(path.clone());
+            return;
+        }
+        self.bytes -= WATCHER_BYTES;
+        if let Some(paths) = self.by_conn.get_mut(&conn) {
+            paths.remove(path);
+            if paths.is_empty() {
+                self.by_conn.remove(&conn);
+            }
+        }
+    }
+}
+
+/// Returns the stored key and the watchers of `path`, with a single search.
+fn find_mut<'a>(
+    by_path: &'a mut BTreeMap<Arc<str>, Watchers>,
+    path: &str,
+) -> Option<(&'a Arc<str>, &'a mut Watchers)> {
+    let mut from_path = by_path.range_mut::<str, _>((Bound::Included(path), Bound::Unbounded));
+    from_path.next().filter(|(key, _)| ***key == *path)
+}
+
 impl WatchTable {
     /// Number of registered watches, counting one per connection, path and kind (data or child).
     pub(crate) fn len(&self) -> u64 {
-        self.len
+        self.derived.len
     }
 
     /// Estimated memory use of all watches. Each path counts once, however many connections watch it.
     pub(crate) fn bytes(&self) -> u64 {
-        self.bytes
+        self.derived.bytes
     }
 
     /// Whether the table stays within `bytes_max` if `conn` also watches `path`.
     pub(crate) fn has_room(&self, conn: ConnId, path: &str, bytes_max: u64) -> bool {
-        let free = bytes_max.saturating_sub(self.bytes);
+        let free = bytes_max.saturating_sub(self.derived.bytes);
         // Test the common case first, which needs no table lookup.
         free >= path_bytes(path) + WATCHER_BYTES
             || !self.get(conn, path).is_empty()
@@ -181,7 +237,7 @@ impl WatchTable {
     ) -> bool {
         let new = paths.filter(|path| self.get(conn, path).is_empty());
         let needed: u64 = new.map(|path| path_bytes(path) + WATCHER_BYTES).sum();
-        needed <= bytes_max.saturating_sub(self.bytes)
+        needed <= bytes_max.saturating_sub(self.derived.bytes)
     }
 
     /// Returns the connection and path of every data watch, ordered by connection.
@@ -190,7 +246,7 @@ impl WatchTable {
             let watch = self.by_path.get(path).map(|w| w.get(conn));
             watch.is_some_and(|watch| !watch.data.is_empty())
         };
-        self.by_conn.iter().flat_map(move |(conn, paths)| {
+        self.derived.by_conn.iter().flat_map(move |(conn, paths)| {
             let data = paths.iter().filter(move |path| watches(*conn, path));
             data.map(|path| (*conn, path.as_ref()))
         })
@@ -220,51 +276,38 @@ impl WatchTable {
             .unwrap_or_default()
     }
 
-    /// Replaces a connection's watches on `path`. All changes go through this function, which keeps the indexes and
-    /// counters consistent.
-    fn set(&mut self, conn: ConnId, path: &str, watch: Watch) {
-        let before = self.get(conn, path);
-        if before == watch {
-            return;
-        }
-        self.len = self.len - before.count() + watch.count();
-        self.recursive =
-            self.recursive - u64::from(before.is_recursive()) + u64::from(watch.is_recursive());
-        if let Some(watchers) = self.by_path.get_mut(path) {
-            watchers.set(conn, watch);
-            if watchers.is_empty() {
-                self.by_path.remove(path);
-                self.bytes -= path_bytes(path);
+    /// Changes a connection's watches on `path`. Returns false if they stay the same.
+    fn update(&mut self, conn: ConnId, path: &str, change: impl FnOnce(Watch) -> Watch) -> bool {
+        let Some((key, watchers)) = find_mut(&mut self.by_path, path) else {
+            let watch = change(Watch::default());
+            if !watch.is_empty() {
+                let key = Arc::from(path);
+                self.derived.bytes += path_bytes(path);
+                self.derived.record(conn, &key, [Watch::default(), watch]);
+                self.by_path.insert(key, Watchers::One(conn, watch));
             }
-        } else if !watch.is_empty() {
-            self.by_path
-                .insert(Arc::from(path), Watchers::One(conn, watch));
-            self.bytes += path_bytes(path);
+            return !watch.is_empty();
+        };
+        let [before, after] = watchers.update(conn, change);
+        self.derived.record(conn, key, [before, after]);
+        if watchers.is_empty() {
+            self.remove_path(path);
         }
-        if before.is_empty() == watch.is_empty() {
-            return;
-        }
-        if watch.is_empty() {
-            self.bytes -= WATCHER_BYTES;
-            if let Some(mine) = self.by_conn.get_mut(&conn) {
-                mine.remove(path);
-                if mine.is_empty() {
-                    self.by_conn.remove(&conn);
-                }
-            }
-        } else if let Some((shared, _)) = self.by_path.get_key_value(path) {
-            self.bytes += WATCHER_BYTES;
-            let shared = Arc::clone(shared);
-            self.by_conn.entry(conn).or_default().insert(shared);
-        }
+        before != after
+    }
+
+    fn remove_path(&mut self, path: &str) {
+        self.by_path.remove(path);
+        self.derived.bytes -= path_bytes(path);
     }
 
     /// Registers a watch. Registering the same watch again has no effect.
     pub(crate) fn add(&mut self, conn: ConnId, registry: Registry, mode: Mode, path: &str) {
-        let mut watch = self.get(conn, path);
-        let modes = watch.modes_mut(registry);
-        *modes = modes.with(mode);
-        self.set(conn, path, watch);
+        self.update(conn, path, |mut watch| {
+            let modes = watch.modes_mut(registry);
+            *modes = modes.with(mode);
+            watch
+        });
     }
 
     /// Registers a persistent watch, as addWatch does. A recursive watch is stored as a data watch only, and a
@@ -283,34 +326,29 @@ impl WatchTable {
 
     /// Removes the connection's watches of type `kind` on exactly this path. Returns false if there were none.
     pub(crate) fn remove(&mut self, conn: ConnId, kind: WatcherType, path: &str) -> bool {
-        let before = self.get(conn, path);
-        let after = before.without(kind);
-        self.set(conn, path, after);
-        before != after
+        self.update(conn, path, |watch| watch.without(kind))
     }
 
     /// Returns the connections to notify of an event at `path`, sorted and without duplicates. Removes the one-shot
     /// watches that fire.
     pub(crate) fn trigger(&mut self, registry: Registry, path: &str) -> Vec<ConnId> {
         let mut reported = Vec::new();
-        let mut used = Vec::new();
-        if let Some(watchers) = self.by_path.get(path) {
-            watchers.for_each(|conn, watch| {
-                let modes = watch.modes(registry);
+        if let Some((key, watchers)) = find_mut(&mut self.by_path, path) {
+            watchers.update_all(|conn, before| {
+                let mut after = before;
+                let modes = after.modes_mut(registry);
                 if !modes.is_empty() {
                     reported.push(conn);
                 }
-                if modes.has(Mode::Standard) {
-                    used.push((conn, watch));
-                }
+                *modes = modes.without(Mode::Standard);
+                self.derived.record(conn, key, [before, after]);
+                after
             });
+            if watchers.is_empty() {
+                self.remove_path(path);
+            }
         }
-        for (conn, mut watch) in used {
-            let modes = watch.modes_mut(registry);
-            *modes = modes.without(Mode::Standard);
-            self.set(conn, path, watch);
-        }
-        if registry == Registry::Data && self.recursive > 0 {
+        if registry == Registry::Data && self.derived.recursive > 0 {
             let at_path = reported.len();
             for ancestor in ancestors(path) {
                 if let Some(watchers) = self.by_path.get(ancestor) {
@@ -332,7 +370,7 @@ impl WatchTable {
     /// Removes the watches of a closed connection on up to `PURGED_AT_ONCE` paths. Later calls of [`WatchTable::purge`]
     /// remove the rest.
     pub(crate) fn remove_conn(&mut self, conn: ConnId) {
-        if let Some(paths) = self.by_conn.remove(&conn) {
+        if let Some(paths) = self.derived.by_conn.remove(&conn) {
             self.closed.push((conn, paths.into_iter()));
             self.purge();
         }
@@ -344,7 +382,7 @@ impl WatchTable {
             return;
         };
         for path in paths.by_ref().take(PURGED_AT_ONCE) {
-            self.set(conn, &path, Watch::default());
+            self.update(conn, &path, |_| Watch::default());
         }
         if paths.len() > 0 {
             self.closed.push((conn, paths));

@@ -415,7 +415,7 @@ impl Cluster {
                     self.inbox
                         .entry(conn)
                         .or_default()
-                        .push(ClientEvent::Frame(frame));
+                        .push(ClientEvent::Frame(frame.into_bytes()));
                 }
                 Output::Read(read) => self.queue.push_back((me, Input::ReadDone(read.run()))),
                 Output::CloseClient { conn, cause } => {

@@ -226,9 +226,11 @@ impl ScriptedServer {
                 Output::CloseLink { link, reason: why } => self.closed.push((link, why)),
                 Output::DialLeader { link, leader, .. } => self.dialed.push((link, leader)),
                 Output::Notify { notification, .. } => self.votes.push(notification),
-                Output::ToClient { conn, frame } => {
-                    self.frames.entry(conn).or_default().push(frame)
-                }
+                Output::ToClient { conn, frame } => self
+                    .frames
+                    .entry(conn)
+                    .or_default()
+                    .push(frame.into_bytes()),
                 Output::Event(event) => self.events.push(event),
                 Output::CloseClient { .. }
                 | Output::Configs(_)

@@ -15,7 +15,11 @@ fn frame(request: &Request) -> ClientFrame {
 
 /// A leader with one client, which has created `/a`.
 fn leader() -> (ScriptedServer, Vec<LinkId>, ConnId) {
-    let mut s = Setup::new(3, THREE).start();
+    leader_from(Setup::new(3, THREE))
+}
+
+fn leader_from(setup: Setup) -> (ScriptedServer, Vec<LinkId>, ConnId) {
+    let mut s = setup.start();
     let links = s.leads(&[info(1), info(2)]);
     let conn = s.client();
     s.ack(&links);
@@ -87,9 +91,60 @@ fn a_shared_read_has_the_usual_reply_and_traffic() {
 }
 
 #[test]
-fn watches_writes_and_reads_behind_a_write_are_not_shared() {
+fn a_shared_read_sets_a_watch_that_fires_once_before_the_reply_to_the_change() {
     let (mut s, links, conn) = leader();
-    assert!(!is_shared(&s, conn, &exists("/a", true)));
+    let children = Request::GetChildren {
+        path: "/a".into(),
+        watch: true,
+    };
+    assert!(is_shared(&s, conn, &exists("/a/new", true)));
+    assert!(is_shared(&s, conn, &children));
+    assert_eq!(s.peer.watch_counts(), [1, 1, 1]);
+    s.answers(conn);
+    s.asks(conn, 2, create("/a/new", 0));
+    s.asks(conn, 3, create("/a/other", 0));
+    s.ack(&links);
+    assert_eq!(s.answers(conn), [(-1, 0), (-1, 0), (2, 0), (3, 0)]);
+    assert_eq!(s.peer.watch_counts(), [0, 0, 0]);
+}
+
+#[test]
+fn a_watch_over_the_memory_limit_is_left_to_the_exclusive_path() {
+    let mut setup = Setup::new(3, THREE);
+    setup.config.limits.watches_bytes = 200;
+    let (s, _, conn) = leader_from(setup);
+    assert!(is_shared(&s, conn, &exists("/a", true)));
+    assert!(!is_shared(&s, conn, &exists("/b", true)));
+    assert!(is_shared(&s, conn, &exists("/a", true)));
+    assert_eq!(s.peer.watch_counts(), [1, 1, 1]);
+}
+
+#[test]
+fn an_expensive_listing_is_shared_only_while_it_is_cached() {
+    let (mut s, links, conn) = leader();
+    let list = Request::GetChildren2 {
+        path: "/a".into(),
+        watch: false,
+    };
+    let mut sizes = Vec::new();
+    for (xid, children) in [(2, 0..20), (40, 20..21)] {
+        for n in children {
+            s.asks(conn, xid + n, create(&format!("/a/{n:x<4000}"), 0));
+            s.ack(&links);
+        }
+        assert!(!is_shared(&s, conn, &list));
+        s.asks(conn, xid + 30, list.clone());
+        s.give(Input::Tick);
+        let asked = frame(&list);
+        let shared = s.peer.read_shared(Mono::from_ms(s.now_ms), conn, &asked);
+        sizes.push(shared.unwrap().reply.size());
+    }
+    assert_eq!(sizes, [20, 21].map(|names| 88 + names * 4004));
+}
+
+#[test]
+fn writes_and_reads_behind_a_write_are_not_shared() {
+    let (mut s, links, conn) = leader();
     assert!(!is_shared(&s, conn, &create("/b", 0)));
     assert!(!is_shared(&s, ConnId(77), &exists("/a", false)));
 

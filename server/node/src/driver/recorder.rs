@@ -5,8 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use zk_core::{ClientFrame, ConnId, DiskOp, DiskSeq, Input, PeerEvent};
+use zk_core::{ClientFrame, ConnId, DiskOp, DiskSeq, Input, PeerEvent, ReplyFrame};
 use zk_wire::Zxid;
 use zk_wire::client::OpCode;
 
@@ -145,14 +144,15 @@ impl Recorder {
     }
 
     /// Records a reply or a watch notification to `client`. A reply also releases its request's slot in the throttle.
-    pub(super) fn on_frame(&mut self, conn: ConnId, client: &Client, frame: &Bytes) {
+    pub(super) fn on_frame(&mut self, conn: ConnId, client: &Client, frame: &ReplyFrame) {
+        let (len, frame) = (frame.size() as u64, frame.head());
         let metrics = &self.context.metrics;
         metrics.packets_sent.inc();
-        metrics.response_bytes.add(frame.len() as u64);
-        metrics.response_sizes.observe(frame.len() as u64);
+        metrics.response_bytes.add(len);
+        metrics.response_sizes.observe(len);
         client.sent.inc();
         if frame.starts_with(&EVENT_XID) {
-            metrics.stages.watch_bytes.add(frame.len() as u64);
+            metrics.stages.watch_bytes.add(len);
         } else if let Some(since) = client.throttle.answered() {
             let now = self.time.elapsed;
             let took = now.saturating_sub(since);

@@ -7,12 +7,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use foldhash::HashMap;
 use tokio::task::spawn_blocking;
 use tracing::{debug, info};
 use zk_core::{
     CloseCause, Configs, ConnId, Discarded, Input, LargeRead, LinkId, Output, Outputs, PeerEvent,
+    ReplyFrame,
 };
 use zk_wire::Sid;
 use zk_wire::quorum::Packet;
@@ -226,13 +226,13 @@ impl Router {
         }
     }
 
-    fn send_frame(&mut self, conn: ConnId, frame: &Bytes) {
+    fn send_frame(&mut self, conn: ConnId, frame: &ReplyFrame) {
         let Some(client) = self.clients.get(&conn) else {
             return;
         };
         self.recorder.on_frame(conn, client, frame);
         let metrics = &self.context.metrics;
-        if let Ok(pushed) = client.outbox.push_frame(frame) {
+        if let Ok(pushed) = client.outbox.push_frame(frame.parts()) {
             if pushed == Pushed::First {
                 self.pending_flush.clients.push(client.clone());
             }

@@ -4,19 +4,19 @@
 //! the thread that ran the core if the socket accepts them immediately, and otherwise by the socket's task. A slow
 //! reader consumes memory up to a limit and is then disconnected, but never stalls the core.
 
+mod chunks;
 mod direct;
 
 use std::collections::VecDeque;
-use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::sync::{Notify, mpsc};
-use tokio::task::spawn_blocking;
+use tokio::sync::Notify;
 use tokio::time::{Duration, Instant, timeout};
 
+use chunks::{Chunk, Chunks};
 pub use direct::{DirectWriter, PlainWriter};
 
 /// Payloads of at least this many bytes are queued by reference instead of copied.
@@ -28,9 +28,6 @@ const CHUNK_BYTES: usize = 32 * 1024;
 
 /// Initial capacity in bytes of the buffer that coalesces small payloads. An idle connection has no such buffer.
 const TAIL_MIN_BYTES: usize = 1024;
-
-/// Maximum number of pieces of a streamed payload that are produced ahead of the socket.
-const PIECES_AHEAD: usize = 4;
 
 /// An outbox updates the shared `QueuedBytes` total only when its own size has drifted by more than this many bytes.
 /// Clients that keep up therefore never contend on the shared counter.
@@ -85,22 +82,6 @@ pub struct Outbox {
     limit_bytes: usize,
     /// The total across connections that this outbox contributes to, if any.
     total: Option<Arc<QueuedBytes>>,
-}
-
-/// One entry of the send queue.
-enum Chunk {
-    Bytes(Bytes),
-    /// Bytes that are produced as the socket accepts them, so that they are never all in memory.
-    Stream(Box<dyn Iterator<Item = Bytes> + Send>),
-}
-
-impl fmt::Debug for Chunk {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Bytes(bytes) => write!(f, "{} bytes", bytes.len()),
-            Self::Stream(_) => f.write_str("a stream"),
-        }
-    }
 }
 
 #[derive(Debug, Default)]
@@ -183,16 +164,17 @@ impl Outbox {
         self.lock().pending_bytes()
     }
 
-    /// Queues a payload with a four-byte length prefix.
+    /// Queues the concatenation of `parts` with a four-byte length prefix.
     ///
     /// # Errors
     /// Fails with [`Overflow`], and queues nothing, if the outbox would exceed its limit.
-    pub fn push_frame(&self, payload: &Bytes) -> Result<Pushed, Overflow> {
-        let len = i32::try_from(payload.len()).map_err(|_| Overflow)?;
+    pub fn push_frame(&self, parts: &[Bytes]) -> Result<Pushed, Overflow> {
+        let len: usize = parts.iter().map(Bytes::len).sum();
+        let prefix = i32::try_from(len).map_err(|_| Overflow)?;
         let mut state = self.lock();
-        if state.reserve(4 + payload.len(), self.limit_bytes)? {
-            state.copy(&len.to_be_bytes());
-            state.append(payload);
+        if state.reserve(4 + len, self.limit_bytes)? {
+            state.copy(&prefix.to_be_bytes());
+            parts.iter().for_each(|part| state.append(part));
             self.update_total(&mut state);
         }
         Ok(state.mark_flush_pending())
@@ -344,23 +326,15 @@ impl Outbox {
     /// Writes `chunks` to the socket. Once the outbox is finished, the write is limited to `DRAIN_TIMEOUT`.
     async fn write<W: AsyncWrite + Unpin>(
         &self,
-        mut chunks: VecDeque<Chunk>,
+        chunks: VecDeque<Chunk>,
         is_last: bool,
         socket: &mut W,
     ) -> std::io::Result<()> {
         let write = async {
-            while let Some(chunk) = chunks.pop_front() {
-                let len = match chunk {
-                    Chunk::Bytes(bytes) => {
-                        socket.write_all(&bytes).await?;
-                        bytes.len()
-                    }
-                    Chunk::Stream(pieces) => {
-                        write_stream(pieces, socket).await?;
-                        0
-                    }
-                };
-                if !chunks.is_empty() {
+            let mut chunks = Chunks::new(chunks);
+            while !chunks.is_empty() {
+                let len = chunks.write_some(socket).await?;
+                if len > 0 && !chunks.is_empty() {
                     self.written(len);
                 }
             }
@@ -399,7 +373,7 @@ impl Outbox {
         (chunks, state.finished.clone())
     }
 
-    /// Records that a chunk of `len` bytes was written while more chunks of the batch remain.
+    /// Records that chunks of `len` bytes were written while more chunks of the batch remain.
     fn written(&self, len: usize) {
         let mut state = self.lock();
         state.writing_bytes = state.writing_bytes.saturating_sub(len);
@@ -438,23 +412,6 @@ impl Outbox {
             }
         }
     }
-}
-
-/// Writes a streamed payload. The pieces are produced on a blocking thread: this thread also serves clients, and would
-/// never yield if the socket were always writable.
-async fn write_stream<W: AsyncWrite + Unpin>(
-    mut pieces: Box<dyn Iterator<Item = Bytes> + Send>,
-    socket: &mut W,
-) -> std::io::Result<()> {
-    let (sender, mut made) = mpsc::channel(PIECES_AHEAD);
-    // The producer stops early if the connection closes and the receiver is dropped.
-    let making = spawn_blocking(move || pieces.all(|piece| sender.blocking_send(piece).is_ok()));
-    while let Some(piece) = made.recv().await {
-        socket.write_all(&piece).await?;
-        tokio::task::yield_now().await;
-    }
-    making.await?;
-    Ok(())
 }
 
 impl Drop for Outbox {

@@ -33,16 +33,19 @@ impl<'a> Iter<'a> {
             }
         }
     }
-}
 
-impl<'a> Iterator for Iter<'a> {
-    type Item = Entry<'a>;
+    /// Iterates over the remaining keys without their first `skip` bytes, each in two pieces.
+    pub(crate) fn keys_from(mut self, skip: usize) -> impl Iterator<Item = [&'a [u8]; 2]> + Clone {
+        std::iter::from_fn(move || self.advance().map(|(page, at)| page.key_from(at, skip)))
+    }
 
-    fn next(&mut self) -> Option<Entry<'a>> {
+    /// Returns the page and index of the next entry.
+    #[inline]
+    fn advance(&mut self) -> Option<(&'a Page, usize)> {
         loop {
-            if let Some(entry) = self.page.entry(self.at) {
+            if self.at < self.page.len() {
                 self.at += 1;
-                return Some(entry);
+                return Some((self.page, self.at - 1));
             }
             let (inner, next) = self.stack.last_mut()?;
             let Some(part) = inner.children.get(*next) else {
@@ -59,5 +62,14 @@ impl<'a> Iterator for Iter<'a> {
                 (self.page, self.at) = (page, 0);
             }
         }
+    }
+}
+
+impl<'a> Iterator for Iter<'a> {
+    type Item = Entry<'a>;
+
+    fn next(&mut self) -> Option<Entry<'a>> {
+        let (page, at) = self.advance()?;
+        page.entry(at)
     }
 }

@@ -208,6 +208,14 @@ impl Page {
         })
     }
 
+    /// Returns the key of entry `at` without its first `skip` bytes: the rest of the page's prefix, and of the suffix.
+    #[inline]
+    pub(super) fn key_from(&self, at: usize, skip: usize) -> [&[u8]; 2] {
+        let suffix = self.parse_entry(self.start(at)).0;
+        let from_suffix = skip.saturating_sub(self.prefix.len());
+        [self.prefix.get(skip..), suffix.get(from_suffix..)].map(Option::unwrap_or_default)
+    }
+
     /// Byte offset of entry `at`, or the end of the buffer if `at` is past the last entry.
     fn start(&self, at: usize) -> usize {
         self.slots

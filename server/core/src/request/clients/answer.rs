@@ -1,7 +1,6 @@
 //! Sends replies in queue order: to reads that reach the head of their connection's queue, and to writes whose
 //! transaction has been applied. Also sends watch notifications.
 
-use bytes::Bytes;
 use zk_wire::client::response::{encode_error, encode_multi_read_refusal};
 use zk_wire::client::{ErrorCode, Request, Response};
 use zk_wire::data::perms;
@@ -16,7 +15,8 @@ use super::traffic::for_each_read;
 use super::{Clients, FrameKind, ReleasedRequests};
 use crate::db::{Change, Database, TxnOutcome};
 use crate::io::{CloseCause, ConnId, Output, Outputs};
-use crate::request::read::{ReadContext, read};
+use crate::reply_frame::ReplyFrame;
+use crate::request::read::{ReadContext, ReadReply, encode, read};
 use crate::request::{acl, cost};
 use crate::status::PeerEvent;
 use crate::watch::{self, Mode, WatcherType};
@@ -82,10 +82,10 @@ impl Clients {
                     }
                 },
                 Some(PendingRequest::Sync { xid, path, .. }) => {
-                    Response::Sync(path).encode(xid, zxid)
+                    Response::Sync(path).encode(xid, zxid).into()
                 }
                 Some(PendingRequest::CloseLocal { xid }) => {
-                    let frame = Response::Empty.encode(xid, zxid);
+                    let frame = Response::Empty.encode(xid, zxid).into();
                     out.push(Output::ToClient { conn: id, frame });
                     self.close(id, CloseCause::SessionEnded, out);
                     return;
@@ -98,14 +98,14 @@ impl Clients {
                     return;
                 }
                 Some(PendingRequest::Error { xid, code }) => {
-                    encode_error(xid, zxid, code.to_wire())
+                    encode_error(xid, zxid, code.to_wire()).into()
                 }
                 Some(PendingRequest::MultiReadError { xid, code }) => {
-                    encode_multi_read_refusal(xid, zxid, code.to_wire())
+                    encode_multi_read_refusal(xid, zxid, code.to_wire()).into()
                 }
-                Some(PendingRequest::Encoded(frame)) => frame,
+                Some(PendingRequest::Encoded(frame)) => frame.into(),
                 Some(PendingRequest::Disconnect { frame, reason: why }) => {
-                    let frame = frame.map(|frame| self.in_dialect(id, frame));
+                    let frame = frame.map(|frame| self.in_dialect(id, frame.into()));
                     out.extend(frame.map(|frame| Output::ToClient { conn: id, frame }));
                     self.close(id, why, out);
                     return;
@@ -190,7 +190,7 @@ impl Clients {
         change: &Change,
         out: &mut Outputs,
     ) {
-        for reported in watch::fire(&mut self.watches, change) {
+        for reported in watch::fire(self.watches.get_mut(), change) {
             out.push(Output::Event(PeerEvent::WatchesFired {
                 kind: reported.event.kind,
                 count: reported.conns.len() as u64,
@@ -278,6 +278,7 @@ impl Clients {
             // Send the withheld frames and the reply without checking the session lease. The lease protects lock
             // holders from an unnoticed session expiry, and a client that has closed its session holds no lock.
             self.flush(id, out);
+            let frame = frame.into();
             out.push(Output::ToClient { conn: id, frame });
         } else {
             self.send(db, id, FrameKind::Reply, frame, out);
@@ -297,40 +298,37 @@ impl Clients {
         xid: Xid,
         request: &Request,
         out: &mut Outputs,
-    ) -> Result<Bytes, &'static str> {
-        let zxid = db.last_applied().to_wire();
+    ) -> Result<ReplyFrame, &'static str> {
         if !self.restore_watches(db, id, request, out) {
             return Err("the limit of watches is reached (quorate.watches.bytesMax)");
         }
         let reply = if !self.has_room_to_watch(id, request, out) {
             Err(ErrorCode::OperationTimeout)
         } else if let Some(reply) = self.answer_watch_request(id, request) {
-            reply
+            reply.map(ReadReply::Response)
         } else {
             let outcome = read(db, self.read_context(session, identities), request);
             self.begin_keeper_read(db, id, identities, request);
             if let Some(wanted) = outcome.watch {
                 self.watches
+                    .get_mut()
                     .add(id, wanted.registry, Mode::Standard, wanted.path);
             }
             outcome.reply
         };
-        let frame = match reply {
-            Ok(response) => {
-                for_each_read(request, &response, |path, bytes| {
-                    self.report_read(path, bytes, out)
-                });
-                response.encode(xid, zxid)
-            }
-            Err(code) => encode_error(xid, zxid, code.to_wire()),
-        };
-        if self.fits_this_turn(frame.len(), out) {
+        if let Ok(reply) = &reply {
+            for_each_read(request, reply, |path, bytes| {
+                self.report_read(path, bytes, out)
+            });
+        }
+        let frame = encode(reply, xid, db);
+        if self.fits_this_turn(frame.size(), out) {
             Ok(frame)
         } else if self.is_keeper(id) {
             // ClickHouse cannot resume its session on a new connection. A reply without a body is no larger than the
             // refusal, and a refused ping would end the session.
-            let refusal = encode_error(xid, zxid, ErrorCode::BadArguments.to_wire());
-            Ok(std::cmp::min_by_key(frame, refusal, Bytes::len))
+            let refusal = encode(Err(ErrorCode::BadArguments), xid, db);
+            Ok(std::cmp::min_by_key(frame, refusal, ReplyFrame::size))
         } else {
             Err("its requests ask for too much data at once")
         }
@@ -356,6 +354,7 @@ impl Clients {
         id: ConnId,
         request: &Request,
     ) -> Option<Result<Response, ErrorCode>> {
+        let watches = self.watches.get_mut();
         let of_type = |kind: &i32| WatcherType::from_wire(*kind).ok_or(ErrorCode::MarshallingError);
         let found = |found: bool| found.then_some(Response::Empty).ok_or(ErrorCode::NoWatcher);
         Some(if let Request::SetWatches(carried) = request {
@@ -366,13 +365,13 @@ impl Clients {
         } else if let Request::AddWatch { path, mode } = request {
             let mode = Mode::from_wire(*mode).ok_or(ErrorCode::MarshallingError);
             mode.map(|mode| {
-                self.watches.add_persistent(id, mode, path);
+                watches.add_persistent(id, mode, path);
                 Response::WatchAdded
             })
         } else if let Request::CheckWatches { path, kind } = request {
-            of_type(kind).and_then(|kind| found(self.watches.has(id, kind, path)))
+            of_type(kind).and_then(|kind| found(watches.has(id, kind, path)))
         } else if let Request::RemoveWatches { path, kind } = request {
-            of_type(kind).and_then(|kind| found(self.watches.remove(id, kind, path)))
+            of_type(kind).and_then(|kind| found(watches.remove(id, kind, path)))
         } else {
             return None;
         })

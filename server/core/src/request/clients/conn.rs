@@ -12,6 +12,7 @@ use zk_wire::{Id, SessionId, Xid};
 use super::backlog::Backlog;
 use super::deferred::Deferred;
 use super::lease::{FrameKind, Lease};
+use crate::reply_frame::ReplyFrame;
 use crate::request::cost::identities_bytes;
 use crate::sasl::DigestMd5;
 use crate::time::Mono;
@@ -119,7 +120,7 @@ pub(super) struct Conn {
     pub(super) queue: VecDeque<PendingRequest>,
     /// Outgoing frames that must follow the reply to a read that is running outside the core's lock; `None` if there is
     /// no such read. Invariant: `queue` is empty while this is `Some`.
-    pub(super) behind_read: Option<Vec<(FrameKind, Bytes)>>,
+    pub(super) behind_read: Option<Vec<(FrameKind, ReplyFrame)>>,
 }
 
 impl Conn {

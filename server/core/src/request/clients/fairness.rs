@@ -25,7 +25,7 @@ use crate::config::AuthSettings;
 use crate::db::Database;
 use crate::io::{ClientFrame, ConnId, Outputs};
 use crate::request::auth;
-use crate::request::cost::{CHEAP_MAX, Estimator, LOCKED_READ_MAX, identities_bytes};
+use crate::request::cost::{CHEAP_MAX, Estimator, identities_bytes, locked_cost_max};
 
 /// An expensive write is submitted only while the total cost of the writes in flight is below this limit. Also caps the
 /// cost that a single write counts for.
@@ -257,7 +257,7 @@ impl Clients {
     ) -> Option<ClientFrame> {
         let is_allowed =
             |conn: &Conn| auth::satisfies_enforced_schemes(&self.settings, &conn.identities);
-        if cost > LOCKED_READ_MAX
+        if matches!(&frame, ClientFrame::Request { request, .. } if cost > locked_cost_max(request))
             && self.conns.get(&id).is_some_and(is_allowed)
             && let ClientFrame::Request { xid, request, body } = frame
         {

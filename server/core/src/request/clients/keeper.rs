@@ -12,6 +12,7 @@ use super::conn::{Conn, KeeperUse};
 use super::keeper_write::early_refusal;
 use crate::db::Database;
 use crate::io::{ClientFrame, ConnId, Outputs};
+use crate::reply_frame::ReplyFrame;
 use crate::request::read::keeper::watches;
 use crate::virtual_nodes::VirtualNodes;
 use crate::watch::Mode;
@@ -91,18 +92,19 @@ impl Clients {
         let session = conn.session;
         for watch in watches(db, self.read_context(session, identities), batch) {
             self.watches
+                .get_mut()
                 .add(id, watch.registry, Mode::Standard, watch.path);
         }
     }
 
     /// Replaces an error reply that ClickHouse cannot handle, if the connection speaks Keeper's dialect.
-    pub(super) fn in_dialect(&self, id: ConnId, frame: Bytes) -> Bytes {
+    pub(super) fn in_dialect(&self, id: ConnId, frame: ReplyFrame) -> ReplyFrame {
         if !self.is_keeper(id) {
             return frame;
         }
-        match ReplyHeader::decode(&mut Reader::unlimited(frame.clone())) {
+        match ReplyHeader::decode(&mut Reader::unlimited(frame.head().clone())) {
             Ok(ReplyHeader { xid, zxid, err }) if err != error_for_keeper_client(err) => {
-                encode_error(xid, zxid, error_for_keeper_client(err))
+                encode_error(xid, zxid, error_for_keeper_client(err)).into()
             }
             _ => frame,
         }

@@ -4,26 +4,22 @@
 //! The read takes effect when the snapshot is taken, and its watch is set at that moment. Until the reply is ready, the
 //! connection's later requests and outgoing frames wait behind it.
 
-use bytes::Bytes;
-use zk_wire::client::response::encode_error;
+use zk_wire::Xid;
 use zk_wire::client::{ErrorCode, ReplyHeader, Request};
 use zk_wire::data::perms;
 use zk_wire::jute::Writer;
-use zk_wire::{Stat, Xid};
 
-use super::traffic::{for_each_read, with_path_and_stat};
+use super::traffic::for_each_read;
 use super::{Clients, FrameKind};
 use crate::db::Database;
 use crate::io::{ConnId, LargeRead, LargeReply, Output, Outputs};
-use crate::request::read::{ReadContext, ephemerals, read, readable};
+use crate::reply_frame::{OVERHEAD_BYTES, ReplyFrame};
+use crate::request::read::{ReadContext, encode, ephemerals, read, readable};
 use crate::status::{Oversized, PeerEvent};
 use crate::watch::{Mode, Registry};
 
 /// Maximum number of concurrent large reads. Each keeps a snapshot and a reply in memory, and occupies a CPU core.
 pub(super) const IN_PROGRESS_MAX: usize = 1;
-
-/// Size of a reply that lists names, excluding the names: the header, the name count and a `Stat`.
-const REPLY_FRAME_BYTES: usize = 88;
 
 /// Whether a request returns a list, so that its cost is not limited by the size of a single node.
 fn is_listing(request: &Request) -> bool {
@@ -43,11 +39,10 @@ impl LargeRead {
     pub fn run(self) -> Box<LargeReply> {
         let mut traffic = Vec::new();
         let result = self.execute(&mut traffic);
-        let zxid = self.db.last_applied().to_wire();
         Box::new(LargeReply {
             conn: self.conn,
             is_refused: result == Err(ErrorCode::MarshallingError),
-            frame: result.unwrap_or_else(|code| encode_error(self.xid, zxid, code.to_wire())),
+            frame: result.unwrap_or_else(|code| encode(Err(code), self.xid, &self.db)),
             traffic,
         })
     }
@@ -62,55 +57,43 @@ impl LargeRead {
         }
     }
 
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "the others have bounded results"
-    )]
-    fn execute(&self, traffic: &mut Vec<(String, u64)>) -> Result<Bytes, ErrorCode> {
-        let db = &self.db;
-        match &self.request {
-            Request::GetChildren { path, .. } | Request::GetChildren2 { path, .. } => {
-                let stat = readable(db, self.read_context(), path, perms::READ)?.stat();
-                let stat = matches!(self.request, Request::GetChildren2 { .. }).then_some(stat);
-                let (frame, bytes) =
-                    self.list(db.child_name_lens(path), db.children(path), stat)?;
-                traffic.push((path.clone(), with_path_and_stat(path, bytes)));
-                Ok(frame)
-            }
-            Request::GetEphemerals { prefix } => {
-                let paths = || ephemerals(db, self.session, prefix.as_deref());
-                Ok(self.list(paths().map(|path| path.len()), paths(), None)?.0)
-            }
-            request => {
-                let response = read(db, self.read_context(), request).reply?;
-                for_each_read(request, &response, |path, bytes| {
-                    traffic.push((path.to_owned(), bytes))
-                });
-                Ok(response.encode(self.xid, db.last_applied().to_wire()))
-            }
+    fn execute(&self, traffic: &mut Vec<(String, u64)>) -> Result<ReplyFrame, ErrorCode> {
+        let (db, request) = (&self.db, &self.request);
+        if let Request::GetEphemerals { prefix } = request {
+            return self.list_ephemerals(prefix.as_deref());
         }
+        if let Request::GetChildren { path, .. } | Request::GetChildren2 { path, .. } = request {
+            readable(db, self.read_context(), path, perms::READ)?;
+            self.measure(db.child_name_lens(path))?;
+        }
+        let reply = read(db, self.read_context(), request).reply?;
+        for_each_read(request, &reply, |path, bytes| {
+            traffic.push((path.to_owned(), bytes))
+        });
+        Ok(encode(Ok(reply), self.xid, db))
     }
 
-    /// Encodes a reply that lists `names`, and returns it with the total length of the names. Uses their lengths `lens`
-    /// to reject an oversized reply before building it.
-    fn list(
-        &self,
-        lens: impl Iterator<Item = usize>,
-        names: impl Iterator<Item = String>,
-        stat: Option<Stat>,
-    ) -> Result<(Bytes, u64), ErrorCode> {
-        let (count, bytes) = lens.fold((0, 0), |(count, sum), len| (count + 1, sum + len));
-        let len = REPLY_FRAME_BYTES + 4 * count + bytes;
-        if len as u64 > self.limits.replies_bytes || i32::try_from(len).is_err() {
-            return Err(ErrorCode::MarshallingError);
-        }
+    /// Encodes the reply to getEphemerals without collecting the paths first.
+    fn list_ephemerals(&self, prefix: Option<&str>) -> Result<ReplyFrame, ErrorCode> {
+        let paths = || ephemerals(&self.db, self.session, prefix);
+        let (count, len) = self.measure(paths().map(|path| path.len()))?;
         let mut w = Writer::with_capacity(len);
         let (xid, zxid) = (self.xid, self.db.last_applied().to_wire());
         ReplyHeader { xid, zxid, err: 0 }.encode(&mut w);
         w.count(count);
-        names.for_each(|name| w.string(&name));
-        stat.inspect(|stat| stat.encode(&mut w));
-        Ok((w.into_bytes(), bytes as u64))
+        paths().for_each(|path| w.string(&path));
+        Ok(w.into_bytes().into())
+    }
+
+    /// Returns the number of names and the size of a reply that lists names of the lengths `lens`. Rejects an oversized
+    /// reply before it is built.
+    fn measure(&self, lens: impl Iterator<Item = usize>) -> Result<(usize, usize), ErrorCode> {
+        let (count, bytes) = lens.fold((0, 0), |(count, sum), len| (count + 1, sum + len));
+        let len = OVERHEAD_BYTES + 4 * count + bytes;
+        if len as u64 > self.limits.replies_bytes || i32::try_from(len).is_err() {
+            return Err(ErrorCode::MarshallingError);
+        }
+        Ok((count, len))
     }
 }
 
@@ -144,7 +127,8 @@ impl Clients {
         | Request::GetChildren2 { path, watch: true } = &job.request
             && readable(db, job.read_context(), path, perms::READ).is_ok()
         {
-            self.watches.add(id, Registry::Child, Mode::Standard, path);
+            let watches = self.watches.get_mut();
+            watches.add(id, Registry::Child, Mode::Standard, path);
         }
         self.begin_keeper_read(db, id, &job.identities, &job.request);
         self.large_reads += 1;

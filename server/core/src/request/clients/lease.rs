@@ -18,13 +18,13 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use bytes::Bytes;
 use zk_wire::SessionId;
 use zk_wire::quorum::SESSIONS_PER_PACKET;
 
 use super::{Clients, ReleasedRequests};
 use crate::db::Database;
 use crate::io::{ConnId, Output, Outputs};
+use crate::reply_frame::ReplyFrame;
 use crate::status::HoldEndReason;
 use crate::time::Mono;
 
@@ -67,8 +67,8 @@ fn twentieths(n: u64, timeout_ms: i32) -> u64 {
     full_timeout_ms(timeout_ms) * n / 20
 }
 
-fn weight(frame: &Bytes) -> u64 {
-    frame.len() as u64 + FRAME_OVERHEAD
+fn weight(frame: &ReplyFrame) -> u64 {
+    frame.size() as u64 + FRAME_OVERHEAD
 }
 
 /// The kind of an outgoing frame, which determines how the session lease applies to it.
@@ -88,7 +88,7 @@ pub(super) struct Lease {
     /// The last time at which the client sent a frame, or was waiting for a reply from this server.
     last_active_at: Mono,
     /// Outgoing frames that wait for a lease renewal, oldest first. Later frames queue behind them.
-    withheld: VecDeque<Bytes>,
+    withheld: VecDeque<ReplyFrame>,
 }
 
 impl Lease {
@@ -165,7 +165,7 @@ impl Renewals {
     }
 
     /// Removes and returns the outgoing frames that wait for the renewal of `lease`, and updates `withheld_bytes`.
-    fn take_withheld(&mut self, lease: &mut Lease) -> VecDeque<Bytes> {
+    fn take_withheld(&mut self, lease: &mut Lease) -> VecDeque<ReplyFrame> {
         self.withheld_bytes -= lease.withheld.iter().map(weight).sum::<u64>();
         std::mem::take(&mut lease.withheld)
     }
@@ -242,10 +242,10 @@ impl Clients {
         db: &Database,
         id: ConnId,
         kind: FrameKind,
-        frame: Bytes,
+        frame: impl Into<ReplyFrame>,
         out: &mut Outputs,
     ) {
-        let frame = self.in_dialect(id, frame);
+        let frame = self.in_dialect(id, frame.into());
         if self.large_reads > 0
             && let Some(behind) = self.conns.get_mut(&id).and_then(|c| c.behind_read.as_mut())
         {

@@ -39,14 +39,14 @@ impl Clients {
         let has_room = if let Request::KeeperRead(batch) = request {
             let watching = batch.parts().iter().filter(|read| read.watch);
             let paths = watching.map(|read| read.path.as_str());
-            self.watches.has_room_for_all(id, paths, bytes_max)
+            self.watches.lock().has_room_for_all(id, paths, bytes_max)
         } else if let Request::Exists { path, watch: true }
         | Request::GetData { path, watch: true }
         | Request::GetChildren { path, watch: true }
         | Request::GetChildren2 { path, watch: true }
         | Request::AddWatch { path, .. } = request
         {
-            self.watches.has_room(id, path, bytes_max)
+            self.watches.lock().has_room(id, path, bytes_max)
         } else {
             true
         };
@@ -76,7 +76,8 @@ impl Clients {
         };
         // Cache the READ check per ACL: one request may name a node with a long ACL thousands of times.
         let mut readable_by_acl = BTreeMap::new();
-        let missed = watch::catch_up(&mut self.watches, db, id, carried, |node| {
+        let watches = self.watches.get_mut();
+        let missed = watch::catch_up(watches, db, id, carried, |node| {
             let permits = || {
                 acl::permits(
                     db.acl_ref(node),
@@ -89,7 +90,7 @@ impl Clients {
                 .entry(node.header.acl_id)
                 .or_insert_with(permits)
         });
-        if self.watches.bytes() > self.limits.watches_bytes {
+        if watches.bytes() > self.limits.watches_bytes {
             report_limit(ClientLimit::Watches, out);
             return false;
         }
@@ -113,12 +114,12 @@ impl Clients {
 
     /// Removes one batch of the watches that closed connections have left behind.
     pub(crate) fn purge_watches(&mut self) {
-        self.watches.purge();
+        self.watches.get_mut().purge();
     }
 
     /// Whether closed connections have left watches that are not removed yet.
     pub(crate) fn has_watches_to_purge(&self) -> bool {
-        self.watches.needs_purge()
+        self.watches.lock().needs_purge()
     }
 
     /// Sets the current time and resets the count of reply bytes, which is limited per call to `Peer::handle`.

@@ -1,23 +1,23 @@
-//! The fast path for reads that change no state, which run concurrently under the shared side of the core's lock.
+//! The fast path for cheap reads of one node, which run concurrently under the shared side of the core's lock.
 
 use zk_wire::Xid;
-use zk_wire::client::response::encode_error;
-use zk_wire::client::{Request, Response};
+use zk_wire::client::Request;
 
 use super::Clients;
-use super::traffic::read_bytes;
+use super::traffic::for_each_read;
 use crate::db::Database;
 use crate::io::{ConnId, SharedRead};
 use crate::namespaces::namespace_of;
 use crate::request::auth;
 use crate::request::cost::CHEAP_MAX;
-use crate::request::read::read;
+use crate::request::read::{encode, read};
 use crate::time::Mono;
+use crate::watch::Mode;
 
 impl Clients {
-    /// Answers a cheap read of one node without a watch, if the connection has no pending requests and its session
-    /// lease (the guarantee that the session is alive) needs no update. Returns `None` if the request must take the
-    /// exclusive lock.
+    /// Answers a cheap read of one node and sets its watch, if the connection has no pending requests and its session
+    /// lease (the guarantee that the session is alive) needs no update. Returns `None`, and sets no watch, if the
+    /// request must take the exclusive lock.
     pub(crate) fn read_shared<'a>(
         &self,
         db: &Database,
@@ -26,10 +26,10 @@ impl Clients {
         request: &'a Request,
         now: Mono,
     ) -> Option<SharedRead<'a>> {
-        let (Request::Exists { path, watch: false }
-        | Request::GetData { path, watch: false }
-        | Request::GetChildren { path, watch: false }
-        | Request::GetChildren2 { path, watch: false }) = request
+        let (Request::Exists { path, .. }
+        | Request::GetData { path, .. }
+        | Request::GetChildren { path, .. }
+        | Request::GetChildren2 { path, .. }) = request
         else {
             return None;
         };
@@ -45,28 +45,38 @@ impl Clients {
                 .as_ref()
                 .is_none_or(|lease| lease.is_fresh(conn.timeout_ms, now))
             && auth::satisfies_enforced_schemes(&self.settings, &conn.identities);
+        if !is_ready {
+            return None;
+        }
         let estimator = conn.estimator(db, &self.settings);
-        // For getData, estimate only the ACL check. The data size is checked on the result, which saves a lookup.
-        let cost = match matches!(request, Request::GetData { .. }) {
-            true => estimator.acl_cost(path),
-            false => estimator.cost(request),
+        // A reply shares large data and cached lists with the tree, so their size costs nothing here.
+        let is_listing = matches!(
+            request,
+            Request::GetChildren { .. } | Request::GetChildren2 { .. }
+        );
+        let cost = match is_listing && db.cached_child_list(path).is_none() {
+            true => estimator.cost(request),
+            false => path.len() as u64 + estimator.acl_cost(path),
         };
-        if !is_ready || cost > CHEAP_MAX {
+        if cost > CHEAP_MAX {
             return None;
         }
         let context = self.read_context(conn.session, &conn.identities);
-        let zxid = db.last_applied().to_wire();
-        Some(match read(db, context, request).reply {
-            Ok(Response::Data(Some(data), _)) if data.len() as u64 > CHEAP_MAX => return None,
-            Ok(response) => SharedRead {
-                reply: response.encode(xid, zxid),
-                traffic: namespace_of(path)
-                    .map(|namespace| (namespace, read_bytes(path, &response))),
-            },
-            Err(code) => SharedRead {
-                reply: encode_error(xid, zxid, code.to_wire()),
-                traffic: None,
-            },
-        })
+        let outcome = read(db, context, request);
+        if let Some(watch) = outcome.watch {
+            let mut watches = self.watches.lock();
+            if !watches.has_room(id, watch.path, self.limits.watches_bytes) {
+                return None;
+            }
+            watches.add(id, watch.registry, Mode::Standard, watch.path);
+        }
+        let mut traffic = None;
+        if let Ok(reply) = &outcome.reply {
+            for_each_read(request, reply, |path, bytes| {
+                traffic = namespace_of(path).map(|namespace| (namespace, bytes));
+            });
+        }
+        let reply = encode(outcome.reply, xid, db);
+        Some(SharedRead { reply, traffic })
     }
 }

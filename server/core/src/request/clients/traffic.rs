@@ -9,6 +9,7 @@ use zk_wire::client::{ReadOp, ReadResult, Request, Response};
 use super::Clients;
 use crate::db::Change;
 use crate::io::{Output, Outputs};
+use crate::request::read::ReadReply;
 use crate::status::PeerEvent;
 
 /// Bytes that each read counts for the node's `Stat` (Apache's `DataTree.STAT_OVERHEAD_BYTES`).
@@ -30,13 +31,13 @@ fn len_of_data(data: Option<&[u8]>) -> u64 {
     len(data.unwrap_or_default().len())
 }
 
-pub(super) fn with_path_and_stat(path: &str, content: u64) -> u64 {
+fn with_path_and_stat(path: &str, content: u64) -> u64 {
     len(path.len()) + STAT_BYTES + content
 }
 
 /// Returns the bytes that a successful read of one node counts for in the traffic metrics.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others have no content")]
-pub(super) fn read_bytes(path: &str, response: &Response) -> u64 {
+fn read_bytes(path: &str, response: &Response) -> u64 {
     let content = match response {
         Response::Data(data, _) => len_of_data(data.as_deref()),
         Response::Children(names) | Response::ChildrenStat(names, _) => len_of_names(names),
@@ -50,19 +51,25 @@ pub(super) fn read_bytes(path: &str, response: &Response) -> u64 {
 }
 
 /// Calls `each` with the path and byte count of every node that a request has read.
-pub(super) fn for_each_read(
-    request: &Request,
-    response: &Response,
-    mut each: impl FnMut(&str, u64),
+pub(super) fn for_each_read<'a>(
+    request: &'a Request,
+    reply: &ReadReply,
+    mut each: impl FnMut(&'a str, u64),
 ) {
+    let response = match reply {
+        ReadReply::Response(response) => response,
+        ReadReply::Children(list, _) => {
+            if let Request::GetChildren { path, .. } | Request::GetChildren2 { path, .. } = request
+            {
+                each(path, with_path_and_stat(path, len(list.name_bytes())));
+            }
+            return;
+        }
+    };
     match (request, response) {
-        (
-            Request::Exists { path, .. }
-            | Request::GetData { path, .. }
-            | Request::GetChildren { path, .. }
-            | Request::GetChildren2 { path, .. },
-            _,
-        ) => each(path, read_bytes(path, response)),
+        (Request::Exists { path, .. } | Request::GetData { path, .. }, _) => {
+            each(path, read_bytes(path, response))
+        }
         (Request::KeeperRead(Batch::One(read)), _) => {
             each(&read.path, read_bytes(&read.path, response))
         }

@@ -6,14 +6,14 @@ const A: ConnId = ConnId(1);
 const B: ConnId = ConnId(2);
 
 fn is_clean(table: &WatchTable) -> bool {
-    let empty = table.by_conn.is_empty() && table.by_path.is_empty();
-    empty && table.len == 0 && table.bytes == 0 && table.recursive == 0
+    let empty = table.derived.by_conn.is_empty() && table.by_path.is_empty();
+    empty && table.derived.len == 0 && table.derived.bytes == 0 && table.derived.recursive == 0
 }
 
 /// What the entries that are there add up to.
 fn added_up(table: &WatchTable) -> u64 {
     let paths: u64 = table.by_path.keys().map(|path| path_bytes(path)).sum();
-    let watchers: usize = table.by_conn.values().map(BTreeSet::len).sum();
+    let watchers: usize = table.derived.by_conn.values().map(BTreeSet::len).sum();
     paths + watchers as u64 * WATCHER_BYTES
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The outbox holds standard frames on every connection, so its limits and accounting do not depend on the variant.
 
-use std::io;
+use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
@@ -74,6 +74,18 @@ impl<W: AsyncWrite + Unpin> AsyncWrite for ReplyWriter<W> {
             .encoder
             .encode(piece, &mut xids, &mut encoding.unsent);
         Poll::Ready(encoded.map(|()| piece.len()).map_err(io::Error::other))
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        if self.encoding.is_none() {
+            return Pin::new(&mut self.socket).poll_write_vectored(cx, bufs);
+        }
+        let first = bufs.iter().find(|buf| !buf.is_empty());
+        self.poll_write(cx, first.map_or(&[], |buf| buf))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -33,16 +33,16 @@ pub(super) fn try_answer(
     let began_ms = context.clock.elapsed_ms();
     let answered = port.shared_peer.try_read(&mut |peer| {
         let read = peer.read_shared(Mono::from_ms(began_ms), conn, request)?;
-        client.outbox.push_frame(&read.reply).ok()?;
+        client.outbox.push_frame(read.reply.parts()).ok()?;
         let now_ms = context.clock.elapsed_ms();
         let took_ms = now_ms.saturating_sub(began_ms);
         client.received.inc();
         client.sent.inc();
         client
             .stats
-            .record_shared_read(raw, &read.reply, took_ms, now_ms);
+            .record_shared_read(raw, read.reply.head(), took_ms, now_ms);
         context.metrics.count_read(&AnsweredRead {
-            reply_bytes: read.reply.len() as u64,
+            reply_bytes: read.reply.size() as u64,
             took_ms,
             traffic: read.traffic,
         });

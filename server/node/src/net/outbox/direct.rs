@@ -1,7 +1,7 @@
 //! Shares the write half of a plaintext socket between threads, so that a small reply can be sent without waking the
 //! socket's task.
 
-use std::io;
+use std::io::{self, IoSlice};
 use std::net::Shutdown;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
@@ -33,6 +33,20 @@ impl PlainWriter {
     fn stream(&self) -> &TcpStream {
         OwnedWriteHalf::as_ref(&self.0)
     }
+
+    fn poll_with(
+        &self,
+        cx: &mut Context<'_>,
+        try_write: impl Fn(&TcpStream) -> io::Result<usize>,
+    ) -> Poll<io::Result<usize>> {
+        loop {
+            ready!(self.stream().poll_write_ready(cx))?;
+            match try_write(self.stream()) {
+                Err(e) if e.kind() == io::ErrorKind::WouldBlock => {}
+                written => return Poll::Ready(written),
+            }
+        }
+    }
 }
 
 impl DirectWriter {
@@ -47,13 +61,23 @@ impl AsyncWrite for PlainWriter {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        loop {
-            ready!(self.stream().poll_write_ready(cx))?;
-            match self.stream().try_write(buf) {
-                Err(e) if e.kind() == io::ErrorKind::WouldBlock => {}
-                written => return Poll::Ready(written),
-            }
-        }
+        self.poll_with(cx, |stream| stream.try_write(buf))
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_with(cx, |stream| match bufs {
+            // `send` is cheaper than `writev`, which passes through the file layer.
+            [only] => stream.try_write(only),
+            _ => stream.try_write_vectored(bufs),
+        })
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {

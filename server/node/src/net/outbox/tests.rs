@@ -1,12 +1,17 @@
 //! Tests a connection's send queue: write order, overflow, and the accounting of queued bytes.
 
+use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
+
 use super::*;
 
 #[tokio::test]
 async fn frames_leave_in_order_and_then_the_connection_closes() {
     let outbox = Outbox::new(1 << 20);
     let large = Bytes::from(vec![7; COPY_MAX_BYTES]);
-    outbox.push_frame(&Bytes::from_static(b"ab")).unwrap();
+    outbox
+        .push_frame(&[&b"a"[..], b"", b"b"].map(Bytes::from_static))
+        .unwrap();
     outbox.push(large.clone()).unwrap();
     outbox.push(Bytes::from_static(b"c")).unwrap();
     outbox.finish("done");
@@ -16,6 +21,27 @@ async fn frames_leave_in_order_and_then_the_connection_closes() {
     expected.extend_from_slice(&large);
     expected.push(b'c');
     assert_eq!(sink, expected);
+}
+
+#[tokio::test]
+async fn partial_writes_of_many_chunks_continue_at_the_right_byte() {
+    let outbox = Outbox::new(1 << 20);
+    let mut expected = Vec::new();
+    for n in 0..40 {
+        let len = [3, COPY_MAX_BYTES + 1][n % 2];
+        let bytes: Vec<u8> = (0..=250).cycle().skip(n).take(len).collect();
+        expected.extend_from_slice(&bytes);
+        outbox.push(bytes.into()).unwrap();
+    }
+    outbox.finish("done");
+    let (mut near, mut far) = tokio::io::duplex(7_001);
+    let writer = tokio::spawn(async move { outbox.drain_to(&mut near).await });
+    let mut read = Vec::new();
+    tokio::io::AsyncReadExt::read_to_end(&mut far, &mut read)
+        .await
+        .unwrap();
+    assert!(read == expected);
+    assert_eq!(writer.await.unwrap().unwrap(), "done");
 }
 
 #[test]
@@ -104,12 +130,12 @@ fn small_replies_that_are_taken_at_once_never_touch_the_sum() {
     let unread = QueuedBytes::new(1 << 20);
     let outbox = Outbox::counted(1 << 20, unread.clone());
     for _ in 0..100 {
-        outbox.push_frame(&frame(500)).unwrap();
+        outbox.push_frame(&[frame(500)]).unwrap();
         outbox.take();
         assert_eq!(unread.bytes.load(Relaxed), 0);
     }
     for _ in 0..100 {
-        outbox.push_frame(&frame(500)).unwrap();
+        outbox.push_frame(&[frame(500)]).unwrap();
     }
     let off = (101 * 504) - unread.bytes.load(Relaxed);
     assert!(off <= TOTAL_DRIFT_MAX_BYTES as u64, "{off}");
