@@ -165,6 +165,9 @@ pub struct ClientLimits {
     pub identities_bytes: u64,
     /// Maximum bytes of transactions that may wait for this server's disk.
     pub disk_backlog_bytes: u64,
+    /// The estimated cost, roughly in bytes, up to which getChildren runs under the core's lock, where its result is
+    /// cached. A value below the limit for other lists, such as 0, selects that limit.
+    pub locked_listing_cost: u64,
     /// Limits of one multiRead.
     pub multi_read: MultiReadLimits,
 }
@@ -179,6 +182,11 @@ pub struct MultiReadLimits {
     pub bytes: Option<u64>,
 }
 
+impl ClientLimits {
+    /// The highest `locked_listing_cost` that takes effect: about 13,000 short names, or 4,000 names of 200 bytes.
+    pub const LOCKED_LISTING_COST_MAX: u64 = 1 << 20;
+}
+
 impl Default for ClientLimits {
     /// Returns a value that limits nothing.
     fn default() -> Self {
@@ -189,6 +197,7 @@ impl Default for ClientLimits {
             txn_bytes: u64::MAX,
             identities_bytes: u64::MAX,
             disk_backlog_bytes: u64::MAX,
+            locked_listing_cost: 0,
             multi_read: MultiReadLimits::default(),
         }
     }

@@ -9,7 +9,7 @@ use zk_wire::client::{CreateRequest, MultiOp, ReadOp, Request};
 use zk_wire::{Acl, Id, SessionId};
 
 use super::acl::authenticated;
-use crate::config::AuthSettings;
+use crate::config::{AuthSettings, ClientLimits};
 use crate::db::{Database, Node, acl_weight, parent_of};
 
 /// A request up to this cost is cheap: it is executed on arrival instead of being deferred.
@@ -17,9 +17,6 @@ pub(crate) const CHEAP_MAX: u64 = 64 << 10;
 
 /// A read that returns a list, such as multiRead, is executed outside the core's lock if it costs more than this.
 const LOCKED_READ_MAX: u64 = 256 << 10;
-
-/// The same limit for getChildren, which encodes the names without allocating them, and caches the result.
-const LOCKED_LISTING_MAX: u64 = 4 * LOCKED_READ_MAX;
 
 /// The cost budget for queued work in one call to `Peer::handle`. Once it is spent, the remaining work waits for a
 /// later call.
@@ -44,12 +41,13 @@ pub(crate) const EPHEMERALS_LISTED_MAX: usize = 10_000;
 pub(crate) const TXN_FRAME_BYTES: u64 = 48;
 
 /// Returns the cost above which `request` is executed outside the core's lock, if it returns a list.
-pub(crate) fn locked_cost_max(request: &Request) -> u64 {
+pub(crate) fn locked_cost_max(request: &Request, limits: &ClientLimits) -> u64 {
     match matches!(
         request,
         Request::GetChildren { .. } | Request::GetChildren2 { .. }
     ) {
-        true => LOCKED_LISTING_MAX,
+        true => (limits.locked_listing_cost)
+            .clamp(LOCKED_READ_MAX, ClientLimits::LOCKED_LISTING_COST_MAX),
         false => LOCKED_READ_MAX,
     }
 }
@@ -298,10 +296,12 @@ impl Estimator<'_> {
         let count = self.db.node(path).map_or(0, |node| node.header.children);
         let entries = u64::from(count) * ENTRY;
         let names = match entries {
-            1..=LOCKED_LISTING_MAX => self.db.cached_child_list(path).map_or_else(
-                || self.db.child_name_lens(path).sum(),
-                |list| list.name_bytes(),
-            ),
+            1..=ClientLimits::LOCKED_LISTING_COST_MAX => {
+                self.db.cached_child_list(path).map_or_else(
+                    || self.db.child_name_lens(path).sum(),
+                    |list| list.name_bytes(),
+                )
+            }
             _ => 0,
         };
         self.acl_cost(path) + entries + names as u64

@@ -180,6 +180,19 @@ fn a_client_waits_for_one_large_read_of_another_and_not_for_all() {
 }
 
 #[test]
+fn a_listing_within_the_configured_cost_needs_no_other_thread() {
+    let mut c = three(ClientLimits {
+        locked_listing_cost: ClientLimits::LOCKED_LISTING_COST_MAX,
+        ..ClientLimits::default()
+    });
+    let (conn, _) = c.connect(1, None);
+    fill(&mut c, conn, 5_000, 0);
+    c.begin_to_send(1, conn, [(100, children(false))]);
+    c.deliver((zk_wire::Sid(1), zk_core::Input::Tick));
+    assert_eq!(c.headers(conn), [(100, 0)]);
+}
+
+#[test]
 fn a_change_during_a_large_read_is_notified_after_its_reply() {
     let mut c = three(ClientLimits::default());
     let [reader, writer] = [(); 2].map(|()| c.connect(1, None).0);

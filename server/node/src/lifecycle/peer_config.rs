@@ -75,6 +75,8 @@ pub(crate) fn peer_config(clock: Clock, s: &Settings) -> PeerConfig {
             txn_bytes: txn_bytes(&s.limits),
             identities_bytes: s.limits.jute_maxbuffer as u64,
             disk_backlog_bytes: shares.disk_backlog_bytes,
+            // Only a listing outside the lock is checked against the limit of replies.
+            locked_listing_cost: ClientLimits::LOCKED_LISTING_COST_MAX.min(shares.replies_bytes),
             multi_read: s.limits.multi_read,
         },
         reconfig: s.reconfig,

@@ -257,7 +257,7 @@ impl Clients {
     ) -> Option<ClientFrame> {
         let is_allowed =
             |conn: &Conn| auth::satisfies_enforced_schemes(&self.settings, &conn.identities);
-        if matches!(&frame, ClientFrame::Request { request, .. } if cost > locked_cost_max(request))
+        if matches!(&frame, ClientFrame::Request { request, .. } if cost > locked_cost_max(request, &self.limits))
             && self.conns.get(&id).is_some_and(is_allowed)
             && let ClientFrame::Request { xid, request, body } = frame
         {
