@@ -61,7 +61,10 @@ impl ReplyFrame {
     pub fn head(&self) -> &Bytes {
         match &self.0 {
             Parts::Whole(bytes) => bytes,
-            Parts::Shared(parts) => &parts[0],
+            Parts::Shared(parts) => {
+                let [head, ..] = &**parts;
+                head
+            }
         }
     }
 
