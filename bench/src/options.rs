@@ -17,6 +17,9 @@ const WARM_UP_DIVISOR: u32 = 5;
 /// The duration of a measurement in most scenarios, in seconds.
 pub const SECONDS: u64 = 5;
 
+/// Default for `--data`.
+pub const DATA_LEN: usize = 100;
+
 /// The options that each row of `--suite` and `--instructions` sets for itself.
 const SET_BY_ROWS: [&str; 9] = [
     "scenarios",
@@ -91,7 +94,7 @@ pub struct Options {
     #[arg(long, value_delimiter = ',')]
     pub nodes: Vec<u64>,
     /// Bytes of data in each node.
-    #[arg(long, default_value_t = 100)]
+    #[arg(long, default_value_t = DATA_LEN)]
     pub data: usize,
     /// Approximate number of transactions between snapshots [default: the server's own, steady: 10000].
     #[arg(long)]

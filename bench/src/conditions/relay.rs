@@ -92,7 +92,7 @@ fn serve(client: &TcpStream, target: SocketAddr, delay: Duration, bytes: &Atomic
     })?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
-    // The thread of the other direction inherits the setting.
+    // Set the timer slack before spawning the thread for the opposite direction, which inherits it.
     use_precise_timers()?;
     let direction = |from: &TcpStream, to: &TcpStream| {
         // An I/O error means that a server is gone. Its peer learns that from the shutdown, which in turn fails only if

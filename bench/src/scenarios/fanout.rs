@@ -31,7 +31,7 @@ pub(super) trait Subject {
     }
 }
 
-/// One subject and the state of its change in progress.
+/// A watched node, and the notifications and replies that its current change still awaits.
 #[derive(Debug)]
 struct Group<S> {
     subject: S,

@@ -8,12 +8,12 @@ use crate::connection::{Body, EventType, STAT_LEN};
 use crate::figure::Outcome;
 use crate::fleet::{Fleet, ScenarioContext};
 use crate::generator::Generator;
+use crate::options::DATA_LEN;
 use crate::request::{LENGTH_LEN, Request};
 use crate::traffic::Random;
 
 /// The sizes to measure, in bytes, unless `--data` differs from its default.
 const SIZES: [usize; 2] = [100_000, 1_000_000];
-const DATA_DEFAULT: usize = 100;
 
 /// Number of nodes, each with its own writer.
 const NODES: usize = 4;
@@ -36,7 +36,7 @@ const STAMP_LEN: usize = size_of::<u64>();
 /// Fails if a server does not start, a request fails, or a watcher misses a change or reads a stale value.
 pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     let options = turn.options;
-    let sizes = if options.data == DATA_DEFAULT {
+    let sizes = if options.data == DATA_LEN {
         SIZES.to_vec()
     } else {
         vec![options.data]

@@ -6,6 +6,7 @@ use crate::figure::Outcome;
 use crate::fleet::{Fleet, ScenarioContext};
 use crate::generator::{Generator, Schedule};
 use crate::measure::measure;
+use crate::options::SECONDS;
 use crate::traffic::{Traffic, Workload};
 
 /// Default for `--nodes`.
@@ -34,7 +35,7 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
         for (target, endpoint) in &targets {
             let mut generator = Generator::connect(std::slice::from_ref(endpoint), 1)?;
             let mut traffic = Traffic::new(job, nodes, options.data);
-            let (schedule, time) = (Schedule::Closed(1), options.time(5));
+            let (schedule, time) = (Schedule::Closed(1), options.time(SECONDS));
             let (figures, charts) =
                 measure(&mut fleet, &mut generator, &mut traffic, schedule, time)
                     .with_context(|| format!("{name} {target}"))?;

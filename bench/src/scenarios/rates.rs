@@ -6,6 +6,7 @@ use crate::figure::Outcome;
 use crate::fleet::{Fleet, ScenarioContext};
 use crate::generator::{Generator, Schedule};
 use crate::measure::measure;
+use crate::options::SECONDS;
 use crate::traffic::{Traffic, Workload};
 
 /// Default for `--nodes`.
@@ -28,7 +29,7 @@ pub fn run(turn: &mut ScenarioContext<'_>, job: Workload) -> Result<Vec<Outcome>
                 .map_or(Schedule::Closed(in_flight), Schedule::Open);
             let mut generator =
                 Generator::connect(&fleet.endpoints(), clients)?.coalescing(options.coalesce);
-            let time = options.time(5);
+            let time = options.time(SECONDS);
             let (figures, charts) =
                 measure(&mut fleet, &mut generator, &mut traffic, schedule, time)?;
             let case = match schedule {

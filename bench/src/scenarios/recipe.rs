@@ -10,12 +10,9 @@ use crate::figure::Outcome;
 use crate::fleet::Fleet;
 use crate::generator::{Generator, REPLY_TIMEOUT, RunLimits, nanos};
 use crate::measure::{Meter, latency_chart};
-use crate::options::Options;
+use crate::options::{Options, SECONDS};
 use crate::record::LatencyRecorder;
 use crate::request::{CreateMode, Request};
-
-/// Default for `--seconds`.
-const SECONDS: u64 = 5;
 
 /// Length of a time slice in the latency chart.
 const SLICE: Duration = Duration::from_millis(100);

@@ -9,6 +9,7 @@ use crate::figure::{Figure, Outcome, median};
 use crate::fleet::{Fleet, ScenarioContext};
 use crate::generator::{Generator, nanos};
 use crate::measure::{Meter, latency_chart};
+use crate::options::SECONDS;
 use crate::record::LatencyRecorder;
 use crate::request::Request;
 
@@ -41,7 +42,7 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
         let began = Instant::now();
         record.begin(generator.now());
         let mut last = Vec::new();
-        while began.elapsed() < options.time(5) {
+        while began.elapsed() < options.time(SECONDS) {
             last.push(change(&mut generator, &mut record)?);
         }
         let mut figures = meter.figures(&mut fleet, &record)?;

@@ -373,7 +373,7 @@ impl Outbox {
         (chunks, state.finished.clone())
     }
 
-    /// Records that chunks of `len` bytes were written while more chunks of the batch remain.
+    /// Records the progress of an unfinished batch: the socket has accepted whole chunks that total `len` bytes.
     fn written(&self, len: usize) {
         let mut state = self.lock();
         state.writing_bytes = state.writing_bytes.saturating_sub(len);
