@@ -223,3 +223,19 @@ fn a_listing_beyond_the_limit_of_replies_is_refused() {
     assert_eq!(c.headers(conn), [(100, -5), (101, 0)]);
     assert_eq!(refusals(&c), [Oversized::Reply]);
 }
+
+#[test]
+fn a_large_write_does_not_wait_for_the_window_of_small_writes() {
+    let mut c = three(ClientLimits::default());
+    let [bulk, large] = [(); 2].map(|()| c.connect(3, None).0);
+    c.send(3, large, 1, create("/x", 0));
+    (1..=3).for_each(|sid| c.hang_disk(sid));
+    let set = |len| Request::SetData {
+        path: "/x".into(),
+        data: Some(vec![0; len].into()),
+        version: -1,
+    };
+    c.send_all(3, bulk, (1..=200).map(|xid| (xid, set(50_000))));
+    c.send(3, large, 2, set(100_000));
+    assert_eq!(c.status(3).proposals_outstanding, 201);
+}

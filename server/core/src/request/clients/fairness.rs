@@ -7,7 +7,7 @@
 //!
 //! Writes also need room in the write window, which limits the cost of the writes that this server has submitted but
 //! not yet applied. The window provides backpressure when the leader is slow, and limits the expensive work that can be
-//! queued ahead of a cheap write on any server.
+//! queued ahead of a cheap write on any server. Each class has a share that the other cannot use up, so neither starves.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -27,8 +27,8 @@ use crate::io::{ClientFrame, ConnId, Outputs};
 use crate::request::auth;
 use crate::request::cost::{CHEAP_MAX, Estimator, identities_bytes, locked_cost_max};
 
-/// An expensive write is submitted only while the total cost of the writes in flight is below this limit. Also caps the
-/// cost that a single write counts for.
+/// An expensive write is submitted only while the total cost of the expensive writes in flight is below this limit.
+/// Also caps the cost that a single write counts for.
 pub(crate) const WINDOW_EXPENSIVE: u64 = 8 << 20;
 
 /// A cheap write is submitted only while the total cost of the writes in flight is below this limit. Expensive writes
@@ -43,17 +43,21 @@ struct Window {
     writes: VecDeque<(SessionId, Xid, u64)>,
     /// Invariant: the sum of the costs in `writes`.
     cost: u64,
+    /// Invariant: the part of `cost` that is due to expensive writes.
+    expensive_cost: u64,
 }
 
 impl Window {
     fn has_room(&self, cost: u64) -> bool {
-        self.cost
-            < if cost <= CHEAP_MAX {
-                WINDOW_CHEAP
-            } else {
-                WINDOW_EXPENSIVE
-            }
+        match cost <= CHEAP_MAX {
+            true => self.cost < WINDOW_CHEAP,
+            false => self.expensive_cost < WINDOW_EXPENSIVE,
+        }
     }
+}
+
+fn expensive_part(cost: u64) -> u64 {
+    if cost <= CHEAP_MAX { 0 } else { cost }
 }
 
 const LANES: [Lane; 4] = [
@@ -154,7 +158,11 @@ impl Clients {
         if conn.deferred.frames.is_empty() && conn.behind_read.is_none() {
             match conn.classify(db, &self.settings, &frame) {
                 (Lane::CheapRead, _) => return Some(frame),
-                (Lane::CheapWrite, cost) if self.scheduler.window.has_room(cost) => {
+                // Room that has just become free belongs to the writes that wait for it.
+                (Lane::CheapWrite, cost)
+                    if self.scheduler.window.has_room(cost)
+                        && self.scheduler.lane(Lane::CheapWrite).is_empty() =>
+                {
                     return Some(frame);
                 }
                 _ => {}
@@ -294,6 +302,7 @@ impl Clients {
             .writes
             .push_back((submission.session, submission.xid, cost));
         window.cost += cost;
+        window.expensive_cost += expensive_part(cost);
     }
 
     /// Removes an applied write from the write window (this server's writes in flight), along with any earlier writes
@@ -311,11 +320,10 @@ impl Clients {
         let at = candidates
             .position(|(session, xid, _)| (*session, *xid) == (header.session, header.xid));
         if let Some(at) = at {
-            window.cost -= window
-                .writes
-                .drain(..=at)
-                .map(|(.., cost)| cost)
-                .sum::<u64>();
+            for (.., cost) in window.writes.drain(..=at) {
+                window.cost -= cost;
+                window.expensive_cost -= expensive_part(cost);
+            }
         }
     }
 
