@@ -310,6 +310,7 @@ fn quorum_packets() -> Vec<Packet> {
         instance: None,
         supports_heartbeats: false,
         supports_keeper: false,
+        supports_lease_link: false,
     };
     vec![
         Packet::FollowerInfo(learner.clone()),

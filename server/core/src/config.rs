@@ -26,8 +26,8 @@ pub struct PeerConfig {
     pub init_limit: u64,
     /// `syncLimit` in ticks: the maximum silence between leader and learner.
     pub sync_limit: u64,
-    /// `quorate.heartbeat.timeoutMs`: the maximum silence between leader and learner if both run Quorate, capped at
-    /// `sync_limit`. 0 disables heartbeats, so that only `sync_limit` applies.
+    /// `quorate.heartbeat.timeoutMs`: the silence after which a Quorate leader or learner is suspected to have failed.
+    /// 0 disables heartbeats, so that only `sync_limit` applies.
     pub heartbeat_timeout_ms: u64,
     /// `minSessionTimeout`, ms.
     pub session_timeout_min_ms: i32,
@@ -97,6 +97,8 @@ pub struct HistoryLimits {
     pub len: usize,
     /// Maximum memory of the transactions, in bytes.
     pub bytes: usize,
+    /// While this many learners receive a snapshot, observers wait for theirs (`leader.maxConcurrentSnapSyncs`).
+    pub concurrent_snapshots: usize,
 }
 
 impl Default for HistoryLimits {
@@ -104,6 +106,7 @@ impl Default for HistoryLimits {
         Self {
             len: COMMITTED_LOG_LEN,
             bytes: 32 << 20,
+            concurrent_snapshots: 10,
         }
     }
 }
@@ -132,6 +135,9 @@ pub struct HoldSettings {
     /// Maximum time that a connection stays suspended, in ms; also capped at half of its session timeout. With 0, all
     /// connections close when the server loses its leader or quorum, as in Apache ZooKeeper.
     pub time_max_ms: u64,
+    /// Whether connections wait for that long even on a server that takes part in no leader change. True if the user
+    /// has set the time.
+    pub waits_if_isolated: bool,
     /// Maximum number of queued requests, over all connections.
     pub requests_max: u64,
     /// Maximum bytes of queued request bodies, over all connections.
@@ -142,6 +148,7 @@ impl Default for HoldSettings {
     fn default() -> Self {
         Self {
             time_max_ms: 10_000,
+            waits_if_isolated: false,
             requests_max: 10_000,
             bytes_max: 64 << 20,
         }

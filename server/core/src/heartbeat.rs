@@ -1,8 +1,9 @@
 //! Heartbeat-based failure detection between Quorate servers.
 //!
 //! Quorate servers exchange heartbeats at short intervals. A peer that sends nothing for `quorate.heartbeat.timeoutMs`
-//! is considered lost. Time during which this process was itself paused does not count, because it could not have
-//! received anything. After a pause, timeouts are deferred for one interval so that queued input is read first.
+//! is suspected. Time during which this process was itself paused does not count, because it could not have received
+//! anything. After a pause, timeouts are deferred for one interval so that queued input is read first. If roles keep
+//! ending for missing heartbeats, the timeout doubles, until only `syncLimit` has an effect.
 
 use zk_wire::quorum::Heartbeat;
 
@@ -17,6 +18,9 @@ const INTERVAL_MAX_MS: u64 = 200;
 /// Minimum number of a peer's own heartbeat intervals to wait before it is considered lost, even if the local timeout
 /// is shorter.
 const MISSED_MIN: u64 = 5;
+
+/// Maximum number of times that the timeout doubles.
+const DOUBLINGS_MAX: u32 = 10;
 
 /// Returns the time between heartbeats, in ms. If heartbeats are disabled (`timeout_ms` is 0), the result is only used
 /// as the interval at which the server wakes up.
@@ -44,6 +48,9 @@ pub(crate) struct LivenessClock {
     late: bool,
     /// No peer times out before this time, so that input that arrived during a pause is read first.
     grace_until: Mono,
+    /// The number of times that the timeout is doubled until `backoff_until`.
+    doublings: u32,
+    backoff_until: Mono,
 }
 
 impl LivenessClock {
@@ -55,6 +62,8 @@ impl LivenessClock {
             ran_ms: 0,
             late: false,
             grace_until: now,
+            doublings: 0,
+            backoff_until: now,
         }
     }
 
@@ -98,8 +107,21 @@ impl LivenessClock {
         self.timeout_ms > 0
     }
 
+    /// Returns the current timeout, including its backoff.
     pub(crate) fn timeout_ms(&self) -> u64 {
-        self.timeout_ms
+        match self.at < self.backoff_until {
+            true => self.timeout_ms.saturating_mul(1 << self.doublings),
+            false => self.timeout_ms,
+        }
+    }
+
+    /// Records that a role ended for missing heartbeats. Each repetition within `window_ms` doubles the timeout.
+    pub(crate) fn back_off(&mut self, window_ms: u64) {
+        self.doublings = match self.at < self.backoff_until {
+            true => DOUBLINGS_MAX.min(self.doublings + 1),
+            false => 0,
+        };
+        self.backoff_until = self.at.plus(window_ms);
     }
 
     /// Builds a heartbeat that announces this server's heartbeat interval and `timeout_ms`.
@@ -151,7 +173,10 @@ impl FailureDetector {
         let last = self.last.filter(|_| clock.has_heartbeats())?;
         let promised_ms = MISSED_MIN * u64::from(last.interval_ms);
         let silent_ms = clock.ran_ms - self.last_activity_ms;
-        let left_ms = clock.timeout_ms.max(promised_ms).saturating_sub(silent_ms);
+        let left_ms = clock
+            .timeout_ms()
+            .max(promised_ms)
+            .saturating_sub(silent_ms);
         Some(clock.defer_timeout(clock.at.plus(left_ms)))
     }
 
@@ -238,6 +263,17 @@ mod tests {
         }
         turn(&mut awake, 5000);
         assert!(pulse.is_lost(&awake));
+    }
+
+    #[test]
+    fn repeated_losses_double_the_timeout_until_they_stop() {
+        let (mut awake, _) = one_heartbeat();
+        let timeouts = [1000, 5000, 9000, 30_000].map(|at| {
+            turn(&mut awake, at);
+            awake.back_off(20_000);
+            awake.timeout_ms()
+        });
+        assert_eq!(timeouts, [2000, 4000, 8000, 2000]);
     }
 
     #[test]

@@ -4,6 +4,7 @@ pub(crate) mod ballot;
 mod configs;
 pub(crate) mod custody;
 pub(crate) mod disk;
+pub(crate) mod failover;
 pub(crate) mod history;
 mod integrity;
 mod keeper_support;

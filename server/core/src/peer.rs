@@ -92,6 +92,8 @@ impl Peer {
             self.local.local_sessions.next_deadline(),
             self.local.clients.suspension_deadline(),
             self.renewal_deadline(),
+            self.local.clients.lease_deadline(),
+            self.local.resuming.isolation_check_at,
             self.local.role_change.map(RoleChange::until),
             self.read_only_at(),
             self.abstention_deadline(),
@@ -183,12 +185,21 @@ impl Peer {
             Input::LeaderConnected { link } => {
                 if let Some(learner) = self.role.learner_on(link) {
                     learner.connected(&self.local, now, out);
+                } else if let Role::Learner(learner) = &mut self.role {
+                    learner.renewals.link_connected(link, &self.local, out);
                 }
                 Ok(())
             }
             Input::LeaderPacket { link, packet } => match self.role.learner_on(link) {
                 Some(learner) => learner.packet(packet, &mut self.local, now, out),
-                None => Ok(()),
+                None => {
+                    if let Role::Learner(learner) = &mut self.role {
+                        learner
+                            .renewals
+                            .link_packet(link, &packet, &mut self.local, out);
+                    }
+                    Ok(())
+                }
             },
             Input::LeaderSnapshot {
                 link,
@@ -265,6 +276,8 @@ impl Peer {
     fn tick(&mut self, now: Now, out: &mut Outputs) -> Result<(), RoleOver> {
         self.expire_local_sessions(now, out);
         self.local.clients.close_overdue(now.mono, out);
+        self.close_if_isolated(now, out);
+        self.close_lapsed_leases(now, out);
         self.local.clients.purge_watches();
         self.run_deferred(now, out)?;
         self.vote_again_if_due(now, out);
@@ -426,14 +439,13 @@ impl Peer {
                 if learner.schedule_redial(now) {
                     return Ok(());
                 }
-                // Record the leader as lost only if this connection went directly to it: an observer master can fail
-                // while the leader is fine.
-                if self.local.serving && learner.follows_leader() {
-                    self.local.ballot.lost_leader = Some(learner.leader);
-                }
+                learner.record_lost_leader(&mut self.local);
                 self.end_role("lost the connection to the leader", false, now, out);
             }
-            Role::Learner(learner) => learner.observer_closed(link),
+            Role::Learner(learner) => {
+                learner.observer_closed(link);
+                learner.renewals.link_closed(link);
+            }
             Role::Draining | Role::Looking(_) => {}
         }
         Ok(())

@@ -45,6 +45,7 @@ pub(crate) fn history_limits(s: &Settings) -> HistoryLimits {
     let bytes = MemoryBudgets::for_process(&s.limits.memory).history_bytes;
     HistoryLimits {
         len: s.history_len,
+        concurrent_snapshots: s.concurrent_snapshots,
         bytes: usize::try_from(bytes).unwrap_or(usize::MAX),
     }
 }

@@ -524,6 +524,7 @@ mod tests {
         supports_transfer: false,
         supports_heartbeats: false,
         supports_keeper: true,
+        supports_lease_link: true,
         instance: None,
     };
 
@@ -539,6 +540,12 @@ mod tests {
         };
         let txn = Bytes::from_static(b"txn");
         for packet in [
+            Packet::Sessions(SessionPacket::LeaseLinkOffer { token: u64::MAX }),
+            Packet::Sessions(SessionPacket::AttachLeaseLink {
+                token: 1,
+                sid: Sid(2),
+                instance: 3,
+            }),
             Packet::Request(request),
             Packet::Proposal {
                 zxid: z,
@@ -602,6 +609,7 @@ mod tests {
             supports_transfer,
             supports_heartbeats: heartbeats,
             supports_keeper: false,
+            supports_lease_link: false,
             instance: None,
         };
         let [short, long] = [false, true].map(|ours| info(ours, ours).encode());
@@ -630,6 +638,7 @@ mod tests {
             supports_transfer: true,
             supports_heartbeats: true,
             supports_keeper: false,
+            supports_lease_link: false,
             instance: None,
         };
         for current_epoch in [None, Some(Epoch(2))] {

@@ -40,6 +40,8 @@ pub(crate) struct ElectionMemory {
     /// The time of the last message from each server. Messages on the current role's quorum connections are added only
     /// when that role ends.
     pub(crate) last_contact: BTreeMap<Sid, Mono>,
+    /// The time of each voter's last LOOKING notification.
+    pub(crate) last_looking: BTreeMap<Sid, Mono>,
     /// The leader whose connection was lost. Consumed by the next election.
     pub(crate) lost_leader: Option<Sid>,
     /// The latest notification from each voter that arrived between roles, while this server was waiting for its
@@ -86,6 +88,7 @@ impl Default for ElectionMemory {
             vote: Vote::NOBODY,
             round: Round::default(),
             last_contact: BTreeMap::new(),
+            last_looking: BTreeMap::new(),
             lost_leader: None,
             early_votes: BTreeMap::new(),
             successor: None,

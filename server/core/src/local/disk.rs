@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use zk_wire::{Epoch, Zxid};
+use zk_wire::Zxid;
 
 use crate::io::{DiskOp, DiskSeq, LinkId, Output, Outputs};
 use crate::time::Mono;
@@ -15,8 +15,8 @@ const APPEND_OVERHEAD: u64 = 256;
 pub(crate) enum OnDurable {
     /// The leader counts its own acknowledgement of this proposal.
     SelfAck(Zxid),
-    /// The leader's `acceptedEpoch` is durable, so it can propose the epoch to its learners.
-    EpochPromised(Epoch),
+    /// The leader's `acceptedEpoch` is durable, so its own promise counts.
+    EpochPromised,
     /// The leader's `currentEpoch` and initial history are durable.
     EpochBegun,
     /// The learner acknowledges this zxid to its leader.

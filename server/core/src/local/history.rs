@@ -158,6 +158,7 @@ mod tests {
         let entry =
             |&(epoch, counter): &(u32, u32)| RecentTxn::new(Zxid::new(Epoch(epoch), counter), &[]);
         let max = HistoryLimits {
+            concurrent_snapshots: 1,
             len: 500,
             bytes: 32 << 20,
         };

@@ -6,6 +6,7 @@ use zk_wire::{Epoch, SessionId};
 
 use super::Local;
 use crate::request::clients::{ReleasedRequests, ResumeGuarantees};
+use crate::time::Mono;
 
 /// State for resuming suspended client connections once a leader is established.
 #[derive(Debug, Default)]
@@ -22,6 +23,8 @@ pub(crate) struct Resuming {
     /// True if the leader under which this server last served has stopped serving, and this server knows of every
     /// session that reconnected under that leader.
     pub(crate) sealed: bool,
+    /// The time at which the suspended connections close, unless a leader change is in progress.
+    pub(crate) isolation_check_at: Option<Mono>,
 }
 
 impl Local {

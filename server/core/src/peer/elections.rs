@@ -9,7 +9,7 @@ use crate::election::{Looking, Outcome, Right, Suffrage, Vote, shows_history};
 use crate::io::{DiskOp, Output, Outputs};
 use crate::status::{ElectionCause, ElectionStatus, PeerEvent, Phase};
 use crate::time::{Mono, Now};
-use crate::zab::leader::Leading;
+use crate::zab::leader::{Leading, RoleOver};
 use crate::zab::learner::Learner;
 
 use super::Peer;
@@ -231,6 +231,7 @@ impl Peer {
         {
             self.end_role("the elected server has given up leading", true, now, out);
         }
+        self.check_suspicion(from, n, now, out);
         if !self.admit_notification(from, n, now, out) {
             return;
         }
@@ -293,6 +294,21 @@ impl Peer {
             self.local.ballot.round = looking.round();
         }
         self.elected(outcome, now, out);
+    }
+
+    /// Records a voter that looks for a leader, and gives up a silent leader if the notification justifies that.
+    fn check_suspicion(&mut self, from: Sid, n: &Notification, now: Now, out: &mut Outputs) {
+        if !self.local.ensemble.is_voter(from) {
+            return;
+        }
+        if n.state == ServerState::Looking {
+            self.local.ballot.last_looking.insert(from, now.mono);
+        }
+        if let Role::Learner(learner) = &self.role
+            && let Err(RoleOver(why)) = learner.check_suspicion(from, n, &mut self.local)
+        {
+            self.end_role(&why, true, now, out);
+        }
     }
 
     /// Records the sender's history and config. Returns false if the notification must be dropped.

@@ -13,6 +13,26 @@ impl Peer {
         local.clients.renewal_deadline().filter(|_| local.serving)
     }
 
+    /// Closes the connections whose sessions are about to expire without their clients' knowledge.
+    pub(super) fn close_lapsed_leases(&mut self, now: Now, out: &mut Outputs) {
+        let local = &mut self.local;
+        if local
+            .clients
+            .lease_deadline()
+            .is_none_or(|at| at > now.mono)
+        {
+            return;
+        }
+        let leader_contact = match &self.role {
+            Role::Leading(leading) => leading.quorum_contact_at(local),
+            Role::Learner(learner) => learner.last_contact_at,
+            Role::Draining | Role::Looking(_) => None,
+        };
+        local
+            .clients
+            .close_lapsed(&local.db, leader_contact.filter(|_| local.serving), out);
+    }
+
     /// Sends the next batch of session lease renewals to the leader, if it is due.
     pub(super) fn renew_leases(&mut self, now: Now, out: &mut Outputs) {
         let local = &mut self.local;

@@ -3,16 +3,50 @@
 
 use super::{Peer, Role};
 use crate::io::{ClientFrame, ConnId, Outputs};
+use crate::local::failover::ISOLATION_MS;
 use crate::request::clients::{HandshakeRetry, ReleasedRequests};
-use crate::time::Now;
+use crate::time::{Mono, Now};
 use crate::zab::leader::RoleOver;
 
 impl Peer {
+    /// Closes the suspended connections unless this server takes part in a leader change. The other servers may still
+    /// have a leader, and waiting here would keep the clients from it.
+    pub(super) fn close_if_isolated(&mut self, now: Now, out: &mut Outputs) {
+        let local = &mut self.local;
+        if local
+            .resuming
+            .isolation_check_at
+            .take_if(|at| *at <= now.mono)
+            .is_none()
+        {
+            return;
+        }
+        let me = local.cfg.sid;
+        if local.cfg.hold.waits_if_isolated || !local.ensemble.is_quorum_of(|sid| sid != me) {
+            return;
+        }
+        let recently = Mono::from_ms(now.mono.as_ms().saturating_sub(2 * ISOLATION_MS));
+        let takes_part = match &self.role {
+            Role::Leading(_) => true,
+            Role::Learner(learner) => learner.last_contact_at.is_some(),
+            Role::Draining | Role::Looking(_) => false,
+        };
+        if !takes_part && !local.is_quorum_looking_since(recently) {
+            local.clients.close_suspended(out);
+        } else if local.clients.suspension_deadline().is_some() {
+            local.resuming.isolation_check_at = Some(now.mono.plus(ISOLATION_MS));
+        }
+    }
+
     /// Suspends the client connections at the end of a role: they stay open and wait for the next leader. Local
     /// sessions end instead, as in Apache ZooKeeper.
     pub(super) fn suspend_clients(&mut self, now: Now, out: &mut Outputs) {
         let local = &mut self.local;
         local.resuming.due = false;
+        local
+            .resuming
+            .isolation_check_at
+            .get_or_insert(now.mono.plus(ISOLATION_MS));
         for released in std::mem::take(&mut local.resuming.released) {
             local.clients.put_back(released.conn, released.frames);
         }
@@ -42,6 +76,7 @@ impl Peer {
             return;
         }
         let local = &mut self.local;
+        local.resuming.isolation_check_at = None;
         let guarantees = local.resume_guarantees();
         let (unsettled, released) = local.clients.resume(&local.db, guarantees, out);
         for each in &released {

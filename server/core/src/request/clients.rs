@@ -291,7 +291,8 @@ impl Clients {
         if let Some(timeout_ms) = created_with.filter(|ms| *ms < conn.timeout_ms)
             && let Some(lease) = &mut conn.lease
         {
-            lease.shorten(conn.timeout_ms.abs_diff(timeout_ms).into());
+            let by_ms = conn.timeout_ms.abs_diff(timeout_ms).into();
+            self.renewals.shorten(id, lease, by_ms, timeout_ms);
             conn.timeout_ms = timeout_ms;
         }
         self.accept(db, id, out)

@@ -1,14 +1,12 @@
 //! The LEADING role: the leader's side of Zab (Apache's `Leader`).
 //!
 //! ```text
-//! Discovery --quorum of FOLLOWERINFO--> Promising --own acceptedEpoch durable--> EpochAcks
-//!   --quorum of ACKEPOCH--> Synchronization --quorum of NEWLEADER acks, own currentEpoch durable--> Broadcast
+//! Discovery --quorum of FOLLOWERINFO--> EpochAcks --quorum of ACKEPOCH, own acceptedEpoch durable-->
+//!   Synchronization --quorum of NEWLEADER acks, own currentEpoch durable--> Broadcast
 //! ```
 //!
-//! The leader steps down if a phase times out. Discovery may take a few seconds (longer after failed attempts), and
-//! synchronization `initLimit` ticks. During broadcast, the leader steps down when it no longer has a quorum of
-//! followers. It drops a follower that is silent for `syncLimit` ticks, or for `quorate.heartbeat.timeoutMs` if the
-//! follower is a Quorate server.
+//! Before broadcast, the leader steps down if a phase makes no progress. During broadcast, it steps down when it no
+//! longer has a quorum of followers. It drops a follower that is silent for `syncLimit` ticks.
 
 mod admission;
 mod backlog;
@@ -21,6 +19,7 @@ mod epoch_acks;
 mod heartbeats;
 mod lag;
 mod late_promise;
+mod lease_links;
 mod link;
 mod requests;
 mod sessions;
@@ -52,13 +51,13 @@ use confirmation::Confirmations;
 use epoch_acks::EpochAcks;
 use lag::LagReport;
 use late_promise::LatePromises;
+use lease_links::LeaseLink;
 use link::{Link, LinkState};
 use step_down::fail;
 use transfer::Transfer;
 pub(crate) use transfer::TransferRefusal;
 
-/// Timeout of the discovery phase on the first attempt, in ms. Discovery needs two round trips and two disk writes,
-/// regardless of the data size.
+/// The time in which a quorum must connect on the first attempt, in ms.
 const DISCOVERY_MS: u64 = 5_000;
 
 /// Signals that this server must stop leading, following or observing. Holds the reason, for the log.
@@ -79,8 +78,7 @@ enum Stage {
         epoch: Epoch,
         promised: BTreeSet<Sid>,
     },
-    /// The new epoch is chosen, and the leader is writing it to `acceptedEpoch`.
-    Promising,
+
     /// Collecting ACKEPOCH from a quorum of voters whose history is not newer than the leader's.
     EpochAcks(EpochAcks),
     /// Collecting acknowledgements of NEWLEADER from a quorum.
@@ -123,6 +121,7 @@ pub(crate) struct Leading {
     stage: Stage,
     /// The learner connections. Invariant: at most one link per server id is past ACKEPOCH (see `admission.rs`).
     links: BTreeMap<LinkId, Link>,
+    lease_links: BTreeMap<LinkId, LeaseLink>,
     /// The most recent link on which each learner reached the broadcast phase.
     last_serving_links: BTreeMap<Sid, LinkId>,
     /// This server's current epoch and last zxid when it began to lead. Learners' histories are compared with this
@@ -136,7 +135,7 @@ pub(crate) struct Leading {
     confirms_late: bool,
     /// The earliest epoch in which this server may lead with its restored backup; 0 if it was not restored.
     restored_into: Epoch,
-    /// The deadline of the discovery or synchronization phase.
+    /// The time at which the discovery or synchronization phase fails, unless it makes progress.
     stage_deadline: Mono,
     ping_at: Mono,
     quorum_check_at: Mono,
@@ -149,13 +148,15 @@ pub(crate) struct Leading {
     backlog: Backlog,
     /// Whether a leadership transfer was already attempted during the current disk stall.
     is_stepping_down: bool,
+    /// The time since which a quorum of followers has been ahead of this server's disk.
+    outpaced_since: Option<Mono>,
     /// The time of the last message from each learner whose link has closed.
     disconnected: BTreeMap<Sid, Mono>,
     comparison: Option<DigestComparison>,
 }
 
 impl Leading {
-    /// Starts the discovery phase as the prospective leader. Discovery may take at most `timeout_ms`.
+    /// Starts the discovery phase as the prospective leader. A quorum must connect within `timeout_ms`.
     pub(crate) fn new(local: &mut Local, timeout_ms: u64, now: Now, out: &mut Outputs) -> Self {
         out.push(Output::QuorumPort { open: true });
         let mut leading = Self::with_stage(local, now, Self::first_stage(local, now));
@@ -184,6 +185,7 @@ impl Leading {
             standalone: false,
             stage,
             links: BTreeMap::new(),
+            lease_links: BTreeMap::new(),
             last_serving_links: BTreeMap::new(),
             history_at_start: (local.history_epoch(), local.last_logged),
             non_witnesses: BTreeSet::from_iter((!local.is_witness()).then_some(local.cfg.sid)),
@@ -200,6 +202,7 @@ impl Leading {
             transfer: None,
             backlog: Backlog::default(),
             is_stepping_down: false,
+            outpaced_since: None,
             disconnected: BTreeMap::new(),
             comparison: None,
         }
@@ -229,7 +232,7 @@ impl Leading {
 
     pub(crate) fn phase(&self) -> Phase {
         match &self.stage {
-            Stage::Discovery { .. } | Stage::Promising | Stage::EpochAcks(_) => Phase::Discovery,
+            Stage::Discovery { .. } | Stage::EpochAcks(_) => Phase::Discovery,
             Stage::Synchronization { .. } => Phase::Synchronization,
             Stage::Broadcast(_) => Phase::Broadcast,
         }
@@ -244,10 +247,10 @@ impl Leading {
         }
     }
 
-    /// Returns the epoch of this leadership, once it is chosen and durable in `acceptedEpoch`.
+    /// Returns the epoch of this leadership, once it is chosen.
     fn epoch(&self) -> Option<Epoch> {
         match &self.stage {
-            Stage::Discovery { .. } | Stage::Promising => None,
+            Stage::Discovery { .. } => None,
             Stage::EpochAcks(acks) => Some(acks.epoch),
             Stage::Synchronization { epoch, .. } => Some(*epoch),
             Stage::Broadcast(b) => Some(b.epoch()),
@@ -293,6 +296,7 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
+        self.lease_links.remove(&id);
         let link = self.links.remove(&id);
         self.disconnected
             .extend(link.iter().filter_map(Link::last_contact));
@@ -326,9 +330,10 @@ impl Leading {
     ) -> Result<(), RoleOver> {
         self.record_activity(id, local, now);
         let Some(link) = self.links.get(&id) else {
+            self.lease_link_packet(id, &packet, local, now, out);
             return Ok(());
         };
-        let state = link.state;
+        let (state, reports_progress) = (link.state, link.supports_lease_link);
         if let (LinkState::ExpectInfo, Packet::FollowerInfo(info) | Packet::ObserverInfo(info)) =
             (state, &packet)
         {
@@ -362,6 +367,14 @@ impl Leading {
             (LinkState::ExpectNewLeaderAck, Packet::Ack(zxid)) => self
                 .ack_new_leader(id, zxid, local, now, out)
                 .map(|()| self.confirm_lineage(Some(id), local, out)),
+            (LinkState::ExpectInfo, Packet::Sessions(packet)) => {
+                self.attach_lease_link(id, &packet, local)
+            }
+            // A report of progress, which has restarted the link's timeout.
+            (
+                LinkState::ExpectNewLeaderAck | LinkState::AwaitActivation,
+                Packet::PingReply { .. },
+            ) if reports_progress => Ok(()),
             (LinkState::Serving, packet) => return self.serve_packet(id, packet, local, now, out),
             (state, packet) => Err(format!("{packet:?} while {state:?}")),
         };
@@ -380,8 +393,8 @@ impl Leading {
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         match after {
-            OnDurable::EpochPromised(epoch) => {
-                self.epoch_promised(epoch, local, now, out);
+            OnDurable::EpochPromised => {
+                self.epoch_promised(local, now, out);
                 Ok(())
             }
             OnDurable::EpochBegun => {
@@ -420,19 +433,17 @@ impl Leading {
             self.expire_sessions(local, now, out)?;
             self.cleanup(local, now, out)?;
         } else if self.stage_deadline <= now.mono {
-            let why = format!(
-                "no quorum of followers in time, in phase {:?}",
-                self.phase()
-            );
-            return Err(fail(why, local, out));
+            self.check_progress(local, now, out)?;
         }
         if !self.standalone && self.heartbeat_at <= now.mono {
             self.send_heartbeats(local, out)?;
             self.check_disk(local, now, out)?;
+            self.resume_syncs(local, out);
         }
         if !self.standalone && self.ping_at <= now.mono {
             self.ping_at = now.mono.plus((local.cfg.tick_ms / 2).max(1));
             self.ping_links(local, now, out);
+            self.ping_lease_links(local, out);
             if self.quorum_check_at <= now.mono {
                 self.quorum_check_at = now.mono.plus(local.cfg.tick_ms);
                 self.check_quorum(local, out)?;
@@ -450,7 +461,7 @@ impl Leading {
         for (id, link) in &mut self.links {
             let lagging = link
                 .oldest_unacked
-                .is_some_and(|(_, at)| at.plus(lag_ms) <= now.mono);
+                .is_some_and(|(_, at)| at.plus(lag_ms.max(link.last_lag_ms)) <= now.mono);
             if judges && link.timeout_at <= now.mono {
                 dead.push((*id, "it was silent for too long".to_owned()));
             } else if judges && lagging {
@@ -480,13 +491,17 @@ impl Leading {
         gone.chain(self.links.values().filter_map(Link::last_contact))
     }
 
-    /// Returns the ids of this server and of the followers that have completed synchronization.
+    /// Returns the ids of this server and of the followers that have completed synchronization and still respond.
     fn synced(&self) -> impl Iterator<Item = Sid> {
+        self.followers(Link::is_responsive).chain([self.me])
+    }
+
+    /// Returns the ids of the followers whose links satisfy `counts`.
+    fn followers(&self, counts: impl Fn(&Link) -> bool) -> impl Iterator<Item = Sid> {
         self.links
             .values()
-            .filter(|l| l.state == LinkState::Serving && !l.observer)
+            .filter(move |l| !l.observer && counts(l))
             .filter_map(|l| l.sid)
-            .chain([self.me])
     }
 
     /// Whether the leader and its synchronized followers are still a quorum. A result of false is not final: followers
@@ -496,7 +511,8 @@ impl Leading {
     }
 
     fn check_quorum(&self, local: &mut Local, out: &mut Outputs) -> Result<(), RoleOver> {
-        if self.stage.broadcast().is_none() || local.ensemble.is_quorum(self.synced()) {
+        let connected = self.followers(Link::is_serving).chain([self.me]);
+        if self.stage.broadcast().is_none() || local.ensemble.is_quorum(connected) {
             return Ok(());
         }
         let why = "fewer followers than a quorum needs".to_owned();
@@ -511,10 +527,12 @@ impl Leading {
     /// Ends the leader role: closes all learner links and returns the uncommitted proposals.
     pub(crate) fn end(self, out: &mut Outputs) -> Vec<crate::db::LogEntry> {
         out.push(Output::QuorumPort { open: false });
-        for (id, link) in self.links {
+        for (id, link) in &self.links {
             if link.is_serving() && link.has_extensions() {
-                send_sessions(id, SessionPacket::EpochSealed, out);
+                send_sessions(*id, SessionPacket::EpochSealed, out);
             }
+        }
+        for id in self.links.into_keys().chain(self.lease_links.into_keys()) {
             out.push(Output::CloseLink {
                 link: id,
                 reason: "this server is no longer the leader".into(),
@@ -559,7 +577,7 @@ impl Leading {
                 sid,
                 voter: !link.observer && local.ensemble.is_voter(sid),
                 observer: link.observer,
-                synced: link.state == LinkState::Serving,
+                synced: link.is_responsive(),
                 lag: lag(link),
                 lag_txns: behind.txns,
                 late_ms: behind.late_ms,

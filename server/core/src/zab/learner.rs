@@ -13,8 +13,10 @@ mod handshake;
 mod new_leader;
 mod observer_master;
 mod redial;
+mod renewals;
 mod revalidations;
 mod serving;
+mod suspicion;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -35,6 +37,7 @@ use crate::time::{Mono, Now};
 use crate::zab::Renewer;
 use crate::zab::leader::RoleOver;
 use observer_master::ObserverMaster;
+use renewals::Renewals;
 use revalidations::Revalidations;
 
 /// History received from the leader during synchronization and not yet written to the log.
@@ -114,6 +117,9 @@ pub(crate) struct Learner {
     timeout_at: Mono,
     /// Detects the leader's failure from missing heartbeats.
     detector: FailureDetector,
+    suspects_leader: bool,
+    /// Whether data has arrived since this learner last reported the progress of its synchronization.
+    has_progress: bool,
     /// The time of the last data received from the leader, if any.
     pub(crate) last_contact_at: Option<Mono>,
     heartbeat_at: Mono,
@@ -125,9 +131,7 @@ pub(crate) struct Learner {
     touched: BTreeMap<SessionId, i32>,
     /// Syncs sent to the leader and not yet answered, oldest first.
     syncs: VecDeque<SyncWaiter>,
-    /// The requesters of the lease renewals (quorum-confirmed extensions of sessions) that the leader has not answered
-    /// yet, oldest first.
-    renewals: VecDeque<Renewer>,
+    pub(crate) renewals: Renewals,
     /// Whether the leader confirms its leadership with a quorum before it answers syncs and requests to extend
     /// sessions. Set when the leader sends its table of session reconnects, which only such leaders do.
     leader_confirms: bool,
@@ -183,13 +187,15 @@ impl Learner {
             stage: Stage::Connecting,
             timeout_at: now.mono.plus(timeout_ms),
             detector: FailureDetector::new(&local.awake),
+            suspects_leader: false,
+            has_progress: false,
             last_contact_at: None,
             heartbeat_at: local.awake.next_wakeup(),
             last_zxid: local.last_logged,
             pending: VecDeque::new(),
             touched: BTreeMap::new(),
             syncs: VecDeque::new(),
-            renewals: VecDeque::new(),
+            renewals: Renewals::default(),
             leader_confirms: false,
             barrier_session: None,
             revalidations: Revalidations::default(),
@@ -233,15 +239,13 @@ impl Learner {
 
     pub(crate) fn deadline(&self, clock: &LivenessClock) -> Mono {
         let silent_at = clock.defer_timeout(self.timeout_at);
-        let lost_at = self.detector.lost_at(clock).unwrap_or(silent_at);
+        let lost_at = self
+            .detector
+            .lost_at(clock)
+            .filter(|_| !self.suspects_leader)
+            .unwrap_or(silent_at);
         let redial_at = self.redial_at.unwrap_or(silent_at);
         self.heartbeat_at.min(silent_at).min(lost_at).min(redial_at)
-    }
-
-    /// Whether this server is connected directly to the leader. If not, a lost connection only means that its observer
-    /// master failed; the leader may be healthy.
-    pub(crate) fn follows_leader(&self) -> bool {
-        !self.via_master
     }
 
     /// Whether this server is an observer that has not yet connected to any observer master.
@@ -267,30 +271,49 @@ impl Learner {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let is_silent = self.timeout_at <= now.mono && local.awake.may_time_out();
-        let why = if is_silent {
-            format!(
-                "the leader was silent for too long, in phase {:?}",
-                self.phase()
-            )
-        } else if self.detector.is_lost(&local.awake) {
-            "no heartbeat from the leader within quorate.heartbeat.timeoutMs".to_owned()
-        } else {
-            if self.heartbeat_at <= now.mono {
-                self.send_heartbeats(local, out);
-            }
-            self.redial_if_due(local, now, out);
-            return Ok(());
-        };
-        if local.serving && self.follows_leader() {
-            local.ballot.lost_leader = Some(self.leader);
+        if self.timeout_at <= now.mono && local.awake.may_time_out() {
+            self.record_lost_leader(local);
+            let phase = self.phase();
+            return Err(RoleOver(format!(
+                "the leader was silent for too long, in phase {phase:?}"
+            )));
         }
-        Err(RoleOver(why))
+        let is_due = self.heartbeat_at <= now.mono;
+        if self.detector.is_lost(&local.awake) && (is_due || !self.suspects_leader) {
+            self.suspect_leader(local, out)?;
+        }
+        if is_due {
+            self.send_heartbeats(local, out);
+        }
+        self.redial_if_due(local, now, out);
+        Ok(())
     }
 
-    /// Sends a heartbeat to the leader, if the leader sends heartbeats too, and to this server's observers.
-    fn send_heartbeats(&mut self, local: &Local, out: &mut Outputs) {
+    /// Lets the next election end without the leader's vote. An observer master can fail while the leader is fine.
+    pub(crate) fn record_lost_leader(&self, local: &mut Local) {
+        if local.serving && !self.via_master {
+            local.ballot.lost_leader = Some(self.leader);
+        }
+    }
+
+    /// Tells the leader that the synchronization advances. A learner that waits for its disk stays silent.
+    fn report_progress(&mut self, local: &Local, out: &mut Outputs) {
+        if self.renewals.token.is_some()
+            && local.disk.is_idle()
+            && std::mem::take(&mut self.has_progress)
+        {
+            self.answer_ping(Zxid::ZERO, Vec::new(), out);
+        }
+    }
+
+    /// Sends a heartbeat to the leader, if the leader sends heartbeats too, and to this server's observers. Also runs
+    /// the other periodic work.
+    fn send_heartbeats(&mut self, local: &mut Local, out: &mut Outputs) {
         self.heartbeat_at = local.awake.next_wakeup();
+        match local.serving {
+            true => self.renewals.maintain_link(self.leader, local, out),
+            false => self.report_progress(local, out),
+        }
         if !local.awake.has_heartbeats() {
             return;
         }
@@ -325,6 +348,7 @@ impl Learner {
         self.timeout_at = now.mono.plus(local.ticks(limit));
         self.detector.record_activity(&local.awake);
         self.last_contact_at = Some(now.mono);
+        (self.suspects_leader, self.has_progress) = (false, true);
     }
 
     /// Dispatches a packet from the leader to the handler for the current stage.
@@ -454,7 +478,7 @@ impl Learner {
                 });
             }
             OnDurable::AckEpoch(_) => self.epoch_promised(out),
-            OnDurable::SelfAck(_) | OnDurable::EpochPromised(_) | OnDurable::EpochBegun => {}
+            OnDurable::SelfAck(_) | OnDurable::EpochPromised | OnDurable::EpochBegun => {}
         }
     }
 
@@ -466,6 +490,7 @@ impl Learner {
         out: &mut Outputs,
     ) -> VecDeque<LogEntry> {
         self.close_to_observers(out);
+        self.renewals.close_link(why, out);
         if link_is_open && self.redial_at.is_none() {
             out.push(Output::CloseLink {
                 link: self.link,

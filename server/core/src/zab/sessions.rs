@@ -7,7 +7,7 @@ use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
 
 /// The server that asked the leader to extend its clients' sessions (a lease renewal).
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Renewer {
     /// This server, for its own clients.
     Local,

@@ -120,6 +120,10 @@ pub(crate) struct Cluster {
     /// A member whose links each stall at its first session touch: that packet and all later ones are lost.
     pub(crate) loses_touches: Option<i64>,
     stalled: BTreeSet<LinkId>,
+    /// The one-way delay of packets on replication links, and on lease links.
+    pub(crate) delays_ms: (u64, u64),
+    /// Delayed packets by their time of arrival.
+    in_transit: BTreeMap<u64, Vec<(Sid, Input)>>,
     /// A member whose quorum port is unreachable.
     pub(crate) unreachable_port: Option<i64>,
     /// Members whose disk hangs, each with its pending disk operations.
@@ -183,6 +187,8 @@ impl Cluster {
             session_timeout_ms: 6000,
             loses_touches: None,
             stalled: BTreeSet::new(),
+            delays_ms: (0, 0),
+            in_transit: BTreeMap::new(),
             unreachable_port: None,
             hung_disks: BTreeMap::new(),
             roll_over_at: zk_core::config::ROLL_OVER_AT,
@@ -284,11 +290,14 @@ impl Cluster {
             .members
             .values()
             .filter_map(|m| m.peer.as_ref()?.deadline())
+            .chain(self.in_transit.keys().copied().map(Mono::from_ms))
             .min();
         match next.map(Mono::as_ms) {
             Some(at) if at <= end => self.now_ms = self.now_ms.max(at),
             _ => return false,
         }
+        self.queue
+            .extend(self.in_transit.remove(&self.now_ms).into_iter().flatten());
         let now = self.now().mono;
         let due: Vec<Sid> = self
             .members
@@ -387,7 +396,14 @@ impl Cluster {
                         };
                         (to, input)
                     });
-                    self.queue.extend(input);
+                    match self.delay_ms(me, link) {
+                        0 => self.queue.extend(input),
+                        ms => self
+                            .in_transit
+                            .entry(self.now_ms + ms)
+                            .or_default()
+                            .extend(input),
+                    }
                 }
                 Output::SnapshotToLink { link, state } => {
                     let zxid = state.last_applied();
@@ -407,7 +423,9 @@ impl Cluster {
                 Output::CloseLink { link, reason: why } => {
                     self.trace.push(format!("{me} closes: {why}"));
                     if let Some((to, other, _)) = self.other_end(me, link) {
-                        self.links.retain(|(_, a, _, b)| *a != other && *b != other);
+                        self.links.retain(|(learner, a, leader, b)| {
+                            ![(*learner, *a), (*leader, *b)].contains(&(me, link))
+                        });
                         self.queue
                             .push_back((to, Input::LinkClosed { link: other }));
                     }

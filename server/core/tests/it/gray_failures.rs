@@ -15,14 +15,13 @@ fn step_downs(c: &Cluster, sid: i64) -> usize {
 }
 
 #[test]
-fn a_leader_whose_disk_hangs_gives_up_the_leadership() {
+fn a_leader_whose_disk_hangs_stays_while_the_followers_commit() {
     let mut c = three();
     let (conn, _) = c.connect(1, None);
     c.hang_disk(3);
     c.send(1, conn, 1, create("/a", 0));
     c.run(3000);
-    assert!(matches!(c.leader(), Some(1 | 2)), "{:#?}", c.trace);
-    assert_eq!(step_downs(&c, 3), 1);
+    assert_eq!((c.leader(), step_downs(&c, 3)), (Some(3), 0));
     c.send(1, conn, 2, create("/b", 0));
     assert_eq!(c.headers(conn), [(1, 0), (2, 0)]);
     c.heal_disk(3);
@@ -94,4 +93,30 @@ fn a_server_that_has_failed_to_lead_votes_again_if_the_others_need_it() {
     c.start(1);
     c.run(2000);
     assert_eq!(c.leader(), Some(3), "{:#?}", c.trace);
+}
+
+#[test]
+fn equally_slow_disks_elect_a_leader_at_the_first_attempt() {
+    let mut c = three();
+    (1..=3).for_each(|sid| c.hang_disk(sid));
+    c.transfer(3, Some(2));
+    // One step for acceptedEpoch and one for currentEpoch, each just within initLimit.
+    for _ in 0..2 {
+        c.run(4500);
+        for sid in [1, 3, 2] {
+            c.heal_disk(sid);
+            c.hang_disk(sid);
+            c.run(100);
+        }
+    }
+    assert_eq!((c.leader(), c.status(2).epoch.0), (Some(2), 2));
+}
+
+#[test]
+fn a_candidate_whose_disk_hangs_yields_to_a_quorum_of_healthy_followers() {
+    let mut c = three();
+    c.hang_disk(2);
+    c.transfer(3, Some(2));
+    c.run(2000);
+    assert_eq!((c.leader(), step_downs(&c, 2)), (Some(3), 1));
 }

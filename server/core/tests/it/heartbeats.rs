@@ -102,3 +102,29 @@ fn a_leader_that_stood_still_asks_before_it_answers_a_sync() {
     c.run(1000);
     assert_eq!(c.headers(reader), [(2, 0), (3, 0)]);
 }
+
+#[test]
+fn a_silent_follower_keeps_its_link_and_its_writes_until_the_sync_limit() {
+    let mut c = patient(2000);
+    let (conn, _) = c.connect(1, None);
+    c.begin_to_send(1, conn, [(1, create("/a", 0))]);
+    c.pause(1);
+    c.run(4000);
+    assert_eq!(c.status(3).learners.iter().filter(|l| l.synced).count(), 1);
+    c.resume(1, |_| ());
+    assert_eq!(c.headers(conn), [(1, 0)]);
+    assert_eq!(c.status(3).learners.iter().filter(|l| l.synced).count(), 2);
+}
+
+#[test]
+fn no_server_gives_up_its_role_if_no_other_leader_can_be_elected() {
+    for silent in [1, 3] {
+        let mut c = patient(2000);
+        c.kill(2);
+        c.pause(silent);
+        c.run(8000);
+        c.resume(silent, |_| ());
+        c.run(1000);
+        assert_eq!((c.leader(), c.status(3).epoch.0), (Some(3), 1), "{silent}");
+    }
+}

@@ -46,13 +46,13 @@ fn has_expired(c: &Cluster) -> bool {
 }
 
 /// Sends `request` at every step until the session expires, and returns for how long the client had heard nothing by
-/// then; `None` if its connection was closed.
+/// then. The connection must be closed before the expiry.
 fn silence_at_expiry(
     (mut c, conn): (Cluster, ConnId),
     sid: i64,
     flap_steps: u64,
     request: &Request,
-) -> Option<u64> {
+) -> u64 {
     c.loses_touches = Some(sid);
     let (mut silent_ms, mut is_closed) = (0, false);
     for step in 1..2000 {
@@ -67,12 +67,15 @@ fn silence_at_expiry(
         );
         c.run(STEP_MS);
         if has_expired(&c) {
-            return (!is_closed).then_some(silent_ms);
+            assert!(is_closed);
+            return silent_ms;
         }
         silent_ms += STEP_MS;
         for got in c.take(conn) {
-            silent_ms = 0;
-            is_closed |= matches!(got, ClientEvent::Closed(_));
+            match got {
+                ClientEvent::Frame(_) => silent_ms = 0,
+                ClientEvent::Closed(_) => is_closed = true,
+            }
         }
     }
     panic!("the session never expires");
@@ -87,7 +90,7 @@ fn a_server_whose_touches_are_lost_falls_silent_a_read_timeout_before_the_expiry
                     let holder = lock_holder(place, timeout_ms);
                     let silent_ms = silence_at_expiry(holder, place.0, flap_steps, &request);
                     assert!(
-                        silent_ms.is_none_or(|ms| ms > timeout_ms * 2 / 3),
+                        silent_ms > timeout_ms * 2 / 3,
                         "{place:?} {timeout_ms} {flap_steps} {request:?}: {silent_ms:?}"
                     );
                 }
@@ -148,4 +151,65 @@ fn a_reconnect_does_not_lengthen_the_session_timeout() {
         c.connect(2, Some(&session)).1.timeout_ms,
         session.timeout_ms
     );
+}
+
+/// Lets ten sessions with a timeout of 6 s ping in turn, and checks that each ping is answered within `within_ms`.
+#[track_caller]
+fn assert_pings_are_answered(
+    place: (i64, bool, &[i64]),
+    flags: i32,
+    within_ms: usize,
+    fault: impl Fn(&mut Cluster),
+) {
+    let ((mut c, first), sid) = (lock_holder(place, 6000), place.0);
+    c.send(sid, first, 2, Request::CloseSession);
+    let conns = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].map(|n| {
+        let (conn, _) = c.connect(sid, None);
+        c.send(sid, conn, 1, create(&format!("/{n}"), flags));
+        assert_eq!(c.headers(conn), [(1, 0)]);
+        conn
+    });
+    fault(&mut c);
+    for step in 0..45_usize {
+        c.send(sid, conns[step % 10], -2, Request::Ping);
+        c.run(200);
+        if let Some(due) = (step + 1).checked_sub(within_ms / 200) {
+            assert_eq!(c.headers(conns[due % 10]), [(-2, 0)], "{place:?} {step}");
+        }
+    }
+}
+
+#[test]
+fn renewals_may_take_a_fifth_of_the_timeout() {
+    for (sid, one_way_ms) in [(1, 590), (3, 590), (4, 295)] {
+        assert_pings_are_answered((sid, false, &[]), EPHEMERAL, 1200, |c| {
+            c.delays_ms = (one_way_ms, one_way_ms)
+        });
+    }
+}
+
+#[test]
+fn renewals_need_only_one_fast_link() {
+    for (sid, masters) in [(1, false), (3, false), (4, false), (4, true)] {
+        for delays_ms in [(1500, 0), (0, 60_000)] {
+            assert_pings_are_answered((sid, masters, &[]), EPHEMERAL, 200, |c| {
+                c.delays_ms = delays_ms
+            });
+        }
+    }
+}
+
+#[test]
+fn renewals_wait_for_no_disk_even_under_an_apache_leader() {
+    for like_apache in [&[][..], &[3]] {
+        assert_pings_are_answered((1, false, like_apache), EPHEMERAL, 200, |c| {
+            (1..=3).for_each(|sid| c.hang_disk(sid));
+            c.connect(3, None);
+        });
+    }
+}
+
+#[test]
+fn a_session_without_ephemerals_never_waits_for_a_renewal() {
+    assert_pings_are_answered((1, false, &[]), 0, 200, |c| c.delays_ms = (1500, 1500));
 }

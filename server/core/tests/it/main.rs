@@ -42,6 +42,7 @@ mod scripted;
 mod session_moves;
 mod sessions;
 mod shared_reads;
+mod slow_sync;
 mod stray_packets;
 mod superseded_links;
 mod suspended_connections;

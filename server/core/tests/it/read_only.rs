@@ -9,6 +9,7 @@ use crate::helpers::{THREE, create, exists};
 /// Three members that elected the third, and serve reads alone.
 fn three() -> Cluster {
     let mut c = Cluster::new(THREE);
+    c.hold.waits_if_isolated = true;
     c.sessions = SessionModes {
         read_only_mode: true,
         ..SessionModes::default()

@@ -74,6 +74,7 @@ pub(crate) fn info(sid: i64) -> LearnerInfo {
         supports_transfer: true,
         supports_heartbeats: false,
         supports_keeper: false,
+        supports_lease_link: false,
         instance: None,
     }
 }

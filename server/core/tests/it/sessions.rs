@@ -50,6 +50,7 @@ fn sync() -> Request {
 
 fn four(sessions: SessionModes) -> Cluster {
     let mut c = Cluster::new(FOUR);
+    c.hold.waits_if_isolated = true;
     c.sessions = sessions;
     for sid in [1, 2, 3, 4] {
         c.start(sid);

@@ -207,6 +207,18 @@ fn heartbeats_are_answered_and_missed_from_newleader_on() {
     ];
     says(&mut s, link, packets);
     s.run(1500);
+    assert!(!s.has_closed(link), "no other leader can be elected yet");
+    let nobody = zk_wire::election::WireVote {
+        leader: None,
+        zxid: None,
+        epoch: None,
+    };
+    s.votes(
+        zk_wire::Sid(2),
+        zk_wire::election::ServerState::Looking,
+        nobody,
+        zk_wire::Round(1),
+    );
     assert!(s.has_closed(link));
 }
 

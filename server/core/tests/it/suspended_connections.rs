@@ -14,9 +14,10 @@ const LOST: ClientEvent = ClientEvent::Closed("this server lost its leader");
 pub(crate) const MOVED: ClientEvent =
     ClientEvent::Closed("its session may have moved to another server during the leader change");
 
-/// Three members that elected the third, and a client of each.
+/// Three members that elected the third, and a client of each. `quorate.hold.timeMaxMs` is set.
 fn three() -> (Cluster, [ConnId; 3]) {
     let mut c = Cluster::new(THREE);
+    c.hold.waits_if_isolated = true;
     for sid in [1, 2, 3] {
         c.start(sid);
     }
@@ -140,6 +141,7 @@ fn a_client_is_held_as_long_as_the_settings_say_by_a_server_that_stood_still_too
     for stands_still in [false, true] {
         let mut c = Cluster::new(THREE);
         c.hold.time_max_ms = 1500;
+        c.hold.waits_if_isolated = true;
         (1..=3).for_each(|sid| c.start(sid));
         c.run(3000);
         let (conn, _) = c.connect(1, None);
@@ -303,6 +305,7 @@ fn who_came_back_while_its_write_was_under_way_is_held_like_others() {
 fn what_a_client_sends_ahead_of_its_session_waits_for_the_next_leader() {
     let line = |sid| format!("server.{sid}=h{sid}:2888:3888\n");
     let mut c = Cluster::new(&(1..=5).map(line).collect::<String>());
+    (c.session_timeout_ms, c.hold.waits_if_isolated) = (20_000, true);
     (1..=5).for_each(|sid| c.start(sid));
     c.run(3000);
     assert_eq!(c.leader(), Some(5));
@@ -335,6 +338,8 @@ fn what_a_client_sends_ahead_of_its_session_waits_for_the_next_leader() {
 #[test]
 fn a_ping_during_a_long_election_is_answered_when_the_lease_is_renewed() {
     let (mut c, [pings, ..]) = three();
+    c.send(1, pings, 9, create("/lock", 1));
+    assert_eq!(c.headers(pings), [(9, 0)]);
     let silent = c.connect(1, None).0;
     c.cut_off(2);
     c.kill(3);
@@ -487,4 +492,28 @@ fn a_request_behind_the_connect_outlives_the_epoch_that_its_session_used_up() {
     c.send(3, conn, 1, create("/a", 0));
     c.run(1000);
     assert_eq!(c.full_headers(conn)[1..], [(1, 0x2_0000_0001, 0)]);
+}
+
+#[test]
+fn by_default_an_isolated_server_releases_its_clients_after_a_second() {
+    let mut c = crate::helpers::three();
+    let (conn, _) = c.connect(1, None);
+    (2..=3).for_each(|sid| c.kill(sid));
+    c.run(999);
+    assert_eq!(c.take(conn), []);
+    c.run(1);
+    assert!(matches!(c.take(conn)[..], [ClientEvent::Closed(_)]));
+}
+
+#[test]
+fn by_default_clients_wait_for_a_slow_leader_change() {
+    let mut c = crate::helpers::three();
+    let (conn, _) = c.connect(1, None);
+    c.hang_disk(2);
+    c.kill(3);
+    c.send(1, conn, 1, create("/a", 0));
+    c.run(2500);
+    c.heal_disk(2);
+    c.run(0);
+    assert_eq!(c.headers(conn), [(1, 0)]);
 }

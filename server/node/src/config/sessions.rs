@@ -51,6 +51,7 @@ pub(super) fn suspension_limits(r: &Reader) -> Result<HoldSettings, ConfigError>
     let default = HoldSettings::default();
     Ok(HoldSettings {
         time_max_ms: r.count("quorate.hold.timeMaxMs", default.time_max_ms, 0, "10000")?,
+        waits_if_isolated: r.text("quorate.hold.timeMaxMs").is_some(),
         requests_max: r.count("quorate.hold.requestsMax", default.requests_max, 1, "10000")?,
         bytes_max: r.count("quorate.hold.bytesMax", default.bytes_max, 1, "67108864")?,
     })

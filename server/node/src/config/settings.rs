@@ -85,6 +85,8 @@ pub struct Settings {
     pub snap_bytes: u64,
     /// `commitLogCount`: the maximum number of committed transactions kept in memory to synchronize learners.
     pub history_len: usize,
+    /// `leader.maxConcurrentSnapSyncs`: the number of snapshots in progress at which observers wait for theirs.
+    pub concurrent_snapshots: usize,
     /// `preAllocSize` in bytes: the step by which transaction log files are preallocated.
     pub preallocate_bytes: u64,
     /// `datadir.autocreate`: whether missing data directories are created.
@@ -285,6 +287,7 @@ impl Settings {
             snap_count: r.at_least("snapCount", 100_000, 2, Fallback::Minimum)?,
             snap_bytes: storage::snap_bytes(r)?,
             history_len: storage::history_len(r)?,
+            concurrent_snapshots: storage::concurrent_snapshots(r)?,
             preallocate_bytes: storage::preallocate_bytes(r)?,
             create_data_dir: r.boolean("datadir.autocreate", true)?,
             create_database: r.boolean("db.autocreate", true)? && !awaits_members,

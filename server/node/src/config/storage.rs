@@ -28,6 +28,13 @@ pub(super) fn history_len(r: &Reader) -> Result<usize, ConfigError> {
     Ok(to_usize(len))
 }
 
+/// Reads `leader.maxConcurrentSnapSyncs`, the number of snapshots in progress at which observers wait for theirs.
+pub(super) fn concurrent_snapshots(r: &Reader) -> Result<usize, ConfigError> {
+    let default = zk_core::HistoryLimits::default().concurrent_snapshots as u64;
+    let key = "leader.maxConcurrentSnapSyncs";
+    Ok(to_usize(r.at_least(key, default, 1, Fallback::Minimum)?))
+}
+
 /// Reads `preAllocSize` and converts it from KiB to bytes.
 pub(super) fn preallocate_bytes(r: &Reader) -> Result<u64, ConfigError> {
     let kb = r.int_or_fallback("preAllocSize", 65_536, 0..=i64::MAX, Fallback::Minimum)?;

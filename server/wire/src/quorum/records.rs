@@ -28,6 +28,8 @@ pub struct LearnerInfo {
     pub supports_heartbeats: bool,
     /// Whether the learner has Keeper's extensions enabled. Sent as a capability bit after the fields that Apache reads.
     pub supports_keeper: bool,
+    /// Whether the learner supports [`super::SessionPacket::LeaseLinkOffer`]. Sent as a capability bit.
+    pub supports_lease_link: bool,
     /// Identifies the learner's process. `None` for Apache servers and earlier Quorate releases, which do not support
     /// [`super::Packet::Sessions`].
     pub instance: Option<Instance>,
@@ -58,6 +60,9 @@ const SUPPORTS_HEARTBEATS: i32 = 2;
 
 /// Capability bit: the learner can execute Keeper's writes as a leader, and supports [`super::Packet::KeeperSupport`].
 const SUPPORTS_KEEPER: i32 = 4;
+
+/// Capability bit: the learner supports [`super::SessionPacket::LeaseLinkOffer`].
+const SUPPORTS_LEASE_LINK: i32 = 8;
 
 /// A step of a leadership transfer or graceful shutdown. Sent only to servers that announced support for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -142,7 +147,8 @@ impl LearnerInfo {
         let bit_if = |can: bool, what: i32| if can { what } else { 0 };
         let capabilities = bit_if(self.supports_transfer, SUPPORTS_TRANSFER)
             | bit_if(self.supports_heartbeats, SUPPORTS_HEARTBEATS)
-            | bit_if(self.supports_keeper, SUPPORTS_KEEPER);
+            | bit_if(self.supports_keeper, SUPPORTS_KEEPER)
+            | bit_if(self.supports_lease_link, SUPPORTS_LEASE_LINK);
         if capabilities != 0 || self.instance.is_some() {
             w.i32(CAPABILITIES_MAGIC);
             w.i32(capabilities);
@@ -187,6 +193,7 @@ impl LearnerInfo {
             supports_transfer: capabilities & SUPPORTS_TRANSFER != 0,
             supports_heartbeats: capabilities & SUPPORTS_HEARTBEATS != 0,
             supports_keeper: capabilities & SUPPORTS_KEEPER != 0,
+            supports_lease_link: capabilities & SUPPORTS_LEASE_LINK != 0,
             instance,
         })
     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::{decode_touched, encode_touched};
 use crate::error::DecodeError;
-use crate::ids::{Epoch, SessionId};
+use crate::ids::{Epoch, SessionId, Sid};
 use crate::jute::{Reader, Writer};
 
 /// Maximum number of session entries per packet, which keeps a packet below 512 KiB.
@@ -48,6 +48,21 @@ pub enum SessionPacket {
         /// timer.
         all_alive: bool,
     },
+    /// Leader to learner, before DIFF, TRUNC or SNAP: the learner may open a second connection for renewals (a lease
+    /// link), and may report the progress of its synchronization with empty PING replies.
+    LeaseLinkOffer {
+        /// Identifies the leader's process and epoch.
+        token: u64,
+    },
+    /// Learner to leader: the first packet on a lease link.
+    AttachLeaseLink {
+        /// The token of the leader's offer.
+        token: u64,
+        /// The learner's server id.
+        sid: Sid,
+        /// The id of the learner's [`super::Instance`].
+        instance: u64,
+    },
 }
 
 impl SessionPacket {
@@ -76,6 +91,20 @@ impl SessionPacket {
                 w.i32(6);
                 w.bool(*all_alive);
             }
+            Self::LeaseLinkOffer { token } => {
+                w.i32(7);
+                w.i64(token.cast_signed());
+            }
+            Self::AttachLeaseLink {
+                token,
+                sid,
+                instance,
+            } => {
+                w.i32(8);
+                w.i64(token.cast_signed());
+                w.i64(sid.0);
+                w.i64(instance.cast_signed());
+            }
         }
         w.into_bytes()
     }
@@ -101,6 +130,14 @@ impl SessionPacket {
             5 => Self::Renew(decode_touched(Some(r.into_rest()))?),
             6 => Self::Renewed {
                 all_alive: r.bool()?,
+            },
+            7 => Self::LeaseLinkOffer {
+                token: r.i64()?.cast_unsigned(),
+            },
+            8 => Self::AttachLeaseLink {
+                token: r.i64()?.cast_unsigned(),
+                sid: Sid(r.i64()?),
+                instance: r.i64()?.cast_unsigned(),
             },
             _ => return Ok(None),
         }))

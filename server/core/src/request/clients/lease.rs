@@ -13,8 +13,11 @@
 //! The margin covers network delay and clock drift. The guarantee does not depend on when a failure is detected.
 //!
 //! If too little of the lease is left, outgoing frames are withheld in order until a renewal, and later requests wait
-//! in the backlog (`backlog.rs`). A session without ephemeral nodes holds no lock, so only its ping replies need a
-//! lease. Local sessions have no lease.
+//! in the backlog (`backlog.rs`). A session without ephemeral nodes holds no lock, so nothing is withheld from it.
+//! Local sessions have no lease.
+//!
+//! Silence does not stop every client: kazoo's timer restarts whenever it sends, and an idle ClickHouse waits for a
+//! full T. So the server also closes the connection before the margin begins.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -32,12 +35,15 @@ use crate::time::Mono;
 /// the session timeout. Covers the client's read timeout and a margin.
 const RESERVE: u64 = 16;
 
+/// A lease has lapsed if no more than this remains, in twentieths of the session timeout. Covers the margin.
+const LAPSED: u64 = 3;
+
 /// A request triggers a renewal if less lease remains than this, in twentieths of the session timeout. Renewing early
 /// keeps a busy client from waiting.
 const RENEW_BELOW: u64 = 18;
 
-/// The shortest lease renewal, in twentieths of the session timeout. Just long enough to send a notification to an idle
-/// client, so that the expiry of a dead client is postponed as little as possible.
+/// The shortest lease renewal, in twentieths of the session timeout, before the latency of renewals is added. Just long
+/// enough to send a notification to an idle client, so that a dead client's expiry is postponed as little as possible.
 const RENEWAL_MIN: u64 = 17;
 
 /// The longest client silence after which a lease is still renewed, in twentieths of the session timeout. Pings are due
@@ -55,6 +61,12 @@ const BATCH_MAX_MS: u64 = 100;
 /// Once this many lease renewals are waiting, they are sent to the leader without delay. Pings stay unanswered until
 /// their renewal, and count against the server's limit of requests in progress.
 const BATCH_FULL: usize = 64;
+
+/// Minimum time between two batches while the first is in flight.
+const PIPELINE_SPACING_MS: u64 = 5;
+
+/// Maximum number of batches in flight.
+const IN_FLIGHT_MAX: usize = 1024;
 
 /// Memory overhead in bytes of an outgoing frame that waits for a lease renewal.
 const FRAME_OVERHEAD: u64 = 64;
@@ -87,6 +99,10 @@ pub(super) struct Lease {
     valid_until: Mono,
     /// The last time at which the client sent a frame, or was waiting for a reply from this server.
     last_active_at: Mono,
+    /// The send time of the latest renewal, while it is in flight.
+    renewing_since: Option<Mono>,
+    /// This connection's key in `Renewals::checks`.
+    check_at: Mono,
     /// Outgoing frames that wait for a lease renewal, oldest first. Later frames queue behind them.
     withheld: VecDeque<ReplyFrame>,
 }
@@ -99,13 +115,25 @@ impl Lease {
         Self {
             valid_until: now.plus(full_timeout_ms(timeout_ms)),
             last_active_at: now,
+            renewing_since: None,
+            check_at: now,
             withheld: VecDeque::new(),
         }
     }
 
-    /// Shortens a new lease after the session timeout was reduced by `by_ms`.
-    pub(super) fn shorten(&mut self, by_ms: u64) {
-        self.valid_until = Mono::from_ms(self.valid_until.as_ms().saturating_sub(by_ms));
+    /// Whether a renewal was sent so recently that another would gain little.
+    fn is_renewing(&self, timeout_ms: i32, now: Mono) -> bool {
+        self.renewing_since
+            .is_some_and(|at| now < at.plus(twentieths(1, timeout_ms)))
+    }
+
+    /// The time at which the lease lapses, rounded down so that many connections share one timer.
+    fn lapses_at(&self, timeout_ms: i32) -> Mono {
+        let at = self
+            .valid_until
+            .as_ms()
+            .saturating_sub(twentieths(LAPSED, timeout_ms));
+        Mono::from_ms(at - at % batch_ms(timeout_ms).max(1))
     }
 
     fn has_left(&self, part: u64, timeout_ms: i32, now: Mono) -> bool {
@@ -127,15 +155,16 @@ impl Lease {
     /// Returns the timeout for a keep-alive that is sent to the leader at `now`, chosen so that the session expires one
     /// session timeout after the client's last activity (but not sooner than `RENEWAL_MIN` allows). `None` if the
     /// client has been silent for too long.
-    fn renewal_ms(&self, timeout_ms: i32, now: Mono) -> Option<u64> {
+    fn renewal_ms(&self, timeout_ms: i32, latency_ms: u64, now: Mono) -> Option<u64> {
         let silent_ms = now.as_ms().saturating_sub(self.last_active_at.as_ms());
-        let min_ms = twentieths(RENEWAL_MIN, timeout_ms);
+        let min_ms =
+            full_timeout_ms(timeout_ms).min(twentieths(RENEWAL_MIN, timeout_ms) + 2 * latency_ms);
         (silent_ms <= twentieths(SILENCE_MAX, timeout_ms))
             .then(|| (full_timeout_ms(timeout_ms) - silent_ms).max(min_ms))
     }
 }
 
-/// Batches the lease renewals of all connections. At most one batch is in flight.
+/// Batches the lease renewals of all connections. Batches are pipelined, and complete in order.
 #[derive(Debug, Default)]
 pub(super) struct Renewals {
     requested: BTreeSet<ConnId>,
@@ -143,8 +172,12 @@ pub(super) struct Renewals {
     due: Option<Mono>,
     /// The time at which the last renewal batch was sent.
     sent_at: Option<Mono>,
-    /// The renewal batch in flight: each connection, and its new `valid_until` once the leader confirms.
-    in_flight: Option<Vec<(ConnId, Mono)>>,
+    /// The batches in flight: the send time, and each connection with its new `valid_until` once the leader confirms.
+    in_flight: VecDeque<(Mono, Vec<(ConnId, Mono)>)>,
+    /// The time that the last batch took.
+    latency_ms: u64,
+    /// The next time to check whether each lease has lapsed. A renewal leaves the entry as it is.
+    checks: BTreeSet<(Mono, ConnId)>,
     /// Invariant: the total memory (`weight`) of the outgoing frames that wait for a lease renewal, over all
     /// connections.
     withheld_bytes: u64,
@@ -173,13 +206,20 @@ impl Renewals {
     /// Cancels the renewal request of a closed connection, and drops its withheld frames.
     pub(super) fn forget(&mut self, id: ConnId, lease: &mut Lease) {
         self.requested.remove(&id);
+        self.checks.remove(&(lease.check_at, id));
         self.take_withheld(lease);
     }
 
-    /// Discards the lease renewals in flight after the leader is lost. Connections request a new renewal when they
-    /// resume under the next leader.
-    pub(super) fn abort(&mut self) {
-        self.in_flight = None;
+    fn schedule_check(&mut self, id: ConnId, lease: &mut Lease, at: Mono) {
+        self.checks.remove(&(lease.check_at, id));
+        lease.check_at = at;
+        self.checks.insert((at, id));
+    }
+
+    /// Shortens a new lease after the session timeout was reduced by `by_ms`, to `timeout_ms`.
+    pub(super) fn shorten(&mut self, id: ConnId, lease: &mut Lease, by_ms: u64, timeout_ms: i32) {
+        lease.valid_until = Mono::from_ms(lease.valid_until.as_ms().saturating_sub(by_ms));
+        self.schedule_check(id, lease, lease.lapses_at(timeout_ms));
     }
 }
 
@@ -191,7 +231,62 @@ impl Clients {
     /// Starts the lease of a connection whose global session is about to be created or revalidated.
     pub(crate) fn begin_lease(&mut self, id: ConnId) {
         if let Some(conn) = self.conns.get_mut(&id) {
-            conn.lease = Some(Lease::new(self.now, conn.timeout_ms));
+            if let Some(old) = &mut conn.lease {
+                self.renewals.forget(id, old);
+            }
+            let lease = conn.lease.insert(Lease::new(self.now, conn.timeout_ms));
+            self.renewals
+                .schedule_check(id, lease, lease.lapses_at(conn.timeout_ms));
+        }
+    }
+
+    /// Discards the renewals in flight after the leader is lost. Connections request new ones when they resume.
+    pub(crate) fn abort_renewal(&mut self) {
+        self.renewals.in_flight.clear();
+        for lease in self
+            .conns
+            .values_mut()
+            .filter_map(|conn| conn.lease.as_mut())
+        {
+            lease.renewing_since = None;
+        }
+    }
+
+    /// Returns the next time at which a lease may lapse.
+    pub(crate) fn lease_deadline(&self) -> Option<Mono> {
+        self.renewals.checks.first().map(|(at, _)| *at)
+    }
+
+    /// Closes the connections whose lease has lapsed: that of an active lock holder always, and the others only if the
+    /// leader has been silent for a third of their timeout. Another server may still be able to save their sessions.
+    pub(crate) fn close_lapsed(
+        &mut self,
+        db: &Database,
+        leader_contact: Option<Mono>,
+        out: &mut Outputs,
+    ) {
+        let now = self.now;
+        while self.lease_deadline().is_some_and(|at| at <= now)
+            && let Some((_, id)) = self.renewals.checks.pop_first()
+        {
+            let Some(conn) = self.conns.get_mut(&id) else {
+                continue;
+            };
+            let Some(lease) = &mut conn.lease else {
+                continue;
+            };
+            let (timeout_ms, lapses_at) = (conn.timeout_ms, lease.lapses_at(conn.timeout_ms));
+            let is_cut_off =
+                leader_contact.is_none_or(|at| at.plus(full_timeout_ms(timeout_ms) / 3) <= now);
+            let is_active = !lease.has_left(RENEW_BELOW, timeout_ms, lease.last_active_at);
+            if now < lapses_at {
+                self.renewals.schedule_check(id, lease, lapses_at);
+            } else if is_cut_off || is_active && db.ephemerals_of(conn.session).next().is_some() {
+                self.close(id, "the leader did not confirm its session in time", out);
+            } else {
+                self.renewals
+                    .schedule_check(id, lease, now.plus(twentieths(1, timeout_ms).max(1)));
+            }
         }
     }
 
@@ -221,7 +316,7 @@ impl Clients {
         let is_ping = kind == FrameKind::PingReply;
         let is_allowed = !lease.is_withholding()
             && (lease.has_left(RESERVE, conn.timeout_ms, self.now)
-                || !is_ping && db.ephemerals_of(conn.session).next().is_none());
+                || db.ephemerals_of(conn.session).next().is_none());
         if is_allowed {
             return true;
         }
@@ -272,10 +367,15 @@ impl Clients {
         }
     }
 
-    /// Returns the time at which the next renewal batch is due; `None` if none is requested or one is in flight.
+    /// Returns the time at which the next renewal batch is due; `None` if none is requested or the pipeline is full.
     pub(crate) fn renewal_deadline(&self) -> Option<Mono> {
         let renewals = &self.renewals;
-        renewals.due.filter(|_| renewals.in_flight.is_none())
+        let due = renewals
+            .due
+            .filter(|_| renewals.in_flight.len() < IN_FLIGHT_MAX)?;
+        Some(renewals.in_flight.back().map_or(due, |(sent_at, _)| {
+            due.max(sent_at.plus(PIPELINE_SPACING_MS))
+        }))
     }
 
     /// Starts the next batch of lease renewals if it is due, and returns the sessions that the leader should keep
@@ -287,12 +387,15 @@ impl Clients {
         while touches.len() < SESSIONS_PER_PACKET
             && let Some(id) = self.renewals.requested.pop_first()
         {
-            let Some(conn) = self.conns.get(&id) else {
+            let Some(conn) = self.conns.get_mut(&id) else {
                 continue;
             };
-            let lease = conn.lease.as_ref();
-            let lease = lease.filter(|lease| !lease.is_fresh(conn.timeout_ms, now));
-            if let Some(ms) = lease.and_then(|lease| lease.renewal_ms(conn.timeout_ms, now)) {
+            if let Some(lease) = &mut conn.lease
+                && !lease.is_fresh(conn.timeout_ms, now)
+                && !lease.is_renewing(conn.timeout_ms, now)
+                && let Some(ms) = lease.renewal_ms(conn.timeout_ms, self.renewals.latency_ms, now)
+            {
+                lease.renewing_since = Some(now);
                 touches.push((conn.session, i32::try_from(ms).unwrap_or(i32::MAX)));
                 batch.push((id, now.plus(ms)));
             }
@@ -302,11 +405,11 @@ impl Clients {
             return None;
         }
         self.renewals.sent_at = Some(now);
-        self.renewals.in_flight = Some(batch);
+        self.renewals.in_flight.push_back((now, batch));
         Some(touches)
     }
 
-    /// Extends the leases whose renewal was in flight, now that the leader has confirmed it. Returns the requests that
+    /// Extends the leases of the oldest batch in flight, now that the leader has confirmed it. Returns the requests that
     /// were waiting for the renewal.
     ///
     /// `all_alive` means that the leader found all of those sessions alive, which an Apache leader does not report. If
@@ -319,7 +422,11 @@ impl Clients {
         out: &mut Outputs,
     ) -> Vec<ReleasedRequests> {
         let (now, mut released) = (self.now, Vec::new());
-        for (id, valid_until) in self.renewals.in_flight.take().unwrap_or_default() {
+        let Some((sent_at, batch)) = self.renewals.in_flight.pop_front() else {
+            return released;
+        };
+        self.renewals.latency_ms = now.as_ms() - sent_at.as_ms();
+        for (id, valid_until) in batch {
             let Some(conn) = self.conns.get_mut(&id) else {
                 continue;
             };
@@ -331,7 +438,10 @@ impl Clients {
                 continue;
             }
             lease.valid_until = lease.valid_until.max(valid_until);
-            if !lease.has_left(RESERVE, conn.timeout_ms, now) {
+            lease.renewing_since.take_if(|at| *at == sent_at);
+            if !lease.has_left(RESERVE, conn.timeout_ms, now)
+                && db.ephemerals_of(conn.session).next().is_some()
+            {
                 self.renewals.request(id, 0, now);
                 continue;
             }

@@ -8,7 +8,8 @@
 //! # Suspending
 //!
 //! When a server's role ends, [`Clients::suspend`] gives each connection a deadline: `quorate.hold.timeMaxMs`, or half
-//! of the session timeout if that is less. Until then:
+//! of the session timeout if that is less. It closes earlier if its lease lapses, or if this server is isolated
+//! (`peer/suspension.rs`). Until then:
 //!
 //! - Writes in flight stay in the connection's queue, with their original bodies and identities.
 //! - New requests, including reads, wait in the backlog (`backlog.rs`). A connection closes if its request takes the
@@ -210,11 +211,6 @@ impl Clients {
         }
     }
 
-    /// Discards the renewal of session leases (`lease.rs`) that is in flight, after the leader is lost.
-    pub(crate) fn abort_renewal(&mut self) {
-        self.renewals.abort();
-    }
-
     /// Closes the suspended connections whose clients accept read-only mode, so that they reconnect and can read.
     /// Sessions with ephemeral nodes stay suspended, because read-only mode would not admit them.
     pub(crate) fn close_read_only_capable(&mut self, db: &Database, out: &mut Outputs) {
@@ -282,6 +278,21 @@ impl Clients {
             self.end_suspension(id, HoldEndReason::Time, out);
         }
         self.update_suspension_deadline();
+    }
+
+    /// Closes all suspended connections before their deadlines, because no leader is in sight.
+    pub(crate) fn close_suspended(&mut self, out: &mut Outputs) {
+        for id in self.ids_where(|_, conn| conn.suspended_until.is_some()) {
+            out.push(Output::Event(PeerEvent::HoldEnded {
+                reason: HoldEndReason::Time,
+            }));
+            self.close(
+                id,
+                "this server lost its leader, and no quorum is electing one",
+                out,
+            );
+        }
+        self.next_suspension_deadline = None;
     }
 
     /// Closes a connection that cannot resume under a new leader or has exceeded a limit on buffered frames, and

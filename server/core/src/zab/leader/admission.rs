@@ -38,7 +38,7 @@ impl Leading {
         }
     }
 
-    fn links_where(&self, holds: impl Fn(LinkId, &Link) -> bool) -> Vec<LinkId> {
+    pub(super) fn links_where(&self, holds: impl Fn(LinkId, &Link) -> bool) -> Vec<LinkId> {
         let found = self.links.iter().filter(|(id, link)| holds(**id, link));
         found.map(|(id, _)| *id).collect()
     }

@@ -68,6 +68,12 @@ impl Backlog {
     }
 }
 
+/// The leader stops proposing at half of the limit on bytes that wait for the disk, so that a learner that keeps pace
+/// with it stays below its own limit.
+fn pending_bytes_max(local: &Local) -> u64 {
+    local.cfg.limits.disk_backlog_bytes / 2
+}
+
 fn cost_of(ask: &WriteRequest, local: &Local) -> u64 {
     let estimator = Estimator {
         db: &local.db,
@@ -132,16 +138,18 @@ impl Leading {
         self.backlog.queue.push_back((queued, cost));
     }
 
+    /// Whether the leader's own disk stops its proposals.
+    pub(super) fn is_disk_backlog_full(local: &Local) -> bool {
+        local.disk.backlog_bytes() > pending_bytes_max(local)
+    }
+
     fn may_propose(&self, local: &Local) -> bool {
-        // Stop proposing at half of the limit on bytes that wait for the disk, so that a learner that keeps pace with
-        // this leader stays below its own limit.
-        let bytes_max = local.cfg.limits.disk_backlog_bytes / 2;
         self.transfer.is_none()
-            && local.disk.backlog_bytes() <= bytes_max
+            && !Self::is_disk_backlog_full(local)
             && self
                 .stage
                 .broadcast()
-                .is_some_and(|b| b.has_room(bytes_max))
+                .is_some_and(|b| b.has_room(pending_bytes_max(local)))
     }
 
     /// Whether the oldest request in the backlog can be processed now.

@@ -2,8 +2,9 @@
 //!
 //! This is Raft's ReadIndex. After the request arrives, the leader sends a numbered PING, called a probe. A follower
 //! that answers has not accepted a later epoch, and a later leader needs at least one member of every quorum to accept
-//! its epoch. One round of probes is in flight at a time, and requests that arrive meanwhile share the next round. The
-//! commit of a later proposal is equivalent proof. No clock is involved.
+//! its epoch. Syncs that arrive during a round of probes share the next one. A lease renewal is a batch already and has
+//! a deadline, so it starts its own round at once. The commit of a later proposal is equivalent proof. No clock is
+//! involved.
 
 use std::collections::VecDeque;
 
@@ -28,6 +29,15 @@ pub(super) enum ConfirmedAction {
     Renewal { renewer: Renewer, all_alive: bool },
     /// The rejection of a learner whose data is from a later epoch than the leader's.
     ForeignHistory(LinkId),
+}
+
+impl ConfirmedAction {
+    fn renewer(self) -> Option<Renewer> {
+        match self {
+            Self::Renewal { renewer, .. } => Some(renewer),
+            Self::Sync(_) | Self::ForeignHistory(_) => None,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -57,7 +67,7 @@ impl Waiter {
 /// The rounds of probes (PINGs with which a quorum confirms the leadership), and the actions that wait for them.
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
-    /// The last round of confirmation PINGs that was started. Invariant: equal to `confirmed` or `confirmed + 1`.
+    /// The last round of confirmation PINGs that was started. Invariant: at least `confirmed`.
     started: u64,
     /// The last round of confirmation PINGs that a quorum has answered.
     confirmed: u64,
@@ -123,8 +133,13 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) {
-        let is_proven = self.confirmations.waiters.is_empty()
-            && self.has_quorum(local, |id, _| Some(id) == from);
+        let follower = from.map(|link| self.follower_of(link).unwrap_or(link));
+        // The answers to one renewer stay in order, but may overtake all other actions.
+        let precedes = |earlier: &Waiter| {
+            action.renewer().is_none() || earlier.action.renewer() == action.renewer()
+        };
+        let is_proven = self.has_quorum(local, |id, _| Some(id) == follower)
+            && !self.confirmations.waiters.iter().any(precedes);
         let is_skipped = local.cfg.like_apache && from.is_some();
         let Stage::Broadcast(b) = &mut self.stage else {
             return;
@@ -138,7 +153,33 @@ impl Leading {
             waiter.run(b, local, now, out);
         } else {
             self.confirmations.waiters.push_back(waiter);
+            if action.renewer().is_some() {
+                self.start_round(out);
+                self.probe_lease_links(out);
+            }
             self.advance_confirmations(local, now, out);
+        }
+    }
+
+    fn start_round(&mut self, out: &mut Outputs) {
+        self.confirmations.started += 1;
+        for (id, link) in &self.links {
+            self.confirmations.probe(*id, link, out);
+        }
+    }
+
+    /// Repeats the probes of the latest round on the followers' lease links.
+    fn probe_lease_links(&self, out: &mut Outputs) {
+        let zxid = probe_zxid(self.confirmations.started);
+        for &link in self
+            .lease_links
+            .keys()
+            .filter(|id| self.follower_of(**id).is_some())
+        {
+            out.push(Output::ToLink {
+                link,
+                packet: Packet::Ping { zxid },
+            });
         }
     }
 
@@ -158,8 +199,8 @@ impl Leading {
         self.advance_confirmations(local, now, out);
     }
 
-    /// Completes the current round of confirmation PINGs if a quorum has answered it, and starts the next round if any
-    /// action is waiting.
+    /// Completes the rounds of confirmation PINGs that a quorum has answered, and starts the next round if an action
+    /// still waits after the last.
     pub(super) fn advance_confirmations(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
         while !self.is_inactive() {
             let Confirmations {
@@ -169,18 +210,16 @@ impl Leading {
                 if self.confirmations.waiters.is_empty() {
                     return;
                 }
-                self.confirmations.started += 1;
-                for (id, link) in &self.links {
-                    self.confirmations.probe(*id, link, out);
-                }
+                self.start_round(out);
                 continue;
             }
-            if !self.has_quorum(local, |_, link| link.answered_round == started) {
+            let round = confirmed + 1;
+            if !self.has_quorum(local, |_, link| link.answered_round >= round) {
                 return;
             }
-            self.confirmations.confirmed = started;
+            self.confirmations.confirmed = round;
             let waiters = &mut self.confirmations.waiters;
-            while let Some(waiter) = waiters.pop_front_if(|waiter| waiter.round <= started)
+            while let Some(waiter) = waiters.pop_front_if(|waiter| waiter.round <= round)
                 && let Stage::Broadcast(b) = &mut self.stage
             {
                 waiter.run(b, local, now, out);

@@ -42,6 +42,7 @@ impl Leading {
             link.instance = instance.map(|instance| instance.id);
             link.supports_transfer = info.supports_transfer;
             link.heartbeats = info.supports_heartbeats;
+            link.supports_lease_link = info.supports_lease_link && instance.is_some();
             link.shares_keeper = info.supports_keeper && local.cfg.keeper.is_some();
             link.state = LinkState::AwaitEpoch;
             if link.has_timeline
@@ -128,7 +129,7 @@ impl Leading {
     }
 
     /// Counts a learner, or this server if `learner` is `None`, towards the quorum that chooses the new epoch. With a
-    /// quorum, writes that epoch to `acceptedEpoch`.
+    /// quorum, writes that epoch to `acceptedEpoch` and sends LEADERINFO, so that all disks work in parallel.
     pub(super) fn count_for_epoch(
         &mut self,
         local: &mut Local,
@@ -151,23 +152,13 @@ impl Leading {
             return;
         }
         let epoch = *epoch;
-        self.stage = Stage::Promising;
+
         self.timeline = self.choose_timeline(epoch, local);
         self.confirms_late = self
             .timeline
             .lineage
             .is_some_and(|lineage| lineage.confirmed.is_none());
-        local.accept_epoch(epoch, Some(OnDurable::EpochPromised(epoch)), out);
-    }
-
-    /// Sends LEADERINFO to the waiting learners, now that the new epoch is durable in this server's `acceptedEpoch`.
-    pub(super) fn epoch_promised(
-        &mut self,
-        epoch: Epoch,
-        local: &mut Local,
-        now: Now,
-        out: &mut Outputs,
-    ) {
+        local.accept_epoch(epoch, Some(OnDurable::EpochPromised), out);
         let waiting: Vec<LinkId> = self
             .links
             .iter()
@@ -179,6 +170,13 @@ impl Leading {
         for id in waiting {
             self.send_history(id, local, out);
             self.send_leader_info(id, epoch, out);
+        }
+    }
+
+    /// Counts this server's own promise, now that the new epoch is durable in its `acceptedEpoch`.
+    pub(super) fn epoch_promised(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
+        if let Stage::EpochAcks(acks) = &mut self.stage {
+            acks.is_durable = true;
         }
         self.check_epoch_acks(local, now, out);
     }
@@ -258,7 +256,7 @@ impl Leading {
         let Stage::EpochAcks(acks) = &self.stage else {
             return;
         };
-        if !acks.has_quorum(&local.ensemble, &self.non_witnesses) {
+        if !acks.is_durable || !acks.has_quorum(&local.ensemble, &self.non_witnesses) {
             return;
         }
         let epoch = acks.epoch;

@@ -32,6 +32,8 @@ pub(super) fn is_conclusive(
 #[derive(Debug)]
 pub(super) struct EpochAcks {
     pub(super) epoch: Epoch,
+    /// Whether the leader's own `acceptedEpoch` is durable. Discovery cannot end before that.
+    pub(super) is_durable: bool,
     /// The last zxid of each voter whose history is not newer than the leader's.
     in_sync: BTreeMap<Sid, Zxid>,
     /// Joining members (voters only in the proposed config) whose history is newer than the leader's.
@@ -45,6 +47,7 @@ impl EpochAcks {
     pub(super) fn new(epoch: Epoch, me: Sid, last_logged: Zxid) -> Self {
         Self {
             epoch,
+            is_durable: false,
             in_sync: [(me, last_logged)].into(),
             newer_joining: BTreeSet::new(),
             newer: BTreeSet::new(),

@@ -1,11 +1,12 @@
 //! Heartbeats between a leader and its Quorate learners. They only speed up failure detection; no guarantee depends on
 //! them.
 
-use super::link::LinkState;
+use super::link::{Link, LinkState};
+use super::step_down::fail;
 use super::{Leading, RoleOver};
 use crate::io::{LinkId, Outputs};
 use crate::local::Local;
-use crate::time::Now;
+use crate::time::{Mono, Now};
 
 impl Leading {
     /// Restarts the timeouts of the link `id` because data of any kind has arrived on it.
@@ -19,31 +20,64 @@ impl Leading {
             link.timeout_at = now.mono.plus(local.ticks(limit));
             link.detector.record_activity(&local.awake);
             link.last_contact_at = now.mono;
+            link.is_suspected = false;
         }
     }
 
-    /// Sends heartbeats to the learners, and drops those whose heartbeat timeout has expired.
+    /// Returns the latest time since which a quorum has been heard from; `None` without a quorum.
+    pub(crate) fn quorum_contact_at(&self, local: &Local) -> Option<Mono> {
+        let has_quorum = |at: &Mono| {
+            let heard = self.followers(|link| link.is_serving() && link.last_contact_at >= *at);
+            self.standalone || local.ensemble.is_quorum(heard.chain([self.me]))
+        };
+        let followers = self.links.values().filter(|link| !link.observer);
+        followers
+            .map(|link| link.last_contact_at)
+            .chain([local.awake.now()])
+            .filter(has_quorum)
+            .max()
+    }
+
+    /// Sends heartbeats to the learners, and suspects the silent ones. They keep their links until `syncLimit`, unless
+    /// a restarted process waits to replace one. The leader steps down early only if the others can elect a successor.
     pub(super) fn send_heartbeats(
         &mut self,
         local: &mut Local,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         self.heartbeat_at = local.awake.next_wakeup();
-        let mut lost = Vec::new();
-        for (id, link) in self.links.iter().filter(|(_, link)| link.stream_open()) {
-            if link.detector.is_lost(&local.awake) {
-                lost.push(*id);
-            } else {
-                link.send_heartbeat(*id, local, out);
-            }
+        for (id, link) in self.links.iter_mut().filter(|(_, link)| link.stream_open()) {
+            link.is_suspected |= link.detector.is_lost(&local.awake);
+            link.send_heartbeat(*id, local, out);
         }
-        if lost.is_empty() {
-            return Ok(());
-        }
-        for id in lost {
+        let is_awaited = |id| {
+            self.links
+                .values()
+                .any(|link| link.state == LinkState::AwaitOlderLink(id))
+        };
+        for id in self.links_where(|id, link| link.is_suspected && is_awaited(id)) {
             let why = "no heartbeat within quorate.heartbeat.timeoutMs".to_owned();
             self.drop_link(id, why, out);
         }
-        self.check_quorum(local, out)
+        if self.stage.broadcast().is_none() {
+            return Ok(());
+        }
+        if self.is_quorum_connected(local) {
+            self.permit_shutdowns(local, out);
+            return Ok(());
+        }
+        let why = "fewer followers than a quorum needs".to_owned();
+        if self.is_inactive() {
+            return Err(RoleOver(why));
+        }
+        if !local.ensemble.is_quorum(self.followers(Link::is_serving)) {
+            return Ok(());
+        }
+        local.record_early_timeout();
+        Err(fail(
+            "fewer followers than a quorum needs".into(),
+            local,
+            out,
+        ))
     }
 }

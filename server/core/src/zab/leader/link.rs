@@ -17,7 +17,7 @@ use crate::time::Mono;
 pub(crate) enum LinkState {
     /// Waiting for FOLLOWERINFO or OBSERVERINFO.
     ExpectInfo,
-    /// Waiting for the leader to choose the new epoch and make it durable.
+    /// Waiting for the leader to choose the new epoch.
     AwaitEpoch,
     /// The handshake is paused until the given older link, from another process with the same server id, closes.
     AwaitOlderLink(LinkId),
@@ -33,6 +33,11 @@ pub(crate) enum LinkState {
     },
     /// Waiting for the transactions that the learner lacks to be read from the leader's log on disk.
     AwaitLog {
+        /// The last zxid in the learner's log.
+        last_zxid: Zxid,
+    },
+    /// Waiting until fewer than `leader.maxConcurrentSnapSyncs` learners receive a snapshot.
+    AwaitSnapshotSlot {
         /// The last zxid in the learner's log.
         last_zxid: Zxid,
     },
@@ -66,16 +71,23 @@ pub(crate) struct Link {
     pub(crate) state: LinkState,
     /// Whether the learner supports heartbeats.
     pub(crate) heartbeats: bool,
+    pub(crate) supports_lease_link: bool,
     /// Whether both the leader and the learner have Keeper's extensions enabled.
     pub(crate) shares_keeper: bool,
     /// The time at which the link is dropped unless the learner sends something first.
     pub(crate) timeout_at: Mono,
     /// Detects the learner's failure from missing heartbeats.
     pub(crate) detector: FailureDetector,
+    /// Whether the learner has been silent for `quorate.heartbeat.timeoutMs`.
+    pub(crate) is_suspected: bool,
     /// The last round of leadership confirmation PINGs that the learner has answered.
     pub(crate) answered_round: u64,
     /// The zxid and send time of one unacknowledged proposal, used to enforce `syncLimit`.
     pub(crate) oldest_unacked: Option<(Zxid, Mono)>,
+    /// The wait for the previous such proposal, or at first the duration of the synchronization. A follower that catches
+    /// up may lag by more than `syncLimit`, as long as its lag shrinks.
+    pub(crate) last_lag_ms: u64,
+    connected_at: Mono,
     /// The last committed zxid sent during synchronization. The learner has it on disk once it acknowledges NEWLEADER.
     pub(crate) synced_to: Zxid,
     /// The kind of synchronization in progress; `None` once the learner has acknowledged NEWLEADER.
@@ -101,11 +113,15 @@ impl Link {
             may_leave_sent: false,
             state: LinkState::ExpectInfo,
             heartbeats: false,
+            supports_lease_link: false,
             shares_keeper: false,
             timeout_at,
             detector,
+            is_suspected: false,
             answered_round: 0,
             oldest_unacked: None,
+            last_lag_ms: 0,
+            connected_at: now,
             synced_to: Zxid::ZERO,
             sync: None,
             sync_stats: None,
@@ -122,15 +138,12 @@ impl Link {
         }
     }
 
-    /// Moves the link to the `Serving` state and starts expecting heartbeats from the learner.
+    /// Moves the link to the `Serving` state. Only the learner's first heartbeat arms the failure detector, because
+    /// UPTODATE may wait behind many proposals.
     pub(crate) fn start_serving(&mut self, local: &Local) {
         self.state = LinkState::Serving;
         self.detector.record_activity(&local.awake);
-        if self.heartbeats && local.awake.has_heartbeats() {
-            // Arm the failure detector with the leader's own heartbeat interval until the learner's first heartbeat
-            // arrives.
-            self.detector.record_heartbeat(local.heartbeat(0));
-        }
+        self.last_lag_ms = local.awake.now().as_ms() - self.connected_at.as_ms();
     }
 
     /// Whether the learner supports the packets `Sessions`, `DuplicateId` and `ForeignHistory`.
@@ -144,6 +157,11 @@ impl Link {
 
     pub(crate) fn is_serving(&self) -> bool {
         self.state == LinkState::Serving
+    }
+
+    /// Whether the learner is serving, and its heartbeats arrive.
+    pub(crate) fn is_responsive(&self) -> bool {
+        self.is_serving() && !self.is_suspected
     }
 
     /// Returns the learner's id and the time of its last message; `None` until it has identified itself.

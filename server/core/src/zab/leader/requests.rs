@@ -262,11 +262,8 @@ impl Leading {
         let Some(link) = self.links.get_mut(&id) else {
             return Ok(());
         };
-        if link
-            .oldest_unacked
-            .is_some_and(|(watched, _)| watched <= zxid)
-        {
-            link.oldest_unacked = None;
+        if let Some((_, at)) = link.oldest_unacked.take_if(|(watched, _)| *watched <= zxid) {
+            link.last_lag_ms = link.last_lag_ms.min(now.mono.as_ms() - at.as_ms());
         }
         // Ignore ACKs from observers, and the ACK of UPTODATE (counter 0), which acknowledges no proposal.
         if link.observer || zxid.counter() == 0 {

@@ -2,12 +2,13 @@
 
 use zk_wire::election::ServerState;
 
-use super::{Leading, RoleOver};
+use super::link::{Link, LinkState};
+use super::{Leading, RoleOver, Stage};
 use crate::io::{Output, Outputs};
 use crate::local::Local;
 use crate::local::ballot::Abstention;
 use crate::status::{ElectionCause, PeerEvent};
-use crate::time::Now;
+use crate::time::{Mono, Now};
 
 /// Maximum timeout of a leadership transfer caused by a stalled disk, in ms.
 const TRANSFER_MAX_MS: u64 = 1_000;
@@ -24,19 +25,64 @@ pub(super) fn fail(why: String, local: &mut Local, out: &mut Outputs) -> RoleOve
 }
 
 impl Leading {
-    /// Steps down if the leader's disk is stalled and another voter would do better. Tries a leadership transfer once,
-    /// and otherwise ends the role immediately.
+    /// Steps down in discovery or synchronization, unless a quorum is connected and one of its servers is still at
+    /// work. As in Apache, each step may take `initLimit`.
+    pub(super) fn check_progress(
+        &mut self,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) -> Result<(), RoleOver> {
+        let step_ms = local.ballot.backoff_ms(local.ticks(local.cfg.init_limit));
+        let is_recent = |at: Mono| now.mono < at.plus(step_ms);
+        let is_working = |link: &Link| {
+            matches!(
+                link.state,
+                LinkState::ExpectAckEpoch | LinkState::ExpectNewLeaderAck
+            ) && is_recent(link.last_contact_at)
+        };
+
+        let has_progress = local
+            .ensemble
+            .is_quorum(self.followers(|_| true).chain([self.me]))
+            && (self
+                .followers(is_working)
+                .any(|sid| local.ensemble.is_voter(sid))
+                || local.disk.busy_since().is_some_and(is_recent));
+
+        if has_progress {
+            self.stage_deadline = local.awake.next_wakeup();
+            return Ok(());
+        }
+        let why = format!(
+            "no quorum of followers in time, in phase {:?}",
+            self.phase()
+        );
+        Err(fail(why, local, out))
+    }
+
+    /// Steps down if the leader's stalled disk blocks the ensemble, and a quorum of followers has long been ahead of it.
+    /// Tries a leadership transfer once, and otherwise ends the role immediately.
     pub(super) fn check_disk(
         &mut self,
         local: &mut Local,
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
+        self.outpaced_since = self
+            .is_outpaced(local)
+            .then(|| self.outpaced_since.unwrap_or(now.mono));
         if !local.is_disk_stalled() {
             self.is_stepping_down = false;
             return Ok(());
         }
-        if self.transfer.is_some() || !self.others_can_do_better(local) {
+        let lead_ms = local.ballot.backoff_ms(local.disk_stall_ms());
+        let is_far_behind = self
+            .outpaced_since
+            .is_some_and(|at| at.plus(lead_ms) <= now.mono);
+        // The followers commit without an established leader's disk, until its backlog stops the proposals.
+        let blocks = self.stage.broadcast().is_none() || Self::is_disk_backlog_full(local);
+        if self.transfer.is_some() || !is_far_behind || !blocks {
             return Ok(());
         }
         if !std::mem::replace(&mut self.is_stepping_down, true) {
@@ -54,19 +100,16 @@ impl Leading {
         Err(fail("its disk is stalled".into(), local, out))
     }
 
-    /// Whether the connected followers are a quorum without the leader, and one of them has acknowledged a write that
-    /// the leader's disk has not completed. If all disks are slow, a new leader would not help.
-    fn others_can_do_better(&self, local: &Local) -> bool {
-        let followers = || {
-            self.links
-                .values()
-                .filter(|l| !l.observer)
-                .filter_map(|l| l.sid)
+    /// Whether a quorum of followers has completed a write that the leader's disk has not.
+    fn is_outpaced(&self, local: &Local) -> bool {
+        let is_ahead = |link: &Link| match &self.stage {
+            Stage::Discovery { .. } | Stage::EpochAcks(_) => link.has_acked_epoch(),
+            Stage::Synchronization { .. } => link.state == LinkState::AwaitActivation,
+            Stage::Broadcast(b) => link
+                .sid
+                .zip(local.disk.oldest_append())
+                .is_some_and(|(sid, zxid)| b.acked_by(sid) >= zxid),
         };
-        let is_ahead = |sid| match (self.stage.broadcast(), local.disk.oldest_append()) {
-            (Some(b), Some(zxid)) => b.acked_by(sid) >= zxid,
-            (None, _) | (_, None) => true,
-        };
-        local.ensemble.is_quorum(followers()) && followers().any(is_ahead)
+        !local.disk.is_idle() && local.ensemble.is_quorum(self.followers(is_ahead))
     }
 }

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use zk_wire::election::ServerState;
-use zk_wire::quorum::{Packet, TransferPacket};
+use zk_wire::quorum::{Packet, SessionPacket, TransferPacket};
 use zk_wire::{Sid, Zxid};
 
 use super::broadcast::Broadcast;
@@ -16,7 +16,7 @@ use crate::local::history::SyncPlan;
 use crate::session::Owner;
 use crate::status::{PeerEvent, Phase, SyncKind};
 use crate::time::Now;
-use crate::zab::sessions::send_moves;
+use crate::zab::sessions::{send_moves, send_sessions};
 use crate::zab::synchronize::{self, HistorySync};
 
 /// Activates the config that was still proposed when this leadership began: NEWLEADER carried it, and a quorum of it
@@ -48,6 +48,7 @@ impl Leading {
         if plan == SyncPlan::Snap
             && last_zxid != Zxid::ZERO
             && local.history.begins_after(last_zxid)
+            && !local.is_disk_stalled()
         {
             link.state = LinkState::AwaitLog { last_zxid };
             let op = DiskOp::ReadLog {
@@ -58,6 +59,47 @@ impl Leading {
             return;
         }
         self.send_sync(id, last_zxid, plan, &[], local, out);
+    }
+
+    /// Continues the synchronizations that wait for a snapshot slot, or for the log on a stalled disk.
+    pub(super) fn resume_syncs(&mut self, local: &Local, out: &mut Outputs) {
+        let waiting = self.links.iter().filter_map(|(id, link)| {
+            match (link.state, local.is_disk_stalled()) {
+                (LinkState::AwaitSnapshotSlot { last_zxid }, _)
+                | (LinkState::AwaitLog { last_zxid }, true) => Some((*id, last_zxid)),
+                _ => None,
+            }
+        });
+        for (id, last_zxid) in waiting.collect::<Vec<_>>() {
+            self.send_sync(
+                id,
+                last_zxid,
+                self.plan(id, last_zxid, local),
+                &[],
+                local,
+                out,
+            );
+        }
+    }
+
+    /// Makes the learner wait if too many snapshots are in progress, and returns true then. A voter never waits,
+    /// because the quorum may need it.
+    fn await_snapshot_slot(&mut self, id: LinkId, last_zxid: Zxid, local: &Local) -> bool {
+        let is_full =
+            self.syncs_in_progress(SyncKind::Snap) >= local.cfg.history.concurrent_snapshots;
+        let link = self
+            .links
+            .get_mut(&id)
+            .filter(|link| is_full && !link.sid.is_some_and(|sid| local.ensemble.is_voter(sid)));
+        link.map(|link| link.state = LinkState::AwaitSnapshotSlot { last_zxid })
+            .is_some()
+    }
+
+    fn syncs_in_progress(&self, kind: SyncKind) -> usize {
+        self.links
+            .values()
+            .filter(|link| link.sync == Some(kind))
+            .count()
     }
 
     fn plan(&self, id: LinkId, last_zxid: Zxid, local: &Local) -> SyncPlan {
@@ -134,10 +176,17 @@ impl Leading {
         out: &mut Outputs,
     ) {
         let Some(epoch) = self.epoch() else { return };
+        if plan == SyncPlan::Snap && self.await_snapshot_slot(id, last_zxid, local) {
+            return;
+        }
         let Some(link) = self.links.get_mut(&id) else {
             return;
         };
         link.state = LinkState::ExpectNewLeaderAck;
+        if link.supports_lease_link {
+            let token = Self::lease_token(local);
+            send_sessions(id, SessionPacket::LeaseLinkOffer { token }, out);
+        }
         let (sid, observer, has_extensions) = (link.sid, link.observer, link.has_extensions());
         let proposed = self.stage.broadcast().filter(|_| !observer);
         let through = proposed.map_or_else(|| local.history_last(), Broadcast::last);
@@ -193,8 +242,7 @@ impl Leading {
 
     /// Reports the number of synchronizations of this `kind` in progress, for the metrics.
     fn report_syncs_in_progress(&self, kind: SyncKind, out: &mut Outputs) {
-        let links = self.links.values();
-        let count = links.filter(|link| link.sync == Some(kind)).count() as u64;
+        let count = self.syncs_in_progress(kind) as u64;
         out.push(Output::Event(PeerEvent::SyncsInProgress { kind, count }));
     }
 

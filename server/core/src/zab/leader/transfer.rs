@@ -20,7 +20,6 @@
 use zk_wire::quorum::{Packet, TransferPacket as Step};
 use zk_wire::{Sid, Zxid};
 
-use super::link::LinkState;
 use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
@@ -103,7 +102,7 @@ impl Leading {
         }
         let fit = |sid: Sid| {
             let serves = |link: &&super::Link| {
-                link.sid == Some(sid) && !link.observer && link.state == LinkState::Serving
+                link.sid == Some(sid) && !link.observer && link.is_responsive()
             };
             local.ensemble.is_voter(sid) && self.links.values().any(|link| serves(&link))
         };
@@ -161,9 +160,7 @@ impl Leading {
         let supporting = self
             .links
             .values()
-            .filter(|link| {
-                link.state == LinkState::Serving && link.supports_transfer && !link.observer
-            })
+            .filter(|link| link.is_responsive() && link.supports_transfer && !link.observer)
             .filter_map(|link| link.sid)
             .chain([me]);
         let directly = local.ensemble.is_quorum(supporting);
@@ -233,9 +230,8 @@ impl Leading {
         if !self.links.values().any(waits) {
             return;
         }
-        let stays = |link: &&super::Link| {
-            link.state == LinkState::Serving && !link.observer && !link.is_leaving
-        };
+        let stays =
+            |link: &&super::Link| link.is_responsive() && !link.observer && !link.is_leaving;
         let staying = self.links.values().filter(stays).filter_map(|l| l.sid);
         if !local.ensemble.is_quorum(staying.chain([self.me])) {
             return;

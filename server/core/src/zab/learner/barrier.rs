@@ -10,12 +10,13 @@ use zk_wire::client::{OpCode, Request};
 use zk_wire::quorum::{ForwardedRequest, Packet, SessionPacket};
 use zk_wire::{SessionId, Xid, Zxid};
 
+use super::revalidations::RevalidationOrigin;
 use super::{Learner, SyncWaiter};
 use crate::io::{Output, Outputs};
 use crate::local::Local;
 use crate::time::Now;
 use crate::zab::Renewer;
-use crate::zab::sessions::{send_moves, send_sessions};
+use crate::zab::sessions::send_moves;
 
 /// Wraps a request that this server originates for forwarding to the leader, with xid 0 and no credentials.
 fn internal_request(session: SessionId, request: &Request) -> ForwardedRequest {
@@ -121,15 +122,33 @@ impl Learner {
         out: &mut Outputs,
     ) {
         if self.leader_confirms {
-            self.renewals.push_back(renewer);
-            send_sessions(self.link, SessionPacket::Renew(touched), out);
-            return;
+            return self.renewals.send(self.link, renewer, touched, out);
         }
-        // This leader does not support `Renew`, so report the active sessions in an unsolicited PING reply, followed by
-        // a sync. Every leader accepts such a reply at any time and handles it before the next packet.
+        // This leader does not support `Renew`, so report the active sessions in an unsolicited PING reply. Every
+        // leader accepts such a reply at any time and handles it before the next packet.
         let (link, zxid) = (self.link, Zxid::ZERO);
         let packet = Packet::PingReply { zxid, touched };
         out.push(Output::ToLink { link, packet });
+        let session = self.barrier_session(local);
+        if self.sync_is_proof(local) {
+            // The reply to REVALIDATE proves as much as SYNC, and does not wait for the commit of earlier proposals.
+            self.revalidations
+                .push(RevalidationOrigin::Renewal(session, renewer));
+            return self.send_revalidate(session, 0, out);
+        }
+        self.confirm_renewal(renewer, local, out);
+    }
+
+    /// Completes a renewal if a reply from the leader is proof of its leadership, and otherwise submits a barrier.
+    pub(super) fn confirm_renewal(
+        &mut self,
+        renewer: Renewer,
+        local: &mut Local,
+        out: &mut Outputs,
+    ) {
+        if self.sync_is_proof(local) {
+            return renewer.complete(false, local, out);
+        }
         let request = internal_sync(self.barrier_session(local));
         self.sync(SyncWaiter::Renewal(renewer), request, local, out);
     }
@@ -158,12 +177,10 @@ impl Learner {
                 local.resuming.sealed = local.serving;
                 self.relay_to_observers(&packet, out);
             }
-            SessionPacket::Renewed { all_alive } => {
-                if let Some(renewer) = self.renewals.pop_front() {
-                    renewer.complete(*all_alive, local, out);
-                }
-            }
-            SessionPacket::Renew(_) => {}
+            SessionPacket::Renewed { all_alive } => self.renewals.answered(*all_alive, local, out),
+            SessionPacket::Renew(_)
+            | SessionPacket::LeaseLinkOffer { .. }
+            | SessionPacket::AttachLeaseLink { .. } => {}
         }
     }
 }

@@ -39,6 +39,7 @@ impl Learner {
             supports_transfer: local.cfg.transfer,
             supports_heartbeats: local.awake.has_heartbeats(),
             supports_keeper: local.cfg.keeper.is_some(),
+            supports_lease_link: !local.cfg.like_apache,
             instance: (!local.cfg.like_apache).then_some(instance),
         };
         let packet = if self.observer {
@@ -184,6 +185,9 @@ impl Learner {
         // reconnects at all.
         local.moves = MoveTable::default();
         match packet {
+            Packet::Sessions(SessionPacket::LeaseLinkOffer { token }) => {
+                self.renewals.token = Some(token)
+            }
             // A request for a snapshot looks like an empty history, so an empty leader answers it with DIFF.
             Packet::Diff(Zxid::ZERO) if local.integrity.wants_snapshot => {
                 let incoming = IncomingHistory {
@@ -298,6 +302,7 @@ impl Learner {
             packet,
         });
         self.stage = Stage::Serving;
+        self.has_progress = false;
         self.send_heartbeats(local, out);
         Local::report_phase(self.state(), Phase::Broadcast, Some(self.leader), out);
         self.open_to_observers(local, out);

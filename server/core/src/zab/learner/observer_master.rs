@@ -15,6 +15,7 @@ use super::revalidations::RevalidationOrigin;
 use super::{Learner, SyncWaiter};
 use crate::db::LogEntry;
 use crate::io::{LinkId, Output, Outputs};
+use crate::local::history::SyncPlan;
 use crate::local::{Local, ends_session};
 use crate::status::{LearnerStatus, PeerEvent};
 use crate::time::{Mono, Now};
@@ -51,6 +52,9 @@ struct ObserverLink {
     heartbeats: bool,
     /// Whether the observer has Keeper's extensions enabled.
     supports_keeper: bool,
+    supports_lease_link: bool,
+    /// Whether the observer is being synchronized by a snapshot.
+    receives_snapshot: bool,
     state: ObserverLinkState,
     /// The time at which the link is dropped unless the observer sends something first.
     timeout_at: Mono,
@@ -82,6 +86,8 @@ impl ObserverLink {
 #[derive(Debug, Default)]
 pub(super) struct ObserverMaster {
     observers: BTreeMap<LinkId, ObserverLink>,
+    /// The leader's token for lease links, which observers open directly to the leader.
+    lease_token: Option<u64>,
     /// The server that each reconnected session is attached to: one of the observers, or this server.
     session_owners: BTreeMap<SessionId, Sid>,
     /// The last applied zxid and this server's tree digest after it; `None` unless that digest matched the leader's.
@@ -134,7 +140,10 @@ impl Learner {
     /// Opens the observer master port, if this server is a follower and `observerMasterPort` is set.
     pub(super) fn open_to_observers(&mut self, local: &Local, out: &mut Outputs) {
         if local.cfg.observer_masters && !self.observer {
-            self.observer_master = Some(ObserverMaster::default());
+            self.observer_master = Some(ObserverMaster {
+                lease_token: self.renewals.token,
+                ..ObserverMaster::default()
+            });
             out.push(Output::ObserverPort { open: true });
         }
     }
@@ -193,6 +202,8 @@ impl Learner {
             supports_transfer: false,
             heartbeats: false,
             supports_keeper: false,
+            supports_lease_link: false,
+            receives_snapshot: false,
             state: ObserverLinkState::ExpectInfo,
             timeout_at: now.mono.plus(limit),
         };
@@ -268,12 +279,18 @@ impl Learner {
             (ObserverLinkState::ExpectNewLeaderAck, Packet::Ack(zxid)) => {
                 if zxid == Zxid::new(local.epochs.current, 0) {
                     observer.state = ObserverLinkState::Serving;
+                    observer.receives_snapshot = false;
                     let packet = Packet::UpToDate;
                     out.push(Output::ToLink { link, packet });
                     Ok(())
                 } else {
                     Err(format!("ACK of {zxid} instead of NEWLEADER"))
                 }
+            }
+            (ObserverLinkState::ExpectNewLeaderAck, Packet::PingReply { .. })
+                if observer.supports_lease_link =>
+            {
+                Ok(())
             }
             (ObserverLinkState::Serving, Packet::Comparison(step)) => {
                 self.compare_observer(link, step, local, now, out);
@@ -434,6 +451,9 @@ impl Learner {
                 return;
             }
             RevalidationOrigin::ObserverLink(_, link) => link,
+            RevalidationOrigin::Renewal(_, renewer) => {
+                return self.confirm_renewal(renewer, local, out);
+            }
         };
         let packet = Packet::Revalidated { session, valid };
         out.push(Output::ToLink { link, packet });
@@ -478,6 +498,7 @@ impl Learner {
         let Some(observer_master) = &mut self.observer_master else {
             return;
         };
+        sync_observers(observer_master, self.leader_supports_keeper, local, out);
         let zxid = local.db.last_applied();
         let mut silent = Vec::new();
         for (link, observer) in &observer_master.observers {
@@ -563,6 +584,7 @@ fn observer_info(
     observer.supports_transfer = info.supports_transfer;
     observer.heartbeats = info.supports_heartbeats;
     observer.supports_keeper = info.supports_keeper;
+    observer.supports_lease_link = info.supports_lease_link;
     observer.state = ObserverLinkState::ExpectAckEpoch;
     let packet = Packet::LeaderInfo(epoch);
     out.push(Output::ToLink { link, packet });
@@ -570,7 +592,7 @@ fn observer_info(
 }
 
 /// Synchronizes the waiting observers. An observer with later transactions of this epoch keeps waiting: they are
-/// committed, so this server will receive them too.
+/// committed, so this server will receive them too. So does one whose snapshot would exceed the limit.
 fn sync_observers(
     observer_master: &mut ObserverMaster,
     leader_supports_keeper: bool,
@@ -579,6 +601,11 @@ fn sync_observers(
 ) {
     let epoch = local.epochs.current;
     let applied = local.db.last_applied();
+    let mut snapshots = observer_master
+        .observers
+        .values()
+        .filter(|o| o.receives_snapshot)
+        .count();
     for (link, observer) in &mut observer_master.observers {
         let ObserverLinkState::AwaitCommit { last_zxid } = observer.state else {
             continue;
@@ -587,6 +614,19 @@ fn sync_observers(
             continue;
         }
         let plan = local.history.sync_plan(applied, last_zxid, false);
+        if plan == SyncPlan::Snap {
+            if snapshots >= local.cfg.history.concurrent_snapshots {
+                continue;
+            }
+            snapshots += 1;
+            observer.receives_snapshot = true;
+        }
+        if let Some(token) = observer_master
+            .lease_token
+            .filter(|_| observer.supports_lease_link)
+        {
+            send_sessions(*link, SessionPacket::LeaseLinkOffer { token }, out);
+        }
         let committed = HistorySync {
             link: *link,
             last_zxid,

@@ -9,6 +9,7 @@ use zk_wire::SessionId;
 
 use crate::io::{ConnId, LinkId};
 use crate::request::clients::ReconnectingClient;
+use crate::zab::Renewer;
 
 /// The origin of a pending REVALIDATE request.
 #[derive(Debug, Clone, Copy)]
@@ -17,13 +18,15 @@ pub(super) enum RevalidationOrigin {
     Client(ReconnectingClient),
     /// An observer that forwarded the request to this observer master.
     ObserverLink(SessionId, LinkId),
+    /// A lease renewal, which needs only the round trip. No such session exists.
+    Renewal(SessionId, Renewer),
 }
 
 impl RevalidationOrigin {
     fn session(self) -> SessionId {
         match self {
             Self::Client(who) => who.session,
-            Self::ObserverLink(session, _) => session,
+            Self::ObserverLink(session, _) | Self::Renewal(session, _) => session,
         }
     }
 }

@@ -116,7 +116,12 @@ impl Learner {
 
     /// Replies to a PING with the `touched` (recently active) sessions. Those that do not fit in one packet are sent
     /// first, in extra replies with zxid 0.
-    fn answer_ping(&self, zxid: Zxid, mut touched: Vec<(SessionId, i32)>, out: &mut Outputs) {
+    pub(super) fn answer_ping(
+        &self,
+        zxid: Zxid,
+        mut touched: Vec<(SessionId, i32)>,
+        out: &mut Outputs,
+    ) {
         let link = self.link;
         while touched.len() > SESSIONS_PER_PACKET {
             let (zxid, touched) = (

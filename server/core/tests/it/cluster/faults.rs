@@ -57,6 +57,20 @@ impl Cluster {
         self.stalled.contains(&link)
     }
 
+    /// The delay of a packet that `from` sends on `link`. A learner's first link is its replication link.
+    pub(super) fn delay_ms(&self, from: Sid, link: LinkId) -> u64 {
+        let found = self
+            .links
+            .iter()
+            .find(|l| [(l.0, l.1), (l.2, l.3)].contains(&(from, link)));
+        let first = found.and_then(|found| self.links.iter().find(|l| l.0 == found.0));
+        if found == first {
+            self.delays_ms.0
+        } else {
+            self.delays_ms.1
+        }
+    }
+
     /// Whether a learner is connected to a leader or an observer master.
     pub(crate) fn has_link(&self, learner: i64) -> bool {
         self.links.iter().any(|link| link.0 == Sid(learner))

@@ -57,6 +57,7 @@ pub(super) const SUPPORTED: &[(&str, Scope)] = &[
     ("preAllocSize", Prefixed),
     ("snapCount", Prefixed),
     ("commitLogCount", Prefixed),
+    ("leader.maxConcurrentSnapSyncs", Prefixed),
     ("snapSizeLimitInKb", Prefixed),
     ("fsync.warningthresholdms", Both),
     ("datadir.autocreate", Prefixed),
@@ -219,7 +220,7 @@ const THREADS: &str = "it tunes threads and queues of the Java server";
 const CACHES: &str = "replies are not cached";
 const WATCHES: &str = "watches are in one table and need no cleaning thread";
 const ALWAYS: &str = "it is always on";
-const SYNCS: &str = "any number of learners can be synchronized at once";
+const SYNCS: &str = "any number of learners can receive a DIFF at once";
 const ELECTION: &str = "the interval between election messages is fixed";
 const KERBEROS: &str = "it only concerns Kerberos in Java";
 const JAVA: &str = "it only concerns the Java virtual machine";
@@ -287,7 +288,6 @@ pub(super) const NOT_APPLICABLE: &[(&str, Scope, &str)] = &[
     ),
     ("leader.closeSocketAsync", Both, THREADS),
     ("leader.maxConcurrentDiffSyncs", Prefixed, SYNCS),
-    ("leader.maxConcurrentSnapSyncs", Prefixed, SYNCS),
     ("leader.nodelay", Bare, ALWAYS),
     ("learner.asyncSending", Both, THREADS),
     ("learner.closeSocketAsync", Both, THREADS),

@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tracing::debug;
 use zk_core::{Input, LinkId};
-use zk_wire::quorum::{Packet, PacketSource};
+use zk_wire::quorum::{Packet, PacketSource, SessionPacket};
 
 use super::{LinkFlowControl, close_gracefully, next_link_packet, next_packet, run_link};
 use crate::config::BindAddress;
@@ -27,8 +27,8 @@ use crate::net::tls::{PeerReader, PeerSecurity, PeerWriter};
 use crate::observability::metrics::Summary;
 use crate::observability::repeated::RateLimitedLog;
 
-/// Maximum number of connected learners, far more than any real ensemble has.
-const LINKS_MAX: usize = 512;
+/// Maximum number of connections from learners, far more than any real ensemble has. A learner has up to two.
+const LINKS_MAX: usize = 1024;
 
 /// Timeout for a learner's first packet, FOLLOWERINFO or OBSERVERINFO, which it sends right after connecting.
 const FIRST_PACKET_TIMEOUT: Duration = Duration::from_secs(10);
@@ -178,7 +178,7 @@ async fn accept_at(
             let Ok(permit) = permits.try_acquire_owned() else {
                 port.limiter.count_limit();
                 let line = format_args!(
-                    "{}: {LINKS_MAX} learners are connected, which is the maximum; {address} is refused",
+                    "{}: learners have {LINKS_MAX} connections, which is the maximum; {address} is refused",
                     port.name
                 );
                 return port
@@ -198,7 +198,7 @@ struct Learner {
     reader: PeerReader,
     writer: PeerWriter,
     direct: DirectWriter,
-    /// The learner's FOLLOWERINFO or OBSERVERINFO packet.
+    /// FOLLOWERINFO, OBSERVERINFO, or the packet that attaches a lease link.
     first: Packet,
     /// Bytes that were already read beyond the first packet.
     buf: BytesMut,
@@ -233,7 +233,12 @@ async fn handshake(
     let first = timeout(FIRST_PACKET_TIMEOUT, first)
         .await
         .map_err(|_| "it did not send its id in time")??;
-    if !matches!(first, Packet::FollowerInfo(_) | Packet::ObserverInfo(_)) {
+    if !matches!(
+        first,
+        Packet::FollowerInfo(_)
+            | Packet::ObserverInfo(_)
+            | Packet::Sessions(SessionPacket::AttachLeaseLink { .. })
+    ) {
         return Err("its first packet is not FOLLOWERINFO or OBSERVERINFO".into());
     }
     Ok(Learner {

@@ -1,0 +1,95 @@
+//! Tests synchronizations that take long: they are judged by their progress, and concurrent snapshots are limited.
+
+use zk_core::LinkId;
+use zk_wire::Zxid;
+use zk_wire::quorum::{LearnerInfo, Packet};
+
+use crate::helpers::THREE;
+use crate::scripted::{INIT_LIMIT, SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, info, process, z};
+
+const TIMEOUT_TICKS: u64 = INIT_LIMIT + SYNC_LIMIT + 1;
+
+fn current(sid: i64) -> LearnerInfo {
+    LearnerInfo {
+        supports_heartbeats: true,
+        supports_lease_link: true,
+        ..process(sid, 1)
+    }
+}
+
+fn report_progress(s: &mut ScriptedServer, link: LinkId, ticks: u64) {
+    s.mute.extend([link]);
+    for _ in 0..ticks {
+        s.run(TICK_MS);
+        s.hears(
+            link,
+            Packet::PingReply {
+                zxid: Zxid::ZERO,
+                touched: Vec::new(),
+            },
+        );
+    }
+}
+
+#[test]
+fn a_synchronization_lasts_as_long_as_it_makes_progress() {
+    let mut s = Setup::new(3, THREE).start();
+    s.all_agree();
+    let link = s.joined(&[current(1)], Zxid::ZERO)[0];
+    report_progress(&mut s, link, 3 * TIMEOUT_TICKS);
+    assert!(!s.has_closed(link));
+    s.run(TIMEOUT_TICKS * TICK_MS);
+    assert!(s.has_closed(link));
+}
+
+#[test]
+fn a_new_follower_may_exceed_the_sync_limit_while_its_lag_shrinks() {
+    let mut s = Setup::new(3, THREE).start();
+    s.all_agree();
+    let link = s.joined(&[current(1)], Zxid::ZERO)[0];
+    report_progress(&mut s, link, 4 * SYNC_LIMIT);
+    s.serve(&[link]);
+    for (lag, is_dropped) in [(3, false), (2, false), (3, true)] {
+        s.client();
+        report_progress(&mut s, link, lag * SYNC_LIMIT);
+        assert_eq!(s.has_closed(link), is_dropped);
+        s.ack(&[link]);
+    }
+}
+
+#[test]
+fn an_observer_waits_for_a_snapshot_slot_and_a_voter_does_not() {
+    let mut setup = Setup::new(3, THREE);
+    setup.config.history.concurrent_snapshots = 1;
+    setup.config.history.len = 1;
+    let mut s = setup.start();
+    let follower = s.leads(&[info(1)]);
+    for _ in 0..3 {
+        s.client();
+        s.ack(&follower);
+    }
+    let links = [
+        Packet::ObserverInfo(info(4)),
+        Packet::ObserverInfo(info(5)),
+        Packet::FollowerInfo(info(2)),
+    ]
+    .map(|first| {
+        let link = s.connects();
+        s.hears(link, first);
+        s.has(link, Zxid::ZERO);
+        link
+    });
+    let has_history = |s: &mut ScriptedServer, link| {
+        s.said_to(link)
+            .iter()
+            .any(|p| matches!(p, Packet::NewLeader { .. }))
+    };
+    assert_eq!(
+        links.map(|link| has_history(&mut s, link)),
+        [true, false, true]
+    );
+    s.hears(links[0], Packet::Ack(z(1, 0)));
+    s.breaks(links[2]);
+    s.run(200);
+    assert!(has_history(&mut s, links[1]));
+}
