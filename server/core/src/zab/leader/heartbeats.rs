@@ -74,10 +74,6 @@ impl Leading {
             return Ok(());
         }
         local.record_early_timeout();
-        Err(fail(
-            "fewer followers than a quorum needs".into(),
-            local,
-            out,
-        ))
+        Err(fail(why, local, out))
     }
 }
