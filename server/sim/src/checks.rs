@@ -24,9 +24,11 @@ use crate::invariants::ledger::Ledger;
 use crate::invariants::liveness::Liveness;
 use crate::invariants::local_sessions::LocalSessions;
 use crate::invariants::mutual_exclusion::Locks;
+use crate::invariants::progress::Progress;
 use crate::invariants::real_time::RealTime;
 use crate::invariants::restore::RestoreChecker;
 use crate::invariants::session_expiry::SessionExpiry;
+use crate::invariants::stays_connected::StaysConnected;
 use crate::invariants::total_order::TotalOrder;
 use crate::invariants::transfer::Transfers;
 use crate::invariants::{CheckResult, container_cleanup};
@@ -92,6 +94,8 @@ pub struct Counts {
     pub losses_accepted: u64,
     /// Number of forced recoveries.
     pub forced_recoveries: u64,
+    /// Number of clients that had to stay connected during a degradation.
+    pub healthy_paths: u64,
     /// The use of ClickHouse Keeper's dialect.
     pub keeper: KeeperCounts,
 }
@@ -121,6 +125,7 @@ impl Counts {
             (&mut self.suspended_closed, other.suspended_closed),
             (&mut self.reconfigs, other.reconfigs),
             (&mut self.drills, other.drills),
+            (&mut self.healthy_paths, other.healthy_paths),
             (&mut self.votes_moved, other.votes_moved),
             (&mut self.restores, other.restores),
             (&mut self.mistakes, other.mistakes),
@@ -167,6 +172,8 @@ pub(crate) struct Checks {
     pub real_time: RealTime,
     pub expiry: SessionExpiry,
     pub liveness: Liveness,
+    pub progress: Progress,
+    pub stays_connected: StaysConnected,
     pub local: LocalSessions,
     pub restored: RestoreChecker,
     pub locks: Locks,
@@ -207,6 +214,8 @@ impl Checks {
             real_time: RealTime::default(),
             expiry: SessionExpiry::default(),
             liveness: Liveness::default(),
+            progress: Progress::default(),
+            stays_connected: StaysConnected::default(),
             local: LocalSessions::default(),
             restored: RestoreChecker::default(),
             locks: Locks::default(),

@@ -1,14 +1,14 @@
 //! A simulated client that behaves like a ZooKeeper client library.
 //!
-//! The client has one session at a time and keeps it across reconnects. It pings after being idle for a third of the
-//! session timeout, drops a connection that is silent for two thirds, and re-registers its watches after a reconnect. A
-//! request that is in flight when the connection breaks has an unknown outcome. Every reply is passed to the invariant
-//! checkers.
+//! The client has one session at a time and keeps it across reconnects. It pings and times out like one of the real
+//! libraries (`timers.rs`), and re-registers its watches after a reconnect. A request that is in flight when the
+//! connection breaks has an unknown outcome. Every reply is passed to the invariant checkers.
 //!
 //! A client that behaves like ClickHouse instead ends its session with each connection, and uses Keeper's dialect if
 //! the server announces it.
 
 mod keeper;
+mod timers;
 
 use std::collections::VecDeque;
 
@@ -35,22 +35,28 @@ use crate::invariants::{CheckResult, Violation, ensure, keeper_replies};
 use crate::queue::Us;
 use crate::workload::{Mode, Workload};
 use keeper::Discovery;
+pub(crate) use timers::Library;
+use timers::Timers;
 
 const PING_XID: Xid = Xid(-2);
 
 /// The create flags of an ephemeral node. The mutual exclusion invariant treats such nodes as locks.
 const EPHEMERAL: i32 = 1;
 
-/// Timeout for the connect response. Also used as the read timeout of read-only connections.
-const CONNECT_TIMEOUT_US: Us = 400_000;
+/// Timeout for the connect response, in ticks.
+const CONNECT_TIMEOUT_TICKS: u64 = 4;
 
 /// Maximum number of requests that a client has in flight.
 const PIPELINE_MAX: usize = 4;
+
+/// The same limit for kazoo, whose timers depend on further requests to a silent server.
+const KAZOO_PIPELINE_MAX: usize = 16;
 
 #[derive(Debug)]
 struct Pending {
     xid: Xid,
     request: Request,
+    sent_at: Us,
     /// The highest zxid of any write that had been acknowledged to any client when this request was sent.
     floor: Zxid,
     /// The newest established epoch when this request was sent.
@@ -82,8 +88,9 @@ struct Connection {
     /// connection.
     xid_offset: i32,
     pending: VecDeque<Pending>,
-    last_received: Us,
-    last_sent: Us,
+    /// The deadline for the connect response.
+    connect_by: Us,
+    timers: Timers,
     /// Set if the server accepted this connection in read-only mode.
     read_only: Option<ReadOnlyState>,
     /// Set if the client behaves like ClickHouse.
@@ -103,8 +110,24 @@ impl Connection {
     }
 
     /// Whether the workload may send another request now.
-    fn has_room(&mut self) -> bool {
-        self.pending.len() < PIPELINE_MAX && self.open_discovery().is_none()
+    fn has_room(&mut self, in_flight_max: usize) -> bool {
+        self.pending.len() < in_flight_max && self.open_discovery().is_none()
+    }
+
+    /// Returns the times of the next ping and of the timeout.
+    fn deadlines(&self) -> (Us, Us) {
+        let oldest = self
+            .pending
+            .iter()
+            .find(|p| p.xid != PING_XID)
+            .map(|p| p.sent_at);
+        match self.established {
+            true => (
+                self.timers.ping_at(oldest),
+                self.timers.disconnect_at(oldest),
+            ),
+            false => (Us::MAX, self.connect_by),
+        }
     }
 }
 
@@ -113,7 +136,6 @@ impl Connection {
 #[derive(Debug)]
 struct ReadOnlyState {
     next_xid: i32,
-    timeout_us: Us,
 }
 
 /// A simulated ZooKeeper client.
@@ -126,11 +148,14 @@ pub(crate) struct Client {
     pub workload: Workload,
     /// Sequence number of the next valid `ClientWake` event. Events with another number are ignored.
     pub wake: u64,
+    /// The time of that event.
+    wake_at: Us,
+    /// The time at which the client next connects or sends a request.
+    act_at: Us,
     /// If set, the client connects only to this server. Used for the final read-back and for migration barriers.
     pinned: Option<u8>,
     has_written: bool,
-    /// Whether the client behaves like ClickHouse.
-    is_keeper: bool,
+    library: Library,
     /// The highest zxid that earlier sessions have seen. Only ClickHouse carries it over to its next session.
     earlier_order: SessionOrder,
 }
@@ -144,18 +169,21 @@ impl Client {
             connection: None,
             workload,
             wake: 0,
+            wake_at: 0,
+            act_at: 0,
             pinned,
             has_written: false,
-            is_keeper: false,
+            library: Library::Java,
             earlier_order: SessionOrder::default(),
         }
     }
 
-    pub(crate) fn like_clickhouse(id: u8, timeout_ms: i32, workload: Workload) -> Self {
-        Self {
-            is_keeper: true,
-            ..Self::new(id, timeout_ms, workload, None)
-        }
+    pub(crate) fn with_library(self, library: Library) -> Self {
+        Self { library, ..self }
+    }
+
+    fn is_keeper(&self) -> bool {
+        self.library == Library::ClickHouse
     }
 
     fn host(&self) -> Host {
@@ -194,53 +222,102 @@ impl Client {
     /// Describes the client's state for a violation report.
     pub(crate) fn describe(&self) -> String {
         let connection = self.connection.as_ref().map(|c| {
-            let waiting: Vec<&Request> = c.pending.iter().map(|p| &p.request).collect();
+            let waiting: Vec<_> = c
+                .pending
+                .iter()
+                .take(PIPELINE_MAX)
+                .map(|p| p.request.op())
+                .collect();
             format!(
                 "at {} settled {} waiting {waiting:?}",
                 c.server, c.established
             )
         });
-        format!("client {} {:?} {connection:?}", self.id, self.session())
+        format!(
+            "client {} ({:?}, {} ms) {:?} {connection:?}",
+            self.id,
+            self.library,
+            self.timeout_ms,
+            self.session()
+        )
     }
 
     /// Runs one client step (time out, connect, ping or send a request) and schedules the next one.
-    pub(crate) fn step(&mut self, cx: &mut Context) {
+    pub(crate) fn step(&mut self, cx: &mut Context) -> CheckResult {
         let now = cx.q.now();
-        self.disconnect_on_timeout(cx, now);
+        if self
+            .connection
+            .as_ref()
+            .is_some_and(|c| c.deadlines().1 <= now)
+        {
+            self.lose_connection(cx, "times out")?;
+        }
+        if self.act_at <= now {
+            self.act(cx, now);
+        }
+        if let Some(connection) = self.connection.as_mut().filter(|c| c.deadlines().0 <= now) {
+            match self.session.as_ref().is_some_and(|session| session.closing) {
+                // Nothing follows a closeSession, but the timers keep running.
+                true => connection.timers.on_send(true, now),
+                false => send(cx, connection, PING_XID, Request::Ping),
+            }
+        }
+        self.wake_at = Us::MAX;
+        self.schedule_wake(cx);
+        Ok(())
+    }
+
+    /// Connects or sends a request, and draws the pause before the next one.
+    fn act(&mut self, cx: &mut Context, now: Us) {
         if self.connection.is_none() {
             self.connect(cx, now);
         } else if self.is_read_only() {
-            self.send_next_read_only(cx, now);
+            self.send_next_read_only(cx);
         } else {
             self.send_next(cx, now);
         }
-        self.wake += 1;
-        let pause = if self.workload.mode() == Mode::Script {
-            2_000
-        } else {
-            cx.dice.between(1_000, cx.params.think_us)
-        };
-        cx.q.after(
-            pause,
-            Event::ClientWake {
-                client: self.id,
-                wake: self.wake,
-            },
-        );
+        self.act_at = now
+            + match self.workload.mode() {
+                Mode::Script if !self.workload.is_done() => 2_000,
+                Mode::Steady(profile) if self.server().is_some() => profile.pause_us(&mut cx.dice),
+                Mode::Script
+                | Mode::Steady(_)
+                | Mode::Random
+                | Mode::ReadsOnly
+                | Mode::Idle
+                | Mode::Quiet => cx.dice.between(1_000, cx.params.think_us),
+            };
     }
 
-    fn disconnect_on_timeout(&mut self, cx: &mut Context, now: Us) {
-        let Some(connection) = &self.connection else {
-            return;
-        };
-        let timeout_us = match &self.session {
-            _ if connection.read_only.is_some() => CONNECT_TIMEOUT_US,
-            Some(session) if connection.established => session.timeout_us * 2 / 3,
-            _ => CONNECT_TIMEOUT_US,
-        };
-        if now - connection.last_received > timeout_us {
-            self.disconnect(cx);
+    /// Schedules a step for the next request or timer, unless an earlier step is scheduled.
+    fn schedule_wake(&mut self, cx: &mut Context) {
+        let deadlines = self.connection.as_ref().map(Connection::deadlines);
+        let at = deadlines.map_or(self.act_at, |(ping, timeout)| {
+            self.act_at.min(ping).min(timeout)
+        });
+        if at < self.wake_at {
+            (self.wake, self.wake_at) = (self.wake + 1, at);
+            let (client, wake) = (self.id, self.wake);
+            cx.q.at(at, Event::ClientWake { client, wake });
         }
+    }
+
+    fn in_flight_max(&self) -> usize {
+        match (self.workload.mode(), self.library) {
+            (Mode::Steady(profile), _) => profile.in_flight_max(),
+            (_, Library::Kazoo) => KAZOO_PIPELINE_MAX,
+            _ => PIPELINE_MAX,
+        }
+    }
+
+    /// Handles a disconnect that the application did not ask for.
+    fn lose_connection(&mut self, cx: &mut Context, how: &str) -> CheckResult {
+        let text = || format!("{} {how}", self.describe());
+        cx.trace
+            .record(cx.q.now(), "client", u64::from(self.id), &[], text);
+        cx.checks.stays_connected.on_disconnect(self.id, text)?;
+        self.disconnect(cx);
+        Ok(())
     }
 
     /// Closes the connection. The outcome of in-flight requests remains unknown.
@@ -250,7 +327,7 @@ impl Client {
             cx.net
                 .close(&mut cx.q, &mut cx.dice, connection.stream, End::Dialer);
         }
-        if self.is_keeper && self.session.take().is_some() {
+        if self.is_keeper() && self.session.take().is_some() {
             self.workload.new_session();
         }
     }
@@ -297,22 +374,24 @@ impl Client {
             first_xid: Xid(0),
             xid_offset: 0,
             pending: VecDeque::new(),
-            last_received: now,
-            last_sent: now,
+            connect_by: now + CONNECT_TIMEOUT_TICKS * cx.params.tick_ms * 1_000,
+            timers: Timers::new(self.library, self.timeout_ms, now),
             read_only: None,
             discovery: self
-                .is_keeper
+                .is_keeper()
                 .then(|| Discovery::new(cx.keeper_switches.is_on(server))),
         });
     }
 
-    /// Sends a request or ping to a read-only server. Occasionally disconnects instead, to search for a read-write
-    /// server.
-    fn send_next_read_only(&mut self, cx: &mut Context, now: Us) {
+    /// Sends a request to a read-only server. Occasionally disconnects instead, to search for a read-write server.
+    fn send_next_read_only(&mut self, cx: &mut Context) {
         let Some(connection) = &mut self.connection else {
             return;
         };
-        let (discovery_request, has_room) = (connection.discovery_request(), connection.has_room());
+        let (discovery_request, has_room) = (
+            connection.discovery_request(),
+            connection.has_room(PIPELINE_MAX),
+        );
         let Some(visit) = &mut connection.read_only else {
             return;
         };
@@ -327,12 +406,11 @@ impl Client {
         if let Some(request) = discovery_request.or(request.filter(|_| has_room)) {
             visit.next_xid += 1;
             send(cx, connection, xid, request);
-        } else if now - connection.last_sent > visit.timeout_us / 3 {
-            send(cx, connection, PING_XID, Request::Ping);
         }
     }
 
     fn send_next(&mut self, cx: &mut Context, now: Us) {
+        let in_flight_max = self.in_flight_max();
         let (Some(session), Some(connection)) = (&mut self.session, &mut self.connection) else {
             return;
         };
@@ -340,7 +418,7 @@ impl Client {
             return;
         }
         let mut request = connection.discovery_request();
-        if connection.has_room() {
+        if connection.has_room(in_flight_max) {
             let (id, xid, watched) = (self.id, session.next_xid, session.watches.len());
             let discovery = connection.discovery.as_ref();
             request = discovery
@@ -356,8 +434,6 @@ impl Client {
                 cx.checks.local.on_ephemeral_request(session.id);
             }
             send(cx, connection, xid, request);
-        } else if now - connection.last_sent > session.timeout_us / 3 {
-            send(cx, connection, PING_XID, Request::Ping);
         }
     }
 
@@ -372,19 +448,23 @@ impl Client {
         let Some(connection) = self.connection.as_mut().filter(|c| c.stream == stream) else {
             return Ok(());
         };
-        connection.last_received = cx.q.now();
         let Some([current, sent_at @ ..]) = raw.first_chunk::<9>().copied() else {
             return Ok(());
         };
         let (current, frame) = (current == 1, raw.slice(9..));
         let was_settled = connection.established;
-        if connection.read_only.is_some() {
-            return self.on_read_only_reply(cx, frame);
+        let is_ping_reply = was_settled && frame.starts_with(&PING_XID.0.to_be_bytes());
+        connection.timers.on_frame(is_ping_reply, cx.q.now());
+        if is_ping_reply && connection.pending.iter().all(|p| p.xid != PING_XID) {
+            // An unsolicited ping reply only restarts the timers.
+        } else if connection.read_only.is_some() {
+            self.on_read_only_reply(cx, frame)?;
         } else if was_settled {
             self.on_reply(cx, frame)?;
         } else {
             self.on_connect_response(cx, frame, current)?;
         }
+        self.schedule_wake(cx);
         let Some(session) = self
             .session
             .as_ref()
@@ -396,6 +476,7 @@ impl Client {
             session: session.id,
             timeout_us: session.timeout_us,
             sent_at: Us::from_le_bytes(sent_at),
+            needs_close: (!self.library.has_read_timeout()).then_some(stream),
         };
         cx.checks.locks.on_frame(self.id, heard, !was_settled)
     }
@@ -445,6 +526,7 @@ impl Client {
         let Some(connection) = &mut self.connection else {
             return Ok(());
         };
+        connection.timers = Timers::new(self.library, response.timeout_ms, cx.q.now());
         if response.read_only == Some(true) && response.timeout_ms > 0 {
             let mut old = self.session.iter();
             let expected = cx.params.read_only && old.all(|s| s.id == response.session);
@@ -452,10 +534,7 @@ impl Client {
                 format!("server {} gives {}", connection.server, response.session)
             })?;
             connection.established = true;
-            connection.read_only = Some(ReadOnlyState {
-                next_xid: 1,
-                timeout_us: u64::try_from(response.timeout_ms).unwrap_or(0) * 1_000,
-            });
+            connection.read_only = Some(ReadOnlyState { next_xid: 1 });
             return Ok(());
         }
         if response.timeout_ms <= 0 {
@@ -552,6 +631,12 @@ impl Client {
         let Some(pending) = pending else {
             return Ok(());
         };
+        let (progress, now) = (&mut cx.checks.progress, cx.q.now());
+        match is_write(&pending.request) {
+            true => progress.on_write_reply(self.id, connection.server, pending.sent_at, now)?,
+            false if ping => {}
+            false => progress.on_reply(self.id, now),
+        }
         if let Some(discovery) = &mut connection.discovery {
             self.earlier_order = session.order;
             if discovery.check_reply(&mut cx.checks, &pending.request, &reply)? {
@@ -647,10 +732,11 @@ impl Client {
     }
 
     /// Handles the server closing `stream`.
-    pub(crate) fn closed(&mut self, cx: &mut Context, stream: StreamId) {
+    pub(crate) fn closed(&mut self, cx: &mut Context, stream: StreamId) -> CheckResult {
         if self.connection.as_ref().is_some_and(|c| c.stream == stream) {
-            self.disconnect(cx);
+            self.lose_connection(cx, "sees its connection close")?;
         }
+        Ok(())
     }
 }
 
@@ -672,10 +758,11 @@ fn send(cx: &mut Context, connection: &mut Connection, xid: Xid, mut request: Re
         discovery.restrict(&mut request);
     }
     let frame = request.encode_with_header(xid);
-    connection.last_sent = cx.q.now();
+    connection.timers.on_send(xid == PING_XID, cx.q.now());
     connection.pending.push_back(Pending {
         xid,
         request,
+        sent_at: cx.q.now(),
         floor: cx.checks.real_time.floor(),
         epoch: cx.checks.leadership.newest(),
     });

@@ -76,6 +76,8 @@ pub(crate) struct Context {
     pub may_leave: BTreeSet<u8>,
     /// Latency multiplier for each server whose disk is currently slow.
     pub slow_disks: BTreeMap<u8, u64>,
+    /// The additional duration of each flush, for the servers with a degraded disk.
+    pub flush_us: BTreeMap<u8, Us>,
     /// For each server with a hung disk, the time at which the hang ends.
     pub hung_disks: BTreeMap<u8, Us>,
     pub port_loss: Option<PortLoss>,

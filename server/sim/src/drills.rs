@@ -141,7 +141,7 @@ impl World {
         }
     }
 
-    fn pause_for(&mut self, sid: u8, us: Us) {
+    pub(crate) fn pause_for(&mut self, sid: u8, us: Us) {
         if let Some(server) = self.servers.get_mut(&sid)
             && server.process.is_some()
             && !std::mem::replace(&mut server.paused, true)

@@ -19,6 +19,10 @@ pub(crate) enum Event {
     },
     /// The oldest segment that a partition buffered reaches one end of a stream.
     Release { stream: StreamId, to: End },
+    /// A directed link with limited bandwidth is free to send again.
+    LinkFree { link: (Host, Host) },
+    /// Server `sid` has exhausted its CPU quota, and stops for `us`.
+    Throttle { sid: u8, us: Us },
     /// Server `from` tries to send its queued election message to server `to`.
     ElectionSend { from: u8, to: u8 },
     /// An election message reaches server `to`.

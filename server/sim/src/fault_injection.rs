@@ -133,6 +133,7 @@ impl World {
                 self.cx.q.after(pause, Event::Kill { sid: which });
             }
             Fault::Flap => self.flap(links_between(&[sid], &others)),
+            Fault::SlowLinks => self.slow_links(links_between(&[sid], &others)),
             Fault::IdleClient => self.idle_client(),
             Fault::HungDisk => {
                 let us = partition_us(&mut self.cx.dice);
@@ -195,6 +196,16 @@ impl World {
         }
         // Start the partition 1 us later, so that it does not block the resets.
         self.cx.q.after(1, Event::Partition { links, us });
+    }
+
+    fn slow_links(&mut self, links: Vec<(Host, Host)>) {
+        let cx = &mut self.cx;
+        let until = cx.q.now() + partition_us(&mut cx.dice);
+        for link in links {
+            let shape = cx.net.shape(link, until);
+            shape.delay_us = cx.dice.log_uniform(1_000, 100_000);
+            shape.bytes_per_s = Some(cx.dice.log_uniform(2_000, 100_000));
+        }
     }
 
     fn idle_client(&mut self) {
@@ -263,6 +274,7 @@ impl World {
             | Fault::BrokenTransfer
             | Fault::SlowDisk
             | Fault::Flap
+            | Fault::SlowLinks
             | Fault::IdleClient
             | Fault::HungDisk
             | Fault::OneWayPort

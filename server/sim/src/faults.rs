@@ -57,11 +57,13 @@ pub(crate) enum Fault {
     OneWayPort,
     /// One server process stops cleanly.
     Stop,
+    /// The links of one server have little bandwidth and a long delay.
+    SlowLinks,
 }
 
 impl Fault {
     /// All fault kinds, in the order used by `Parameters::fault_weights`.
-    pub(crate) const ALL: [Self; 23] = [
+    pub(crate) const ALL: [Self; 24] = [
         Self::Kill,
         Self::PowerLoss,
         Self::LeaderLoss,
@@ -85,6 +87,7 @@ impl Fault {
         Self::HungDisk,
         Self::OneWayPort,
         Self::Stop,
+        Self::SlowLinks,
     ];
 
     /// Picks a random fault kind according to `weights`.

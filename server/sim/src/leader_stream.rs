@@ -60,6 +60,11 @@ impl LeaderStreamDecoder {
         self.buf.extend_from_slice(bytes);
     }
 
+    /// Whether a part of a packet or snapshot has arrived.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        !self.buf.is_empty() || !matches!(self.stage, Stage::Packets)
+    }
+
     /// Decodes the next packet or snapshot. Returns `None` if more bytes are needed.
     pub(crate) fn next(&mut self) -> Result<Option<LeaderMessage>, String> {
         loop {

@@ -17,6 +17,7 @@
 //! - Servers stop, crash, pause, or lose power, which loses or tears unsynced writes (`faults.rs`).
 //! - Disks are wiped, and synced files are lost, truncated, zeroed, corrupted or rolled back (`disk_faults.rs`).
 //! - The network partitions and flaps, and single connections stall or reset (`link_faults.rs`).
+//! - Links between servers lose bandwidth and gain delay (`net.rs`).
 //! - Disks slow down or hang, and ports drop traffic in one direction (`gray_failures.rs`).
 //! - Large requests keep a server's CPU busy (`cpu_cost.rs`).
 //!
@@ -26,6 +27,8 @@
 //! - Scripted combinations of faults (`scenario.rs`).
 //! - Drills instead of random faults: one fault at a time in a healthy ensemble, with a limit on downtime
 //!   (`drills.rs`).
+//! - Lasting degradations of any number of servers instead of random faults, under which clients must stay connected
+//!   and make progress (`degradation.rs`).
 //! - A migration of votes to new machines and back (`migration.rs`), a restore from backup (`restore.rs`), or
 //!   administrator mistakes (`admin_mistakes.rs`).
 //! - Disasters: disk faults on a majority, unrelated ensembles and forced recoveries (`disasters.rs`), with a person who
@@ -47,6 +50,7 @@ mod client;
 mod context;
 mod coverage;
 mod cpu_cost;
+mod degradation;
 mod dice;
 mod disasters;
 mod disk_damage;

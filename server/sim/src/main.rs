@@ -330,5 +330,9 @@ fn print_counts(counts: &Counts, virtual_us: u64) {
         "damaged disks {}; losses accepted {}; forced recoveries {}",
         counts.damaged_disks, counts.losses_accepted, counts.forced_recoveries
     );
+    println!(
+        "clients on a healthy path in degraded runs {}",
+        counts.healthy_paths
+    );
     println!("{}", counts.keeper);
 }

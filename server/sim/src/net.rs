@@ -4,8 +4,12 @@
 //! first. When a process dies, its streams are closed and the remote ends are notified. When a machine loses power,
 //! nothing is sent, and a remote end notices only when it sends data to the rebooted machine.
 //!
+//! A link between servers can have an additional delay and a limited bandwidth, which its streams share.
+//!
 //! Election messages follow the semantics of the real election port. Each sender has a one-message outbox per receiver,
 //! in which a newer message replaces an unsent one. The last message sent may be repeated after a reconnect.
+
+mod bottleneck;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -16,6 +20,21 @@ use crate::endpoint::{End, Host, Segment, StreamId};
 use crate::event::Event;
 use crate::link_faults::LinkFaults;
 use crate::queue::{Queue, Us};
+use bottleneck::{Bottleneck, FlowId};
+
+/// The longest time for which one connection occupies a link with limited bandwidth.
+pub(crate) const SLOT_US: Us = 25_000;
+
+/// The size of a socket's send buffer, scaled down like the bandwidths.
+const SOCKET_BUFFER_BYTES: usize = 8 * 1024;
+
+/// The degradation of a directed link.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Shape {
+    pub delay_us: Us,
+    pub bytes_per_s: Option<u64>,
+    until: Us,
+}
 
 #[derive(Debug)]
 struct Side {
@@ -50,6 +69,9 @@ pub(crate) struct Net {
     delay_us: (Us, Us),
     pub faults: LinkFaults,
     next: u64,
+    shapes: BTreeMap<(Host, Host), Shape>,
+    /// The links that are sending at a limited rate. Each has one `LinkFree` event scheduled.
+    busy: BTreeMap<(Host, Host), Bottleneck>,
     streams: BTreeMap<StreamId, Stream>,
     /// For each directed link `(from, to)`, the number of partitions that currently block it.
     blocked: BTreeMap<(Host, Host), u32>,
@@ -66,6 +88,8 @@ impl Net {
             delay_us,
             faults: LinkFaults::default(),
             next: 0,
+            shapes: BTreeMap::new(),
+            busy: BTreeMap::new(),
             streams: BTreeMap::new(),
             blocked: BTreeMap::new(),
             off: BTreeSet::new(),
@@ -75,11 +99,36 @@ impl Net {
         }
     }
 
-    pub(crate) fn delay(&self, dice: &mut Dice) -> Us {
+    /// Returns the degradation of a directed link for modification, and makes it last until the given time.
+    pub(crate) fn shape(&mut self, link: (Host, Host), until: Us) -> &mut Shape {
+        let shape = self.shapes.entry(link).or_default();
+        shape.until = until;
+        shape
+    }
+
+    fn shape_at(&self, link: (Host, Host), now: Us) -> Shape {
+        let shape = self.shapes.get(&link).filter(|shape| now < shape.until);
+        shape.copied().unwrap_or_default()
+    }
+
+    /// Ends all connection faults and degradations.
+    pub(crate) fn heal(&mut self) {
+        self.faults = LinkFaults::default();
+        self.shapes.clear();
+    }
+
+    /// Whether a write at the end `from` would block.
+    pub(crate) fn is_buffer_full(&self, id: StreamId, from: End) -> bool {
+        self.busy
+            .values()
+            .any(|link| link.queued_bytes((id, from.other())) >= SOCKET_BUFFER_BYTES)
+    }
+
+    pub(crate) fn delay(&self, dice: &mut Dice, link: (Host, Host), now: Us) -> Us {
         let (low, high) = self.delay_us;
         // One packet in fifty takes four times as long, as if it had been retransmitted.
         let late = if dice.percent(2) { 4 } else { 1 };
-        dice.between(low, high) * late
+        dice.between(low, high) * late + self.shape_at(link, now).delay_us
     }
 
     /// Whether a partition currently blocks traffic from `from` to `to`.
@@ -247,7 +296,48 @@ impl Net {
         to: End,
         segment: Segment,
     ) {
-        let delay = self.delay(dice);
+        let Some(link) = self.host(id, to.other()).zip(self.host(id, to)) else {
+            return;
+        };
+        if let Some(queues) = self.busy.get_mut(&link) {
+            queues.push((id, to), &segment);
+        } else if self.shape_at(link, q.now()).bytes_per_s.is_some() {
+            self.busy.entry(link).or_default().push((id, to), &segment);
+            self.send_slot(q, dice, link);
+        } else {
+            let delay = self.delay(dice, link, q.now());
+            self.propagate(q, (id, to), segment, delay);
+        }
+    }
+
+    /// Sends the next piece that waits for `link`, or marks the link as idle.
+    pub(crate) fn send_slot(&mut self, q: &mut Queue<Event>, dice: &mut Dice, link: (Host, Host)) {
+        let rate = self.shape_at(link, q.now()).bytes_per_s.unwrap_or(u64::MAX);
+        let len_max = usize::try_from(rate / (1_000_000 / SLOT_US)).unwrap_or(usize::MAX);
+        let queues = self.busy.get_mut(&link);
+        let Some((flow, segment)) =
+            queues.and_then(|queues| queues.pop(len_max, |id| self.streams.contains_key(&id)))
+        else {
+            self.busy.remove(&link);
+            return;
+        };
+        let busy_us = match &segment {
+            Segment::Data(bytes) => bytes.len() as u64 * 1_000_000 / rate,
+            Segment::Fin => 0,
+        };
+        let delay = busy_us + self.delay(dice, link, q.now());
+        self.propagate(q, flow, segment, delay);
+        q.after(busy_us, Event::LinkFree { link });
+    }
+
+    /// Drops the bytes that `host` has not sent yet, except for the first `kept` of each stream.
+    fn drop_unsent(&mut self, host: Host, kept: usize) {
+        for (_, queues) in self.busy.iter_mut().filter(|((from, _), _)| *from == host) {
+            queues.truncate(kept);
+        }
+    }
+
+    fn propagate(&mut self, q: &mut Queue<Event>, (id, to): FlowId, segment: Segment, delay: Us) {
         let Some(stream) = self.streams.get_mut(&id) else {
             return;
         };
@@ -343,6 +433,7 @@ impl Net {
 
     /// Closes all streams of `host` after its process died, and drops its queued election messages.
     pub(crate) fn process_died(&mut self, q: &mut Queue<Event>, dice: &mut Dice, host: Host) {
+        self.drop_unsent(host, SOCKET_BUFFER_BYTES);
         for (id, end) in self.ends_of(host) {
             self.close(q, dice, id, end);
         }
@@ -361,6 +452,7 @@ impl Net {
             }
         }
         self.off.insert(host);
+        self.drop_unsent(host, 0);
         self.drop_election_messages(host);
     }
 
@@ -423,7 +515,8 @@ impl Net {
         }
         if let Some(message) = self.election_outbox.remove(&(from, to)) {
             self.election_last_sent.insert((from, to), message.clone());
-            let delay = self.delay(dice) + self.faults.election_delay_us(dice);
+            let link = (Host::Server(from), Host::Server(to));
+            let delay = self.delay(dice, link, q.now()) + self.faults.election_delay_us(dice);
             q.after(delay, Event::ElectionArrive { from, to, message });
         }
     }
@@ -447,7 +540,8 @@ impl Net {
         } else if let Some(message) = self.election_last_sent.get(&(from, to)).cloned()
             && dice.percent(50)
         {
-            let delay = self.delay(dice) + dice.between(0, 5_000);
+            let link = (Host::Server(from), Host::Server(to));
+            let delay = self.delay(dice, link, q.now()) + dice.between(0, 5_000);
             q.after(delay, Event::ElectionArrive { from, to, message });
         }
     }

@@ -16,6 +16,7 @@ use crate::event::{Dial, Event};
 use crate::invariants::ledger::{Exception, writes_of};
 use crate::invariants::{CheckResult, Violation, damage_reports, ensure, protocol_errors};
 use crate::leader_stream::signature;
+use crate::net::SLOT_US;
 use crate::server::Process;
 use crate::server::sockets::SocketState;
 
@@ -268,20 +269,31 @@ impl Process {
         Ok(())
     }
 
-    /// Sends the next chunk of a snapshot or, once the snapshot is finished, the bytes queued behind it.
+    /// Sends the next chunk of a snapshot or, once the snapshot is finished, the bytes queued behind it. Returns
+    /// whether a chunk was sent, which requires room in the socket buffer.
     pub(crate) fn send_snapshot_chunk(
         &mut self,
         cx: &mut Context,
         sid: u8,
         incarnation: u64,
         link: LinkId,
-    ) {
-        let (pieces, has_more) = self.snapshots.next(link);
+    ) -> bool {
+        let stream = self.sockets.links.get(&link);
+        let is_full = stream.is_some_and(|stream| cx.net.is_buffer_full(*stream, End::Acceptor));
+        let (pieces, has_more) = if is_full {
+            (Vec::new(), true)
+        } else {
+            self.snapshots.next(link)
+        };
         for bytes in pieces {
             self.send_now(cx, link, bytes);
         }
         if has_more {
-            let pause = cx.dice.between(10, 1_000);
+            let pause = if is_full {
+                2 * SLOT_US
+            } else {
+                cx.dice.between(10, 1_000)
+            };
             let next = Event::SnapshotChunk {
                 sid,
                 incarnation,
@@ -289,6 +301,7 @@ impl Process {
             };
             cx.q.after(pause, next);
         }
+        has_more && !is_full
     }
 
     /// Sends `bytes` on a quorum link, or queues them if a snapshot is still being sent on that link.
@@ -459,10 +472,15 @@ impl Process {
             }
             // The rejected server reports the duplicate id too, and that report is the one checked.
             PeerEvent::DuplicateRefused { .. } => Ok(()),
-            PeerEvent::DuplicateId { .. } if cx.server_id(sid) != sid => Ok(()),
+            PeerEvent::DuplicateId { .. } | PeerEvent::Blocked(Blocker::Duplicate { .. })
+                if cx.server_id(sid) != sid =>
+            {
+                Ok(())
+            }
             PeerEvent::Outvoted { .. }
             | PeerEvent::NoDigestQuorum { .. }
             | PeerEvent::ForeignHistory
+            | PeerEvent::Blocked(Blocker::Duplicate { .. })
             | PeerEvent::DuplicateId { .. } => Err(Violation {
                 invariant: "agreement",
                 detail: format!("server {sid} says {text}"),

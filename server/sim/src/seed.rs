@@ -24,6 +24,8 @@ pub enum Operation {
     Mistakes,
     /// Damage or replace any number of disks, force recoveries, and accept the losses.
     Disasters,
+    /// Degrade links, disks and CPUs for the whole run, instead of injecting random faults.
+    Degradation,
 }
 
 /// The caller's configuration of a simulation run.
@@ -207,6 +209,10 @@ impl Parameters {
             10..16 if is_free => Operation::Restore,
             16..24 if is_free => Operation::Mistakes,
             24..42 if is_free && config.keeper != Some(true) => Operation::Disasters,
+            // Like drills, these runs have time limits, so they are left out if the caller turns drills off.
+            42..54 if is_free && config.keeper != Some(true) && config.drills.is_none() => {
+                Operation::Degradation
+            }
             _ => Operation::None,
         };
         let operation = config.operation.unwrap_or(drawn);
@@ -218,6 +224,9 @@ impl Parameters {
         }
         if operation == Operation::Disasters {
             return self.for_disasters(&mut dice);
+        }
+        if operation == Operation::Degradation {
+            return self.for_degradation(&mut dice);
         }
         let migrates = operation == Operation::Migration;
         let without_transfer = match migrates && dice.percent(50) {
@@ -269,6 +278,29 @@ impl Parameters {
             local_sessions: false,
             keeper: Rollout::Off,
             ..self
+        }
+    }
+
+    /// Adjusts the parameters for a degraded run: a healthy ensemble with unscaled timeouts, which has its own clients.
+    fn for_degradation(self, dice: &mut Dice) -> Self {
+        let heartbeat_timeout_ms = if dice.percent(75) {
+            zk_core::config::HEARTBEAT_TIMEOUT_MS
+        } else {
+            0
+        };
+        Self {
+            operation: Operation::Degradation,
+            tick_ms: 2_000,
+            // The limits of the official image, those of Apache's sample config, and generous ones.
+            limits: dice.pick(&[(5, 2), (10, 5), (30, 10)]).unwrap_or((10, 5)),
+            heartbeat_timeout_ms,
+            like_apache: self.like_apache.clone(),
+            snap_count: 100_000,
+            clients: 0,
+            think_us: 500_000,
+            read_only: false,
+            keeper: Rollout::Off,
+            ..self.for_drills()
         }
     }
 

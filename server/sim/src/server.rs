@@ -19,7 +19,7 @@ use zk_wire::Sid;
 
 use crate::context::{Context, Port};
 use crate::cpu_cost::turn_us;
-use crate::endpoint::Host;
+use crate::endpoint::{Host, StreamId};
 use crate::event::Event;
 use crate::invariants::empty_disk::{Contacts, FOUNDING_DELAY_MS};
 use crate::invariants::{CheckResult, Violation};
@@ -55,6 +55,8 @@ pub(crate) struct Server {
     /// Incremented at each process start, so that events addressed to an earlier process can be dropped.
     pub incarnation: u64,
     pub paused: bool,
+    /// The end of the last pause.
+    resumed_at: Us,
     /// Whether the machine was shut down on purpose, as in a migration, and must not restart.
     pub is_stopped: bool,
     deferred: VecDeque<Event>,
@@ -73,6 +75,7 @@ impl Server {
             process: None,
             incarnation: 0,
             paused: false,
+            resumed_at: 0,
             is_stopped: false,
             deferred: VecDeque::new(),
             mono_offset_ms: cx.dice.between(0, 1_000_000),
@@ -235,8 +238,19 @@ impl Server {
     /// Resumes a paused process and requeues the events that were deferred during the pause.
     pub(crate) fn resume(&mut self, cx: &mut Context) {
         if std::mem::take(&mut self.paused) {
+            self.resumed_at = cx.q.now();
             cx.q.push_front(std::mem::take(&mut self.deferred).into_iter());
         }
+    }
+
+    /// Whether the process keeps `stream` open although it runs, and has had time for its timers since any pause.
+    pub(crate) fn keeps_open(&self, stream: StreamId, now: Us) -> bool {
+        let is_running = !self.paused && now > self.resumed_at + 1_000;
+        is_running
+            && self
+                .process
+                .as_ref()
+                .is_some_and(|p| p.sockets.streams.contains_key(&stream))
     }
 
     /// Defers `event` if the process is paused. Otherwise returns it for immediate handling.
@@ -293,12 +307,15 @@ impl Server {
                 incarnation,
                 link,
             } => {
-                if let Some(process) = &mut self.process {
-                    process.send_snapshot_chunk(cx, sid, incarnation, link);
+                let process = self.process.as_mut();
+                if process.is_some_and(|p| p.send_snapshot_chunk(cx, sid, incarnation, link)) {
+                    self.report_progress(cx, link)?;
                 }
             }
             Event::Arrive { .. }
             | Event::Release { .. }
+            | Event::LinkFree { .. }
+            | Event::Throttle { .. }
             | Event::ElectionSend { .. }
             | Event::ClientWake { .. }
             | Event::Start { .. }
@@ -362,7 +379,10 @@ impl Server {
             let Some(process) = &mut self.process else {
                 return Ok(());
             };
-            process.tick_at = None;
+            // Ignore an event that an earlier one has replaced, or each would schedule a successor for ever.
+            if process.tick_at.take_if(|at| *at <= cx.q.now()).is_none() {
+                return Ok(());
+            }
             let deadline = process.peer.deadline();
             deadline.is_some_and(|at| at.as_ms() <= now_ms + offset)
         };

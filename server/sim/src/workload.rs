@@ -4,6 +4,7 @@
 //! most once, and no node is created under an ephemeral node. The requests of `keeper.rs` need only the first.
 
 pub(crate) mod keeper;
+pub(crate) mod profile;
 mod values;
 
 use std::collections::VecDeque;
@@ -15,10 +16,14 @@ use zk_wire::{Acl, Id};
 
 use crate::dice::Dice;
 use crate::queue::Us;
+use profile::Profile;
 use values::{create_request, random_bit, random_create_op, version};
 
 /// Number of persistent nodes (`/w/k0`, `/w/k1`, ...) that clients keep creating, updating and deleting.
 const REGISTERS: u64 = 6;
+
+/// The size of the nodes that fill the tree of a degraded run.
+const FILLER_BYTES: usize = 8_000;
 
 /// Maximum number of watched paths per client.
 const WATCHES_MAX: usize = 12;
@@ -36,6 +41,8 @@ pub(crate) enum Mode {
     Quiet,
     /// A fixed list of requests, followed by only pings.
     Script,
+    /// The script, followed by the requests of a profile.
+    Steady(Profile),
 }
 
 /// The request generator of one client.
@@ -43,6 +50,8 @@ pub(crate) enum Mode {
 pub(crate) struct Workload {
     mode: Mode,
     script: VecDeque<Request>,
+    /// The create of an ephemeral node, which starts each new session.
+    lock: Option<Request>,
     /// Creates of the permanent parent nodes, which are sent before any random request.
     roots: VecDeque<Request>,
     /// If set, the client sends only reconfigurations, involving this number of servers.
@@ -66,6 +75,7 @@ impl Workload {
             heavy_until: 0,
             mode: Mode::Random,
             script: VecDeque::new(),
+            lock: None,
             roots: ["/w", "/w/q", "/w/m0", "/w/m1"]
                 .into_iter()
                 .map(|path| create(path, 0, "", CreateOp::Create))
@@ -86,6 +96,7 @@ impl Workload {
     pub(crate) fn script(requests: impl IntoIterator<Item = Request>) -> Self {
         Self {
             mode: Mode::Script,
+            lock: None,
             script: requests.into_iter().collect(),
             roots: VecDeque::new(),
             reconfigs: None,
@@ -93,6 +104,29 @@ impl Workload {
             forced_reads: 0,
             extra_read_percent: 0,
             heavy_until: 0,
+        }
+    }
+
+    /// Creates a script that takes the lock with the given number, if any, and adds about `filler_bytes` to the tree.
+    pub(crate) fn setup(lock: Option<u8>, filler_bytes: u64) -> Self {
+        let lock = lock.map(|n| create(&format!("/w/lock{n}"), 1, "", CreateOp::Create));
+        let filler = |n| {
+            create(
+                &format!("/w/f{n}"),
+                0,
+                &" ".repeat(FILLER_BYTES),
+                CreateOp::Create,
+            )
+        };
+        let fillers = (0..filler_bytes / FILLER_BYTES as u64).map(filler);
+        Self {
+            lock: lock.clone(),
+            ..Self::script(
+                [create_persistent("/w")]
+                    .into_iter()
+                    .chain(lock)
+                    .chain(fillers),
+            )
         }
     }
 
@@ -106,7 +140,7 @@ impl Workload {
 
     pub(crate) fn is_done(&self) -> bool {
         match self.mode {
-            Mode::Random | Mode::ReadsOnly | Mode::Idle => false,
+            Mode::Random | Mode::ReadsOnly | Mode::Idle | Mode::Steady(_) => false,
             Mode::Quiet => true,
             Mode::Script => self.script.is_empty(),
         }
@@ -115,6 +149,9 @@ impl Workload {
     /// Prepares for a new session: a random workload first sends a create of `/w` again, while a script continues where
     /// it was.
     pub(crate) fn new_session(&mut self) {
+        if self.script.is_empty() {
+            self.script.extend(self.lock.clone());
+        }
         if self.mode == Mode::Random && self.roots.is_empty() && self.reconfigs.is_none() {
             self.roots.push_back(create("/w", 0, "", CreateOp::Create));
         }
@@ -140,6 +177,10 @@ impl Workload {
             }
             Mode::ReadsOnly => Some(sync_or_read(dice)),
             Mode::Script => self.script.pop_front(),
+            Mode::Steady(ref mut profile) => self
+                .script
+                .pop_front()
+                .or_else(|| profile.next(dice, client, xid)),
             Mode::Random if self.reconfigs.is_some() => {
                 let servers = self.reconfigs.unwrap_or_default();
                 dice.percent(12).then(|| reconfig(dice, servers))

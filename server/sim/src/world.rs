@@ -16,7 +16,7 @@ use zk_wire::client::Request;
 
 use crate::branch::Branch;
 use crate::checks::Checks;
-use crate::client::Client;
+use crate::client::{Client, Library};
 use crate::context::Context;
 use crate::dice::Dice;
 use crate::endpoint::{End, Host, Segment, StreamId};
@@ -26,7 +26,6 @@ use crate::invariants::failover::FailoverExpectation;
 use crate::invariants::liveness::RECOVERY_MAX_US;
 use crate::invariants::{CheckResult, Violation, ensure};
 use crate::keeper_rollout::{KeeperSwitches, Rollout};
-use crate::link_faults::LinkFaults;
 use crate::net::Net;
 use crate::queue::{Queue, Us};
 use crate::seed::{Operation, Parameters, RunConfig};
@@ -95,13 +94,14 @@ impl World {
             disk_dice: Parameters::disk_dice(config.seed),
             keeper_dice: Parameters::keeper_dice(config.seed),
             keeper_switches: KeeperSwitches::new(params.keeper),
-            has_crash_points: !params.drills,
+            has_crash_points: !params.drills && params.operation != Operation::Degradation,
             params,
             up: BTreeSet::new(),
             open_quorum_ports: BTreeSet::new(),
             observer_masters: BTreeSet::new(),
             may_leave: BTreeSet::new(),
             slow_disks: BTreeMap::new(),
+            flush_us: BTreeMap::new(),
             hung_disks: BTreeMap::new(),
             port_loss: None,
             faults_enabled: true,
@@ -162,6 +162,15 @@ impl World {
             let event = Event::ClientWake { client, wake: 0 };
             self.cx.q.after(50_000, event);
         }
+        match self.cx.params.operation == Operation::Degradation {
+            true => self.run_degraded()?,
+            false => self.run_faults()?,
+        }
+        self.recover()
+    }
+
+    /// Runs the fault phase with random faults or drills.
+    fn run_faults(&mut self) -> CheckResult {
         if self.cx.params.drills {
             self.cx.q.after(2_000_000, Event::Drill(DrillStep::Next));
         } else {
@@ -175,7 +184,7 @@ impl World {
         }
         let first_us = self.operation_dice.between(800_000, 3_000_000);
         match self.cx.params.operation {
-            Operation::None => {}
+            Operation::None | Operation::Degradation => {}
             Operation::Migration => self.cx.q.after(first_us, Event::Migrate),
             Operation::Restore => {
                 self.cx.q.after(first_us, Event::BackUp);
@@ -191,6 +200,11 @@ impl World {
         while self.faults_suspended {
             self.step()?;
         }
+        Ok(())
+    }
+
+    /// Runs the phases that follow the faults.
+    fn recover(&mut self) -> CheckResult {
         self.heal();
         if self.cx.checks.may_fork {
             return self.outlast_disasters();
@@ -252,7 +266,8 @@ impl World {
         self.cx.slow_disks.clear();
         self.cx.hung_disks.clear();
         self.cx.port_loss = None;
-        self.cx.net.faults = LinkFaults::default();
+        self.cx.flush_us.clear();
+        self.cx.net.heal();
         for links in std::mem::take(&mut self.partitions) {
             self.unblock(&links);
         }
@@ -280,8 +295,9 @@ impl World {
         self.run_for(QUIESCE_US)?;
         // Wait for a stable moment: under an Apache-like leader even pings cause barrier transactions, and a client may
         // be creating a session.
-        let end = self.cx.q.now() + RECOVERY_MAX_US;
-        while !(self.is_in_sync() && self.check_sessions().is_ok()) && self.cx.q.now() < end {
+        // Unscaled sessions take up to 21 ticks to expire.
+        let end = self.cx.q.now() + RECOVERY_MAX_US.max(25_000 * self.cx.params.tick_ms);
+        while !(self.check_sessions().is_ok() && self.is_in_sync()) && self.cx.q.now() < end {
             self.step()?;
         }
         let last = self.cx.checks.history.last_committed();
@@ -385,6 +401,7 @@ impl World {
     #[expect(clippy::too_many_lines, reason = "one arm per kind")]
     pub(crate) fn step(&mut self) -> CheckResult {
         self.cx.checks.counts.steps += 1;
+        self.check_expired_holders()?;
         let Some(event) = self.cx.q.pop() else {
             return Err(Violation {
                 invariant: "liveness",
@@ -394,6 +411,7 @@ impl World {
         self.cx.checks.locks.now = self.cx.q.now();
         let (now, checks) = (self.cx.q.now(), &self.cx.checks);
         checks.failover.check(now)?;
+        checks.progress.check(now, || self.describe())?;
         checks
             .liveness
             .check(now, || describe_world(&self.servers, &self.clients))?;
@@ -404,6 +422,15 @@ impl World {
                 segment,
             } => self.arrive(stream, to, Some(segment)),
             Event::Release { stream, to } => self.arrive(stream, to, None),
+            Event::LinkFree { link } => {
+                let cx = &mut self.cx;
+                cx.net.send_slot(&mut cx.q, &mut cx.dice, link);
+                Ok(())
+            }
+            Event::Throttle { sid, us } => {
+                self.throttle(sid, us);
+                Ok(())
+            }
             Event::ElectionSend { from, to } => {
                 let listening = self.cx.up.contains(&to);
                 let cx = &mut self.cx;
@@ -418,7 +445,7 @@ impl World {
                 if let Some(client) = self.clients.get_mut(&client)
                     && client.wake == wake
                 {
-                    client.step(&mut self.cx);
+                    client.step(&mut self.cx)?;
                 }
                 Ok(())
             }
@@ -521,6 +548,16 @@ impl World {
         }
     }
 
+    /// Checks that the lock holders whose sessions the last event has expired were disconnected by their servers.
+    fn check_expired_holders(&mut self) -> CheckResult {
+        let now = self.cx.q.now();
+        self.cx.checks.locks.check_closed(|stream| {
+            self.servers
+                .values()
+                .any(|server| server.keeps_open(stream, now))
+        })
+    }
+
     /// Delivers an election message. A cloned server sends under the original's id, and messages to that id reach both
     /// machines.
     fn deliver_election_message(&mut self, from: u8, to: u8, message: &Bytes) -> CheckResult {
@@ -563,10 +600,7 @@ impl World {
             },
             Some((Host::Client(id), segment)) => match (self.clients.get_mut(&id), segment) {
                 (Some(client), Segment::Data(bytes)) => client.on_frame(cx, stream, bytes),
-                (Some(client), Segment::Fin) => {
-                    client.closed(cx, stream);
-                    Ok(())
-                }
+                (Some(client), Segment::Fin) => client.closed(cx, stream),
                 (None, segment) => {
                     if let Some(writer) = self.writers.get_mut(&id) {
                         writer.receive(cx, stream, segment);
@@ -629,7 +663,11 @@ fn initial_clients(cx: &mut Context) -> BTreeMap<u8, Client> {
         let timeout = i32::try_from(cx.dice.log_uniform(shortest, 1_600)).unwrap_or(400);
         let mut workload = workload(params.wide_workload);
         workload.extra_read_percent = params.extra_read_percent;
-        clients.insert(id, Client::new(id, timeout, workload, None));
+        let library = cx.dice.pick(&Library::RESUMING).unwrap_or(Library::Java);
+        clients.insert(
+            id,
+            Client::new(id, timeout, workload, None).with_library(library),
+        );
     }
     if params.reconfigs {
         let (id, workload) = (
@@ -642,7 +680,8 @@ fn initial_clients(cx: &mut Context) -> BTreeMap<u8, Client> {
         for id in KEEPER_CLIENTS {
             // Long timeouts let more connections stay suspended until the next leader.
             let timeout = i32::try_from(cx.keeper_dice.between(800, 2_000)).unwrap_or(800);
-            clients.insert(id, Client::like_clickhouse(id, timeout, workload(false)));
+            let client = Client::new(id, timeout, workload(false), None);
+            clients.insert(id, client.with_library(Library::ClickHouse));
         }
     }
     clients

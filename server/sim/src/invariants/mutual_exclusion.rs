@@ -5,6 +5,9 @@
 //! reports a disconnect, either when the connection closes or after two thirds of the session timeout without a frame.
 //! Another client could take the lock as soon as the session expires, so the check does not wait for that to happen.
 //!
+//! Silence does not stop a busy kazoo client or an idle ClickHouse in time (`client/timers.rs`), so their server must
+//! also have closed the connection. Only a server that is paused or down is excused.
+//!
 //! A server cannot limit how long the network delays a frame, so delay beyond a thirtieth of the session timeout is
 //! ignored.
 
@@ -14,6 +17,7 @@ use zk_wire::txn::{Txn, TxnBody};
 use zk_wire::{SessionId, Xid, Zxid};
 
 use super::{CheckResult, ensure};
+use crate::endpoint::StreamId;
 use crate::oracle::Oracle;
 use crate::queue::Us;
 
@@ -25,6 +29,8 @@ pub(crate) struct ReceivedFrame {
     pub session: SessionId,
     pub timeout_us: Us,
     pub sent_at: Us,
+    /// The connection, if the client's library has no read timeout that fires before an expiry.
+    pub needs_close: Option<StreamId>,
 }
 
 /// Tracks which sessions hold locks and how long their clients will keep relying on them.
@@ -32,8 +38,10 @@ pub(crate) struct ReceivedFrame {
 pub(crate) struct Locks {
     pub now: Us,
     acquired: BTreeMap<SessionId, BTreeSet<String>>,
-    /// For each connected client, its session and the time at which its read timeout fires.
-    connected: BTreeMap<u8, (SessionId, Us)>,
+    /// For each connected client, its last frame and the time at which its read timeout fires.
+    connected: BTreeMap<u8, (ReceivedFrame, Us)>,
+    /// Connections that must be closed by now, each with its client and its expired session.
+    must_be_closed: Vec<(StreamId, u8, SessionId)>,
     /// For each session that expired while holding locks, the path of one of those locks.
     lost: BTreeMap<SessionId, String>,
 }
@@ -55,7 +63,7 @@ impl Locks {
     ) -> CheckResult {
         let arrived = self.now.min(heard.sent_at + heard.timeout_us / 30);
         let until = arrived + heard.timeout_us * 2 / 3;
-        self.connected.insert(client, (heard.session, until));
+        self.connected.insert(client, (heard, until));
         match connects {
             true => self.check(heard.session),
             false => Ok(()),
@@ -88,11 +96,22 @@ impl Locks {
         self.check(session)
     }
 
-    fn check(&self, session: SessionId) -> CheckResult {
-        let holder = self.connected.iter().find(|(_, (of, _))| *of == session);
-        let (Some(path), Some((client, (_, until)))) = (self.lost.get(&session), holder) else {
+    /// Checks that no running server keeps the connection of a holder that has just lost its lock.
+    pub(crate) fn check_closed(&mut self, is_open: impl Fn(StreamId) -> bool) -> CheckResult {
+        self.must_be_closed.drain(..).try_for_each(|(stream, client, session)| ensure(!is_open(stream), NAME, || {
+format!("session {session} has expired, but client {client} holds its lock until its server closes the connection") }))
+    }
+
+    fn check(&mut self, session: SessionId) -> CheckResult {
+        let holder = self
+            .connected
+            .iter()
+            .find(|(_, (of, _))| of.session == session);
+        let (Some(path), Some((client, (heard, until)))) = (self.lost.get(&session), holder) else {
             return Ok(());
         };
+        self.must_be_closed
+            .extend(heard.needs_close.map(|stream| (stream, *client, session)));
         ensure(*until <= self.now, NAME, || {
             format!(
                 "session {session} has expired and {path} is free, but client {client} holds it for another {} ms",
@@ -111,7 +130,7 @@ mod tests {
 
     /// Runs the check for a lock holder with a 3 s timeout that receives a frame at time 0 and whose session expires at
     /// `expires_at`.
-    fn expire(expires_at: Us, disconnects: bool) -> CheckResult {
+    fn expire(expires_at: Us, disconnects: bool, needs_close: Option<StreamId>) -> CheckResult {
         let (mut locks, mut oracle) = (Locks::default(), Oracle::default());
         let lock = txn(1, create("/lock", CreateKind::Ephemeral));
         oracle.apply(&lock);
@@ -121,6 +140,7 @@ mod tests {
             session,
             timeout_us: 3_000_000,
             sent_at: 0,
+            needs_close,
         };
         locks.on_frame(1, heard, true)?;
         if disconnects {
@@ -129,13 +149,22 @@ mod tests {
         locks.now = expires_at;
         let mut expiry = txn(2, TxnBody::CloseSession { paths: None });
         expiry.header.xid = Xid(0);
-        locks.committed(&expiry, lock.header.zxid, &oracle)
+        locks.committed(&expiry, lock.header.zxid, &oracle)?;
+        locks.check_closed(|stream| stream == StreamId(1))
     }
 
     #[test]
     fn an_expiry_before_the_read_timeout_of_a_connected_holder_is_found() {
-        assert_eq!(expire(1_999_999, false).unwrap_err().invariant, NAME);
-        assert_eq!(expire(2_000_000, false), Ok(()));
-        assert_eq!(expire(1, true), Ok(()));
+        assert_eq!(expire(1_999_999, false, None).unwrap_err().invariant, NAME);
+        assert_eq!(expire(2_000_000, false, None), Ok(()));
+        assert_eq!(expire(1, true, None), Ok(()));
+    }
+
+    #[test]
+    fn an_open_connection_of_a_holder_without_a_read_timeout_is_found() {
+        let (open, closed) = (Some(StreamId(1)), Some(StreamId(2)));
+        assert_eq!(expire(3_000_000, false, open).unwrap_err().invariant, NAME);
+        assert_eq!(expire(3_000_000, false, closed), Ok(()));
+        assert_eq!(expire(3_000_000, true, open), Ok(()));
     }
 }

@@ -15,6 +15,7 @@ use zk_wire::Zxid;
 use crate::context::Context;
 use crate::event::Event;
 use crate::invariants::{CheckResult, Violation};
+use crate::queue::Us;
 use crate::server::{Process, Server, settings};
 use crate::snapshots::Snapshots;
 
@@ -73,6 +74,13 @@ impl DiskQueue {
 
     pub(crate) fn set_committed(&self, committed: Zxid) {
         self.executor.storage().mark().commit_point().set(committed);
+    }
+
+    /// Draws the duration of the next step. Appends need one flush, and a new file needs another for its directory.
+    fn step_us(&self, cx: &mut Context, sid: u8) -> Us {
+        let (_, only_appends) = self.next_step();
+        let flushes = if only_appends { 1 } else { 2 };
+        cx.disk_us(sid) + flushes * cx.flush_us.get(&sid).copied().unwrap_or(0)
     }
 
     /// Returns the number of file system calls within which the next step may crash, and whether it only appends.
@@ -148,7 +156,7 @@ impl Process {
     pub(crate) fn kick_disk(&mut self, cx: &mut Context, sid: u8, incarnation: u64) {
         if self.disk.running.is_empty() && !self.disk.waiting.is_empty() {
             self.disk.running.append(&mut self.disk.waiting);
-            let us = cx.disk_us(sid);
+            let us = self.disk.step_us(cx, sid);
             cx.q.after(us, Event::DiskStep { sid, incarnation });
         }
     }
@@ -211,7 +219,7 @@ impl Server {
             cx.q.after(us, Event::SnapshotJob { sid, incarnation });
         }
         if !process.disk.running.is_empty() {
-            let us = cx.disk_us(sid);
+            let us = process.disk.step_us(cx, sid);
             cx.q.after(us, Event::DiskStep { sid, incarnation });
         }
         for input in std::mem::take(&mut process.disk.completions) {

@@ -16,7 +16,11 @@ use crate::endpoint::{End, Host, Segment, StreamId};
 use crate::event::{Dial, Event};
 use crate::invariants::{CheckResult, Violation, keeper_support};
 use crate::leader_stream::{FIELD_LEN_MAX, LeaderMessage, LeaderStreamDecoder};
+use crate::queue::Us;
 use crate::server::Server;
+
+/// Interval at which a link reports the progress of a long transfer to the core, as in the real server.
+const PROGRESS_INTERVAL_US: Us = 200_000;
 
 /// The kind of connection that a stream carries for a server process, with its decoding state.
 #[derive(Debug)]
@@ -49,6 +53,8 @@ pub(crate) struct Sockets {
     pub dialing: BTreeSet<LinkId>,
     /// Sessions whose clients have been active since this server last answered a ping from the leader.
     pub touched_sessions: BTreeSet<SessionId>,
+    /// The time at which each link last passed a packet or a progress report to the core.
+    reported_at: BTreeMap<LinkId, Us>,
     next_conn: u64,
     next_link: u64,
 }
@@ -124,7 +130,7 @@ impl Server {
             process.sockets.dialing.remove(&link);
             let stream = cx.net.connect(me, target);
             cx.accept(leader, stream, me);
-            let delay = cx.net.delay(&mut cx.dice);
+            let delay = cx.net.delay(&mut cx.dice, (me, target), cx.q.now());
             let (sid, incarnation) = (dial.sid, dial.incarnation);
             cx.q.after(
                 delay,
@@ -298,6 +304,25 @@ impl Server {
         self.run(cx, |peer, now, out| peer.handle(now, input, out))
     }
 
+    /// Tells the core that a long transfer on `link` has advanced, unless the link has reported recently.
+    pub(super) fn report_progress(&mut self, cx: &mut Context, link: LinkId) -> CheckResult {
+        let Some(process) = &mut self.process else {
+            return Ok(());
+        };
+        let reported_at = process
+            .sockets
+            .reported_at
+            .entry(link)
+            .or_insert(cx.q.now());
+        if cx.q.now() < *reported_at + PROGRESS_INTERVAL_US {
+            return Ok(());
+        }
+        *reported_at = cx.q.now();
+        self.run(cx, |peer, now, out| {
+            peer.handle(now, Input::LinkProgress { link }, out)
+        })
+    }
+
     fn learner_packets(&mut self, cx: &mut Context, stream: StreamId) -> CheckResult {
         loop {
             // Look the stream up on every iteration, because the core may have closed the link while handling the
@@ -313,8 +338,13 @@ impl Server {
             let packet = Packet::take(buf, PacketSource::Learner, FIELD_LEN_MAX)
                 .map_err(|e| decode_violation("a learner's packet", &e))?;
             let Some(packet) = packet else {
-                return Ok(());
+                return if buf.is_empty() {
+                    Ok(())
+                } else {
+                    self.report_progress(cx, link)
+                };
             };
+            process.sockets.reported_at.insert(link, cx.q.now());
             let now_ms = cx.clock_ms(self.sid);
             // Skip ping replies with zxid 0: lease renewals use them, and may extend a session by less than its full
             // timeout.
@@ -353,7 +383,11 @@ impl Server {
             let incoming = intake
                 .next()
                 .map_err(|e| decode_violation("what a leader sends", &e))?;
+            if incoming.is_some() {
+                process.sockets.reported_at.insert(link, cx.q.now());
+            }
             let input = match incoming {
+                None if intake.is_incomplete() => return self.report_progress(cx, link),
                 None => return Ok(()),
                 Some(LeaderMessage::Packet(packet)) => {
                     self.record_coverage(cx, stream, Arrival::Leader(discriminant(&packet)));

@@ -123,6 +123,18 @@ fn migrations_restores_and_mistakes_of_operators_end_well() {
 }
 
 #[test]
+fn clients_stay_connected_and_make_progress_in_degraded_ensembles() {
+    let mut counts = Counts::default();
+    for (seed, servers) in [(1, 3), (2, 3), (3, 5), (4, 5)] {
+        counts.add(&check(&RunConfig {
+            operation: Some(Operation::Degradation),
+            ..config(seed, servers)
+        }));
+    }
+    assert!(counts.healthy_paths > 0, "{counts:?}");
+}
+
+#[test]
 fn disasters_destroy_no_last_copy() {
     let mut counts = Counts::default();
     for seed in 1..=8 {

@@ -1,0 +1,27 @@
+//! A client on a healthy path stays connected: its server does not close the connection, and its library does not time
+//! out.
+//!
+//! `degradation/conditions.rs` decides from the injected conditions alone which paths are healthy.
+
+use std::collections::BTreeSet;
+
+use super::{CheckResult, ensure};
+
+const NAME: &str = "stays connected";
+
+/// The clients whose path is healthy.
+#[derive(Debug, Default)]
+pub(crate) struct StaysConnected {
+    pub clients: BTreeSet<u8>,
+}
+
+impl StaysConnected {
+    /// Checks a disconnect that the application of `client` did not ask for.
+    pub(crate) fn on_disconnect(
+        &self,
+        client: u8,
+        describe: impl FnOnce() -> String,
+    ) -> CheckResult {
+        ensure(!self.clients.contains(&client), NAME, describe)
+    }
+}
