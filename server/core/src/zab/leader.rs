@@ -461,7 +461,7 @@ impl Leading {
         for (id, link) in &mut self.links {
             let lagging = link
                 .oldest_unacked
-                .is_some_and(|(_, at)| at.plus(lag_ms.max(link.last_lag_ms)) <= now.mono);
+                .is_some_and(|(_, at)| at.plus(lag_ms) <= now.mono);
             if judges && link.timeout_at <= now.mono {
                 dead.push((*id, "it was silent for too long".to_owned()));
             } else if judges && lagging {

@@ -43,18 +43,22 @@ fn a_synchronization_lasts_as_long_as_it_makes_progress() {
 }
 
 #[test]
-fn a_new_follower_may_exceed_the_sync_limit_while_its_lag_shrinks() {
+fn a_follower_may_lag_by_more_than_the_sync_limit_while_it_makes_progress() {
     let mut s = Setup::new(3, THREE).start();
-    s.all_agree();
-    let link = s.joined(&[current(1)], Zxid::ZERO)[0];
-    report_progress(&mut s, link, 4 * SYNC_LIMIT);
-    s.serve(&[link]);
-    for (lag, is_dropped) in [(3, false), (2, false), (3, true)] {
+    let link = s.leads(&[current(1)])[0];
+    for _ in 0..10 {
         s.client();
-        report_progress(&mut s, link, lag * SYNC_LIMIT);
-        assert_eq!(s.has_closed(link), is_dropped);
-        s.ack(&[link]);
     }
+    report_progress(&mut s, link, 3 * SYNC_LIMIT);
+    s.mute.clear();
+    for counter in 1..=10 {
+        s.hears(link, Packet::Ack(z(1, counter)));
+        s.client();
+        s.run(TICK_MS);
+    }
+    assert!(!s.has_closed(link));
+    s.run(SYNC_LIMIT * TICK_MS);
+    assert!(s.has_closed(link));
 }
 
 #[test]

@@ -82,12 +82,9 @@ pub(crate) struct Link {
     pub(crate) is_suspected: bool,
     /// The last round of leadership confirmation PINGs that the learner has answered.
     pub(crate) answered_round: u64,
-    /// The zxid and send time of one unacknowledged proposal, used to enforce `syncLimit`.
+    /// One unacknowledged proposal, and the time since which the follower has made no progress towards it. That time may
+    /// not exceed `syncLimit`. As in Apache, the wait in the send queue does not count against the follower.
     pub(crate) oldest_unacked: Option<(Zxid, Mono)>,
-    /// The wait for the previous such proposal, or at first the duration of the synchronization. A follower that catches
-    /// up may lag by more than `syncLimit`, as long as its lag shrinks.
-    pub(crate) last_lag_ms: u64,
-    connected_at: Mono,
     /// The last committed zxid sent during synchronization. The learner has it on disk once it acknowledges NEWLEADER.
     pub(crate) synced_to: Zxid,
     /// The kind of synchronization in progress; `None` once the learner has acknowledged NEWLEADER.
@@ -120,8 +117,7 @@ impl Link {
             is_suspected: false,
             answered_round: 0,
             oldest_unacked: None,
-            last_lag_ms: 0,
-            connected_at: now,
+
             synced_to: Zxid::ZERO,
             sync: None,
             sync_stats: None,
@@ -143,7 +139,13 @@ impl Link {
     pub(crate) fn start_serving(&mut self, local: &Local) {
         self.state = LinkState::Serving;
         self.detector.record_activity(&local.awake);
-        self.last_lag_ms = local.awake.now().as_ms() - self.connected_at.as_ms();
+    }
+
+    /// Restarts the wait for an acknowledgement.
+    pub(crate) fn record_progress(&mut self, now: Mono) {
+        if let Some((_, since)) = &mut self.oldest_unacked {
+            *since = now;
+        }
     }
 
     /// Whether the learner supports the packets `Sessions`, `DuplicateId` and `ForeignHistory`.

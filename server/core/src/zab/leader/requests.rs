@@ -203,6 +203,10 @@ impl Leading {
                     Some(link) if link.observer => {
                         link.lag.observer_replied(zxid, b.committed(), now.mono)
                     }
+                    // The follower is still receiving the proposals that precede UPTODATE.
+                    Some(link) if zxid == Zxid::ZERO && touched.is_empty() => {
+                        link.record_progress(now.mono)
+                    }
                     Some(link) => link.lag.follower_replied(zxid),
                     None => {}
                 }
@@ -262,9 +266,8 @@ impl Leading {
         let Some(link) = self.links.get_mut(&id) else {
             return Ok(());
         };
-        if let Some((_, at)) = link.oldest_unacked.take_if(|(watched, _)| *watched <= zxid) {
-            link.last_lag_ms = link.last_lag_ms.min(now.mono.as_ms() - at.as_ms());
-        }
+        link.oldest_unacked.take_if(|(watched, _)| *watched <= zxid);
+        link.record_progress(now.mono);
         // Ignore ACKs from observers, and the ACK of UPTODATE (counter 0), which acknowledges no proposal.
         if link.observer || zxid.counter() == 0 {
             return Ok(());
