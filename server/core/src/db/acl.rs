@@ -59,7 +59,12 @@ impl AclTable {
 
     /// Decrements the reference count of `id`, and removes the ACL when it reaches zero.
     pub(super) fn release(&mut self, id: i64) {
-        if self.adjust_ref_count(id, -1) == 0 {
+        self.release_many(id, 1);
+    }
+
+    /// Drops `nodes` references to `id`, and removes the ACL if none is left.
+    pub(super) fn release_many(&mut self, id: i64, nodes: u32) {
+        if self.adjust_ref_count(id, -i64::from(nodes)) == 0 {
             self.remove(id);
         }
     }

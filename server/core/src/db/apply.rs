@@ -4,6 +4,8 @@
 //! that already has its effect. It then makes the changes that are still missing and reports an error in its outcome.
 //! Those cases must behave exactly as in Apache ZooKeeper 3.9, because all members must compute the same digest.
 
+mod close_session;
+
 use bytes::Bytes;
 use zk_wire::client::ErrorCode;
 use zk_wire::txn::{CreateKind, CreateTxn, Txn, TxnBody, TxnHeader};
@@ -13,9 +15,6 @@ use super::acl::AclList;
 use super::node::{NodeHeader, client_stat, container_owner, ttl_of, ttl_owner};
 use super::path::parent_of;
 use super::{Database, digest_with_new_stat, node_digest};
-
-/// Number of ephemeral nodes that a closeSession deletes per batch.
-const DELETE_BATCH_LEN: usize = 1024;
 
 /// A change to one znode that may trigger watches. A transaction's changes are reported in order.
 ///
@@ -406,42 +405,6 @@ impl Database {
         });
         let stat = self.tree.node(path).map(|node| node.stat());
         TxnOutcome::AclSet(stat.unwrap_or_default())
-    }
-
-    fn close_session(
-        &mut self,
-        ctx: Ctx,
-        listed: Option<&[String]>,
-        changes: &mut Vec<Change>,
-    ) -> TxnOutcome {
-        self.session_table.remove(ctx.session);
-        for path in listed.unwrap_or_default() {
-            self.delete(ctx, path, changes);
-        }
-        while self.delete_ephemeral_batch(ctx, changes) {}
-        TxnOutcome::SessionClosed
-    }
-
-    /// Deletes one batch of the session's ephemeral nodes if `txn` is a closeSession whose list of paths is absent,
-    /// empty or very long. Batching keeps the resulting changes from all being in memory at once. Returns false when
-    /// the caller should finish with [`Database::apply`].
-    pub(crate) fn apply_close_batch(&mut self, txn: &Txn, changes: &mut Vec<Change>) -> bool {
-        matches!(&txn.body, TxnBody::CloseSession { paths } if !paths.as_ref().is_some_and(|paths| (1..=16 * DELETE_BATCH_LEN).contains(&paths.len())))
-            && self.delete_ephemeral_batch(Ctx::from_header(&txn.header), changes)
-    }
-
-    /// Deletes one batch of the session's ephemeral nodes. Returns false if none was deleted.
-    fn delete_ephemeral_batch(&mut self, ctx: Ctx, changes: &mut Vec<Change>) -> bool {
-        let paths: Vec<String> = self
-            .session_table
-            .ephemerals_of(ctx.session)
-            .take(DELETE_BATCH_LEN)
-            .collect();
-        let before = changes.len();
-        for path in paths {
-            self.delete(ctx, &path, changes);
-        }
-        changes.len() > before
     }
 
     /// Sets the zxid of a loaded snapshot, as given by its file name or by the SNAP packet.

@@ -135,16 +135,30 @@ impl PagedMap {
 
     /// Removes an entry. Returns false if the key is absent.
     pub(crate) fn remove(&mut self, key: &[u8]) -> bool {
-        if !self.modify_root(|tree| tree.remove(key)) {
-            return false;
+        self.remove_in_leaf(key, 1) == 1
+    }
+
+    /// Removes the first `count` entries whose key is at least `from`, a leaf at a time.
+    pub(crate) fn remove_run(&mut self, from: &[u8], mut count: usize) {
+        count -= self.remove_in_leaf(from, count);
+        while count > 0
+            && let Some(next) = self.iter_from(from).next().map(|entry| entry.key())
+        {
+            count -= self.remove_in_leaf(&next, count);
         }
-        self.len -= 1;
+    }
+
+    /// Removes up to `count_max` consecutive entries of one leaf, starting at `key`. Returns their number, which is 0
+    /// if the key is absent.
+    fn remove_in_leaf(&mut self, key: &[u8], count_max: usize) -> usize {
+        let count = self.modify_root(|tree| tree.remove(key, count_max));
+        self.len -= count as u64;
         while let Subtree::Inner(inner) = &*self.root
             && let [only] = inner.children.as_slice()
         {
             self.root = only.tree.clone();
         }
-        true
+        count
     }
 
     /// Drops all leaves before the leaf that `key` belongs in, together with their entries.
@@ -261,20 +275,24 @@ impl Subtree {
         }
     }
 
-    fn remove(&mut self, key: &[u8]) -> bool {
+    fn remove(&mut self, key: &[u8], count_max: usize) -> usize {
         match self {
-            Self::Leaf(page) => page.search(key).map(|at| page.remove(at)).is_ok(),
+            Self::Leaf(page) => page.search(key).map_or(0, |at| {
+                let count = count_max.min(page.len() - at);
+                page.remove(at, count);
+                count
+            }),
             Self::Inner(inner) => {
                 let at = inner.child_index(key);
                 let Some(part) = inner.children.get_mut(at) else {
-                    return false;
+                    return 0;
                 };
-                if !Arc::make_mut(&mut part.tree).remove(key) {
-                    return false;
+                let count = Arc::make_mut(&mut part.tree).remove(key, count_max);
+                if count > 0 {
+                    part.len -= count as u64;
+                    inner.compact_child(at);
                 }
-                part.len -= 1;
-                inner.compact_child(at);
-                true
+                count
             }
         }
     }
@@ -379,7 +397,7 @@ impl InnerPage {
         };
         if part.len == 0 && self.children.len() > 1 {
             self.children.remove(at);
-            self.separators.remove(at.saturating_sub(1));
+            self.separators.remove(at.saturating_sub(1), 1);
             return;
         }
         if !matches!(&*part.tree, Subtree::Leaf(page) if page.is_sparse()) {
@@ -404,7 +422,7 @@ impl InnerPage {
             len: a.len + b.len,
         };
         self.children.splice(first..first + 2, [both]);
-        self.separators.remove(first);
+        self.separators.remove(first, 1);
     }
 }
 

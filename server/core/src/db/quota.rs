@@ -5,6 +5,7 @@
 //! or resized. That update changes no version and fires no watch.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use super::{Database, Node, parent_of};
 use crate::namespaces::namespace_of;
@@ -217,6 +218,24 @@ impl Database {
             self.quotas.0.remove(limited);
         }
         self.add_usage(path, -1, -signed(len));
+    }
+
+    /// How many of the leading `paths`, which are sorted and below `parent`, affect no quota but the one that covers
+    /// `parent`.
+    pub(super) fn count_sharing_quota(&self, parent: &str, paths: &[String]) -> usize {
+        let Some(first) = paths.first().filter(|_| limited_path(parent).is_none()) else {
+            return 0;
+        };
+        let from_first = (Bound::Included(first.as_str()), Bound::Unbounded);
+        let next = self.quotas.0.range::<str, _>(from_first).next();
+        next.map_or(paths.len(), |limited| {
+            paths.partition_point(|path| **path < **limited)
+        })
+    }
+
+    /// Updates the usage of the quota that covers `parent`, after `count` children with `len` bytes of data were deleted.
+    pub(super) fn count_deleted_children(&mut self, parent: &str, count: u32, len: u64) {
+        self.add_usage(parent, -i64::from(count), -signed(len));
     }
 
     /// Updates the quota usage after the data length of `path` changed from `before` to `after`.

@@ -75,6 +75,12 @@ impl SessionTable {
         self.ephemerals.remove(&ephemeral_key(session, path));
     }
 
+    /// Removes `count` consecutive ephemeral nodes from the index, starting at `first`. All must belong to `session`.
+    pub(super) fn remove_ephemerals(&mut self, session: SessionId, first: &str, count: usize) {
+        self.ephemerals
+            .remove_run(&ephemeral_key(session, first), count);
+    }
+
     /// Paths of the session's ephemeral nodes, in byte order.
     pub(super) fn ephemerals_of(&self, session: SessionId) -> impl Iterator<Item = String> {
         self.ephemerals

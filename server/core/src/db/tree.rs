@@ -221,6 +221,41 @@ impl Tree {
         self.map_of(path).is_some_and(|(map, key)| map.remove(key))
     }
 
+    /// Removes znodes of one parent, given in byte order, and passes each to `removed`. Stops at the first path that is
+    /// missing, is at another depth or has children. Returns the number removed, which the caller subtracts from the
+    /// parent's child count.
+    pub(super) fn remove_siblings(
+        &mut self,
+        paths: &[String],
+        mut removed: impl FnMut(&Node<'_>),
+    ) -> usize {
+        let Some(first) = paths.first() else {
+            return 0;
+        };
+        self.child_lists.invalidate(first);
+        let Some((map, _)) = self.map_of(first) else {
+            return 0;
+        };
+        let mut count = 0;
+        while let Some(rest @ [next, ..]) = paths.get(count..) {
+            let mut adjacent = 0;
+            for (path, entry) in rest.iter().zip(map.iter_from(next.as_bytes())) {
+                let (node, _) = Node::decode(&entry);
+                if !entry.has_key(path.as_bytes()) || node.header.children > 0 {
+                    break;
+                }
+                removed(&node);
+                adjacent += 1;
+            }
+            if adjacent == 0 {
+                break;
+            }
+            map.remove_run(next.as_bytes(), adjacent);
+            count += adjacent;
+        }
+        count
+    }
+
     fn map_of<'a>(&mut self, path: &'a str) -> Option<(&mut PagedMap, &'a [u8])> {
         let (level, key) = level_and_key(path)?;
         Some((self.levels.get_mut(level)?, key.as_bytes()))

@@ -118,6 +118,32 @@ mod tests {
     }
 
     #[test]
+    fn a_range_of_deletions_is_skipped_only_if_none_fires() {
+        let paths = [
+            "/", "/a", "/a-", "/a-/x", "/a/x", "/a/x/y", "/a/z", "/a0", "/b",
+        ];
+        let kinds = [
+            (Registry::Data, Mode::Standard),
+            (Registry::Child, Mode::Standard),
+            (Registry::Data, Mode::Recursive),
+        ];
+        let mut skipped = 0;
+        for range in (1..paths.len()).flat_map(|len| paths[1..].windows(len)) {
+            for (watched, (registry, mode)) in paths.iter().flat_map(|p| kinds.map(|k| (p, k))) {
+                let mut table = WatchTable::default();
+                table.add(A, registry, mode, watched);
+                if !table.may_trigger_between(range[0], range[range.len() - 1]) {
+                    skipped += 1;
+                    for path in range {
+                        assert_eq!(reported(&mut table, &deleted(path)), [], "{range:?}");
+                    }
+                }
+            }
+        }
+        assert!(skipped > 300, "{skipped}");
+    }
+
+    #[test]
     fn children_of_the_root_tell_the_root() {
         let mut table = WatchTable::default();
         table.add(A, Registry::Child, Mode::Standard, "/");

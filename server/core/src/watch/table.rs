@@ -367,6 +367,18 @@ impl WatchTable {
         reported
     }
 
+    /// Whether deleting a node whose path sorts from `first` to `last` may trigger a watch. Has no false negatives.
+    pub(crate) fn may_trigger_between(&self, first: &str, last: &str) -> bool {
+        let range = (Bound::Included(first), Bound::Included(last));
+        let mut found = self.by_path.range::<str, _>(range).next().is_some();
+        // An ancestor of such a node is either in the range, or a prefix of `first` that a byte up to '/' follows.
+        let ends = first.bytes().enumerate().filter(|(_, byte)| *byte <= b'/');
+        for watchers in ends.filter_map(|(end, _)| self.by_path.get(first.get(..end.max(1))?)) {
+            watchers.for_each(|_, watch| found |= watch.is_recursive() || !watch.child.is_empty());
+        }
+        found
+    }
+
     /// Removes the watches of a closed connection on up to `PURGED_AT_ONCE` paths. Later calls of [`WatchTable::purge`]
     /// remove the rest.
     pub(crate) fn remove_conn(&mut self, conn: ConnId) {

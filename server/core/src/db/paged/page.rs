@@ -110,6 +110,11 @@ impl<'a> Entry<'a> {
         String::from_utf8(text).expect("a key that was made of text")
     }
 
+    /// Whether the full key equals `key`.
+    pub(crate) fn has_key(&self, key: &[u8]) -> bool {
+        key.strip_prefix(self.prefix) == Some(self.suffix)
+    }
+
     /// Whether the key starts with `prefix`.
     pub(crate) fn starts_with(&self, prefix: &[u8]) -> bool {
         match prefix.strip_prefix(self.prefix) {
@@ -301,14 +306,15 @@ impl Page {
         self.entries[value_at..new_end].copy_from_slice(head);
     }
 
-    pub(super) fn remove(&mut self, at: usize) {
-        let (start, end) = (self.start(at), self.end(at));
-        if self.parse_entry(start).1 {
-            let before = self.attached_before(at);
-            self.attached.remove(before);
+    /// Removes `count` consecutive entries, starting at index `at`.
+    pub(super) fn remove(&mut self, at: usize, count: usize) {
+        let (start, end) = (self.start(at), self.start(at + count));
+        if !self.attached.is_empty() {
+            let attached = self.attached_before(at)..self.attached_before(at + count);
+            self.attached.drain(attached);
         }
         self.entries.drain(start..end);
-        self.slots.remove(at);
+        self.slots.drain(at..at + count);
         for later in &mut self.slots[at..] {
             later.start -= to_u32(end - start);
         }

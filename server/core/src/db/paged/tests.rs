@@ -113,6 +113,29 @@ fn it_holds_what_a_plain_map_does_and_copies_stay_as_they_are() {
 }
 
 #[test]
+fn a_run_is_removed_across_leaves_and_stays_in_a_clone() {
+    let mut dice = Generator::new(1);
+    let (mut map, mut model, mut next) = (PagedMap::default(), Model::new(), 0);
+    for _ in 0..20_000 {
+        change(&mut map, &mut model, &mut dice, &mut next);
+    }
+    let before = (map.clone(), model.clone());
+    for count in (0..40).chain([500, 2_000]) {
+        let from = dice.key(&mut next);
+        map.remove_run(&from, count);
+        let run = model.range(from..).take(count).map(|(key, _)| key.clone());
+        for key in run.collect::<Vec<_>>() {
+            model.remove(&key);
+        }
+        assert_same(&map, &model);
+        assert_eq!(map.rank(&[u8::MAX]), map.len());
+    }
+    map.remove_run(&[], usize::MAX);
+    assert_eq!((map.len(), pages(&map.root)), (0, 1));
+    assert_same(&before.0, &before.1);
+}
+
+#[test]
 fn nothing_is_left_of_what_was_removed() {
     let (mut map, mut dice) = (PagedMap::default(), Generator::new(1));
     let key = |n: u64| format!("/{:08}", n.wrapping_mul(7_919) % 100_000).into_bytes();

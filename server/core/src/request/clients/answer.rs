@@ -182,6 +182,27 @@ impl Clients {
         }
     }
 
+    /// Fires the watches for one batch of a closeSession. `deleted` is sorted by path, so a batch that no client
+    /// watches is skipped as a whole.
+    pub(crate) fn notify_close_batch(
+        &mut self,
+        db: &Database,
+        header: &TxnHeader,
+        deleted: &[Change],
+        out: &mut Outputs,
+    ) {
+        if let [
+            Change::Deleted { path: first, .. },
+            ..,
+            Change::Deleted { path: last, .. },
+        ] = deleted
+            && !self.watches.get_mut().may_trigger_between(first, last)
+        {
+            return;
+        }
+        self.notify(db, header, deleted, out);
+    }
+
     /// Fires the watches for one change, and notifies the watchers that have READ permission.
     fn notify_change(
         &mut self,

@@ -106,31 +106,31 @@ impl Clients {
                 }
                 Change::Deleted { path, .. } => (path, 0),
             };
+            let bytes = len(path.len()) + data;
+            let is_deletion = matches!(change, Change::Deleted { .. });
+            // Merge bulk deletions into one event: closing a session may delete millions of ephemeral nodes.
+            if is_bulk
+                && is_deletion
+                && let Some(Output::Event(PeerEvent::Wrote {
+                    namespace,
+                    bytes: sum,
+                    count,
+                })) = out.last_mut()
+                && let [b'/', relative @ ..] = path.as_bytes()
+                && let Some([b'/', ..]) = relative.strip_prefix(namespace.as_bytes())
+            {
+                (*sum, *count) = (*sum + bytes, *count + 1);
+                continue;
+            }
             let Some(namespace) = self.namespaces.for_path(path) else {
                 continue;
             };
-            let is_top = path.rfind('/') == Some(0);
-            let gone = matches!(change, Change::Deleted { .. }) && is_top;
-            let bytes = len(path.len()) + data;
-            match out.last_mut() {
-                // Merge bulk deletions into one event: closing a session may delete millions of ephemeral nodes.
-                Some(Output::Event(PeerEvent::Wrote {
-                    namespace: last,
-                    bytes: sum,
-                    count,
-                })) if *last == namespace
-                    && matches!(change, Change::Deleted { .. })
-                    && is_bulk =>
-                {
-                    (*sum, *count) = (*sum + bytes, *count + 1);
-                }
-                _ => out.push(Output::Event(PeerEvent::Wrote {
-                    namespace: Arc::clone(&namespace),
-                    bytes,
-                    count: 1,
-                })),
-            }
-            if gone {
+            out.push(Output::Event(PeerEvent::Wrote {
+                namespace: Arc::clone(&namespace),
+                bytes,
+                count: 1,
+            }));
+            if is_deletion && path.rfind('/') == Some(0) {
                 out.push(Output::Event(PeerEvent::NamespaceDeleted { namespace }));
             }
         }
