@@ -1,10 +1,11 @@
-//! Asynchronous host name resolution without caching.
+//! Asynchronous host name resolution, which uses an earlier answer only while the name servers do not respond.
 //!
 //! Pods get new addresses under the same name, so every connection attempt resolves the name again. Lookups are
 //! asynchronous, so an unresolvable name does not block other tasks. The libc resolver is not used, because a static
 //! binary cannot load it, but its files are honored: `/etc/hosts` first, then DNS as configured in `/etc/resolv.conf`.
 
 mod hosts;
+mod last_known;
 mod servers;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -14,6 +15,8 @@ use thiserror::Error;
 
 use zk_wire::text_file::decode_text;
 
+use servers::LookupError;
+
 /// Overall timeout of one lookup, across all name servers and search domains.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -21,30 +24,44 @@ const HOSTS_PATH: &str = "/etc/hosts";
 
 /// Failure to resolve a host name.
 #[derive(Debug, Error)]
-pub enum ResolveError {
-    /// The lookup failed, for example because the name does not exist or `/etc/resolv.conf` is unusable.
-    #[error("cannot resolve {host:?}: {reason}")]
-    Failed {
-        /// The host name that failed to resolve.
-        host: String,
-        /// The resolver's error message.
-        reason: String,
-    },
-    /// No name server responded before the lookup timeout.
-    #[error("cannot resolve {host:?}: no answer within {} s", LOOKUP_TIMEOUT.as_secs())]
-    TimedOut {
-        /// The host name whose lookup timed out.
-        host: String,
-    },
+#[error("cannot resolve {host:?}: {reason}")]
+pub struct ResolveError {
+    host: String,
+    reason: String,
 }
 
 /// Resolves `host` to at least one socket address. IPv4 addresses come first, because Java servers prefer IPv4 for
-/// listening and connecting.
+/// listening and connecting. During a DNS outage, returns the last known addresses.
 ///
 /// # Errors
 /// Fails if the name does not resolve or the lookup times out.
 pub async fn resolve(host: &str, port: u16) -> Result<Vec<SocketAddr>, ResolveError> {
-    let failed = |why: String| ResolveError::Failed {
+    let lookup = last_known::with_fallback(host, query(host.to_owned()));
+    resolve_by(host, port, Box::pin(lookup)).await
+}
+
+/// Like [`resolve`], but never returns an earlier answer. For verifying that an address belongs to a name.
+///
+/// # Errors
+/// Fails if the name does not resolve or the lookup times out.
+pub async fn resolve_fresh(host: &str, port: u16) -> Result<Vec<SocketAddr>, ResolveError> {
+    resolve_by(host, port, query(host.to_owned())).await
+}
+
+/// Queries the name servers for up to `LOOKUP_TIMEOUT`.
+async fn query(host: String) -> Result<Vec<IpAddr>, LookupError> {
+    let found = tokio::time::timeout(LOOKUP_TIMEOUT, servers::resolve(&host)).await;
+    let seconds = LOOKUP_TIMEOUT.as_secs();
+    found.map_err(|_| LookupError::Unavailable(format!("no answer within {seconds} s")))?
+}
+
+/// Resolves literals and the names in `/etc/hosts` locally, and any other name by `lookup`.
+async fn resolve_by(
+    host: &str,
+    port: u16,
+    lookup: impl Future<Output = Result<Vec<IpAddr>, LookupError>>,
+) -> Result<Vec<SocketAddr>, ResolveError> {
+    let failed = |why: String| ResolveError {
         host: host.to_owned(),
         reason: why,
     };
@@ -60,11 +77,7 @@ pub async fn resolve(host: &str, port: u16) -> Result<Vec<SocketAddr>, ResolveEr
     if !listed.is_empty() {
         return Ok(listed);
     }
-    let found = tokio::time::timeout(LOOKUP_TIMEOUT, servers::resolve(host)).await;
-    let found = found.map_err(|_| ResolveError::TimedOut {
-        host: host.to_owned(),
-    })?;
-    let found = found.map_err(failed)?;
+    let found = lookup.await.map_err(|e| failed(e.to_string()))?;
     Ok(found.iter().map(|ip| SocketAddr::new(*ip, port)).collect())
 }
 

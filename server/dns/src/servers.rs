@@ -24,6 +24,17 @@ const STAGGER_DELAY: Duration = Duration::from_secs(1);
 /// the AAAA query times out, and vice versa.
 const QUERY_TIMEOUT_MAX: Duration = Duration::from_secs(4);
 
+/// The reason why a lookup returned no records.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum LookupError {
+    /// A name server answered that no such record exists.
+    #[error("{0}")]
+    NotFound(String),
+    /// No name server gave a definitive answer.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
 type Conf = (ResolverConfig, ResolverOpts);
 
 #[cfg(not(target_vendor = "apple"))]
@@ -54,8 +65,8 @@ fn conf() -> Result<Conf, String> {
 }
 
 /// Resolves `host` through DNS. IPv4 addresses come first.
-pub(super) async fn resolve(host: &str) -> Result<Vec<IpAddr>, String> {
-    let (config, options) = conf()?;
+pub(super) async fn resolve(host: &str) -> Result<Vec<IpAddr>, LookupError> {
+    let (config, options) = conf().map_err(LookupError::Unavailable)?;
     resolve_with(host, &config, options).await
 }
 
@@ -63,7 +74,7 @@ async fn resolve_with(
     host: &str,
     config: &ResolverConfig,
     options: ResolverOpts,
-) -> Result<Vec<IpAddr>, String> {
+) -> Result<Vec<IpAddr>, LookupError> {
     let question = |resolver: TokioResolver| async move {
         let found = resolver.lookup_ip(host).await?;
         Ok(found.iter().collect())
@@ -72,8 +83,8 @@ async fn resolve_with(
 }
 
 /// Looks up the PTR records of `address`.
-pub(super) async fn reverse_lookup(address: IpAddr) -> Result<Vec<String>, String> {
-    let (config, options) = conf()?;
+pub(super) async fn reverse_lookup(address: IpAddr) -> Result<Vec<String>, LookupError> {
+    let (config, options) = conf().map_err(LookupError::Unavailable)?;
     reverse_lookup_with(address, &config, options).await
 }
 
@@ -81,7 +92,7 @@ async fn reverse_lookup_with(
     address: IpAddr,
     config: &ResolverConfig,
     options: ResolverOpts,
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, LookupError> {
     let name = |record: &Record| {
         let RData::PTR(name) = &record.data else {
             return None;
@@ -101,7 +112,7 @@ async fn query_staggered<T, F: Future<Output = Result<Vec<T>, NetError>>>(
     query: impl Fn(TokioResolver) -> F,
     config: &ResolverConfig,
     mut options: ResolverOpts,
-) -> Result<Vec<T>, String> {
+) -> Result<Vec<T>, LookupError> {
     options.cache_size = 0;
     options.use_hosts_file = ResolveHosts::Never;
     options.ip_strategy = LookupIpStrategy::Ipv4AndIpv6;
@@ -114,7 +125,9 @@ async fn query_staggered<T, F: Future<Output = Result<Vec<T>, NetError>>>(
         let provider = TokioRuntimeProvider::default();
         let mut builder = TokioResolver::builder_with_config(config, provider);
         *builder.options_mut() = options.clone();
-        let resolver = builder.build().map_err(|e| e.to_string())?;
+        let resolver = builder
+            .build()
+            .map_err(|e| LookupError::Unavailable(e.to_string()))?;
         let answer = query(resolver);
         asked.push(async move {
             sleep(delay).await;
@@ -125,14 +138,16 @@ async fn query_staggered<T, F: Future<Output = Result<Vec<T>, NetError>>>(
     let mut why = "no name server is configured".to_owned();
     while let Some(answer) = asked.next().await {
         match answer {
-            Ok(found) if found.is_empty() => return Err("the name has no IP address".into()),
+            Ok(found) if found.is_empty() => {
+                return Err(LookupError::NotFound("the name has no IP address".into()));
+            }
             Ok(found) => return Ok(found),
             // "No such name" is a definitive response, so do not wait for the other servers.
-            Err(e) if e.is_no_records_found() => return Err(e.to_string()),
+            Err(e) if e.is_no_records_found() => return Err(LookupError::NotFound(e.to_string())),
             Err(e) => why = e.to_string(),
         }
     }
-    Err(why)
+    Err(LookupError::Unavailable(why))
 }
 
 #[cfg(test)]
@@ -167,6 +182,8 @@ mod tests {
                     let data = RData::PTR(PTR(name.parse().unwrap()));
                     let record = Record::from_rdata(query.name().clone(), 5, data);
                     answer.answers.push(record);
+                } else if query.name().to_ascii() == "servfail." {
+                    answer.metadata.response_code = ResponseCode::ServFail;
                 } else if query.name().to_ascii() != name {
                     answer.metadata.response_code = ResponseCode::NXDomain;
                 } else if query.query_type() == RecordType::A {
@@ -186,7 +203,7 @@ mod tests {
         text: &str,
         host: &str,
         servers: Vec<NameServerConfig>,
-    ) -> Result<String, String> {
+    ) -> Result<String, LookupError> {
         let text = format!("nameserver 127.0.0.1\n{text}");
         let (conf, options) = parse_resolv_conf(text).unwrap();
         let conf = ResolverConfig::from_parts(None, conf.search().to_vec(), servers);
@@ -213,7 +230,17 @@ mod tests {
             );
         }
         let away = resolve_to_string(text, "zk-1.peers", vec![server(Some((pod, ip))).await]).await;
-        assert!(away.is_err());
+        assert!(matches!(away, Err(LookupError::NotFound(_))));
+    }
+
+    #[tokio::test]
+    async fn a_server_failure_is_not_a_negative_answer() {
+        let servers = vec![server(Some(("zk.", Ipv4Addr::LOCALHOST))).await];
+        let answer = resolve_to_string("", "servfail.", servers).await;
+        assert!(
+            matches!(answer, Err(LookupError::Unavailable(_))),
+            "{answer:?}"
+        );
     }
 
     #[tokio::test]

@@ -155,7 +155,7 @@ impl CertificateHosts {
 /// Whether `name` resolves to `address`. This confirms a reverse DNS name, which the owner of an address can set to
 /// anything.
 async fn resolves_to(name: &str, address: IpAddr) -> bool {
-    let found = quorate_dns::resolve(name, 0).await;
+    let found = quorate_dns::resolve_fresh(name, 0).await;
     found.is_ok_and(|found| found.iter().any(|at| at.ip().to_canonical() == address))
 }
 
