@@ -266,6 +266,12 @@ instructions *args: binaries
 # Run the test suites of clients, and programs that use ZooKeeper, with Apache's servers and Quorate, in about an hour.
 suites *args: (lab "suites" args)
 
+# Run Apache and Quorate through the same 60 generated schedules of faults, in about an hour: just differential --seeds 7
+differential *args: (lab "differential" args)
+
+# One schedule of each kind, with changing scopes.
+_differential-sample: (_as-root "the differential fault tests" "just differential --seeds 0,6,10,11,13,19,26,32,39,41,52,57")
+
 # Kill servers with SIGKILL in a loop: 200 times a single server, 100 times one of three, and again with forceSync=no.
 killloop: (lab "killloop --servers 1 --kills 200") (lab "killloop --servers 3 --kills 100") (lab "killloop --servers 3 --kills 100 --no-force-sync")
 
@@ -296,7 +302,7 @@ _short-simulation:
     {{ debug }}/quorate-sim run --seeds 300
 
 # Run the full tier, for nightly runs and releases: the quick tier, and all other tests that end within minutes each.
-test-full: _tests unit monitoring docs check binaries _unmarked instructions _interop-beside-simulations e2e cross drop-in-test release-test
+test-full: _tests unit monitoring docs check binaries _unmarked instructions _interop-beside-simulations _differential-sample e2e cross drop-in-test release-test
 
 [parallel]
 _interop-beside-simulations: interop (_when-idle "_simulations")

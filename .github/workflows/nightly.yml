@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        job: [test-full, e2e-long, e2e-ipv6, suites, backup-model, audit]
+        job: [test-full, e2e-long, e2e-ipv6, suites, differential, backup-model, audit]
     steps:
       - uses: actions/checkout@v4
         with:

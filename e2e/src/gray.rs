@@ -1,8 +1,9 @@
-//! Gray failure tests: one server stays up and responds, but its disk hangs or is slow, or one of its ports drops
+//! Gray failure tests: the leader stays up and responds, but its disk hangs or is slow, or one of its ports drops
 //! packets in one direction. The other servers are a healthy quorum, so writes must continue. Requires root.
 //!
 //! Three voters and an observer run with default timeouts, each in its own network namespace and on its own file
-//! system.
+//! system. The bound is absolute, because Apache's servers can stop writing under these failures. `differential` covers
+//! the other roles.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -26,20 +27,6 @@ const FAILURE: Duration = Duration::from_secs(13);
 /// Latency of each fsync on the slow disk.
 const SLOW_SYNC: Duration = Duration::from_millis(1500);
 
-/// The id of the observer.
-const OBSERVER: u8 = 4;
-
-/// The role of the faulty server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Role {
-    /// The leader.
-    Leader,
-    /// A follower.
-    Follower,
-    /// The observer.
-    Observer,
-}
-
 /// The gray failure to inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Failure {
@@ -60,9 +47,6 @@ pub enum Failure {
 /// Command-line options of the gray failure tests.
 #[derive(Debug, Clone, Args)]
 pub struct Plan {
-    /// Roles of the faulty server to test. Defaults to all.
-    #[arg(long, value_delimiter = ',')]
-    pub roles: Vec<Role>,
     /// Failures to inject. Defaults to all.
     #[arg(long, value_delimiter = ',')]
     pub failures: Vec<Failure>,
@@ -76,7 +60,7 @@ fn or_all<T: ValueEnum>(chosen: &[T]) -> &[T] {
     }
 }
 
-/// Runs each failure on each role.
+/// Runs each failure on the leader.
 ///
 /// # Errors
 /// When writes pause for too long, a hung disk goes unreported, or an acknowledged write is lost.
@@ -94,7 +78,7 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
         .map(|dir| BadDisk::mounted_at(&dir))
         .collect::<Result<_>>()?;
     lab.run(|lab| {
-        let outcome = matrix(progress, plan, lab, &disks);
+        let outcome = inflict_each(progress, plan, lab, &disks);
         // A process that waits for a file system cannot be killed.
         disks
             .iter()
@@ -107,38 +91,28 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     })
 }
 
-fn matrix(progress: &Progress, plan: &Plan, lab: &mut Lab, disks: &[BadDisk]) -> Result<()> {
+fn inflict_each(progress: &Progress, plan: &Plan, lab: &mut Lab, disks: &[BadDisk]) -> Result<()> {
     lab.ensemble.configure()?;
     lab.start_servers()?;
     lab.start_load(4, Duration::from_millis(20))?;
     let mut links = Links::new(lab.network()?)?;
-    for &role in or_all(&plan.roles) {
-        for &failure in or_all(&plan.failures) {
-            let leader = lab.ensemble.leader()?;
-            let sick = match role {
-                Role::Leader => leader,
-                Role::Follower => leader % 3 + 1,
-                Role::Observer => OBSERVER,
-            };
-            let disk = disks.get(usize::from(sick) - 1).context("no such disk")?;
-            inflict(lab, &mut links, (sick, disk), failure)?;
-            let gap = longest_gap(lab)?;
-            progress.say(format!(
-                "{role:?}, {failure:?}: writes paused for {} ms at most",
-                gap.as_millis()
-            ));
-            ensure!(
-                gap <= GAP_MAX,
-                "{role:?}, {failure:?}: writes paused for {gap:?}"
-            );
-            if failure == Failure::HungDisk {
-                check_stall(lab, sick, role)?;
-            }
-            disk.delay_syncs(Duration::ZERO);
-            links.heal(lab.network()?)?;
-            lab.ensemble.wait_serving()?;
-            lab.wait_writes(20)?;
+    for &failure in or_all(&plan.failures) {
+        let sick = lab.ensemble.leader()?;
+        let disk = disks.get(usize::from(sick) - 1).context("no such disk")?;
+        inflict(lab, &mut links, (sick, disk), failure)?;
+        let gap = longest_gap(lab)?;
+        progress.say(format!(
+            "{failure:?}: writes paused for {} ms at most",
+            gap.as_millis()
+        ));
+        ensure!(gap <= GAP_MAX, "{failure:?}: writes paused for {gap:?}");
+        if failure == Failure::HungDisk {
+            check_stall(lab, sick)?;
         }
+        disk.delay_syncs(Duration::ZERO);
+        links.heal(lab.network()?)?;
+        lab.ensemble.wait_serving()?;
+        lab.wait_writes(20)?;
     }
     lab.check().map(drop)
 }
@@ -160,7 +134,6 @@ fn inflict(
         Failure::ElectionIn => (true, true),
         Failure::ElectionOut => (true, false),
     };
-    let leader = lab.ensemble.leader()?;
     let ports = lab.ensemble.servers.iter().map(|server| match is_election {
         true => server.ports.election,
         false => server.ports.quorum,
@@ -172,11 +145,11 @@ fn inflict(
         } else {
             (sick, other)
         };
-        links.cut_ports(lab.network()?, from, to, &ports)?;
+        links.cut_ports(lab.network()?, &[from], to, &ports)?;
     }
     if is_election {
-        lab.kill(&[leader])?;
-        lab.server(leader)?.start()?;
+        lab.kill(&[sick])?;
+        lab.server(sick)?.start()?;
     }
     Ok(())
 }
@@ -197,7 +170,7 @@ fn longest_gap(lab: &Lab) -> Result<Duration> {
 }
 
 /// A server whose disk hangs says so, and does not lead.
-fn check_stall(lab: &mut Lab, sick: u8, role: Role) -> Result<()> {
+fn check_stall(lab: &mut Lab, sick: u8) -> Result<()> {
     ensure!(lab.ensemble.leader()? != sick, "server {sick} leads on");
     let server = lab.server(sick)?;
     let address = server.admin_address();
@@ -218,10 +191,7 @@ fn check_stall(lab: &mut Lab, sick: u8, role: Role) -> Result<()> {
         "no stall in the metrics"
     );
     let has_stepped_down = value("zk_disk_step_downs_total")? > 0.0;
-    ensure!(
-        has_stepped_down || role != Role::Leader,
-        "no step-down in the metrics"
-    );
+    ensure!(has_stepped_down, "no step-down in the metrics");
     let log = server.process()?.said()?;
     ensure!(
         log.contains("the disk has completed no write"),

@@ -5,6 +5,7 @@
 
 pub mod alarms;
 pub mod check;
+pub(crate) mod delay;
 mod faults;
 pub mod hashes;
 pub mod links;

@@ -9,6 +9,7 @@ pub mod browser;
 pub mod cache;
 pub mod certificates;
 pub mod cluster;
+pub mod differential;
 pub mod disk_faults;
 pub mod docs;
 pub mod faults;

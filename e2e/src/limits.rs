@@ -17,7 +17,7 @@ use clap::Args;
 use crate::peers::client::flags::PERSISTENT;
 use crate::peers::{Client, Ensemble, Kind, Settings, ports, wait_for};
 use crate::progress::Progress;
-use cgroup::MemoryCgroup;
+use cgroup::Cgroup;
 pub use pressure::PressureKind;
 use pressure::{LARGE_LEN, LARGE_PATH, Pressure, SUPER, Target};
 use state::ResourceUsage;
@@ -75,9 +75,9 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
         [] => PressureKind::ALL.to_vec(),
         only => only.to_vec(),
     };
-    let cages: Result<Vec<MemoryCgroup>> = (1..=plan.servers)
+    let cages: Result<Vec<Cgroup>> = (1..=plan.servers)
         .map(|id| {
-            MemoryCgroup::new(
+            Cgroup::with_memory(
                 &format!("quorate-limits-{}-{id}", std::process::id()),
                 memory_max,
             )

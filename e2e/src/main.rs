@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
 use quorate_e2e::certificates;
 use quorate_e2e::cluster::{self, Layout, network};
+use quorate_e2e::differential;
 use quorate_e2e::disk_faults;
 use quorate_e2e::gray;
 use quorate_e2e::histories;
@@ -83,7 +84,9 @@ enum Job {
     Limits(limits::Plan),
     /// Run every request type at its worst size and count on small servers, while other clients write.
     Overload(overload::Plan),
-    /// Give each role a hung disk, a slow disk, or one-way loss on a port, while clients write.
+    /// Run Apache and Quorate through the same generated faults, and fail if Quorate is repeatably less available.
+    Differential(differential::Plan),
+    /// Give the leader a hung disk, a slow disk, or one-way loss on a port, while clients write.
     Gray(gray::Plan),
     /// Compare which keys and certificates Apache and Quorate accept, from clients and from other servers.
     Certificates(certificates::Plan),
@@ -245,6 +248,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Job::Pictures(job) => screenshots::run(&progress, &job)?,
         Job::Limits(plan) => limits::run(&progress, &plan)?,
         Job::Overload(plan) => overload::run(&progress, &plan)?,
+        Job::Differential(plan) => differential::run(&progress, &plan)?,
         Job::Gray(plan) => gray::run(&progress, &plan)?,
         Job::Certificates(plan) => certificates::run(&progress, &plan)?,
         Job::Transfers(plan) => transfers::run(&progress, &plan)?,

@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 
-use crate::limits::cgroup::{self, MemoryCgroup};
+use crate::limits::cgroup::{self, Cgroup};
 use crate::limits::well_behaved::WellBehavedClients;
 use crate::peers::{Ensemble, Kind, Settings, admin};
 use crate::progress::Progress;
@@ -52,8 +52,8 @@ pub struct Plan {
 /// When one of the promises above is broken, or a request is not answered as expected.
 pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     let name = |id| format!("quorate-overload-{}-{id}", std::process::id());
-    let cages: Vec<MemoryCgroup> = (1..=3)
-        .map(|id| MemoryCgroup::new(&name(id), MEMORY))
+    let cages: Vec<Cgroup> = (1..=3)
+        .map(|id| Cgroup::with_memory(&name(id), MEMORY))
         .collect::<Result<_>>()?;
     let extra = [
         "initLimit=10",

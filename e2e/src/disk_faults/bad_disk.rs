@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -20,7 +21,7 @@ use fuser::{
 const NO_TIME: Duration = Duration::ZERO;
 
 /// Maximum file size in bytes.
-const FILE_LEN_MAX: usize = 64 << 20;
+const FILE_LEN_MAX: usize = 256 << 20;
 
 /// A class of file system call that can be made to fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,7 +78,8 @@ impl BadDisk {
         state.hits = 0;
     }
 
-    /// From now on each fsync takes this long, also one in progress. All other calls wait behind it.
+    /// From now on each fsync takes this long, also one in progress. Fsyncs of different files overlap.
+    /// `Duration::MAX` is a hung disk: all other calls wait behind the fsync.
     pub(crate) fn delay_syncs(&self, delay: Duration) {
         lock(&self.state).sync_delay = delay;
     }
@@ -141,6 +143,8 @@ impl Node {
 #[derive(Debug)]
 struct State {
     nodes: BTreeMap<u64, Node>,
+    /// For each file, a byte range that covers all changes since its last fsync.
+    dirty: BTreeMap<u64, Range<usize>>,
     next: u64,
     fault: Option<Fault>,
     hits: u32,
@@ -156,6 +160,7 @@ impl State {
         };
         Self {
             nodes: BTreeMap::from([(INodeNo::ROOT.0, root)]),
+            dirty: BTreeMap::new(),
             next: INodeNo::ROOT.0 + 1,
             fault: None,
             hits: 0,
@@ -258,7 +263,24 @@ impl State {
         if len > FILE_LEN_MAX {
             return Err(Errno::EFBIG);
         }
-        self.file(number, Call::Write, u64::MAX)?.0.resize(len, 0);
+        resize(self.file(number, Call::Write, u64::MAX)?.0, len);
+        self.mark_dirty(number, len..FILE_LEN_MAX);
+        Ok(())
+    }
+
+    fn mark_dirty(&mut self, number: INodeNo, range: Range<usize>) {
+        let dirty = self.dirty.entry(number.0).or_insert(range.clone());
+        *dirty = dirty.start.min(range.start)..dirty.end.max(range.end);
+    }
+
+    fn sync(&mut self, number: INodeNo) -> Result<(), Errno> {
+        let dirty = self.dirty.remove(&number.0).unwrap_or_default();
+        let (now, synced) = self.file(number, Call::Sync, u64::MAX)?;
+        resize(synced, now.len());
+        let dirty = dirty.start..dirty.end.min(now.len());
+        if let Some((to, from)) = synced.get_mut(dirty.clone()).zip(now.get(dirty)) {
+            to.copy_from_slice(from);
+        }
         Ok(())
     }
 
@@ -270,16 +292,41 @@ impl State {
         }
         let (now, _) = self.file(number, Call::Write, offset)?;
         if now.len() < end {
-            now.resize(end, 0);
+            resize(now, end);
         }
         let place = now.get_mut(start..end).ok_or(Errno::EINVAL)?;
         place.copy_from_slice(data);
+        self.mark_dirty(number, start..end);
         u32::try_from(data.len()).map_err(|_| Errno::EFBIG)
     }
 }
 
+/// Like `Vec::resize`, which fills byte by byte in an unoptimized build.
+fn resize(bytes: &mut Vec<u8>, len: usize) {
+    bytes.truncate(len);
+    bytes.extend_from_slice(&vec![0; len - bytes.len()]);
+}
+
 /// The FUSE `Filesystem` implementation over the shared state.
 struct FuseHandler(Arc<Mutex<State>>);
+
+impl FuseHandler {
+    fn after_sync_delay(&self, finish: impl FnOnce(&mut State) + Send + 'static) {
+        let (state, began) = (Arc::clone(&self.0), Instant::now());
+        let delay = lock(&state).sync_delay;
+        let wait = move || {
+            while began.elapsed() < lock(&state).sync_delay {
+                thread::sleep(Duration::from_millis(5));
+            }
+            finish(&mut lock(&state));
+        };
+        if delay.is_zero() || delay == Duration::MAX {
+            wait();
+        } else {
+            thread::spawn(wait);
+        }
+    }
+}
 
 impl Filesystem for FuseHandler {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
@@ -410,18 +457,11 @@ impl Filesystem for FuseHandler {
     }
 
     fn fsync(&self, _: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        let began = Instant::now();
-        while began.elapsed() < lock(&self.0).sync_delay {
-            thread::sleep(Duration::from_millis(5));
-        }
-        let done = lock(&self.0)
-            .file(ino, Call::Sync, u64::MAX)
-            .map(|(now, synced)| synced.clone_from(now));
-        answer(reply, done);
+        self.after_sync_delay(move |state| answer(reply, state.sync(ino)));
     }
 
     fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        reply.ok();
+        self.after_sync_delay(|_| reply.ok());
     }
 
     fn readdir(

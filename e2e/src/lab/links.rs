@@ -1,4 +1,4 @@
-//! Injects slow links and one-way packet loss.
+//! Injects slow links, packet loss and firewall rules.
 //!
 //! `tc` shapes the egress traffic of a server's namespace. If the kernel has `netem`, packets get a variable delay.
 //! Otherwise `tbf` limits the bandwidth and drops some packets. One-way loss uses a wrong MAC address for the
@@ -8,6 +8,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
+use crate::lab::delay::DelayQueue;
 use crate::lab::network::Network;
 use crate::lab::random::Random;
 use crate::shell;
@@ -15,16 +16,13 @@ use crate::shell;
 /// An unused MAC address. Packets sent to it are silently lost.
 const NOBODY: &str = "02:00:00:00:00:01";
 
-/// Last address byte of the black-hole gateway, and the number of the routing table that routes to it.
-const NOWHERE: u8 = 200;
-
 /// Tracks the link faults that are currently injected into a network.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Links {
     slow: Vec<u8>,
     cut: Vec<(u8, u8)>,
-    /// The server id of each active rule that drops the packets of a port.
-    filtered: Vec<u8>,
+    /// The active iptables rules, each with the server whose inbound packets it matches.
+    filtered: Vec<(u8, String)>,
     has_netem: bool,
 }
 
@@ -94,33 +92,64 @@ impl Links {
         Ok(())
     }
 
-    /// Loses the TCP packets that one server sends to another, from or to one of these ports.
+    /// Applies an iptables `action` to the TCP packets that the server `to` receives from the servers `from`.
     ///
     /// # Errors
-    /// As [`Links::slow`].
-    pub fn cut_ports(&mut self, network: &Network, from: u8, to: u8, ports: &[u16]) -> Result<()> {
-        let ip = |line: String| {
-            inside(
-                &network.namespace(from),
-                "ip",
-                &line.split(' ').collect::<Vec<_>>(),
-            )
-        };
-        let (gateway, target) = (network.address(NOWHERE), network.address(to));
-        ip(format!(
-            "neigh replace {gateway} lladdr {NOBODY} nud permanent dev eth0"
-        ))?;
-        ip(format!(
-            "route replace default via {gateway} table {NOWHERE}"
-        ))?;
-        for (port, side) in ports
+    /// When there is no iptables, or the kernel lacks a match or target.
+    pub fn filter(&mut self, network: &Network, from: &[u8], to: u8, action: &str) -> Result<()> {
+        let sources: Vec<String> = from
             .iter()
-            .flat_map(|port| [(port, "sport"), (port, "dport")])
-        {
-            ip(format!(
-                "rule add to {target} ipproto tcp {side} {port} table {NOWHERE}"
+            .map(|id| network.address(*id).to_string())
+            .collect();
+        let rule = format!("INPUT -p tcp -s {} {action}", sources.join(","));
+        // A rule that delays a packet also accepts it, so it must follow those that drop.
+        let operation = if action == DelayQueue::target() {
+            "-A"
+        } else {
+            "-I"
+        };
+        run_line(network, to, "iptables", &format!("-w {operation} {rule}"))?;
+        self.filtered.push((to, rule));
+        Ok(())
+    }
+
+    /// Loses the TCP packets that some servers send to another, from or to one of these ports.
+    ///
+    /// # Errors
+    /// As [`Links::filter`].
+    pub fn cut_ports(
+        &mut self,
+        network: &Network,
+        from: &[u8],
+        to: u8,
+        ports: &[u16],
+    ) -> Result<()> {
+        let ports: Vec<String> = ports.iter().map(u16::to_string).collect();
+        let action = format!("-m multiport --ports {} -j DROP", ports.join(","));
+        self.filter(network, from, to, &action)
+    }
+
+    /// Limits the bandwidth from one server to each of the servers `to`, with a queue of 100 ms.
+    ///
+    /// # Errors
+    /// When the kernel lacks `htb` or `u32`.
+    pub fn limit(&mut self, network: &Network, from: u8, to: &[u8], mbit: u64) -> Result<()> {
+        let tc = |line: &str| run_line(network, from, "tc", line);
+        tc("qdisc add dev eth0 root handle 1: htb")?;
+        self.slow.push(from);
+        // The queue must have room for two packets of 64 KiB, which segmentation offload produces.
+        let queue = (mbit * 12_500).max(140_000);
+        for id in to {
+            let address = network.address(*id);
+            tc(&format!(
+                "class add dev eth0 parent 1: classid 1:{id} htb rate {mbit}mbit burst 32k cburst 32k"
             ))?;
-            self.filtered.push(from);
+            tc(&format!(
+                "qdisc add dev eth0 parent 1:{id} bfifo limit {queue}"
+            ))?;
+            tc(&format!(
+                "filter add dev eth0 parent 1: protocol ip u32 match ip dst {address} flowid 1:{id}"
+            ))?;
         }
         Ok(())
     }
@@ -138,9 +167,8 @@ impl Links {
                 &["delete", "dev", "eth0", "root"],
             )?;
         }
-        for server in self.filtered.drain(..) {
-            let words = ["rule", "delete", "table", &NOWHERE.to_string()];
-            inside(&network.namespace(server), "ip", &words)?;
+        for (server, rule) in self.filtered.drain(..) {
+            run_line(network, server, "iptables", &format!("-w -D {rule}"))?;
         }
         self.cut.sort_unstable();
         self.cut.dedup();
@@ -159,8 +187,13 @@ fn tc(namespace: &Path, words: &[&str]) -> Result<()> {
     inside(namespace, "tc", &all)
 }
 
+fn run_line(network: &Network, server: u8, program: &str, line: &str) -> Result<()> {
+    let words: Vec<&str> = line.split(' ').collect();
+    inside(&network.namespace(server), program, &words)
+}
+
 fn inside(namespace: &Path, program: &str, words: &[&str]) -> Result<()> {
-    let program = shell::find(program).with_context(|| format!("no {program} (iproute2)"))?;
+    let program = shell::find(program).with_context(|| format!("{program} is not installed"))?;
     let (net, program) = (
         format!("--net={}", namespace.display()),
         program.display().to_string(),

@@ -20,6 +20,13 @@ pub const OLD_VERSION: &str = "3.5.10";
 /// because most servers exit before it pays off.
 pub const TEST_OPTIONS: [&str; 3] = ["-Xmx768m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 
+/// JVM options that shorten the start.
+pub const QUICK_START_OPTIONS: [&str; 3] = [
+    "-XX:+UnlockDiagnosticVMOptions",
+    "-XX:-BytecodeVerificationRemote",
+    "-XX:-UsePerfData",
+];
+
 /// Marker file that holds the POM of the completed fetch. It is written last, so an interrupted fetch is repeated.
 const COMPLETE: &str = "complete";
 

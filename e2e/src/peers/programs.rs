@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
+use sha2::{Digest, Sha256};
 
 use super::apache;
 use crate::progress::Progress;
@@ -21,6 +22,12 @@ const GO_LOCKS: [(&str, &str); 3] = [
     ("go.mod", include_str!("../../clients/go-locks/go.mod")),
     ("go.sum", include_str!("../../clients/go-locks/go.sum")),
     ("main.go", include_str!("../../clients/go-locks/main.go")),
+];
+
+const GO_DRIVER: [(&str, &str); 3] = [
+    ("go.mod", include_str!("../../clients/go-driver/go.mod")),
+    ("go.sum", include_str!("../../clients/go-driver/go.sum")),
+    ("main.go", include_str!("../../clients/go-driver/main.go")),
 ];
 
 /// The report of one client program.
@@ -146,6 +153,16 @@ pub fn java_kerberos() -> Result<Command> {
     java("Kerberos.java")
 }
 
+/// Returns the commands of the Java, kazoo and Go programs that take their requests from standard input.
+pub(crate) fn drivers(progress: &Progress) -> Result<[Command; 3]> {
+    let go = go_compiler::build(progress, "go-driver", &GO_DRIVER)?;
+    Ok([
+        compiled_java("Driver")?,
+        kazoo("kazoo_driver.py")?,
+        Command::new(go),
+    ])
+}
+
 /// Returns a command that runs SQL in chdb; its directory is to be added.
 pub(super) fn chdb() -> Result<Command> {
     let mut command = Command::new(python_with("chdb", "requirements_chdb.txt")?);
@@ -163,15 +180,41 @@ fn java(source: &str) -> Result<Command> {
     Ok(java_with(&apache::jars()?, source))
 }
 
+/// Compiles a program into the cache, which saves seconds at each start.
+fn compiled_java(class: &str) -> Result<Command> {
+    let source = apache::java_sources().join(format!("{class}.java"));
+    let key = cache::key(&Sha256::digest(fs::read(&source)?));
+    let classes = cache::directory()?.join(format!("bin/{class}-{key}"));
+    let jars = apache::jars()?.join("*");
+    let _lock = cache::lock(class)?;
+    if !classes.join(format!("{class}.class")).is_file() {
+        shell::run(
+            Command::new("javac")
+                .arg("-cp")
+                .arg(&jars)
+                .arg("-d")
+                .args([&classes, &source]),
+        )?;
+    }
+    let mut command = jvm(std::env::join_paths([classes, jars])?.as_ref());
+    command.args(apache::QUICK_START_OPTIONS).arg(class);
+    Ok(command)
+}
+
 fn java_with(jars: &Path, source: &str) -> Command {
+    let mut command = jvm(&jars.join("*"));
+    command.arg(apache::java_sources().join(source));
+    command
+}
+
+fn jvm(class_path: &Path) -> Command {
     let mut command = Command::new("java");
     let logback = apache::java_sources().join("logback.xml");
     command
         .args(apache::TEST_OPTIONS)
         .arg(format!("-Dlogback.configurationFile={}", logback.display()))
         .arg("-cp")
-        .arg(jars.join("*"))
-        .arg(apache::java_sources().join(source));
+        .arg(class_path);
     command
 }
 

@@ -1,7 +1,7 @@
 //! Tests that expensive requests and gray failures do not stop the ensemble.
 
 use anyhow::Result;
-use quorate_e2e::gray::{self, Failure, Role};
+use quorate_e2e::gray::{self, Failure};
 use quorate_e2e::overload;
 use quorate_e2e::progress::Progress;
 
@@ -20,7 +20,6 @@ fn a_session_with_a_million_ephemerals_closes_beside_an_apache_server() -> Resul
 #[test]
 fn writes_go_on_without_a_sick_leader() -> Result<()> {
     let plan = gray::Plan {
-        roles: vec![Role::Leader],
         failures: vec![Failure::HungDisk, Failure::QuorumIn, Failure::ElectionIn],
     };
     gray::run(&Progress::default(), &plan)
