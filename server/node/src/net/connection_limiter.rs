@@ -4,9 +4,14 @@
 //! lifetime. When all slots are taken or file descriptors run low, the IP address with the most slots has its
 //! longest-idle connection evicted. A host that opens many connections therefore evicts its own, while clients, probes
 //! and servers that send their first message promptly still get in.
+//!
+//! The older half of the connections is exempt from eviction, and ends only by its own timeouts. Otherwise, if all slots
+//! turned over faster than one handshake takes, no handshake would finish and the retries would sustain the storm. The
+//! newer half always has room for a new connection, so idle sockets cannot block the port.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::btree_map::Range;
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,8 +25,7 @@ use crate::net::listen::accept;
 use crate::observability::metrics::{LabelledCounter, Limit};
 use crate::observability::repeated::RateLimitedLog;
 
-/// Maximum number of client connections that have not sent a connect request yet, about 64 MiB of memory. Even in a
-/// reconnect storm, clients send that request faster than new connections are accepted.
+/// Maximum number of client connections that have not sent a connect request yet, about 64 MiB of memory.
 const CLIENTS_MAX: usize = 4096;
 
 /// Limits the connections that have not identified themselves yet, on one port or on all client ports together. Each
@@ -47,7 +51,8 @@ pub struct ConnectionLimiter {
 #[derive(Debug, Default)]
 struct PendingConnections {
     last_number: u64,
-    len: usize,
+    /// The sequence numbers of all connections in `by_ip`, oldest first.
+    numbers: VecDeque<u64>,
     by_ip: HashMap<IpAddr, BTreeMap<u64, Arc<PendingConnection>>>,
 }
 
@@ -82,7 +87,7 @@ impl PendingConnections {
             closed: Notify::new(),
         });
         self.last_number += 1;
-        self.len += 1;
+        self.numbers.push_back(self.last_number);
         let same = self.by_ip.entry(ip).or_default();
         same.insert(self.last_number, connection.clone());
         (self.last_number, connection)
@@ -92,7 +97,9 @@ impl PendingConnections {
     fn remove(&mut self, ip: IpAddr, number: u64) -> Option<Arc<PendingConnection>> {
         let same = self.by_ip.get_mut(&ip)?;
         let connection = same.remove(&number)?;
-        self.len -= 1;
+        if let Ok(at) = self.numbers.binary_search(&number) {
+            self.numbers.remove(at);
+        }
         if same.is_empty() {
             self.by_ip.remove(&ip);
         }
@@ -100,11 +107,12 @@ impl PendingConnections {
     }
 
     /// Evicts the longest-idle connection of the IP address with the most slots, counting the incoming connection from
-    /// `new_client`. Returns `None` if no connection holds a slot.
+    /// `new_client`. Only the newer half of all connections is eligible. Returns `None` if no connection holds a slot.
     fn evict(&mut self, new_client: IpAddr) -> Option<Arc<PendingConnection>> {
+        let median = *self.numbers.get(self.numbers.len() / 2)?;
         let addresses = self.by_ip.iter().filter_map(|(ip, same)| {
             let slots = same.len() + usize::from(*ip == new_client);
-            Some((slots, Reverse(longest_idle(same)?), *ip))
+            Some((slots, Reverse(longest_idle(same.range(median..))?), *ip))
         });
         let (_, Reverse((_, number)), ip) = addresses.max()?;
         let connection = self.remove(ip, number)?;
@@ -117,7 +125,7 @@ impl PendingConnections {
 ///
 /// The scan ends at the first connection that entered after that I/O, because it and all later ones have been idle for
 /// less time. In a reconnect storm, that is the second of thousands.
-fn longest_idle(connections: &BTreeMap<u64, Arc<PendingConnection>>) -> Option<(u64, u64)> {
+fn longest_idle(connections: Range<'_, u64, Arc<PendingConnection>>) -> Option<(u64, u64)> {
     let mut idlest: Option<(u64, u64)> = None;
     for (number, connection) in connections {
         if idlest.is_some_and(|(active_ms, _)| active_ms <= connection.entered_ms) {
@@ -223,7 +231,7 @@ impl ConnectionLimiter {
         let is_short = !self.has_descriptors_for(&stream);
         let (lost, entered) = {
             let mut pending = self.lock();
-            let is_full = pending.len >= self.slots_max;
+            let is_full = pending.numbers.len() >= self.slots_max;
             let lost = (is_short || is_full).then(|| pending.evict(ip)).flatten();
             let may_enter = !is_short || lost.is_some();
             (lost, may_enter.then(|| pending.insert(ip, self.now_ms())))
@@ -264,9 +272,7 @@ impl ConnectionLimiter {
             self.descriptor_shortages.warn(Some(closed), line);
         } else if let Some(lost) = evicted {
             self.count_limit();
-            let line = format_args!(
-                "{name}: too many connections; closed the one from {lost}, which was idle for longest"
-            );
+            let line = format_args!("{name}: too many connections; closed an idle one from {lost}");
             self.evictions.warn(Some(lost), line);
         }
     }
@@ -321,24 +327,67 @@ mod tests {
     }
 
     #[test]
-    fn who_has_most_places_loses_the_one_that_was_silent_for_longest() {
-        let mut guests = PendingConnections::default();
-        assert!(guests.evict(ip(1)).is_none());
-        let (probe, _) = guests.insert(ip(2), 0);
-        let many: Vec<_> = (1..=6).map(|at_ms| guests.insert(ip(1), at_ms)).collect();
-        many[0].1.last_active_ms.store(10, Relaxed);
-        // New connections arrive from two other addresses and from the busy address itself.
-        for new_client in [3, 1, 4] {
-            let loses = guests.evict(ip(new_client)).unwrap();
-            assert_eq!(loses.ip, ip(1));
-            guests.insert(ip(new_client), 20);
+    fn the_busiest_address_loses_its_longest_idle_connection_of_the_newer_half() {
+        let mut pending = PendingConnections::default();
+        assert!(pending.evict(ip(1)).is_none());
+        for (at_ms, from) in (0..).zip([1, 1, 1, 1, 2, 1, 1, 1]) {
+            let (_, connection) = pending.insert(ip(from), at_ms);
+            if at_ms == 5 {
+                connection.last_active_ms.store(10, Relaxed);
+            }
         }
-        assert_eq!(guests.len, 7);
-        assert!(guests.remove(ip(2), probe).is_some());
-        assert!(guests.remove(ip(1), many[1].0).is_none());
-        let spoke = guests.remove(ip(1), many[0].0);
-        assert!(spoke.is_some(), "it said something");
-        assert_eq!(guests.len, 5);
+        for (new_client, entered_ms) in [(3, 6), (1, 7), (4, 5)] {
+            assert_eq!(
+                pending.evict(ip(new_client)).unwrap().entered_ms,
+                entered_ms
+            );
+            pending.insert(ip(new_client), 20);
+        }
+        assert_eq!(pending.numbers, [1, 2, 3, 4, 5, 9, 10, 11]);
+    }
+
+    /// Connects as a client of a port with 64 slots.
+    fn connect(pending: &mut PendingConnections, from: IpAddr) -> u64 {
+        if pending.numbers.len() == 64 {
+            pending.evict(from).unwrap();
+        }
+        pending.insert(from, pending.last_number).0
+    }
+
+    #[test]
+    fn half_of_the_slots_finish_their_handshakes_in_any_storm() {
+        for addresses in [1, 7, 255] {
+            let mut pending = PendingConnections::default();
+            let mut clients = (0..addresses).map(ip).cycle();
+            let mut next = || {
+                let from = clients.next().unwrap();
+                (from, connect(&mut pending, from))
+            };
+            let slow: Vec<_> = (0..64).map(|_| next()).collect();
+            for _ in 0..1000 {
+                next();
+            }
+            let finished = slow
+                .iter()
+                .filter_map(|(from, n)| pending.remove(*from, *n));
+            assert!(finished.count() >= 32, "{addresses} addresses");
+        }
+    }
+
+    #[test]
+    fn a_flood_of_idle_sockets_does_not_lock_out_a_client() {
+        // A client on the flooding host must be prompt. Any other client may be slow.
+        for (from, arrivals) in [(ip(1), 31), (ip(2), 1000)] {
+            let mut pending = PendingConnections::default();
+            for _ in 0..100 {
+                connect(&mut pending, ip(1));
+            }
+            let client = connect(&mut pending, from);
+            for _ in 0..arrivals {
+                connect(&mut pending, ip(1));
+            }
+            assert!(pending.remove(from, client).is_some(), "{from}");
+        }
     }
 
     #[tokio::test]

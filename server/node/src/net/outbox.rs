@@ -79,6 +79,8 @@ impl QueuedBytes {
 pub struct Outbox {
     state: Mutex<State>,
     wake: Notify,
+    /// Notified when the socket's task has written bytes.
+    progress: Notify,
     limit_bytes: usize,
     /// The total across connections that this outbox contributes to, if any.
     total: Option<Arc<QueuedBytes>>,
@@ -143,6 +145,7 @@ impl Outbox {
         Self {
             state: Mutex::default(),
             wake: Notify::new(),
+            progress: Notify::new(),
             limit_bytes,
             total,
         }
@@ -162,6 +165,19 @@ impl Outbox {
     #[must_use]
     pub fn pending_bytes(&self) -> usize {
         self.lock().pending_bytes()
+    }
+
+    /// Waits until at most `bytes` are pending, for up to `pause_max`. Time in which the socket has already been stalled
+    /// counts, so a peer that has stopped reading causes only one pause.
+    pub async fn wait_for_room(&self, bytes: usize, pause_max: Duration) {
+        if self.pending_bytes() <= bytes {
+            return;
+        }
+        let deadline = self.lock().stuck_since.unwrap_or_else(Instant::now) + pause_max;
+        while self.pending_bytes() > bytes
+            && let Some(left) = deadline.checked_duration_since(Instant::now())
+            && timeout(left, self.progress.notified()).await.is_ok()
+        {}
     }
 
     /// Queues the concatenation of `parts` with a four-byte length prefix.
@@ -370,6 +386,7 @@ impl Outbox {
         state.writing_bytes = std::mem::take(&mut state.queued_bytes);
         state.stuck_since = (!chunks.is_empty()).then(Instant::now);
         self.update_total(&mut state);
+        self.progress.notify_one();
         (chunks, state.finished.clone())
     }
 
@@ -379,6 +396,7 @@ impl Outbox {
         state.writing_bytes = state.writing_bytes.saturating_sub(len);
         state.stuck_since = Some(Instant::now());
         self.update_total(&mut state);
+        self.progress.notify_one();
     }
 
     /// Updates the shared `QueuedBytes` total if this outbox has drifted far from its last contribution or has become

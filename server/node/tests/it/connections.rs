@@ -151,6 +151,23 @@ fn no_crowd_at_any_port_stops_writes_snapshots_probes_or_servers() {
     }
 }
 
+#[test]
+fn a_slow_handshake_outlasts_a_storm_of_later_connections() {
+    let dir = tempfile::tempdir().unwrap();
+    let [client, admin] = free_ports();
+    let lines = "maxClientCnxns=0\nnio.sessionlessCnxnTimeout=60000\n";
+    let config = write_config(dir.path(), client, admin, lines);
+    let mut server = Server::start_by(with_few_files(), &config);
+    server.wait_serving();
+    let slow = TcpStream::connect(&server.client).unwrap();
+    let _storm = crowd(client);
+    // Connections are accepted in order, so the whole storm precedes this session.
+    assert!(!Client::connect(&server.client, None).unwrap().refused());
+    assert!(crate::limits::reached(&server, "descriptors") > 100);
+    let slow = Client::open(slow.try_clone().unwrap(), Box::new(slow), None);
+    assert!(!slow.unwrap().refused());
+}
+
 /// Whether the server ends the connection by itself; what it said before.
 fn ends(mut stream: TcpStream) -> (bool, String) {
     stream.set_read_timeout(Some(TIMEOUT / 3)).unwrap();

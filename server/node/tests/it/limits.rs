@@ -201,6 +201,27 @@ fn a_client_that_does_not_read_is_closed_and_the_others_go_on() {
     assert_eq!(other.get("/a").unwrap().unwrap().len(), 1_000_000);
 }
 
+#[test]
+fn pipelined_reads_over_a_slow_link_are_all_answered() {
+    let (server, _dir) = server("quorate.replies.bytesMax=20000000\n");
+    let mut client = Client::connect(&server.client, None).unwrap();
+    assert_eq!(
+        client.create("/a", &vec![b'x'; 50_000], 0).unwrap().error,
+        0
+    );
+    let get = Request::GetData {
+        path: "/a".into(),
+        watch: false,
+    };
+    let sent: Vec<i32> = (0..2000).map(|_| client.send(&get).unwrap()).collect();
+    for xid in sent {
+        // Limits the link to 50 MB/s.
+        std::thread::sleep(Duration::from_millis(1));
+        let reply = client.read().unwrap();
+        assert_eq!((reply.xid, reply.error), (xid, 0));
+    }
+}
+
 fn metric_or_zero(server: &Server) -> u64 {
     std::thread::sleep(Duration::from_millis(1));
     metric(server, "zk_slow_clients_closed_total")

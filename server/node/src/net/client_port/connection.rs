@@ -11,7 +11,7 @@ use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::TcpStream;
 use tokio::task::coop::consume_budget;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Duration, Instant, timeout};
 use zk_core::{ClientFrame, ConnId, Dialect};
 use zk_wire::Id;
 use zk_wire::client::{Request, RequestHeader};
@@ -29,6 +29,13 @@ use crate::net::client_port::state::ClientPort;
 use crate::net::kerberos::KerberosLogin;
 use crate::net::outbox::{DRAIN_TIMEOUT, DirectWriter, PlainWriter};
 use crate::observability::traces::TracedRequest;
+
+/// With more bytes of unread replies, a client's next request waits. This backpressure keeps a client that pipelines
+/// reads over a slow link from overflowing its outbox.
+const BACKLOG_BYTES: usize = 1 << 20;
+
+/// Maximum time that one request waits for the client to read earlier replies.
+const BACKLOG_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// Serves a client's TCP connection until it closes, and returns the reason.
 pub(super) async fn serve(
@@ -84,7 +91,12 @@ async fn establish(
         address,
         secure,
         identities: negotiated.identities(),
-        deadline,
+        // A slow TLS handshake must not use up the time for the connect request.
+        deadline: if secure {
+            Instant::now() + sessionless_timeout
+        } else {
+            deadline
+        },
         permit: Some(permit),
     };
     Ok((negotiated, Box::new(info)))
@@ -272,5 +284,8 @@ async fn forward<R: AsyncRead + Unpin>(
         frame: request,
         admitted_at,
     });
+    // An idle client pings every third of its session timeout, so a pause of that length cannot expire the session.
+    let pause_max = BACKLOG_PAUSE_MAX.min(client.session_timeout / 3);
+    client.outbox.wait_for_room(BACKLOG_BYTES, pause_max).await;
     Ok(())
 }
