@@ -1,19 +1,71 @@
-//! Opens TCP connections to other servers, with a short connect timeout.
+//! Opens TCP connections to other servers.
 //!
 //! A recreated pod has a new IP address, but for a few seconds its DNS name still resolves to the old address, where
-//! packets are dropped. Resolving the name again is faster than waiting for TCP to give up.
+//! packets are dropped. Resolving the name again is faster than waiting for TCP to give up. A slow link looks the same
+//! at first, so the first attempt keeps running while short ones are repeated beside it (hedged requests).
 
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
+use zk_wire::membership::HostPort;
 
+use crate::config::Settings;
 use crate::net::listen::set_peer_socket_options;
 
-/// Default timeout for a TCP connect to one address. Equal to the time after which TCP first retransmits a SYN.
+/// Interval and timeout of the repeated attempts. Equal to the time after which TCP first retransmits a SYN.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Returns the timeout for each step of a handshake between servers: TLS, SASL and the first packet. It grows with
+/// `syncLimit`, which operators raise for slow networks.
+#[must_use]
+pub fn handshake_timeout(settings: &Settings) -> Duration {
+    (settings.election_handshake_timeout).max(Duration::from_secs(10))
+}
+
+/// Resolves `target` and connects to it, waiting up to `connect_timeout` for each of its addresses.
+///
+/// # Errors
+/// Fails like [`server`]. A name that does not resolve counts as an unreachable host.
+pub async fn member(target: &HostPort, connect_timeout: Duration) -> io::Result<TcpStream> {
+    hedged(connect_timeout, |limit| any_address(target, limit)).await
+}
+
+/// Runs one attempt with `connect_timeout`, and short attempts while that one is pending. The first success wins.
+async fn hedged<T, F: Future<Output = io::Result<T>>>(
+    connect_timeout: Duration,
+    attempt: impl Fn(Duration) -> F,
+) -> io::Result<T> {
+    let repeated = async {
+        let mut began = Instant::now();
+        loop {
+            sleep_until(began + ATTEMPT_TIMEOUT).await;
+            began = Instant::now();
+            if let Ok(connected) = attempt(ATTEMPT_TIMEOUT).await {
+                return connected;
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        outcome = attempt(connect_timeout) => outcome,
+        connected = repeated => Ok(connected),
+    }
+}
+
+async fn any_address(target: &HostPort, attempt_timeout: Duration) -> io::Result<TcpStream> {
+    let addresses = quorate_dns::resolve(&target.host, target.port).await;
+    let mut last = io::Error::from(io::ErrorKind::HostUnreachable);
+    for address in addresses.map_err(|e| io::Error::new(io::ErrorKind::HostUnreachable, e))? {
+        match server(address, attempt_timeout).await {
+            Ok(stream) => return Ok(stream),
+            Err(e) => last = io::Error::new(e.kind(), format!("{target} ({address}): {e}")),
+        }
+    }
+    Err(last)
+}
 
 /// Connects to the server at `address`, and sets the socket options for peer connections.
 ///
@@ -71,6 +123,25 @@ pub(crate) mod tests {
         }
         let listener = tokio::net::TcpListener::from_std(listener.into()).unwrap();
         (listener, queued)
+    }
+
+    #[tokio::test]
+    async fn a_slow_link_connects_and_a_stale_address_is_not_waited_for() {
+        // The round trips of the first and of all later attempts, in ms.
+        for (first, later, winner) in [(2000, 2001, 2000), (60_000, 0, 0)] {
+            let next = std::cell::Cell::new(first);
+            let attempt = |limit| {
+                let ms = next.replace(later);
+                async move {
+                    timeout(limit, tokio::time::sleep(Duration::from_millis(ms))).await?;
+                    io::Result::Ok(ms)
+                }
+            };
+            assert_eq!(
+                hedged(Duration::from_secs(20), attempt).await.unwrap(),
+                winner
+            );
+        }
     }
 
     #[tokio::test]

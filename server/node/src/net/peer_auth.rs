@@ -29,6 +29,7 @@ use crate::config::{
 };
 use crate::context::ServerContext;
 use crate::core_handle::CoreHandle;
+use crate::net::connect;
 use crate::net::kerberos::{KerberosLogin, TicketCache, now, random};
 use crate::net::nonce;
 use crate::net::peer_failures::{Direction, PeerFailures};
@@ -43,9 +44,6 @@ const TOKEN_LEN_MAX: usize = zk_kerberos::TOKEN_LEN_MAX;
 
 /// Maximum number of tokens that this server sends in one Kerberos login.
 const TOKENS_MAX: usize = 5;
-
-/// Timeout for the whole SASL exchange with a peer.
-const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 static UNAUTHENTICATED: LazyLock<RateLimitedLog> =
     LazyLock::new(|| RateLimitedLog::new("connections accepted from servers without SASL"));
@@ -65,6 +63,8 @@ pub struct PeerAuth {
     context: Option<Arc<ServerContext>>,
     failures: Arc<PeerFailures>,
     tickets: Arc<TicketCache>,
+    /// Timeout for the whole SASL exchange with a peer.
+    exchange_timeout: Duration,
 }
 
 impl PeerAuth {
@@ -77,6 +77,7 @@ impl PeerAuth {
         failures: Arc<PeerFailures>,
     ) -> Self {
         Self {
+            exchange_timeout: connect::handshake_timeout(&context.settings),
             core: Some(core),
             context: Some(context),
             failures,
@@ -111,7 +112,7 @@ impl PeerAuth {
                 }
             }
         };
-        let outcome = timeout(EXCHANGE_TIMEOUT, dialogue)
+        let outcome = timeout(self.exchange_timeout, dialogue)
             .await
             .map_err(|_| "SASL: no answer in time")?;
         outcome.inspect_err(|why| self.record(Direction::To(host), why))
@@ -137,7 +138,7 @@ impl PeerAuth {
             let outcome = verify(self, &settings, head, stream).await;
             outcome.inspect_err(|why| self.record(Direction::From(from), why))
         };
-        timeout(EXCHANGE_TIMEOUT, dialogue)
+        timeout(self.exchange_timeout, dialogue)
             .await
             .map_err(|_| "SASL: no answer in time")?
     }

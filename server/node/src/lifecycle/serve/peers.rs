@@ -48,7 +48,8 @@ fn open_tls(
     let hosts = hosts
         .map(|address| quorate_dns::certificate_name(&address.host).to_owned())
         .collect();
-    let security = PeerSecurity::new(contexts, tls.clone(), hosts, failures.clone());
+    let timeout = connect::handshake_timeout(&context.settings);
+    let security = PeerSecurity::new(contexts, tls.clone(), hosts, failures.clone(), timeout);
     tokio::spawn(security.clone().check_own_certificate());
     Ok(security)
 }
@@ -157,6 +158,7 @@ impl PortFactory<'_> {
         LeaderPort {
             name,
             bind_pause,
+            first_packet_timeout: connect::handshake_timeout(settings),
             bind: members::bind_addresses(addresses, settings.quorum_listen_all),
             field_len_max: quorum_port::field_len_max(settings.limits.jute_maxbuffer),
             queue_bytes_max: self.queue_bytes_max(),
@@ -173,7 +175,7 @@ impl PortFactory<'_> {
         let reachability_timeout = settings.multi_address.reachability_timeout;
         LearnerSide {
             retry_delay: settings.leader_connect_delay,
-            attempt_timeout: reachability_timeout.unwrap_or(connect::ATTEMPT_TIMEOUT),
+            attempt_timeout: reachability_timeout.unwrap_or(settings.election_connect_timeout),
             field_len_max: quorum_port::leader_field_len_max(settings.limits.jute_maxbuffer),
             queue_bytes_max: self.queue_bytes_max(),
             runtime: self.runtime,

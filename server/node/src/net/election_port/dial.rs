@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::AsyncWriteExt;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tracing::debug;
 use zk_wire::membership::HostPort;
 
@@ -26,6 +26,7 @@ const JITTER_MAX: Duration = Duration::from_millis(32);
 pub(super) async fn run(port: Arc<ElectionPort>, peer_link: Arc<PeerLink>) {
     let mut pause = BACKOFF_MIN;
     while !peer_link.end_dial() {
+        let began = Instant::now();
         match attempt(&port, &peer_link).await {
             Ok(Some(stream)) => {
                 link::spawn(&port, &peer_link, stream);
@@ -33,8 +34,9 @@ pub(super) async fn run(port: Arc<ElectionPort>, peer_link: Arc<PeerLink>) {
                 continue;
             }
             // The peer has a larger id and will dial back. Wait the maximum delay, because a second initial message
-            // would make the peer drop the connection that it is about to open.
-            Ok(None) => pause = BACKOFF_MAX,
+            // would make the peer drop the connection that it is about to open. On a slow link, that connection takes
+            // up to twice as long to arrive as this attempt took.
+            Ok(None) => pause = BACKOFF_MAX + 2 * began.elapsed(),
             Err(why) => debug!("election port of server {}: {why}", peer_link.sid),
         }
         let rest = pause + JITTER_MAX.mul_f64(nonce::fraction());
@@ -65,30 +67,15 @@ async fn connect(
     peer_link: &PeerLink,
     target: &HostPort,
 ) -> Result<Option<PeerStream>, String> {
-    let addresses = quorate_dns::resolve(&target.host, target.port).await;
-    let mut last = String::new();
-    for address in addresses.map_err(|e| e.to_string())? {
-        let connected = async {
-            let attempt_timeout = port
-                .reachability_timeout
-                .unwrap_or(connect::ATTEMPT_TIMEOUT);
-            let stream = connect::server(address, attempt_timeout).await;
-            let stream = stream.map_err(|e| e.to_string())?;
-            let hello = port.initial_message();
-            port.introduce(stream, &target.host, &hello).await
-        };
-        match timeout(port.connect_timeout, connected).await {
-            Ok(Ok(stream)) if port.sid > peer_link.sid => return Ok(Some(stream)),
-            Ok(Ok(mut stream)) => {
-                return stream
-                    .shutdown()
-                    .await
-                    .map(|()| None)
-                    .map_err(|e| e.to_string());
-            }
-            Ok(Err(e)) => last = format!("{target} ({address}): {e}"),
-            Err(_) => last = format!("{target} ({address}): no connection in time"),
-        }
+    let connect_timeout = port.reachability_timeout.unwrap_or(port.connect_timeout);
+    let stream = connect::member(target, connect_timeout).await;
+    let stream = stream.map_err(|e| e.to_string())?;
+    let hello = port.initial_message();
+    let introduced = port.introduce(stream, &target.host, &hello).await;
+    let mut stream = introduced.map_err(|why| format!("{target}: {why}"))?;
+    if port.sid > peer_link.sid {
+        return Ok(Some(stream));
     }
-    Err(last)
+    stream.shutdown().await.map_err(|e| e.to_string())?;
+    Ok(None)
 }

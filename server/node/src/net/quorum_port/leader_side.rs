@@ -30,9 +30,6 @@ use crate::observability::repeated::RateLimitedLog;
 /// Maximum number of connections from learners, far more than any real ensemble has. A learner has up to two.
 const LINKS_MAX: usize = 1024;
 
-/// Timeout for a learner's first packet, FOLLOWERINFO or OBSERVERINFO, which it sends right after connecting.
-const FIRST_PACKET_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// Maximum field length in a learner's first packet, which holds only a few numbers.
 const FIRST_PACKET_FIELD_LEN_MAX: usize = 4096;
 
@@ -53,6 +50,8 @@ pub struct LeaderPort {
     pub name: &'static str,
     /// Delay between attempts to bind the port.
     pub bind_pause: Duration,
+    /// Timeout for a learner's first packet, which it sends right after connecting.
+    pub first_packet_timeout: Duration,
     /// The addresses to listen on.
     pub bind: Vec<BindAddress>,
     /// Maximum length of a field in a learner's packet, in bytes.
@@ -230,7 +229,7 @@ async fn handshake(
         PacketSource::Learner,
         FIRST_PACKET_FIELD_LEN_MAX,
     );
-    let first = timeout(FIRST_PACKET_TIMEOUT, first)
+    let first = timeout(port.first_packet_timeout, first)
         .await
         .map_err(|_| "it did not send its id in time")??;
     if !matches!(

@@ -36,20 +36,11 @@ const PAUSE_MIN: Duration = Duration::from_millis(2);
 const UNREACHABLE_RETRY_WINDOW: Duration = Duration::from_secs(3);
 
 /// A failed attempt to connect to the leader.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct ConnectFailure {
     reason: String,
     /// Whether the attempt timed out, found no route, or failed in DNS, as opposed to being refused.
     unreachable: bool,
-}
-
-impl ConnectFailure {
-    fn unreachable(why: String) -> Self {
-        Self {
-            reason: why,
-            unreachable: true,
-        }
-    }
 }
 
 /// A request from the core to connect to the leader.
@@ -70,8 +61,7 @@ pub struct LearnerSide {
     pub runtime: Handle,
     /// Maximum delay between connection attempts (`leaderConnectDelayDuringRetryMs`).
     pub retry_delay: Duration,
-    /// Timeout for one TCP connect. If the leader has several addresses, also the timeout for the whole attempt on
-    /// each.
+    /// Timeout for one TCP connect.
     pub attempt_timeout: Duration,
     /// Maximum length of a field in a packet from the leader, in bytes.
     pub field_len_max: usize,
@@ -146,20 +136,7 @@ impl LearnerSide {
         loop {
             let mut last = String::new();
             for target in leader {
-                let attempt = self.attempt(target);
-                // If the leader has several addresses, time out each attempt, so that one address cannot block the
-                // others.
-                let outcome = match leader.len() {
-                    1 => attempt.await,
-                    _ => timeout(self.attempt_timeout, attempt)
-                        .await
-                        .unwrap_or_else(|_| {
-                            Err(ConnectFailure::unreachable(format!(
-                                "{target} does not answer"
-                            )))
-                        }),
-                };
-                match outcome {
+                match self.attempt(target).await {
                     Ok(stream) => return Ok(stream),
                     Err(failure) => {
                         if failure.unreachable {
@@ -177,38 +154,22 @@ impl LearnerSide {
         }
     }
 
-    /// Tries once to connect and authenticate at each IP address that `target` resolves to.
+    /// Tries once to connect and authenticate at `target`.
     async fn attempt(&self, target: &HostPort) -> Result<PeerStream, ConnectFailure> {
-        let addresses = quorate_dns::resolve(&target.host, target.port).await;
-        let mut last = ConnectFailure::default();
-        for address in addresses.map_err(|e| ConnectFailure::unreachable(e.to_string()))? {
-            let named = |why: String| format!("{target} ({address}): {why}");
-            let stream = match connect::server(address, self.attempt_timeout).await {
-                Ok(stream) => stream,
-                Err(e) => {
-                    last = ConnectFailure {
-                        unreachable: connect::is_unreachable(&e),
-                        reason: named(e.to_string()),
-                    };
-                    continue;
-                }
-            };
-            let name = quorate_dns::certificate_name(&target.host);
-            let authenticated = match self.security.secure_outgoing(stream, name).await {
-                Ok(stream) => self.auth.authenticate_outgoing(stream, &target.host).await,
-                Err(e) => Err(e),
-            };
-            match authenticated {
-                Ok(stream) => return Ok(stream),
-                Err(e) => {
-                    last = ConnectFailure {
-                        unreachable: false,
-                        reason: named(e),
-                    };
-                }
-            }
-        }
-        Err(last)
+        let stream = connect::member(target, self.attempt_timeout).await;
+        let stream = stream.map_err(|e| ConnectFailure {
+            unreachable: connect::is_unreachable(&e),
+            reason: e.to_string(),
+        })?;
+        let refused = |why: String| ConnectFailure {
+            unreachable: false,
+            reason: format!("{target}: {why}"),
+        };
+        let name = quorate_dns::certificate_name(&target.host);
+        let secured = self.security.secure_outgoing(stream, name).await;
+        let stream = secured.map_err(refused)?;
+        let authenticated = self.auth.authenticate_outgoing(stream, &target.host).await;
+        authenticated.map_err(refused)
     }
 
     async fn read<R: AsyncRead + Unpin>(&self, link: LinkId, reader: &mut R) -> Result<(), String> {

@@ -22,9 +22,6 @@ use super::verifier::with_rejection_reason;
 use crate::config::{PeerTlsSettings, ServerHostVerification};
 use crate::net::peer_failures::{Direction, PeerFailures};
 
-/// Timeout for a TLS handshake between servers.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-
 const TIMED_OUT: &str = "TLS: the handshake timed out";
 
 /// Applies TLS to connections between servers. The default value leaves them in plaintext.
@@ -40,6 +37,7 @@ struct PeerTls {
     /// The host names or addresses at which the other servers dial this server.
     own_hosts: Vec<String>,
     failures: Arc<PeerFailures>,
+    handshake_timeout: Duration,
 }
 
 impl PeerTls {
@@ -77,6 +75,7 @@ impl PeerSecurity {
         settings: PeerTlsSettings,
         own_hosts: Vec<String>,
         failures: Arc<PeerFailures>,
+        handshake_timeout: Duration,
     ) -> Self {
         Self {
             tls: Some(Arc::new(PeerTls {
@@ -84,6 +83,7 @@ impl PeerSecurity {
                 settings,
                 own_hosts,
                 failures,
+                handshake_timeout,
             })),
         }
     }
@@ -147,7 +147,7 @@ impl PeerSecurity {
         let name = ServerName::try_from(host.to_owned())
             .map_err(|e| failed(&format!("{host} is not a valid server name: {e}")))?;
         let handshake = with_rejection_reason(TlsConnector::from(config).connect(name, stream));
-        let outcome = timeout(HANDSHAKE_TIMEOUT, handshake)
+        let outcome = timeout(tls.handshake_timeout, handshake)
             .await
             .map_err(|_| TIMED_OUT)?;
         let stream = outcome.map_err(|failure| {
@@ -206,7 +206,7 @@ impl PeerSecurity {
         let handshake = with_rejection_reason(
             tokio_rustls::TlsAcceptor::from(context.config.clone()).accept(stream),
         );
-        let outcome = timeout(HANDSHAKE_TIMEOUT, handshake)
+        let outcome = timeout(tls.handshake_timeout, handshake)
             .await
             .map_err(|_| TIMED_OUT)?;
         let stream = outcome.map_err(|failure| {
