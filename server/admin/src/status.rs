@@ -125,13 +125,13 @@ pub mod instance_id {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BlockerPage {
-    /// [`Self::CONFLICT`] or [`Self::MISSING_WITNESS`].
+    /// [`Self::CONFLICT`], [`Self::MISSING_WITNESS`] or [`Self::DUPLICATE_ID`].
     pub reason: String,
     /// The cause and the remedies, as in the server's log.
     pub message: String,
-    /// The shell command that accepts the loss, with this server's data directory.
+    /// The shell command that accepts the loss, with this server's data directory. Empty for a duplicate id.
     pub command: String,
-    /// In a conflict, the id of the refused leader.
+    /// In a conflict, the id of the refused leader. For a duplicate id, that of the refusing leader.
     pub leader: Option<i64>,
     /// In a conflict, the last transaction that this server knows to be committed.
     pub zxid_committed: Option<String>,
@@ -146,6 +146,8 @@ impl BlockerPage {
     pub const CONFLICT: &str = "conflict";
     /// A quorum is running, but only with servers that may have lost data.
     pub const MISSING_WITNESS: &str = "missing-witness";
+    /// The leader has refused the server, because another running process has its id.
+    pub const DUPLICATE_ID: &str = "duplicate-id";
 
     /// Whether the server refuses its leader, and so may have the only copy of committed transactions.
     #[must_use]

@@ -4,6 +4,7 @@ pub(crate) mod ballot;
 mod configs;
 pub(crate) mod custody;
 pub(crate) mod disk;
+pub(crate) mod duplicate;
 pub(crate) mod failover;
 pub(crate) mod history;
 mod integrity;
@@ -44,6 +45,7 @@ use ballot::ElectionMemory;
 use configs::is_in_history;
 use custody::{Custody, Offer, Refusal};
 use disk::{DiskTracker, OnDurable};
+use duplicate::DuplicateRefusal;
 use history::History;
 use integrity::DataIntegrity;
 use keeper_support::KeeperSupport;
@@ -89,9 +91,7 @@ pub(crate) struct Local {
     /// Set while this server's data is a restored backup that no quorum has adopted. Such a server votes only for
     /// candidates that were also restored from a backup.
     pub(crate) restored: Option<RestoredState>,
-    /// True once a leader has reported another running server with this server's id. This server then takes no role
-    /// until it restarts.
-    pub(crate) fenced: bool,
+    pub(crate) duplicate: DuplicateRefusal,
     pub(crate) session_ids: SessionIds,
     pub(crate) local_sessions: LocalSessions,
     /// Error codes to send to clients instead of the one in the leader's failed transaction, by request.
@@ -157,7 +157,7 @@ impl Local {
             moves: MoveTable::default(),
             keeper_support: KeeperSupport::default(),
             restored,
-            fenced: false,
+            duplicate: DuplicateRefusal::default(),
             last_logged: recovery.database.last_applied(),
             db: recovery.database,
             history: History::new(recovery.recent, cfg.history),
@@ -286,7 +286,8 @@ impl Local {
         let mut changes = std::mem::take(&mut self.changes);
         while self.db.apply_close_batch(&entry.txn, &mut changes) {
             self.report_changes(entry, &changes, way, out);
-            self.clients.notify(&self.db, &header, &changes, out);
+            self.clients
+                .notify_close_batch(&self.db, &header, &changes, out);
             changes.clear();
         }
         let mut outcome = self.db.apply(&entry.txn, &mut changes);
@@ -401,10 +402,11 @@ impl Local {
         self.error_overrides.insert((session, xid), code);
     }
 
-    /// Drops all local sessions. They do not outlive the role in which they were created.
-    pub(crate) fn forget_local_sessions(&mut self) {
-        self.local_sessions.clear();
-        self.error_overrides.clear();
+    /// Ends the local sessions for which `keep` returns false.
+    pub(crate) fn retain_local_sessions(&mut self, keep: impl Fn(SessionId) -> bool) {
+        self.local_sessions.retain(&keep);
+        self.error_overrides
+            .retain(|(session, _), _| keep(*session));
     }
 
     /// Adds a logged transaction that is not known to be committed to the uncommitted tail.
@@ -447,6 +449,7 @@ impl Local {
         assert!(self.has_vote(), "an incomplete history is served");
         self.custody.commit_history(self.last_logged);
         self.serving = true;
+        self.duplicate = DuplicateRefusal::default();
         self.ballot.failed_attempts = 0;
         for entry in self.tail.take() {
             self.apply(&entry, ApplySource::Tail, out);

@@ -13,6 +13,7 @@ mod bootstrap;
 mod clients;
 mod data_loss;
 mod elections;
+mod impairment;
 mod keeper;
 mod leases;
 mod read_only;
@@ -82,7 +83,7 @@ impl Peer {
     #[must_use]
     pub fn deadline(&self) -> Option<Mono> {
         let role = match &self.role {
-            Role::Draining => None,
+            Role::Draining => self.local.duplicate.retry_at,
             Role::Looking(looking) => Some(looking.deadline()),
             Role::Leading(leading) => leading.deadline(&self.local),
             Role::Learner(learner) => Some(learner.deadline(&self.local.awake)),
@@ -281,6 +282,7 @@ impl Peer {
         self.local.clients.purge_watches();
         self.run_deferred(now, out)?;
         self.vote_again_if_due(now, out);
+        self.retry_duplicate_if_due(now, out);
         let outcome = match &mut self.role {
             Role::Draining => None,
             Role::Looking(looking) => looking.tick(&self.local.ensemble, now.mono, out),

@@ -29,8 +29,10 @@
 //! # Local sessions
 //!
 //! With `localSessionsEnabled`, and in read-only mode, a new session exists only on the client's server
-//! ([`LocalSessions`]) and costs no transaction. That server expires it by its own clock, and drops it when its role
-//! ends. A local session cannot move or own ephemeral nodes. With `localSessionsUpgradingEnabled`, creating an
+//! ([`LocalSessions`]) and costs no transaction. That server expires it by its own clock, and drops it after a leader
+//! change unless its connection resumes.
+//!
+//! A local session cannot move or own ephemeral nodes. With `localSessionsUpgradingEnabled`, creating an
 //! ephemeral node first upgrades it to a global session with the same id.
 //!
 //! # Invariants

@@ -144,6 +144,20 @@ pub struct Synchronization {
     pub bytes: u64,
 }
 
+/// A reason for which new clients should avoid a serving server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Impairment {
+    /// This learner misses its leader's heartbeats, and refuses new clients as it would in an election.
+    SilentLeader,
+    /// This voter's disk is stalled, and the quorum commits without it.
+    StalledDisk,
+    /// This learner is so far behind the leader that a client's handshake would time out.
+    Behind {
+        /// The time that the leader's packets take to reach this learner, in ms.
+        delay_ms: u64,
+    },
+}
+
 /// A point-in-time snapshot of a server's status.
 #[derive(Debug, Clone)]
 pub struct Status {
@@ -169,6 +183,8 @@ pub struct Status {
     pub forks: Vec<Fork>,
     /// The reason for which this server stays out of service to protect data, if any.
     pub blocker: Option<Blocker>,
+    /// The reason for which new clients should avoid this server although it serves, if any.
+    pub impairment: Option<Impairment>,
     /// Whether this server is a joining member: it is not in the config yet, and replicates without a vote.
     pub joining: bool,
     /// The current leader, which may be this server; `None` during an election.
@@ -224,6 +240,21 @@ pub struct Status {
     pub leader_config: Option<Membership>,
     /// The status of the election, while this server is looking for a leader.
     pub election: Option<ElectionStatus>,
+}
+
+impl Status {
+    /// Whether this server leads, and its synchronized followers are a quorum without it.
+    #[must_use]
+    pub fn followers_are_quorum(&self) -> bool {
+        let followers = self
+            .learners
+            .iter()
+            .filter(|l| l.voter && l.synced)
+            .map(|l| l.sid);
+        let configs = self.configs.as_ref();
+        self.state == ServerState::Leading
+            && configs.is_some_and(|c| c.committed.is_quorum(followers))
+    }
 }
 
 #[cfg(test)]

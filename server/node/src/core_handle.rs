@@ -4,6 +4,7 @@
 
 mod query;
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -42,6 +43,8 @@ pub struct CoreHandle {
     pub bootstrap_result: watch::Sender<Option<BootstrapResult>>,
     /// The core's reply to the last request to accept a loss of data.
     pub loss_result: watch::Sender<Option<Result<&'static str, &'static str>>>,
+    /// Becomes true when the shutdown begins and the client ports close.
+    pub is_stopping: AtomicBool,
     /// Becomes true during shutdown, once the leader is known to have a quorum without this server, so that this server
     /// can stop.
     pub may_leave: watch::Sender<bool>,
@@ -63,6 +66,7 @@ impl CoreHandle {
             transfers: watch::Sender::new(None),
             bootstrap_result: watch::Sender::new(None),
             loss_result: watch::Sender::new(None),
+            is_stopping: AtomicBool::new(false),
             may_leave: watch::Sender::new(false),
             load_progress: LoadProgress::default(),
             published: RwLock::new(Arc::new(PublishedStatus::first(empty, clock.elapsed_ms()))),

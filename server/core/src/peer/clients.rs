@@ -216,9 +216,9 @@ impl Peer {
             return Ok(());
         };
         if self.local.clients.is_suspended(conn) {
-            if self.local.role_change.is_some() {
-                // While this server switches between follower and observer, the leader is still up and expiring
-                // sessions, so keep this session alive.
+            if self.local.role_change.is_some() || self.local.local_sessions.contains(session) {
+                // Local sessions still expire. So do global ones while this server switches between follower and
+                // observer, because the leader is still up.
                 self.touch(session, timeout_ms, now);
             }
             self.queue_suspended_frame(conn, frame, out);

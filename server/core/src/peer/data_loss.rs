@@ -20,6 +20,7 @@ impl Peer {
             .custody
             .conflict()
             .or_else(|| self.missing_witness())
+            .or_else(|| self.local.duplicate.blocker())
     }
 
     fn missing_witness(&self) -> Option<Blocker> {
@@ -83,6 +84,8 @@ impl Peer {
             self.local.stop_read_only(out);
             self.end_role("its history was abandoned on request", true, now, out);
             Ok("this server takes the leader's data, and sets its own aside")
+        } else if self.local.duplicate.retry_at.is_some() {
+            Err("another running server has this server's id; stop one of them instead")
         } else if !is_looking {
             Err("this server has a leader, so there is no loss to accept")
         } else if self.local.has_vote() && self.local.custody.conflict().is_some() {

@@ -27,7 +27,8 @@ impl Peer {
     /// Leaves `Role::Draining` once the disk is idle: starts an election, or goes straight to the leader that a
     /// transfer or reconfiguration chose.
     pub(super) fn elect_when_drained(&mut self, now: Now, out: &mut Outputs) {
-        if !matches!(self.role, Role::Draining) || !self.local.disk.is_idle() || self.local.fenced {
+        let is_paused = self.local.duplicate.retry_at.is_some();
+        if !matches!(self.role, Role::Draining) || !self.local.disk.is_idle() || is_paused {
             return;
         }
         self.local.ballot.supports_leader = false;
@@ -106,6 +107,16 @@ impl Peer {
         if self.abstention_deadline().is_some_and(|at| at <= now.mono) {
             self.local.ballot.abstention = None;
             self.role = Role::Draining;
+            self.elect_when_drained(now, out);
+        }
+    }
+
+    /// Looks for a leader again, once the pause after a refusal as a duplicate is over.
+    pub(super) fn retry_duplicate_if_due(&mut self, now: Now, out: &mut Outputs) {
+        let retry_at = &mut self.local.duplicate.retry_at;
+        if retry_at.take_if(|at| *at <= now.mono).is_some() {
+            // The votes that arrived during the pause no longer show which voters are present.
+            self.local.ballot.early_votes.clear();
             self.elect_when_drained(now, out);
         }
     }

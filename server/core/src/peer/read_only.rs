@@ -53,14 +53,14 @@ impl Local {
         self.db.ephemerals_of(session).next().is_none()
     }
 
-    /// Ends read-only mode, and the sessions that were created in it.
+    /// Ends read-only mode, and with it all local sessions.
     pub(super) fn stop_read_only(&mut self, out: &mut Outputs) {
         if !self.clients.is_read_only() {
             return;
         }
         self.clients.set_read_only(false);
         self.clients.close_read_only_connections(out);
-        self.forget_local_sessions();
+        self.retain_local_sessions(|_| false);
         out.push(Output::Event(PeerEvent::ReadOnly { serving: false }));
     }
 }

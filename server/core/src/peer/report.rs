@@ -37,6 +37,7 @@ impl Peer {
             lineage: local.custody.lineage(),
             forks: local.custody.timeline().forks.clone(),
             blocker: self.blocker(),
+            impairment: self.impairment(),
             joining: local.cfg.membership.is_some() && !local.ensemble.is_member(local.cfg.sid),
             leader,
             epoch: local.epochs.current,

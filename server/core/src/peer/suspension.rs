@@ -1,6 +1,8 @@
 //! Suspends client connections when a role ends, and resumes them when the next leader is established. The state of
 //! each suspended connection is kept in `request::clients`.
 
+use std::collections::BTreeSet;
+
 use super::{Peer, Role};
 use crate::io::{ClientFrame, ConnId, Outputs};
 use crate::local::failover::ISOLATION_MS;
@@ -38,8 +40,7 @@ impl Peer {
         }
     }
 
-    /// Suspends the client connections at the end of a role: they stay open and wait for the next leader. Local
-    /// sessions end instead, as in Apache ZooKeeper.
+    /// Suspends the client connections at the end of a role: they stay open and wait for the next leader.
     pub(super) fn suspend_clients(&mut self, now: Now, out: &mut Outputs) {
         let local = &mut self.local;
         local.resuming.due = false;
@@ -50,10 +51,7 @@ impl Peer {
         for released in std::mem::take(&mut local.resuming.released) {
             local.clients.put_back(released.conn, released.frames);
         }
-        let sessions = &local.local_sessions;
-        let ends = |session| sessions.contains(session);
-        local.clients.suspend(ends, now.mono, out);
-        local.forget_local_sessions();
+        local.clients.suspend(now.mono, out);
     }
 
     /// Queues a frame that arrived on a suspended connection (one that is waiting for a leader).
@@ -78,12 +76,19 @@ impl Peer {
         let local = &mut self.local;
         local.resuming.isolation_check_at = None;
         let guarantees = local.resume_guarantees();
-        let (unsettled, released) = local.clients.resume(&local.db, guarantees, out);
+        let is_local = |session| local.local_sessions.contains(session);
+        let (unsettled, released) = local.clients.resume(&local.db, guarantees, is_local, out);
+        let mut resumed = BTreeSet::new();
         for each in &released {
             if let Some((session, timeout_ms)) = self.local.clients.session_of(each.conn) {
                 self.touch(session, timeout_ms, now);
+                resumed.insert(session);
             }
         }
+        // A local session has no owner on the leader, so nothing would stop a write of its closed connection from
+        // executing after a reconnect.
+        self.local
+            .retain_local_sessions(|session| resumed.contains(&session));
         self.local.resuming.released.extend(released);
         for (returning, how) in unsettled {
             let (session, timeout_ms) = (returning.session, returning.timeout_ms);

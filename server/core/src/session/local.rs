@@ -1,9 +1,9 @@
 //! Local sessions, which exist only on this server. Mirrors Apache's `LocalSessionTracker` and
 //! `UpgradeableSessionTracker`.
 //!
-//! No transaction creates or closes them. They expire by this server's clock, and end when its role ends. Creating an
-//! ephemeral node upgrades a session to a global one: it leaves this table and gets a createSession transaction with
-//! the same id.
+//! No transaction creates or closes them. They expire by this server's clock, and survive a leader change only if their
+//! connection does. Creating an ephemeral node upgrades a session to a global one: it leaves this table and gets a
+//! createSession transaction with the same id.
 
 use std::collections::BTreeMap;
 
@@ -74,9 +74,9 @@ impl LocalSessions {
         self.sessions.remove(&id).map(|s| s.first_timeout_ms)
     }
 
-    /// Drops all local sessions. Called when this server's role, such as leader or follower, ends.
-    pub(crate) fn clear(&mut self) {
-        for id in std::mem::take(&mut self.sessions).into_keys() {
+    /// Drops the sessions for which `keep` returns false.
+    pub(crate) fn retain(&mut self, keep: impl Fn(SessionId) -> bool) {
+        for (id, _) in self.sessions.extract_if(.., |id, _| !keep(*id)) {
             self.expiry.remove(id);
         }
     }
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_local_session_ends_by_silence_upgrade_or_with_the_role() {
+    fn a_local_session_ends_by_silence_upgrade_or_removal() {
         let (now, [a, b, c]) = (Mono::from_ms(0), [1, 2, 3].map(SessionId));
         let mut local = LocalSessions::new(1000);
         for id in [a, b, c] {
@@ -113,7 +113,7 @@ mod tests {
         assert!(local.touch(c, 6000, now));
         assert_eq!(local.take_expired(Mono::from_ms(5000)), [a]);
         assert!(!local.contains(a) && local.contains(c) && local.len() == 1);
-        local.clear();
+        local.retain(|_| false);
         assert_eq!((local.next_deadline(), local.len()), (None, 0));
     }
 }

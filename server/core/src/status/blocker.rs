@@ -24,6 +24,11 @@ pub enum Blocker {
         /// The last transaction that this server knows to be committed.
         committed: Zxid,
     },
+    /// The leader has refused this server, because another running process has its id.
+    Duplicate {
+        /// The leader that has refused this server.
+        leader: Sid,
+    },
 }
 
 fn servers(sids: &[Sid]) -> String {
@@ -65,6 +70,12 @@ impl fmt::Display for Blocker {
                  committed here. The other servers have lost data, were restored, or are another \
                  ensemble. To keep this server's data, stop them, move their data away, and start them all. To set \
                  it aside and take the leader's, run `{ACCEPT_LOSS}` on this server"
+            ),
+            Self::Duplicate { leader } => write!(
+                f,
+                "the leader, server {leader}, has refused this server, because another running server has the same \
+                 id. Stop one of them, or give one its own id and an empty data directory. This server rejoins when \
+                 the other one is gone"
             ),
         }
     }

@@ -381,9 +381,8 @@ pub enum PeerEvent {
     },
     /// The leader reports that another running server has this server's id.
     DuplicateId {
-        /// True if this server stays out of the ensemble until it is restarted. A server without a vote retries
-        /// instead.
-        fenced: bool,
+        /// The leader that has refused this server.
+        leader: Sid,
     },
     /// This server has refused a learner whose id belongs to another running server.
     DuplicateRefused {

@@ -16,6 +16,7 @@ mod redial;
 mod renewals;
 mod revalidations;
 mod serving;
+mod stream_delay;
 mod suspicion;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -39,6 +40,7 @@ use crate::zab::leader::RoleOver;
 use observer_master::ObserverMaster;
 use renewals::Renewals;
 use revalidations::Revalidations;
+use stream_delay::StreamDelay;
 
 /// History received from the leader during synchronization and not yet written to the log.
 #[derive(Debug, Default)]
@@ -117,6 +119,7 @@ pub(crate) struct Learner {
     timeout_at: Mono,
     /// Detects the leader's failure from missing heartbeats.
     detector: FailureDetector,
+    delay: StreamDelay,
     suspects_leader: bool,
     /// Whether data has arrived since this learner last reported the progress of its synchronization.
     has_progress: bool,
@@ -187,6 +190,7 @@ impl Learner {
             stage: Stage::Connecting,
             timeout_at: now.mono.plus(timeout_ms),
             detector: FailureDetector::new(&local.awake),
+            delay: StreamDelay::default(),
             suspects_leader: false,
             has_progress: false,
             last_contact_at: None,
@@ -231,6 +235,11 @@ impl Learner {
     /// Whether this learner is waiting for its log to be truncated.
     pub(crate) fn is_truncating(&self) -> bool {
         matches!(self.stage, Stage::Truncating { .. })
+    }
+
+    /// The time in ms by which this learner is behind the leader; 0 if that is unknown.
+    pub(crate) fn delay_ms(&self, now: Mono) -> u64 {
+        self.delay.ms(now)
     }
 
     pub(crate) fn is_link(&self, link: LinkId) -> bool {

@@ -151,15 +151,36 @@ fn the_clock_of_its_server_ends_a_local_session() {
 }
 
 #[test]
-fn a_local_session_ends_with_the_leader_under_which_it_began() {
+fn a_local_session_survives_a_leader_change_with_its_connection() {
+    let changes: [fn(&mut Cluster); 2] = [|c| c.kill(3), |c| c.transfer(3, Some(2))];
+    for (change, sid) in changes
+        .into_iter()
+        .flat_map(|change| [1, 2, 4].map(|sid| (change, sid)))
+    {
+        let mut c = four(LOCAL);
+        let (conn, session) = c.connect(sid, None);
+        // An empty history would be synchronized by a snapshot, which closes all connections.
+        c.send(sid, conn, 9, create("/first", 0));
+        c.take(conn);
+        c.begin_to_send(sid, conn, [(1, create("/a", 0)), (2, create("/e", 1))]);
+        change(&mut c);
+        c.run(2000);
+        assert_ne!(c.leader(), Some(3));
+        c.send(sid, conn, 3, exists("/a"));
+        assert_eq!(c.headers(conn), [(1, 0), (2, -120), (3, 0)], "{sid}");
+        assert_eq!(c.connect(sid, Some(&session)).1.session, session.session);
+    }
+}
+
+#[test]
+fn a_local_session_ends_if_the_outcome_of_its_write_is_unknown() {
     let mut c = four(LOCAL);
     let (conn, session) = c.connect(1, None);
-    c.kill(3);
-    assert_eq!(
-        c.take(conn),
-        [ClientEvent::Closed("this server lost its leader")]
-    );
-    c.run(3000);
+    c.send_until(1, conn, (1, create("/a", 0)), "1 says REQUEST");
+    c.link_breaks(1);
+    c.run(1000);
+    assert!(c.status(1).serving);
+    assert_eq!(c.headers(conn), [(i32::MIN, 0)]);
     assert!(refused(&c.connect(1, Some(&session)).1));
 }
 

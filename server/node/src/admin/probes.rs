@@ -1,10 +1,12 @@
 //! The endpoints that infrastructure polls: `/livez`, `/readyz` and `/metrics`.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use zk_core::status::Impairment;
 
 use super::state::AdminContext;
 use crate::observability::custody::blocker_message;
@@ -55,20 +57,30 @@ fn not_ready_reason(admin: &AdminContext) -> Option<String> {
     if let Some(blocker) = &s.blocker {
         return Some(blocker_message(blocker, &admin.context.settings.data_dir));
     }
-    if let Some(stall) =
-        published.disk_stall(&admin.context.settings, admin.context.clock.now().mono)
-    {
-        return Some(format!(
+    if admin.core.is_stopping.load(Relaxed) {
+        return Some("the server is stopping".into());
+    }
+    let stall = published.disk_stall(&admin.context.settings, admin.context.clock.now().mono);
+    let stall = stall.map(|stall| {
+        format!(
             "the disk has completed no write for {} ms",
             stall.as_millis()
-        ));
-    }
-    if s.serving {
-        return None;
+        )
+    });
+    match s.impairment {
+        Some(Impairment::Behind { delay_ms }) => {
+            return Some(format!("this server is {delay_ms} ms behind the leader"));
+        }
+        Some(Impairment::StalledDisk) => return stall,
+        None if s.serving => return None,
+        // The server cannot join a leader before its disk is idle.
+        None if stall.is_some() => return stall,
+        Some(Impairment::SilentLeader) | None => {}
     }
     let leaderless_ms = published.served_at_ms.map(|at| now_ms.saturating_sub(at));
     match leaderless_ms {
         Some(ms) if ms < LEADERLESS_GRACE_MS => None,
+        _ if s.serving => Some("this server has lost contact with its leader".into()),
         _ => Some(format!(
             "not serving clients: role {}, phase {}",
             published.mode_name(),

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use tracing::{info, warn};
+use zk_core::status::Impairment;
 use zk_core::{Input, Mono, Outputs, Peer};
 use zk_wire::election::ServerState;
 
@@ -303,7 +304,7 @@ impl Core {
         if status.state != self.role.0 {
             self.role = (status.state, now);
         }
-        if status.serving {
+        if status.serving && status.impairment != Some(Impairment::SilentLeader) {
             self.served_at_ms = Some(now.as_ms());
         }
         let role_ms = u64::try_from(now.since(self.role.1).as_millis()).unwrap_or(u64::MAX);

@@ -9,12 +9,14 @@ mod tls_keys;
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{JoinHandle, available_parallelism};
 use std::time::Duration;
 
 use quorate_telemetry::Log;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
 use tracing::{info, warn};
 use zk_core::Peer;
 use zk_storage::{StdFs, Storage};
@@ -186,7 +188,7 @@ async fn run_components(
         stop: stop_rx,
     };
     let driver = driver.spawn(peer, router);
-    client_ports.serve(&port, client_bind);
+    let listeners = client_ports.serve(&port, client_bind);
     if settings.runtime.revision.is_some() {
         tokio::spawn(reload::watch(
             context.clone(),
@@ -195,7 +197,7 @@ async fn run_components(
         ));
     }
 
-    let ending = run_until_stopped(context, &core, &restart, site.as_ref()).await?;
+    let ending = run_until_stopped(context, &core, &restart, site.as_ref(), listeners).await?;
     stop(stop_tx, driver, queue, storage_thread).await;
     // Hold the senders until the driver has stopped, so that its input channels never close while it runs.
     drop((port, peer_tx));
@@ -213,12 +215,14 @@ enum Ending {
     Site(MembershipChange),
 }
 
-/// Waits until the server must stop, and then transfers the leadership unless another site has superseded it.
+/// Waits until the server must stop. Then closes the client `listeners`, and transfers the leadership unless another
+/// site has superseded it.
 async fn run_until_stopped(
     context: &ServerContext,
     core: &CoreHandle,
     restart: &RestartSignal,
     site: Option<&Arc<Site>>,
+    listeners: JoinSet<()>,
 ) -> Result<Ending, ServeError> {
     let audit = &context.telemetry.audit;
     audit.record_server("serverStart", Outcome::Success);
@@ -227,6 +231,8 @@ async fn run_until_stopped(
         () = restart.requested() => Ending::Requested(ShutdownReason::Restart),
         change = site::next_change(site) => Ending::Site(change),
     };
+    core.is_stopping.store(true, Relaxed);
+    drop(listeners);
     if context.settings.leadership_transfer && matches!(ending, Ending::Requested(_)) {
         transfer::before_stop(core).await;
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
-use zk_core::Input;
+use zk_core::{Input, Status};
 use zk_wire::election::ServerState;
 
 use crate::core_handle::CoreHandle;
@@ -20,10 +20,10 @@ const SETTLE_MAX: Duration = Duration::from_secs(2);
 const LEAVE_MAX: Duration = Duration::from_secs(5);
 
 /// Prepares a leader for shutdown: transfers the leadership, then waits until the new leader has a quorum of other
-/// servers, so that stopping this server causes no outage.
+/// servers, so that stopping this server causes no outage. Returns at once if the others are no quorum.
 pub async fn before_stop(core: &CoreHandle) {
-    let status = &core.published().status;
-    if status.state != ServerState::Leading || status.standalone || status.learners.is_empty() {
+    core.refresh().await;
+    if !core.published().status.followers_are_quorum() {
         return;
     }
     match core
@@ -36,15 +36,7 @@ pub async fn before_stop(core: &CoreHandle) {
             return;
         }
     }
-    let settled = async {
-        loop {
-            let status = &core.published().status;
-            if status.state != ServerState::Leading && status.serving {
-                return;
-            }
-            sleep(Duration::from_millis(5)).await;
-        }
-    };
+    let settled = wait_until(core, |s| s.state != ServerState::Leading && s.serving);
     if timeout(SETTLE_MAX, settled).await.is_err() {
         warn!("stopping: the new leader does not serve clients yet");
         return;
@@ -53,12 +45,20 @@ pub async fn before_stop(core: &CoreHandle) {
     if !core.queries.send_input(Input::Leave).await {
         return;
     }
-    if timeout(LEAVE_MAX, may_leave.wait_for(|may| *may))
-        .await
-        .is_err()
-    {
+    let is_permitted = tokio::select! {
+        permit = timeout(LEAVE_MAX, may_leave.wait_for(|may| *may)) => permit.is_ok(),
+        // The new leader is gone, so its permission cannot arrive.
+        () = wait_until(core, |s| !s.serving) => false,
+    };
+    if !is_permitted {
         warn!(
             "stopping: it is unknown whether a quorum follows the new leader without this server"
         );
+    }
+}
+
+async fn wait_until(core: &CoreHandle, holds: impl Fn(&Status) -> bool) {
+    while !holds(&core.published().status) {
+        sleep(Duration::from_millis(5)).await;
     }
 }

@@ -30,6 +30,7 @@ pub(crate) fn blocker_reason(blocker: &Blocker) -> &'static str {
     match blocker {
         Blocker::MissingWitness { .. } => BlockerPage::MISSING_WITNESS,
         Blocker::Conflict { .. } => BlockerPage::CONFLICT,
+        Blocker::Duplicate { .. } => BlockerPage::DUPLICATE_ID,
     }
 }
 
@@ -45,6 +46,11 @@ pub(crate) fn blocker_page(blocker: &Blocker, data_dir: &Path) -> BlockerPage {
         Blocker::MissingWitness { incomplete, absent } => BlockerPage {
             incomplete: ids(incomplete),
             absent: ids(absent),
+            ..page
+        },
+        Blocker::Duplicate { leader } => BlockerPage {
+            leader: Some(leader.0),
+            command: String::new(),
             ..page
         },
         Blocker::Conflict { leader, committed } => BlockerPage {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tracing::{debug, error, info, warn};
 use zk_core::status::KeeperWrites;
 use zk_core::status::{ClientLimit, Oversized, Phase};
-use zk_core::{HoldEndReason, Mono, PeerEvent};
+use zk_core::{Blocker, HoldEndReason, Mono, PeerEvent};
 use zk_wire::election::ServerState;
 
 use crate::observability::custody::blocker_message;
@@ -234,14 +234,7 @@ pub fn record(metrics: &Metrics, data_dir: &Path, event: &PeerEvent) {
             "the data of server {sid} differs from that of a quorum; it serves no clients until a leader has \
              sent its data. Its old files are kept in version-2/quorate-set-aside.*"
         ),
-        PeerEvent::DuplicateId { fenced } => error!(
-            "another running server has the same id as this one, and follows the leader; stop one of them, or give \
-             this one its own id and an empty data directory. This server {}",
-            match fenced {
-                true => "stays out of the ensemble until it is restarted",
-                false => "tries again",
-            }
-        ),
+        PeerEvent::DuplicateId { leader } => error!("{}", Blocker::Duplicate { leader: *leader }),
         PeerEvent::DuplicateRefused { sid } => DUPLICATES.warn(
             None,
             format_args!(

@@ -2,7 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::process::{Server, free_ports, wait_for, write_config};
+use rustix::process::Signal;
+
+use crate::process::{Server, ask, free_ports, wait_for, write_config};
 use crate::raw_client::Client;
 
 pub(crate) fn configs(dir: &Path) -> Vec<PathBuf> {
@@ -110,7 +112,7 @@ fn without_a_quorum_probes_answer_and_sessions_are_refused() {
 }
 
 #[test]
-fn the_leader_reports_a_second_server_with_a_members_id() {
+fn a_second_server_with_a_members_id_is_reported_and_joins_when_the_first_is_gone() {
     let dir = tempfile::tempdir().unwrap();
     let configs = configs(dir.path());
     // Server 3 starts last, so that it follows.
@@ -132,9 +134,56 @@ fn the_leader_reports_a_second_server_with_a_members_id() {
     let home = dir.path().join("clone");
     let config = write_config(&home, client, admin, &members);
     std::fs::write(home.join("data/myid"), "3\n").unwrap();
-    let _clone = Server::start(&config);
+    let mut clone = Server::start(&config);
     wait_for("the report", || {
         (leader.status()?["duplicateIds"] == serde_json::json!([3])).then_some(())
     });
     assert_eq!(servers[2].status().unwrap()["serving"], true);
+    wait_for("the blocker", || {
+        (clone.status()?["blocker"]["reason"] == "duplicate-id").then_some(())
+    });
+    assert!(readiness(&clone).contains("has the same id"));
+
+    servers.remove(2).kill();
+    assert!(clone.wait_serving()["blocker"].is_null());
+}
+
+fn readiness(server: &Server) -> String {
+    ask(&server.admin, "GET", "/readyz", "")
+}
+
+/// Starts `count` of three voters. Returns the leader and the followers.
+fn start_voters(dir: &Path, count: usize) -> (Server, Vec<Server>) {
+    let mut servers: Vec<Server> = configs(dir)[..count]
+        .iter()
+        .map(|c| Server::start(c))
+        .collect();
+    for server in &mut servers {
+        server.wait_serving();
+    }
+    (servers.remove(leader_of(&servers)), servers)
+}
+
+#[test]
+fn a_leader_stops_without_a_transfer_if_the_others_are_no_quorum() {
+    let dir = tempfile::tempdir().unwrap();
+    let (leader, followers) = start_voters(dir.path(), 2);
+    let epoch = || followers[0].status().unwrap()["epoch"].as_u64().unwrap();
+    let before = epoch();
+    assert!(leader.terminate().success());
+    assert_eq!(epoch(), before);
+}
+
+#[test]
+fn a_stopping_leader_accepts_no_clients_during_its_transfer() {
+    let dir = tempfile::tempdir().unwrap();
+    let (leader, followers) = start_voters(dir.path(), 3);
+    followers
+        .iter()
+        .for_each(|server| server.signal(Signal::STOP));
+    leader.signal(Signal::TERM);
+    wait_for("a closed port", || {
+        std::net::TcpStream::connect(&leader.client).err()
+    });
+    assert!(readiness(&leader).contains("the server is stopping"));
 }

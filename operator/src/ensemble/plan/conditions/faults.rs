@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
+use quorate_admin::status::BlockerPage;
 use quorate_crd::{MemberState, condition_type};
 
 use super::{ConditionInputs, join_truncated};
@@ -23,6 +24,11 @@ pub(in crate::ensemble) fn is_unhealthy(server: &ServerPod, now: Timestamp) -> b
         || is_unready_too_long(server, now)
 }
 
+fn is_duplicate(server: &ServerPod) -> bool {
+    let blocker = server.report.as_ref().and_then(|r| r.blocker.as_ref());
+    blocker.is_some_and(|blocker| blocker.reason == BlockerPage::DUPLICATE_ID)
+}
+
 /// Describes a missing or unhealthy server. Returns `None` for a healthy one.
 fn describe_unhealthy(pod: &str, server: Option<&ServerPod>, now: Timestamp) -> Option<String> {
     if server.is_some_and(|server| !is_unhealthy(server, now)) {
@@ -36,6 +42,9 @@ fn describe_unhealthy(pod: &str, server: Option<&ServerPod>, now: Timestamp) -> 
         MemberState::Crashing => "crashes",
         MemberState::Unreachable => "does not answer",
         MemberState::Joining if server.is_some_and(refuses_leader) => "refuses the leader",
+        MemberState::Joining if server.is_some_and(is_duplicate) => {
+            "is refused because another running server has its id"
+        }
         MemberState::Joining => "is looking for a leader or synchronizing",
     };
     if let Some(departure) = server.and_then(|server| server.outage_cause.as_ref()) {

@@ -55,6 +55,15 @@ fn a_refusing_voter_is_reported_and_stops_the_rollout_of_the_others() {
 }
 
 #[test]
+fn a_voter_that_is_refused_as_a_duplicate_is_described_as_such() {
+    let three = valid(3);
+    let mut observed = in_conflict(&three, 2);
+    report(&mut observed, 2).blocker.as_mut().unwrap().reason = BlockerPage::DUPLICATE_ID.into();
+    let plan = plan(&three, &observed, now());
+    check(&plan, READY, "VotersNotServing", "demo-voter-1 is refused");
+}
+
+#[test]
 fn the_config_of_a_refusing_voter_is_not_adopted() {
     let three = valid(3);
     let mut observed = in_conflict(&three, 2);

@@ -51,7 +51,7 @@
 //!
 //! # Not covered
 //!
-//! Local sessions end with the role, as in Apache, and their connections close. New connections are refused while there
+//! A local session whose connection does not resume ends, as in Apache. New connections are refused while there
 //! is no leader, except in read-only mode. With `quorate.hold.timeMaxMs=0`, nothing is suspended.
 //!
 //! See "Suspended connections" in `docs/safety.md` for the safety argument.
@@ -162,24 +162,15 @@ fn is_ping(frame: &ClientFrame) -> bool {
 }
 
 impl Clients {
-    /// Suspends all connections when this server's role ends. Closes those whose session has moved or for which `ends`
-    /// returns true, and all of them if suspension is disabled.
-    pub(crate) fn suspend(
-        &mut self,
-        ends: impl Fn(SessionId) -> bool,
-        now: Mono,
-        out: &mut Outputs,
-    ) {
+    /// Suspends all connections when this server's role ends. Closes those whose session has moved, and all
+    /// of them if suspension is disabled.
+    pub(crate) fn suspend(&mut self, now: Mono, out: &mut Outputs) {
         if !self.can_suspend() {
             self.close_all("this server lost its leader", out);
             return;
         }
         let why = "this server lost its leader";
-        self.close_where(
-            |conn| conn.established && conn.moved || ends(conn.session),
-            why,
-            out,
-        );
+        self.close_where(|conn| conn.established && conn.moved, why, out);
         for conn in self.conns.values_mut() {
             let half = u64::try_from(conn.timeout_ms).unwrap_or(0) / 2;
             let until = now.plus(self.suspension_limits.time_max_ms.min(half));
@@ -350,6 +341,7 @@ impl Clients {
         &mut self,
         db: &Database,
         guarantees: ResumeGuarantees,
+        is_local: impl Fn(SessionId) -> bool,
         out: &mut Outputs,
     ) -> (
         Vec<(ReconnectingClient, HandshakeRetry)>,
@@ -365,11 +357,13 @@ impl Clients {
             if conn.suspended_until.take().is_none() {
                 continue;
             }
+            // A local session cannot move, and is not in the database.
+            let is_global = !is_local(conn.session);
             if !guarantees.writes_resolved
                 && (conn.has_writes_in_flight() || conn.has_queued_close())
             {
                 self.end_suspension(id, HoldEndReason::Unknowable, out);
-            } else if conn.established && (conn.moved || !guarantees.moves_known) {
+            } else if is_global && conn.established && (conn.moved || !guarantees.moves_known) {
                 self.end_suspension(id, HoldEndReason::Moved, out);
             } else if !conn.established {
                 let creating = matches!(conn.queue.front(), Some(PendingRequest::Connect));
@@ -385,7 +379,7 @@ impl Clients {
                 };
                 handshakes.push((returning, how));
                 self.begin_lease(id);
-            } else if db.session_timeout_ms(conn.session).is_none() {
+            } else if is_global && db.session_timeout_ms(conn.session).is_none() {
                 self.end_suspension(id, HoldEndReason::SessionGone, out);
             } else {
                 self.record_activity(id);

@@ -12,6 +12,7 @@ use crate::io::{Output, Outputs};
 use crate::local::Local;
 use crate::local::custody::Offer;
 use crate::local::disk::OnDurable;
+use crate::local::duplicate::DuplicateRefusal;
 use crate::session::MoveTable;
 use crate::status::{PeerEvent, Phase};
 use crate::time::Now;
@@ -82,11 +83,7 @@ impl Learner {
                 return Ok(());
             }
             Packet::DuplicateId => {
-                // Another running server has this server's id. If this server is a voter, keep it out of the ensemble
-                // until it restarts: two data directories voting under one id would break quorum intersection.
-                local.fenced = local.has_vote() && local.ensemble.is_voter(local.cfg.sid);
-                let fenced = local.fenced;
-                out.push(Output::Event(PeerEvent::DuplicateId { fenced }));
+                local.mark_duplicate(self.leader, out);
                 return Err(RoleOver("another running server has its id".into()));
             }
             Packet::History(history) => {
@@ -111,6 +108,7 @@ impl Learner {
             }
             other => return Err(RoleOver(format!("{other:?} instead of LEADERINFO"))),
         };
+        local.duplicate = DuplicateRefusal::default();
         let accepted = local.epochs.accepted;
         if epoch < accepted {
             let remedy = match local.restored {
@@ -267,6 +265,7 @@ impl Learner {
             Packet::UpToDate => self.up_to_date(local, now, out),
             Packet::Heartbeat(beat) => {
                 self.detector.record_heartbeat(beat);
+                self.delay.record_heartbeat(beat.stamp, now.mono);
                 Ok(())
             }
             Packet::Sessions(packet) => {

@@ -243,8 +243,11 @@ impl Learner {
         let hear = |observer: &ObserverLink| {
             observer.heartbeats && observer.state == ObserverLinkState::Serving
         };
+        // Backdate the stamp, so that the observers' delay includes this server's.
+        let now = local.awake.now();
+        let stamp = now.as_ms().saturating_sub(self.delay_ms(now));
         for (link, _) in observers.filter(|(_, observer)| hear(observer)) {
-            let packet = Packet::Heartbeat(local.heartbeat(0));
+            let packet = Packet::Heartbeat(local.heartbeat(stamp));
             let link = *link;
             out.push(Output::ToLink { link, packet });
         }

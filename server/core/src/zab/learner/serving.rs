@@ -78,6 +78,7 @@ impl Learner {
             Packet::Comparison(step) => self.compare(step, local, out),
             Packet::Heartbeat(beat) => {
                 self.detector.record_heartbeat(beat);
+                self.delay.record_heartbeat(beat.stamp, now.mono);
                 self.send_heartbeats(local, out);
                 Ok(())
             }
@@ -314,6 +315,7 @@ impl Learner {
             self.touched.insert(entry.txn.header.session, timeout_ms);
         }
         local.apply_committed(entry, out);
+        self.delay.record_txn(entry.txn.header.time_ms, now);
         self.report_digest_mismatch(local, now, out);
         self.inform_observers(entry, leader, local, out);
         if self.barrier_session == Some(entry.txn.header.session) {

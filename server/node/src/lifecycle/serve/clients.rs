@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::net::TcpListener;
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tracing::{info, warn};
 
 use super::ServeError;
@@ -30,21 +31,23 @@ pub(super) struct ClientListeners {
 
 impl ClientListeners {
     /// Starts accepting clients. `at` provides this server's client address from the membership, and is `None` for a
-    /// standalone server.
+    /// standalone server. Dropping the result closes the ports, but not the accepted connections.
     pub(super) fn serve(
         mut self,
         port: &Arc<ClientPort>,
         at: Option<watch::Receiver<Option<BindAddress>>>,
-    ) {
+    ) -> JoinSet<()> {
+        let mut listeners = JoinSet::new();
         match (at, self.plain) {
             (Some(at), Some(mode)) => {
-                tokio::spawn(follow_client_address(port.clone(), mode, self.listener, at));
+                listeners.spawn(follow_client_address(port.clone(), mode, self.listener, at));
             }
             (_, plain) => self.fixed.extend(self.listener.zip(plain)),
         }
         for (listener, mode) in self.fixed {
-            tokio::spawn(client_port::run(port.clone(), listener, mode));
+            listeners.spawn(client_port::run(port.clone(), listener, mode));
         }
+        listeners
     }
 }
 

@@ -90,8 +90,12 @@ fn role(s: &Status) -> Sample<'static> {
 
 fn blocked(s: &Status) -> Sample<'static> {
     let current = s.blocker.as_ref().map(blocker_reason);
-    let series = [BlockerPage::CONFLICT, BlockerPage::MISSING_WITNESS]
-        .map(|reason| Series::new(&[("reason", reason)], u64::from(current == Some(reason))));
+    let series = [
+        BlockerPage::CONFLICT,
+        BlockerPage::MISSING_WITNESS,
+        BlockerPage::DUPLICATE_ID,
+    ]
+    .map(|reason| Series::new(&[("reason", reason)], u64::from(current == Some(reason))));
     Sample::Gauges("zk_blocked", series.into())
 }
 
