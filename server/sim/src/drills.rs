@@ -70,7 +70,8 @@ impl World {
             return self.next_step(POLL_US, DrillStep::Next);
         };
         self.cx.checks.counts.drills += 1;
-        if self.scenario_dice.percent(25) {
+        // A small disk backlog would overflow after a pause, so it is used only with gray failures.
+        if self.has_small_backlog() || self.scenario_dice.percent(20) {
             return self.gray_drill(leader);
         }
         let quiet = self.scenario_dice.percent(70);

@@ -43,6 +43,11 @@ impl World {
         port
     }
 
+    /// Whether the disk backlog of a drill is limited, so that a hung disk soon stops the proposals of a leader.
+    pub(crate) fn has_small_backlog(&self) -> bool {
+        self.cx.params.disk_backlog_bytes < u64::MAX
+    }
+
     /// Starts a drill in which one server has a gray failure or all clients send large requests. Writes must keep
     /// succeeding.
     pub(crate) fn gray_drill(&mut self, leader: u8) {
@@ -51,7 +56,9 @@ impl World {
             true => leader,
             false => self.scenario_dice.pick(&sids).unwrap_or(leader),
         };
-        let kind = self.scenario_dice.between(0, 9);
+        let kind = self
+            .scenario_dice
+            .between(u64::from(self.has_small_backlog()), 9);
         for client in self.clients.values_mut() {
             client.workload.set_mode(Mode::Random);
             client.workload.extra_read_percent = 0;
@@ -70,8 +77,8 @@ impl World {
             }
             2..=4 => {
                 self.hang_disk(sid, DRILL_US);
-                let failover = &mut self.cx.checks.failover;
-                if sid == leader {
+                if sid == leader && self.has_small_backlog() {
+                    let failover = &mut self.cx.checks.failover;
                     failover.expect(FailoverExpectation::Within(STEP_DOWN_MAX_US));
                     failover.on_server_lost(sid, now);
                 }

@@ -124,6 +124,8 @@ pub(crate) struct Parameters {
     pub roll_over_at: u32,
     /// Maximum time for which client connections stay suspended while there is no leader. 0 disables suspension.
     pub suspend_max_ms: u64,
+    /// Whether connections stay suspended on a server that takes part in no leader change.
+    pub waits_if_isolated: bool,
     /// Whether read-only mode is enabled on servers and accepted by clients.
     pub read_only: bool,
     pub storage: StorageOptions,
@@ -194,7 +196,13 @@ impl Parameters {
     /// runs have no reconfigurations.
     fn with_operation(self, config: &RunConfig) -> Self {
         if self.drills {
-            return self.for_drills();
+            // A leader whose disk hangs steps down only when its backlog is full.
+            let is_limited = Dice::new(!config.seed ^ DRILLS_SALT).percent(20);
+            let disk_backlog_bytes = if is_limited { 10_000 } else { u64::MAX };
+            return Self {
+                disk_backlog_bytes,
+                ..self.for_drills()
+            };
         }
         let mut dice = Self::operation_dice(!config.seed);
         let is_free = config.reconfigs != Some(true);
@@ -436,6 +444,7 @@ impl Parameters {
                 .unwrap_or(u64::MAX),
             keeper: Self::draw_keeper(config),
             suspend_max_ms: kinds.pick(&[0, 300, 5_000, 5_000, 5_000]).unwrap_or(5_000),
+            waits_if_isolated: kinds.percent(50),
             limits: (10, 5),
             heartbeat_timeout_ms,
             drills,

@@ -44,6 +44,9 @@ impl StorageOptions {
         }
         config.prealloc_bytes = PREALLOC_BYTES;
         policy.history.len = history_len;
+        if dice.percent(50) {
+            policy.history.concurrent_snapshots = 1;
+        }
         Self { config, policy }
     }
 }

@@ -104,7 +104,7 @@ impl Checks {
             return Ok(());
         }
         self.epochs.accepted(sid, recovery.accepted_epoch)?;
-        self.epochs.current(sid, recovery.current_epoch)?;
+        self.epochs.recovered(sid, recovery.current_epoch, end)?;
         // The transactions added by a mistaken single-member restore are not in the ensemble's history.
         if self.replaced_disks.contains(&sid)
             && self.history.txn(self.history.resolve(end)).is_none()

@@ -38,6 +38,17 @@ impl Epochs {
         })
     }
 
+    /// Checks the current epoch of a recovered history that ends at `end`. Recovery raises it to the epoch of `end`
+    /// without storing it. The server has acknowledged nothing in such an epoch, so it may go back with the history.
+    pub(crate) fn recovered(&mut self, sid: u8, epoch: Epoch, end: Zxid) -> CheckResult {
+        let may_be_derived = epoch == end.epoch() && self.current.get(&sid) < Some(&epoch);
+        if may_be_derived {
+            Ok(())
+        } else {
+            self.current(sid, epoch)
+        }
+    }
+
     /// Swaps the epochs of two servers whose disks were swapped.
     pub(crate) fn swap_disks(&mut self, a: u8, b: u8) {
         super::swap_servers(&mut self.accepted, a, b);
@@ -77,6 +88,18 @@ impl Epochs {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_epoch_that_recovery_has_derived_may_go_back() {
+        let mut epochs = Epochs::default();
+        epochs.current(1, Epoch(5)).unwrap();
+        let results = [6, 5, 4].map(|n| {
+            epochs
+                .recovered(1, Epoch(n), Zxid::new(Epoch(n), 1))
+                .is_ok()
+        });
+        assert_eq!(results, [true, true, false]);
+    }
 
     #[test]
     fn an_epoch_that_few_stored_is_found() {

@@ -139,6 +139,7 @@ pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -
         like_apache: cx.params.like_apache.contains(&sid),
         hold: HoldSettings {
             time_max_ms: cx.params.suspend_max_ms,
+            waits_if_isolated: cx.params.waits_if_isolated,
             ..HoldSettings::default()
         },
         limits: client_limits(cx),
