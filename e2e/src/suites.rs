@@ -40,6 +40,8 @@ pub enum Suite {
     Go,
     /// Apache Curator's recipes.
     Curator,
+    /// Apache Curator's framework.
+    CuratorFramework,
     /// Apache Kafka in ZooKeeper mode.
     Kafka,
     /// ClickHouse with a replicated table.
@@ -58,6 +60,7 @@ impl Suite {
             Self::Kazoo => "kazoo",
             Self::Go => "go",
             Self::Curator => "curator",
+            Self::CuratorFramework => "curator-framework",
             Self::Kafka => "kafka",
             Self::Clickhouse => "clickhouse",
             Self::Solr => "solr",
@@ -74,7 +77,7 @@ pub struct Plan {
         long = "suite",
         value_enum,
         value_delimiter = ',',
-        default_value = "kazoo,go,curator,kafka,clickhouse,solr,hbase"
+        default_value = "kazoo,go,curator,curator-framework,kafka,clickhouse,solr,hbase"
     )]
     pub suites: Vec<Suite>,
     /// Servers to test. Without Apache's servers, their results in e2e/suites/apache are used.
@@ -218,7 +221,8 @@ pub fn run_one(
         Suite::Hbase => return hbase::run(progress, kind),
         Suite::Kazoo => kazoo::run,
         Suite::Go => go::run,
-        Suite::Curator => curator::run,
+        Suite::Curator => curator::run_recipes,
+        Suite::CuratorFramework => curator::run_framework,
     };
     let place = SuiteWorkspace::new(kind)?;
     let results = run(progress, &place, only)?;

@@ -1,5 +1,5 @@
-//! Runs the unmodified tests of Apache Curator's recipes from its test jar. Service discovery has tests written for
-//! this project, because Curator publishes no jar with its own.
+//! Runs the unmodified tests of Apache Curator's recipes and framework from their test jars. Service discovery has
+//! tests written for this project, because Curator publishes no jar with its own.
 //!
 //! The tests normally start in-process servers through curator-test. The classes in `suites/curator` come first on the
 //! class path, and start three servers under test in place of each one.
@@ -21,6 +21,7 @@ use crate::progress::Progress;
 use crate::shell;
 
 const RECIPES: &str = "curator-recipes-5.9.0-tests.jar";
+const FRAMEWORK: &str = "curator-framework-5.9.0-tests.jar";
 
 /// The test class written for this project.
 const OWN: &str = "ServiceDiscoveryTest";
@@ -51,21 +52,43 @@ struct Shard {
     late: Option<String>,
 }
 
-/// Runs the tests, or those with the names in `only`.
+/// Runs the tests of the recipes and of service discovery, or those with the names in `only`.
 ///
 /// # Errors
 /// When Java or the packages are not to be had, or the tests do not end.
-pub fn run(
+pub fn run_recipes(
     progress: &Progress,
     place: &SuiteWorkspace,
+    only: Option<&[String]>,
+) -> Result<TestResults> {
+    run_jar(progress, place, RECIPES, Some(OWN), only)
+}
+
+/// Runs the tests of the framework, or those with the names in `only`.
+///
+/// # Errors
+/// As [`run_recipes`].
+pub fn run_framework(
+    progress: &Progress,
+    place: &SuiteWorkspace,
+    only: Option<&[String]>,
+) -> Result<TestResults> {
+    run_jar(progress, place, FRAMEWORK, None, only)
+}
+
+fn run_jar(
+    progress: &Progress,
+    place: &SuiteWorkspace,
+    jar: &str,
+    extra_class: Option<&str>,
     only: Option<&[String]>,
 ) -> Result<TestResults> {
     let jars = jars(progress, "curator")?;
     let class_path = compile(&jars, place)?;
     let selected = match only {
         None => {
-            let mut names = recipe_tests(&jars.join(RECIPES))?;
-            names.push(OWN.to_owned());
+            let mut names = test_classes(&jars.join(jar))?;
+            names.extend(extra_class.map(str::to_owned));
             names.into_iter().map(|name| ["-c".into(), name]).collect()
         }
         Some(names) => names.iter().map(|name| method(name)).collect::<Vec<_>>(),
@@ -88,7 +111,7 @@ pub fn run(
 /// Runs single tests, each in a JVM in which the methods pause that stand beside it.
 ///
 /// # Errors
-/// As [`run`].
+/// As [`run_recipes`].
 pub fn run_late(
     progress: &Progress,
     place: &SuiteWorkspace,
@@ -219,14 +242,16 @@ fn compile(jars: &Path, place: &SuiteWorkspace) -> Result<OsString> {
 }
 
 /// The classes with tests in the jar: Curator calls them `Test..`, and its base classes otherwise.
-fn recipe_tests(jar: &Path) -> Result<Vec<String>> {
+fn test_classes(jar: &Path) -> Result<Vec<String>> {
     let python = shell::find("python3").context("no python3")?;
     let list = "import sys, zipfile; print('\\n'.join(zipfile.ZipFile(sys.argv[1]).namelist()))";
     let names = shell::run(Command::new(python).args(["-c", list]).arg(jar))?;
     let mut classes: Vec<String> = names
         .lines()
         .filter_map(|name| name.strip_suffix(".class"))
-        .filter(|name| name.contains("/recipes/") && !name.contains('$'))
+        .filter(|name| {
+            (!jar.ends_with(RECIPES) || name.contains("/recipes/")) && !name.contains('$')
+        })
         .filter(|name| {
             name.rsplit('/')
                 .next()

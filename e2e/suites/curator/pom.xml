@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Fetches Apache Curator's recipes with their own tests, and what runs them. Nothing is built
-     with it. -->
+<!-- Fetches Apache Curator's recipes and framework with their own tests, and what runs them.
+     Nothing is built with it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>dev.quorate.e2e</groupId>
@@ -63,6 +63,11 @@
       <groupId>org.apache.commons</groupId>
       <artifactId>commons-math</artifactId>
       <version>2.2</version>
+    </dependency>
+    <dependency>
+      <groupId>com.fasterxml.jackson.dataformat</groupId>
+      <artifactId>jackson-dataformat-yaml</artifactId>
+      <version>2.18.1</version>
     </dependency>
     <dependency>
       <groupId>org.assertj</groupId>

@@ -98,6 +98,7 @@ final class SuiteEnsemble {
         StringBuilder flags = new StringBuilder();
         for (String name : new TreeSet<>(System.getProperties().stringPropertyNames())) {
             if (name.startsWith("znode.container.") || name.startsWith("zookeeper.extendedTypes")
+                || name.equals("zookeeper.DigestAuthenticationProvider.superDigest")
                 || name.equals("readonlymode.enabled") || name.equals("jute.maxbuffer")) {
                 flags.append("-D").append(name).append('=').append(System.getProperty(name)).append(' ');
             }

@@ -5,6 +5,7 @@ import java.util.Deque;
 import java.util.Map;
 import java.util.Properties;
 import java.util.concurrent.ConcurrentHashMap;
+import org.apache.zookeeper.server.quorum.QuorumPeerConfig;
 
 /**
  * Gives Curator's tests servers in processes of their own where curator-test would start Apache's
@@ -41,6 +42,10 @@ public class ZooKeeperServerEmbeddedAdapter implements ZooKeeperMainFace {
             boolean cluster = settings.stringPropertyNames().stream()
                 .anyMatch(name -> name.startsWith("server."));
             if (cluster) {
+                // Tests enable reconfiguration through a static field, which only a server in their JVM sees.
+                if (QuorumPeerConfig.isReconfigEnabled()) {
+                    settings.setProperty("reconfigEnabled", "true");
+                }
                 ensemble = new SuiteEnsemble(1, wanted);
                 clientPort = wanted;
                 ensemble.startAlone(settings);
