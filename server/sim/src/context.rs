@@ -3,11 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zk_core::{HistoryState, Recovery};
+
 use crate::checks::Checks;
 use crate::coverage::Coverage;
 use crate::dice::Dice;
 use crate::endpoint::{Host, StreamId};
 use crate::event::Event;
+use crate::invariants::CheckResult;
 use crate::keeper_rollout::KeeperSwitches;
 use crate::net::Net;
 use crate::queue::{Queue, Us};
@@ -114,6 +117,24 @@ impl Context {
             .like_apache
             .first()
             .is_some_and(|sid| *sid <= self.params.all_servers())
+    }
+
+    /// Whether a disaster may have spliced two histories. Without a timeline, only the digests tell two histories with
+    /// the same zxids apart.
+    pub(crate) fn may_mix_histories(&self) -> bool {
+        (self.has_apache_member() || self.checks.has_lost_timeline)
+            && self.checks.ledger.is_excepted()
+    }
+
+    /// Checks a recovery of server `sid`. A spliced log contradicts its digests, and is rightly reported as damaged.
+    pub(crate) fn on_recovered(&mut self, sid: u8, recovery: &Recovery) -> CheckResult {
+        if self.checks.may_fork
+            && self.may_mix_histories()
+            && recovery.history_state == HistoryState::Damaged
+        {
+            self.checks.damage.on_damage(sid);
+        }
+        self.checks.on_recovered(sid, recovery)
     }
 
     pub(crate) fn now_ms(&self) -> u64 {

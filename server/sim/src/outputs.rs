@@ -432,10 +432,8 @@ impl Process {
             }
             PeerEvent::Applied { zxid, digest, .. } => cx.checks.applied(sid, zxid, digest),
             PeerEvent::SessionExpired { session } => cx.checks.on_expiry(sid, session, now_ms),
-            // Without a timeline, only the digests tell two histories with the same zxids apart.
             PeerEvent::DigestMismatch { .. } | PeerEvent::NoDigestQuorum { .. }
-                if (cx.has_apache_member() || cx.checks.has_lost_timeline)
-                    && cx.checks.ledger.is_excepted() =>
+                if cx.may_mix_histories() =>
             {
                 Ok(())
             }

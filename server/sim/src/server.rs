@@ -27,7 +27,7 @@ use crate::queue::Us;
 use crate::sim_bug::SimBug;
 use crate::snapshots::Snapshots;
 use disk::{Crash, DiskQueue, Interrupt, interrupt, maybe_set_crash_point};
-use sockets::Sockets;
+use sockets::{SocketState, Sockets};
 
 /// The wall-clock time at the start of a run, in milliseconds since the Unix epoch.
 pub(crate) const WALL_START_MS: i64 = 1_800_000_000_000;
@@ -134,7 +134,7 @@ impl Server {
                 format!("at {end}, committed {committed}, epochs {accepted} {current}, {state:?}")
             },
         );
-        cx.checks.on_recovered(self.sid, &recovery)?;
+        cx.on_recovered(self.sid, &recovery)?;
         cx.checks.total_order.starts_at(self.sid, end);
         let now = self.now(cx);
         let version = config.membership.as_ref().map_or(0, |m| m.version);
@@ -243,14 +243,16 @@ impl Server {
         }
     }
 
-    /// Whether the process keeps `stream` open although it runs, and has had time for its timers since any pause.
-    pub(crate) fn keeps_open(&self, stream: StreamId, now: Us) -> bool {
+    /// Whether the process keeps `stream` open although it runs, has had time for its timers since any pause, and has
+    /// received a frame on it within `silence_max_us`.
+    pub(crate) fn keeps_open(&self, stream: StreamId, silence_max_us: Us, now: Us) -> bool {
         let is_running = !self.paused && now > self.resumed_at + 1_000;
+        let socket = self
+            .process
+            .as_ref()
+            .and_then(|p| p.sockets.streams.get(&stream));
         is_running
-            && self
-                .process
-                .as_ref()
-                .is_some_and(|p| p.sockets.streams.contains_key(&stream))
+            && matches!(socket, Some(SocketState::Client { received_at, .. }) if now < received_at + silence_max_us)
     }
 
     /// Defers `event` if the process is paused. Otherwise returns it for immediate handling.

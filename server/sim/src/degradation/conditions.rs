@@ -16,8 +16,8 @@ const HEALTHY_US: Us = 25_000;
 pub(super) const DOWN_MAX_US: Us = 2_000_000;
 
 /// Limits of a bulk write, which keep a run cheap.
-const BULK_COUNT_MAX: u64 = 2_000;
-const BULK_BYTES_MAX: u64 = 1_500_000;
+const BULK_COUNT_MAX: u64 = 2_500;
+const BULK_BYTES_MAX: u64 = 2_000_000;
 
 /// The one failure that happens during the degradation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,18 +87,25 @@ impl Conditions {
             8 => Incident::LearnerDiskHangs,
             _ => Incident::None,
         };
+        let bytes_per_s = dice.percent(60).then(|| dice.between(30_000, 60_000));
+        let has_bulk = dice.percent(if bytes_per_s.is_some() { 85 } else { 50 });
+        let snapshot_max_s = if incident == Incident::LearnerReplaced {
+            24
+        } else {
+            4
+        };
+        let mut tree_bytes = bytes_per_s.unwrap_or(0) * dice.between(0, snapshot_max_s);
         loop {
-            let bytes_per_s = dice.percent(60).then(|| dice.between(30_000, 60_000));
             let mut drawn = Self {
                 delay_us: severity(dice, 400_000),
                 bytes_per_s,
                 flush_us: severity(dice, (sync_us / 3).min(init_us / 8)),
                 throttle_us: severity(dice, 400_000) * dice.between(0, 1),
-                tree_bytes: bytes_per_s.unwrap_or(0) * severity(dice, 16),
+                tree_bytes,
                 bulk: None,
                 incident,
             };
-            if dice.percent(if bytes_per_s.is_some() { 80 } else { 30 }) {
+            if has_bulk {
                 drawn.bulk = Some(drawn.draw_bulk(dice, sync_us));
             }
             // A learner's longest step: it receives the history, and then writes four files.
@@ -106,6 +113,8 @@ impl Conditions {
             if drawn.ack_us() <= sync_us * 3 / 4 && join_us <= init_us {
                 return drawn;
             }
+            // Shrink the tree slowly. Drawing it again would leave almost only small ones.
+            tree_bytes -= tree_bytes / 50;
         }
     }
 
@@ -113,13 +122,14 @@ impl Conditions {
     fn draw_bulk(&self, dice: &mut Dice, sync_us: Us) -> Bulk {
         let payload = match dice.percent(if self.bytes_per_s.is_some() { 90 } else { 20 }) {
             true => Payload::Value(dice.log_uniform(2_000, 60_000)),
-            false => Payload::Multi(dice.between(15, 35)),
+            false => Payload::Multi(dice.between(24, 32)),
         };
+        let commit_us = self.ack_us() - self.backlog_us();
         let (burst, pause_us) = match self.transfer_us(payload.wire_bytes()) {
-            0 => (0, (self.ack_us() / dice.between(100, 600)).max(1_000)),
+            0 => (0, (commit_us / dice.between(200, 500)).max(1_000)),
             each_us => (
-                severity(dice, sync_us / 2) / each_us,
-                each_us * 100 / dice.between(25, 55),
+                dice.between(0, sync_us / 2) / each_us,
+                each_us * 100 / dice.between(35, 55),
             ),
         };
         Bulk {
@@ -127,7 +137,7 @@ impl Conditions {
             count: BULK_COUNT_MAX.min(BULK_BYTES_MAX / payload.wire_bytes()),
             burst,
             pause_us,
-            in_flight_max: usize::try_from(1 + burst + self.ack_us() / pause_us).unwrap_or(1),
+            in_flight_max: usize::try_from(1 + burst + commit_us / pause_us).unwrap_or(1),
         }
     }
 

@@ -6,7 +6,8 @@
 //! Another client could take the lock as soon as the session expires, so the check does not wait for that to happen.
 //!
 //! Silence does not stop a busy kazoo client or an idle ClickHouse in time (`client/timers.rs`), so their server must
-//! also have closed the connection. Only a server that is paused or down is excused.
+//! also have closed the connection. As docs/safety.md states, a server is excused if it is paused, down, or cut off
+//! from the client.
 //!
 //! A server cannot limit how long the network delays a frame, so delay beyond a thirtieth of the session timeout is
 //! ignored.
@@ -40,8 +41,8 @@ pub(crate) struct Locks {
     acquired: BTreeMap<SessionId, BTreeSet<String>>,
     /// For each connected client, its last frame and the time at which its read timeout fires.
     connected: BTreeMap<u8, (ReceivedFrame, Us)>,
-    /// Connections that must be closed by now, each with its client and its expired session.
-    must_be_closed: Vec<(StreamId, u8, SessionId)>,
+    /// Connections that must be closed by now, each with its client and its last frame.
+    must_be_closed: Vec<(StreamId, u8, ReceivedFrame)>,
     /// For each session that expired while holding locks, the path of one of those locks.
     lost: BTreeMap<SessionId, String>,
 }
@@ -96,9 +97,10 @@ impl Locks {
         self.check(session)
     }
 
-    /// Checks that no running server keeps the connection of a holder that has just lost its lock.
-    pub(crate) fn check_closed(&mut self, is_open: impl Fn(StreamId) -> bool) -> CheckResult {
-        self.must_be_closed.drain(..).try_for_each(|(stream, client, session)| ensure(!is_open(stream), NAME, || {
+    /// Checks that no running server keeps the connection of a holder that has just lost its lock. `is_open` gets
+    /// the silence after which the server counts as cut off from the client.
+    pub(crate) fn check_closed(&mut self, is_open: impl Fn(StreamId, Us) -> bool) -> CheckResult {
+        self.must_be_closed.drain(..).try_for_each(|(stream, client, heard)| ensure(!is_open(stream, heard.timeout_us * 3 / 4), NAME, || { let session = heard.session;
 format!("session {session} has expired, but client {client} holds its lock until its server closes the connection") }))
     }
 
@@ -111,7 +113,7 @@ format!("session {session} has expired, but client {client} holds its lock until
             return Ok(());
         };
         self.must_be_closed
-            .extend(heard.needs_close.map(|stream| (stream, *client, session)));
+            .extend(heard.needs_close.map(|stream| (stream, *client, *heard)));
         ensure(*until <= self.now, NAME, || {
             format!(
                 "session {session} has expired and {path} is free, but client {client} holds it for another {} ms",
@@ -150,7 +152,7 @@ mod tests {
         let mut expiry = txn(2, TxnBody::CloseSession { paths: None });
         expiry.header.xid = Xid(0);
         locks.committed(&expiry, lock.header.zxid, &oracle)?;
-        locks.check_closed(|stream| stream == StreamId(1))
+        locks.check_closed(|stream, _| stream == StreamId(1))
     }
 
     #[test]

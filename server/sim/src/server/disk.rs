@@ -241,7 +241,7 @@ impl Server {
                 text,
             );
         } else if let Input::Truncated { recovery, .. } = &input {
-            cx.checks.on_recovered(sid, recovery)?;
+            cx.on_recovered(sid, recovery)?;
         }
         self.run(cx, |peer, now, out| peer.handle(now, input, out))?;
         // The tree may lag the log after a truncation. The remaining transactions are applied once a leader is

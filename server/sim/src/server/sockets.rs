@@ -31,6 +31,8 @@ pub(crate) enum SocketState {
         /// `None` until the connect request has arrived.
         dialect: Option<Dialect>,
         session: Option<SessionId>,
+        /// The time of the last request, or of the accept.
+        received_at: Us,
     },
     /// An incoming connection from a learner.
     Learner { link: LinkId, buf: BytesMut },
@@ -88,6 +90,7 @@ impl Server {
                     conn,
                     dialect: None,
                     session: None,
+                    received_at: cx.q.now(),
                 };
                 ports.streams.insert(stream, client);
                 Ok(())
@@ -267,7 +270,9 @@ impl Server {
                 conn,
                 dialect: Some(dialect),
                 session,
+                received_at,
             }) => {
+                *received_at = cx.q.now();
                 if let Some(session) = *session {
                     cx.checks.expiry.touch(sid, session, now_ms);
                     if serving {

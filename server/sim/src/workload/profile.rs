@@ -87,7 +87,7 @@ impl Profile {
             }
             Self::Writer { len_max } => match dice.below(20) {
                 0 => Payload::Value(dice.between(0, *len_max)),
-                1..10 => Payload::Multi(dice.between(1, 60)),
+                1..10 => Payload::Multi(dice.between(20, 60)),
                 _ => Payload::Value(0),
             },
             Self::Bulk(Bulk { count: 0, .. }) => {
