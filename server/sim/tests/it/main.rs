@@ -90,6 +90,18 @@ fn a_write_that_waits_is_not_overtaken_by_the_close_of_its_local_session() {
     assert!(report.violation.is_none(), "{report:?}");
 }
 
+/// Regression seed: under an Apache leader with slow disks, a barrier takes longer than a lease lasts.
+#[test]
+fn a_late_renewal_does_not_disconnect_a_client_without_ephemerals() {
+    let report = run_seed(&RunConfig {
+        servers: None,
+        reconfigs: None,
+        operation: Some(Operation::Degradation),
+        ..config(483, 5)
+    });
+    assert!(report.violation.is_none(), "{report:?}");
+}
+
 #[test]
 fn a_drill_costs_no_more_than_it_may() {
     for (seed, servers) in [(1, 3), (2, 3), (3, 5), (4, 3), (5, 5)] {

@@ -414,7 +414,8 @@ impl Clients {
     ///
     /// `all_alive` means that the leader found all of those sessions alive, which an Apache leader does not report. If
     /// it is false, only a lease that is still valid proves that the keep-alive reached the leader before the session
-    /// could expire. Connections without such a lease are closed.
+    /// could expire. A lock holder without such a lease is closed. Other sessions need the proof only once they create
+    /// an ephemeral node, and the success of a write that is submitted from now on provides it.
     pub(crate) fn end_renewal(
         &mut self,
         db: &Database,
@@ -434,8 +435,13 @@ impl Clients {
                 continue;
             };
             if !all_alive && !lease.has_left(DRIFT, conn.timeout_ms, now) {
-                self.close(id, "its session may have expired", out);
-                continue;
+                if db.ephemerals_of(conn.session).next().is_some() {
+                    self.close(id, "its session may have expired", out);
+                    continue;
+                }
+                if !conn.queue.is_empty() {
+                    continue;
+                }
             }
             lease.valid_until = lease.valid_until.max(valid_until);
             lease.renewing_since.take_if(|at| *at == sent_at);
