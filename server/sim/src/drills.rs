@@ -56,6 +56,12 @@ impl World {
             return Ok(());
         }
         match step {
+            // Two losses in a row double the heartbeat timeout for twice `syncLimit`. The limits assume the normal one.
+            DrillStep::Next if self.silent_losses >= 2 => {
+                self.silent_losses = 0;
+                let params = &self.cx.params;
+                self.next_step(2_000 * params.tick_ms * params.limits.1, DrillStep::Next);
+            }
             DrillStep::Next if self.all_serve() => self.begin_drill(),
             DrillStep::Next => self.next_step(POLL_US, DrillStep::Next),
             DrillStep::Restart(left) => return self.restart(left),
@@ -86,6 +92,7 @@ impl World {
             .record(now, "drill", which, &[u8::from(quiet)], || {
                 format!("quiet: {quiet}")
             });
+        self.silent_losses += u8::from(matches!(which, 0 | 1 | 10));
         let duration_us = self.scenario_dice.between(3_000_000, 5_000_000);
         let failover = &mut self.cx.checks.failover;
         match which {
@@ -128,18 +135,22 @@ impl World {
                 let (_, delay_us) = self.cx.params.delay_us;
                 let max = PLANNED_MAX_US + TRANSFER_HOPS * delay_us;
                 failover.expect(FailoverExpectation::Within(max));
-                // Choose the restart order: usually the leader last, as the Kubernetes operator does, otherwise a
-                // random rotation.
-                let mut order = sids;
-                let by = self.scenario_dice.below(order.len());
-                order.rotate_left(by);
-                if self.scenario_dice.percent(60) {
-                    order.retain(|sid| *sid != leader);
-                    order.push(leader);
-                }
+                let order = self.restart_order(sids, leader);
                 self.next_step(0, DrillStep::Restart(order));
             }
         }
+    }
+
+    /// Chooses the order of a rolling restart: usually the leader last, as the Kubernetes operator does, otherwise a
+    /// random rotation.
+    fn restart_order(&mut self, mut order: Vec<u8>, leader: u8) -> Vec<u8> {
+        let by = self.scenario_dice.below(order.len());
+        order.rotate_left(by);
+        if self.scenario_dice.percent(60) {
+            order.retain(|sid| *sid != leader);
+            order.push(leader);
+        }
+        order
     }
 
     pub(crate) fn pause_for(&mut self, sid: u8, us: Us) {

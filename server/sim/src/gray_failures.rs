@@ -84,6 +84,7 @@ impl World {
                 }
             }
             _ => {
+                self.silent_losses += 2;
                 // A broken election port matters only during an election, so force one by killing the leader.
                 if self.drop_one_direction(sid, DRILL_US) == Port::Election {
                     self.crash(leader, Crash::Process, Some(100_000));

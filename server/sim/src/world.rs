@@ -70,6 +70,8 @@ pub(crate) struct World {
     pub(crate) no_faults_until: Us,
     /// True while an administrator mistake needs a healthy ensemble. No fault or scenario starts in that time.
     pub(crate) faults_suspended: bool,
+    /// The number of leader losses that drills may have made the heartbeats detect since the last rest.
+    pub(crate) silent_losses: u8,
     /// The remaining branch points of a search run, in reverse order.
     pub(crate) branches: Vec<Branch>,
     pub(crate) operation_dice: Dice,
@@ -135,6 +137,7 @@ impl World {
             scenario_dice: Parameters::scenario_dice(config.seed),
             no_faults_until: 0,
             faults_suspended: false,
+            silent_losses: 0,
             branches: Vec::new(),
             operation_dice: Parameters::operation_dice(config.seed),
             vote_move: None,
