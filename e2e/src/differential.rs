@@ -162,7 +162,7 @@ fn report(comparisons: &[Comparison]) -> Result<()> {
             }
         }
         match verdict {
-            Verdict::Passed => {}
+            Verdict::Passed | Verdict::Excused(_) => {}
             Verdict::Undecided => undecided += 1,
             Verdict::Worse(_) | Verdict::Broken(_) => failed.push((seed, lineup)),
         }

@@ -116,6 +116,10 @@ pub(super) enum Behavior {
 }
 
 impl Behavior {
+    pub(super) fn holds_lock(self) -> bool {
+        matches!(self, Self::IdleHolder | Self::BusyHolder)
+    }
+
     /// True for the clients that only measure. Their own waits and disconnects are not counted.
     pub(super) fn is_instrument(self) -> bool {
         matches!(self, Self::Rival | Self::Probe)
@@ -218,7 +222,7 @@ impl Schedule {
         match seed % STRATA {
             family @ 0..FAMILIES => schedule.add_transient_faults(random, family, scope),
             FAMILIES => schedule.add_degraded_election(random, scope),
-            _ => schedule.add_degraded_rejoin(random, scope),
+            _ => schedule.add_degraded_rejoin(scope),
         }
         schedule.add_clients(random);
         schedule
@@ -310,7 +314,7 @@ impl Schedule {
     }
 
     /// A learner catches up over a link that writes fill by up to a half.
-    fn add_degraded_rejoin(&mut self, random: &mut Random, variant: u64) {
+    fn add_degraded_rejoin(&mut self, variant: u64) {
         self.traffic = Traffic::Steady;
         let (mbit, learner) = (if variant % 5 == 2 { 50 } else { 20 }, self.positions(1));
         if variant.is_multiple_of(5) {

@@ -20,9 +20,14 @@ pub(super) enum Measure {
     LongestWait,
     WithoutWrites,
     Recovery,
+    /// `Disconnects` of the clients that hold no lock.
+    LocklessDisconnects,
+    /// `LongestWait` of the clients that hold no lock.
+    LocklessWait,
 }
 
 impl Measure {
+    /// The measures that are compared and summed.
     pub(super) const ALL: [Self; 8] = [
         Self::LostWrites,
         Self::LockOverlap,
@@ -44,6 +49,8 @@ impl Measure {
             Self::LongestWait => "ms of longest wait",
             Self::WithoutWrites => "ms without writes",
             Self::Recovery => "ms to recover",
+            Self::LocklessDisconnects => "disconnects without a lock",
+            Self::LocklessWait => "ms of longest wait without a lock",
         }
     }
 
@@ -52,11 +59,11 @@ impl Measure {
         let margin = match self {
             Self::LostWrites | Self::StuckServers => return apache,
             Self::LockOverlap => 0,
-            Self::Disconnects => 2,
+            Self::Disconnects | Self::LocklessDisconnects => 2,
             Self::ExpiredSessions => 1,
             Self::WithoutWrites => 1000,
             // Client libraries sleep for one to two seconds between connection attempts.
-            Self::LongestWait | Self::Recovery => 1500,
+            Self::LongestWait | Self::LocklessWait | Self::Recovery => 1500,
         };
         apache + apache / 10 + margin
     }
@@ -92,6 +99,8 @@ pub(super) enum Verdict {
     Undecided,
     /// These measures were worse than Apache's in every round.
     Worse(Vec<Measure>),
+    /// These measures were worse only for lock holders, which Apache kept serving after they had lost their locks.
+    Excused(Vec<Measure>),
     /// Quorate broke a guarantee in some round, regardless of Apache's result.
     Broken(Measure),
 }
@@ -107,14 +116,25 @@ pub(super) fn judge(rounds: &[[Measurements; 2]], is_pure: bool) -> Verdict {
             return Verdict::Broken(measure);
         }
     }
-    let mut worse = Measure::ALL.to_vec();
-    for [apache, other] in rounds {
-        worse.retain(|&measure| other.get(measure) > measure.tolerated(apache.get(measure)));
-    }
+    let is_worse = |measure: Measure| {
+        rounds
+            .iter()
+            .all(|[apache, other]| other.get(measure) > measure.tolerated(apache.get(measure)))
+    };
+    let worse: Vec<_> = Measure::ALL.into_iter().filter(|m| is_worse(*m)).collect();
+    let only_hits_holders = |measure: &Measure| {
+        *measure == Measure::Disconnects && !is_worse(Measure::LocklessDisconnects)
+            || *measure == Measure::LongestWait && !is_worse(Measure::LocklessWait)
+    };
+    let apache_overlaps = rounds
+        .iter()
+        .any(|[apache, _]| apache.get(Measure::LockOverlap) > 0);
     if worse.is_empty() {
         Verdict::Passed
     } else if rounds.len() < ROUNDS {
         Verdict::Undecided
+    } else if apache_overlaps && worse.iter().all(only_hits_holders) {
+        Verdict::Excused(worse)
     } else {
         Verdict::Worse(worse)
     }
@@ -151,6 +171,17 @@ mod tests {
         assert_eq!(judge(&rounds, true), Verdict::Worse(vec![Disconnects]));
         rounds[2] = round(Recovery, [0, 9000]);
         assert_eq!(judge(&rounds, true), Verdict::Passed);
+    }
+
+    #[test]
+    fn an_overlap_on_apache_excuses_only_the_lock_holders() {
+        let mut rounds = vec![round(Disconnects, [0, 9]); ROUNDS];
+        rounds[0][0].values.insert(LockOverlap, 500);
+        assert_eq!(judge(&rounds, true), Verdict::Excused(vec![Disconnects]));
+        for [_, other] in &mut rounds {
+            other.values.insert(Measure::LocklessDisconnects, 3);
+        }
+        assert_eq!(judge(&rounds, true), Verdict::Worse(vec![Disconnects]));
     }
 
     #[test]

@@ -203,6 +203,9 @@ impl Workload {
             self.held
                 .extend(session.lock.map(|lock| (id, lock, since..at)));
             count(Measure::Disconnects);
+            if !spec.behavior.holds_lock() {
+                count(Measure::LocklessDisconnects);
+            }
         } else if state == "disconnected" {
             return Ok(());
         }
@@ -254,6 +257,10 @@ impl Workload {
             && !spec.behavior.is_instrument()
         {
             let wait = now.saturating_sub(since.max(began));
+            if !spec.behavior.holds_lock() {
+                let longest = self.values.entry(Measure::LocklessWait).or_default();
+                *longest = wait.max(*longest);
+            }
             let longest = self.values.entry(Measure::LongestWait).or_default();
             if wait > *longest {
                 *longest = wait;
@@ -336,6 +343,8 @@ mod tests {
                       800 0 expired, 900 0 connected, 1000, 1100 0 ok 2";
         let expected = [
             (Measure::Disconnects, 1),
+            (Measure::LocklessDisconnects, 1),
+            (Measure::LocklessWait, 1000),
             (Measure::ExpiredSessions, 1),
             (Measure::LongestWait, 1000),
             (Measure::WithoutWrites, 900),

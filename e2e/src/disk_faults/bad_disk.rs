@@ -23,6 +23,17 @@ const NO_TIME: Duration = Duration::ZERO;
 /// Maximum file size in bytes.
 const FILE_LEN_MAX: usize = 256 << 20;
 
+/// FUSE locks an inode during its fsync, which ext4 and XFS do not. A server writes this file through one descriptor
+/// while it syncs another, so each lookup returns a new alias of its inode.
+const ALIASED_FILE: &str = "quorate.mark";
+
+/// An alias is a node's number plus a multiple of this.
+const ALIAS_STEP: u64 = 1 << 32;
+
+fn unaliased(inode: INodeNo) -> u64 {
+    inode.0 % ALIAS_STEP
+}
+
 /// A class of file system call that can be made to fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Call {
@@ -146,6 +157,7 @@ struct State {
     /// For each file, a byte range that covers all changes since its last fsync.
     dirty: BTreeMap<u64, Range<usize>>,
     next: u64,
+    aliases: u64,
     fault: Option<Fault>,
     hits: u32,
     sync_delay: Duration,
@@ -162,6 +174,7 @@ impl State {
             nodes: BTreeMap::from([(INodeNo::ROOT.0, root)]),
             dirty: BTreeMap::new(),
             next: INodeNo::ROOT.0 + 1,
+            aliases: 0,
             fault: None,
             hits: 0,
             sync_delay: Duration::ZERO,
@@ -196,7 +209,7 @@ impl State {
     }
 
     fn node(&self, number: INodeNo) -> Result<&Node, Errno> {
-        self.nodes.get(&number.0).ok_or(Errno::ENOENT)
+        self.nodes.get(&unaliased(number)).ok_or(Errno::ENOENT)
     }
 
     /// A file, after a call on it was allowed; `offset` is where it writes.
@@ -208,7 +221,11 @@ impl State {
     ) -> Result<(&mut Vec<u8>, &mut Vec<u8>), Errno> {
         let name = self.node(number)?.name.clone();
         let allowed = self.check(call, &name, offset);
-        match self.nodes.get_mut(&number.0).map(|node| &mut node.content) {
+        match self
+            .nodes
+            .get_mut(&unaliased(number))
+            .map(|node| &mut node.content)
+        {
             Some(Content::File { now, synced }) => {
                 if allowed.is_err() && call == Call::Sync {
                     now.clone_from(synced);
@@ -269,12 +286,12 @@ impl State {
     }
 
     fn mark_dirty(&mut self, number: INodeNo, range: Range<usize>) {
-        let dirty = self.dirty.entry(number.0).or_insert(range.clone());
+        let dirty = self.dirty.entry(unaliased(number)).or_insert(range.clone());
         *dirty = dirty.start.min(range.start)..dirty.end.max(range.end);
     }
 
     fn sync(&mut self, number: INodeNo) -> Result<(), Errno> {
-        let dirty = self.dirty.remove(&number.0).unwrap_or_default();
+        let dirty = self.dirty.remove(&unaliased(number)).unwrap_or_default();
         let (now, synced) = self.file(number, Call::Sync, u64::MAX)?;
         resize(synced, now.len());
         let dirty = dirty.start..dirty.end.min(now.len());
@@ -330,8 +347,16 @@ impl FuseHandler {
 
 impl Filesystem for FuseHandler {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        match lock(&self.0).find(parent, name) {
-            Ok((number, node)) => reply.entry(&NO_TIME, &node.attributes(number), Generation(0)),
+        let mut state = lock(&self.0);
+        let mut alias = 0;
+        if name == ALIASED_FILE {
+            state.aliases += 1;
+            alias = state.aliases * ALIAS_STEP;
+        }
+        match state.find(parent, name) {
+            Ok((number, node)) => {
+                reply.entry(&NO_TIME, &node.attributes(number + alias), Generation(0))
+            }
             Err(error) => reply.error(error),
         }
     }

@@ -150,7 +150,8 @@ impl Drop for Network {
                 drop(ip(&["link", "delete", &self.cable(server)]));
             }
         }
-        for side in [Side::A, Side::B] {
+        // Bridge A reserves the network's number, so it is removed last.
+        for side in [Side::B, Side::A] {
             let name = bridge(self.number, side);
             if has_link(&name) {
                 left.push(ip(&["link", "delete", &name]));
