@@ -1,7 +1,7 @@
 //! Crash-safe file operations, built on the sequence write, fsync, rename, fsync the directory.
 
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use simd_adler32::adler32;
@@ -20,6 +20,30 @@ pub fn replace<F: Fs>(fs: &F, path: &Path, content: &[u8]) -> Result<(), Storage
     file.write_all_at(content, 0).on("write", &tmp)?;
     file.sync().on("sync", &tmp)?;
     publish(fs, &tmp, path)
+}
+
+/// Like [`replace`], but with one fsync instead of two if only one byte changes, because such a write cannot tear.
+/// After a process crash, the file must be synced before its content is relied on.
+pub(crate) fn update<F: Fs>(fs: &F, path: &Path, content: &[u8]) -> Result<(), StorageError> {
+    let old = StorageError::none_if_damaged(read_bytes(fs, path, content.len() as u64))?;
+    let is_atomic = old.is_some_and(|old| {
+        old.len() == content.len() && old.iter().zip(content).filter(|(a, b)| a != b).count() == 1
+    });
+    if !is_atomic {
+        return replace(fs, path, content);
+    }
+    let mut file = match fs.open_write(path) {
+        Err(e) if e.kind() == io::ErrorKind::PermissionDenied => return replace(fs, path, content),
+        other => other.on("open", path)?,
+    };
+    file.write_all_at(content, 0).on("write", path)?;
+    file.sync().on("sync", path)
+}
+
+/// Fsyncs files and directories that need no order, so that a slow disk is waited for only once.
+pub(crate) fn sync_all<F: Fs>(fs: &F, paths: &[PathBuf]) -> Result<(), StorageError> {
+    let mut results = fs.sync_all(paths).into_iter().zip(paths);
+    results.try_for_each(|(result, path)| result.on("sync", path))
 }
 
 /// Renames an already synced file to its final name and fsyncs the directory.
@@ -95,7 +119,7 @@ pub(crate) fn read_bytes<F: Fs>(
     path: &Path,
     max: u64,
 ) -> Result<Option<Vec<u8>>, StorageError> {
-    let reader = match fs.open_read(path, 0) {
+    let reader = match fs.open_read_disk(path, 0) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.on("open", path)?,
     };
@@ -143,7 +167,7 @@ pub(crate) fn verify_checksum(raw: &[u8]) -> Option<Reader> {
         .then(|| Reader::unlimited(Bytes::copy_from_slice(body)))
 }
 
-fn tmp_path(path: &Path) -> std::path::PathBuf {
+fn tmp_path(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".tmp");
     name.into()

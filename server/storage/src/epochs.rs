@@ -4,12 +4,12 @@
 //! Loading follows Apache's `QuorumPeer.loadDataBase`, with one more recoverable case: if a server logged transactions
 //! of an accepted epoch and crashed before writing `currentEpoch`, that epoch becomes its current epoch.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use zk_wire::{Epoch, Zxid};
 
 use crate::durable;
-use crate::error::StorageError;
+use crate::error::{IoContext, StorageError};
 use crate::fs::Fs;
 
 pub(crate) const ACCEPTED: &str = "acceptedEpoch";
@@ -23,7 +23,18 @@ pub(crate) fn write<F: Fs>(
     name: &str,
     epoch: Epoch,
 ) -> Result<(), StorageError> {
-    durable::replace(fs, &dir.join(name), epoch.to_string().as_bytes())
+    durable::update(fs, &dir.join(name), epoch.to_string().as_bytes())
+}
+
+/// Returns the paths to sync at a start, so that the epochs that a crashed process wrote are durable.
+pub(crate) fn paths_to_sync<F: Fs>(fs: &F, dir: &Path) -> Result<Vec<PathBuf>, StorageError> {
+    let mut paths = vec![dir.to_owned()];
+    for path in [ACCEPTED, CURRENT].map(|name| dir.join(name)) {
+        if fs.len(&path).on("access", &path)?.is_some() {
+            paths.push(path);
+        }
+    }
+    Ok(paths)
 }
 
 /// Returns the accepted and the current epoch, after checking them against each other and against `last`, the last zxid

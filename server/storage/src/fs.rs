@@ -7,7 +7,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, FlockOperation};
 
@@ -107,6 +107,15 @@ pub trait Fs: Clone + Send + 'static {
     /// # Errors
     /// Fails on an I/O error, after which the state on disk is unknown.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
+
+    /// Fsyncs files and directories in no particular order, and concurrently if possible. Returns the result for each.
+    fn sync_all(&self, paths: &[PathBuf]) -> Vec<io::Result<()>> {
+        let sync = |path: &PathBuf| match self.is_dir(path)? {
+            true => self.sync_dir(path),
+            false => self.open_write(path)?.sync(),
+        };
+        paths.iter().map(sync).collect()
+    }
 
     /// Checks that this process may write to the directory, without modifying it.
     ///
@@ -258,6 +267,25 @@ impl Fs for StdFs {
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         File::open(dir)?.sync_all()
+    }
+
+    fn sync_all(&self, paths: &[PathBuf]) -> Vec<io::Result<()>> {
+        let sync = |path| File::open(path)?.sync_all();
+        std::thread::scope(|scope| {
+            let spawn = |path| std::thread::Builder::new().spawn_scoped(scope, move || sync(path));
+            let threads: Vec<_> = paths.iter().map(spawn).collect();
+            let results = threads
+                .into_iter()
+                .zip(paths)
+                .map(|(thread, path)| match thread {
+                    Ok(thread) => thread
+                        .join()
+                        .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+                    // Without another thread, the fsync only takes longer.
+                    Err(_) => sync(path),
+                });
+            results.collect()
+        })
     }
 
     fn check_writable(&self, dir: &Path) -> io::Result<()> {

@@ -126,6 +126,8 @@ struct Latest<F: Fs> {
 struct Synced<F: Fs> {
     file: F::File,
     spare: usize,
+    /// True until the first fsync. The previous process may have died between writing a slot and its fsync.
+    is_inherited: bool,
     mark: Mark,
 }
 
@@ -176,9 +178,7 @@ impl<F: Fs> MarkFile<F> {
             }
         };
         let (record, spare) = (slots.newest(), slots.spare());
-        let mut file = fs.open_write(path).on("open", path)?;
-        // The previous process may have died between writing a slot and its fsync.
-        file.sync().on("sync", path)?;
+        let file = fs.open_write(path).on("open", path)?;
         // The newest record may be in slot 0 only, so the next `sync` must not be skipped.
         let mark = slots
             .0
@@ -187,7 +187,12 @@ impl<F: Fs> MarkFile<F> {
             .flatten()
             .unwrap_or_default()
             .mark;
-        *synced = Some(Synced { file, spare, mark });
+        *synced = Some(Synced {
+            file,
+            spare,
+            mark,
+            is_inherited: true,
+        });
         let file = fs.open_write(path).on("open", path)?;
         *lock(&self.latest) = Some(Latest { file, record });
         Ok(())
@@ -224,6 +229,10 @@ impl<F: Fs> MarkFile<F> {
         let (Some(synced), Some(record)) = (synced.as_mut(), record) else {
             return Ok(());
         };
+        if synced.is_inherited {
+            synced.file.sync().on("sync", &self.path)?;
+            synced.is_inherited = false;
+        }
         if record.mark == synced.mark && !even_if_unchanged {
             return Ok(());
         }

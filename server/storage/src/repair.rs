@@ -1,6 +1,7 @@
 //! The write phase of recovery: cleans up after a crash, once the read-only scan has succeeded.
 
 use crate::durable;
+use crate::epochs;
 use crate::error::{IoContext, StorageError};
 use crate::fs::{Fs, FsFile};
 use crate::install;
@@ -33,17 +34,18 @@ pub(crate) fn repair<F: Fs>(fs: &F, dirs: &Dirs, scan: &Scan) -> Result<(), Stor
         durable::remove(fs, &log_format::path(log, *name))?;
         fs.sync_dir(log).on("sync", log)?;
     }
+    let mut unsynced = epochs::paths_to_sync(fs, snap)?;
+    unsynced.extend((log != snap).then(|| log.clone()));
     if let Some((name, end)) = scan.end.last {
         let path = log_format::path(log, name);
         let mut file = fs.open_write(&path).on("open", &path)?;
         file.set_len(end).on("cut", &path)?;
-        file.sync().on("sync", &path)?;
+        unsynced.push(path);
     }
     for name in fs.list(snap).on("list", snap)? {
         if name.starts_with("quorate-") && name.ends_with(".tmp") {
             durable::remove(fs, &snap.join(name))?;
         }
     }
-    fs.sync_dir(log).on("sync", log)?;
-    fs.sync_dir(snap).on("sync", snap)
+    durable::sync_all(fs, &unsynced)
 }

@@ -99,7 +99,11 @@ impl<F: Fs> Storage<F> {
         }
         let mut locks = Vec::new();
         for dir in all {
-            durable::create_dirs(&fs, dir)?;
+            // The start that created the mark has already made its directory durable.
+            let mark = dir.join(crate::mark::FILE);
+            if !fs.is_dir(dir).on("access", dir)? || fs.len(&mark).on("access", &mark)?.is_none() {
+                durable::create_dirs(&fs, dir)?;
+            }
             match fs.lock_dir(dir).on("lock", dir)? {
                 Some(lock) => locks.push(lock),
                 None => return Err(StorageError::Locked { path: dir.clone() }),

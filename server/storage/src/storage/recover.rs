@@ -40,6 +40,7 @@ impl<F: Fs> Storage<F> {
             ..
         } = Evidence::read(&self.fs, &self.dirs.snap)?;
         let (accepted_epoch, current_epoch) = self.surviving_epochs(mark)?;
+        crate::durable::sync_all(&self.fs, &epochs::paths_to_sync(&self.fs, &self.dirs.snap)?)?;
         // Transactions after the end of a fully readable history are gone. Behind other damage, they may still exist.
         let committed = self
             .readable_to

@@ -149,8 +149,7 @@ impl<F: Fs> OpenLog<F> {
         if prealloc > 0 {
             file.set_len(len).on("extend", &path)?;
         }
-        file.sync().on("sync", &path)?;
-        durable::sync_parent(fs, &path)?;
+        durable::sync_all(fs, &[path.clone(), dir.to_owned()])?;
         Ok(Self {
             path,
             file,
