@@ -141,10 +141,14 @@ impl Peer {
         let (Some(outcome), Role::Looking(looking)) = (outcome, &self.role) else {
             return;
         };
-        // Other servers may still name this server as their leader from before it lost its history.
+        // Other servers may still name this server as their leader from before its history was lost or restored.
         let local = &mut self.local;
         let supports = looking.supports(outcome, &local.ensemble);
-        let may_lead = local.has_vote() || supports && outcome.vote == local.own_vote();
+        let is_own_vote = outcome.vote == local.own_vote();
+        let may_lead = match local.has_vote() {
+            true => local.restored.is_none() || is_own_vote,
+            false => supports && is_own_vote,
+        };
         if outcome.leader == local.cfg.sid && !may_lead {
             return;
         }
@@ -307,13 +311,27 @@ impl Peer {
         self.elected(outcome, now, out);
     }
 
-    /// Records a voter that looks for a leader, and gives up a silent leader if the notification justifies that.
+    /// Records a voter that looks for a leader, and ends a role whose heartbeats are missing if the notification
+    /// justifies that.
     fn check_suspicion(&mut self, from: Sid, n: &Notification, now: Now, out: &mut Outputs) {
         if !self.local.ensemble.is_voter(from) {
             return;
         }
         if n.state == ServerState::Looking {
             self.local.ballot.last_looking.insert(from, now.mono);
+        }
+        if n.round > self.local.ballot.round
+            && self
+                .role
+                .leading()
+                .is_some_and(|leading| leading.misses(from, &self.local))
+        {
+            return self.end_role(
+                "its followers have started another election",
+                true,
+                now,
+                out,
+            );
         }
         if let Role::Learner(learner) = &self.role
             && let Err(RoleOver(why)) = learner.check_suspicion(from, n, &mut self.local)

@@ -23,14 +23,19 @@ impl Peer {
         {
             return;
         }
+        // The leader rounds each expiry up to a tick, so a session may survive that much more silence.
         let leader_contact = match &self.role {
             Role::Leading(leading) => leading.quorum_contact_at(local),
             Role::Learner(learner) => learner.last_contact_at,
             Role::Draining | Role::Looking(_) => None,
         };
-        local
-            .clients
-            .close_lapsed(&local.db, leader_contact.filter(|_| local.serving), out);
+        local.clients.close_lapsed(
+            &local.db,
+            leader_contact
+                .filter(|_| local.serving)
+                .map(|at| at.plus(local.cfg.tick_ms)),
+            out,
+        );
     }
 
     /// Sends the next batch of session lease renewals to the leader, if it is due.

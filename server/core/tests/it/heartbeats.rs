@@ -37,10 +37,21 @@ fn the_loss_of_the_quorum_is_noticed_in_two_seconds() {
     c.run(5000);
     assert_eq!(c.leader(), Some(3), "a quorum is left");
     c.pause(2);
-    c.run(1790);
-    assert_eq!(c.leader(), Some(3));
-    c.run(410);
-    assert_eq!(c.leader(), None);
+    c.run(2200);
+    c.connect(3, None);
+    assert_eq!(
+        c.turned_away,
+        [crate::cluster::ClientEvent::Closed(
+            "this leader has lost its quorum"
+        )]
+    );
+    (1..=2).for_each(|sid| c.resume(sid, |_| ()));
+    c.run(1000);
+    assert_eq!(
+        (c.leader(), c.status(3).epoch.0),
+        (Some(3), 1),
+        "no election"
+    );
 }
 
 #[test]

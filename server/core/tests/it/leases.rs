@@ -213,3 +213,16 @@ fn renewals_wait_for_no_disk_even_under_an_apache_leader() {
 fn a_session_without_ephemerals_never_waits_for_a_renewal() {
     assert_pings_are_answered((1, false, &[]), 0, 200, |c| c.delays_ms = (1500, 1500));
 }
+
+#[test]
+fn a_handshake_that_gets_no_lease_is_closed_before_its_session_expires() {
+    let (mut c, first) = lock_holder((1, false, &[]), 6000);
+    c.send(1, first, 2, Request::CloseSession);
+    let (conn, session) = c.connect(1, None);
+    c.send(1, conn, 1, create("/lock", EPHEMERAL));
+    c.delays_ms = (700, 700);
+    let conn = c.begin_to_connect(2, Some(&session));
+    c.run(6000);
+    assert!(matches!(c.take(conn)[..], [ClientEvent::Closed(_)]));
+    assert!(!has_expired(&c));
+}

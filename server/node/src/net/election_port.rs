@@ -48,6 +48,9 @@ use probe::Probes;
 /// Maximum number of non-members that the election port tracks at the same time.
 const NON_MEMBERS_MAX: usize = 32;
 
+/// Minimum time for which TCP retransmits a vote, unless reachability checks are enabled.
+const UNACKNOWLEDGED_MIN: Duration = Duration::from_secs(5);
+
 /// The election addresses of all members.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ElectionAddresses {
@@ -223,11 +226,12 @@ impl ElectionPort {
         }
     }
 
-    /// Sets the socket options of an election connection, including `TCP_USER_TIMEOUT` if configured.
+    /// Sets the socket options of an election connection, including `TCP_USER_TIMEOUT`. After an outage, a new
+    /// connection delivers a vote sooner than one whose retransmissions have backed off.
     fn configure_socket(&self, stream: &TcpStream) -> io::Result<()> {
         set_peer_socket_options(stream)?;
-        self.reachability_timeout
-            .map_or(Ok(()), |limit| limit_unacknowledged(stream, limit))
+        let default = self.connect_timeout.max(UNACKNOWLEDGED_MIN);
+        limit_unacknowledged(stream, self.reachability_timeout.unwrap_or(default))
     }
 
     /// Begins an outgoing connection to `host`: TLS, the initial message `hello`, and SASL.

@@ -448,7 +448,12 @@ impl Clients {
             if !lease.has_left(RESERVE, conn.timeout_ms, now)
                 && db.ephemerals_of(conn.session).next().is_some()
             {
-                self.renewals.request(id, 0, now);
+                // A client that waits for its connect response sends no pings. Only its next reconnect keeps the session alive.
+                match lease.is_withholding() && lease.renewal_ms(conn.timeout_ms, 0, now).is_none()
+                {
+                    true => self.close(id, "renewals take too long for its session timeout", out),
+                    false => self.renewals.request(id, 0, now),
+                }
                 continue;
             }
             if conn.suspended_until.is_none() && lease.is_withholding() {

@@ -1,8 +1,10 @@
 //! Heartbeats between a leader and its Quorate learners. They only speed up failure detection; no guarantee depends on
 //! them.
 
-use super::link::{Link, LinkState};
-use super::step_down::fail;
+use zk_wire::Sid;
+
+use super::link::LinkState;
+
 use super::{Leading, RoleOver};
 use crate::io::{LinkId, Outputs};
 use crate::local::Local;
@@ -39,7 +41,7 @@ impl Leading {
     }
 
     /// Sends heartbeats to the learners, and suspects the silent ones. They keep their links until `syncLimit`, unless
-    /// a restarted process waits to replace one. The leader steps down early only if the others can elect a successor.
+    /// a restarted process waits to replace one. The leader stays too: the followers can replace it without its help.
     pub(super) fn send_heartbeats(
         &mut self,
         local: &mut Local,
@@ -66,14 +68,17 @@ impl Leading {
             self.permit_shutdowns(local, out);
             return Ok(());
         }
-        let why = "fewer followers than a quorum needs".to_owned();
-        if self.is_inactive() {
-            return Err(RoleOver(why));
+        match self.is_inactive() {
+            true => Err(RoleOver("fewer followers than a quorum needs".into())),
+            false => Ok(()),
         }
-        if !local.ensemble.is_quorum(self.followers(Link::is_serving)) {
-            return Ok(());
-        }
-        local.record_early_timeout();
-        Err(fail(why, local, out))
+    }
+
+    /// Whether this leader has lost contact with its quorum, including the follower `sid`.
+    pub(crate) fn misses(&self, sid: Sid, local: &Local) -> bool {
+        !self.is_quorum_connected(local)
+            && self
+                .followers(|link| link.is_suspected)
+                .any(|silent| silent == sid)
     }
 }
