@@ -235,7 +235,6 @@ impl Peer {
         now: Now,
         out: &mut Outputs,
     ) {
-        self.local.ballot.last_contact.insert(from, now.mono);
         let is_looking = n.state == ServerState::Looking;
         // The elected leader has started a new election. Stop following it now, because this server may never notice
         // that the quorum connection to it has closed.
@@ -311,9 +310,9 @@ impl Peer {
         self.elected(outcome, now, out);
     }
 
-    /// Records a voter that looks for a leader, and ends a role whose heartbeats are missing if the notification
-    /// justifies that.
+    /// Records the contact with `from`, and ends a role whose heartbeats are missing if the notification justifies that.
     fn check_suspicion(&mut self, from: Sid, n: &Notification, now: Now, out: &mut Outputs) {
+        self.local.ballot.last_contact.insert(from, now.mono);
         if !self.local.ensemble.is_voter(from) {
             return;
         }
