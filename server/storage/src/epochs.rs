@@ -26,10 +26,10 @@ pub(crate) fn write<F: Fs>(
     durable::update(fs, &dir.join(name), epoch.to_string().as_bytes())
 }
 
-/// Returns the paths to sync at a start, so that the epochs that a crashed process wrote are durable.
+/// Returns the paths to sync at a start, so that the epochs and the mark that a crashed process wrote are durable.
 pub(crate) fn paths_to_sync<F: Fs>(fs: &F, dir: &Path) -> Result<Vec<PathBuf>, StorageError> {
     let mut paths = vec![dir.to_owned()];
-    for path in [ACCEPTED, CURRENT].map(|name| dir.join(name)) {
+    for path in [ACCEPTED, CURRENT, crate::mark::FILE].map(|name| dir.join(name)) {
         if fs.len(&path).on("access", &path)?.is_some() {
             paths.push(path);
         }
