@@ -14,7 +14,6 @@ use zk_storage::mem_fs::MemFs;
 use crate::context::ClonedServer;
 use crate::event::{Event, MistakeStep};
 use crate::invariants::{CheckResult, ensure};
-use crate::link_faults::LinkFaults;
 use crate::queue::Us;
 use crate::server::disk::Crash;
 use crate::world::World;
@@ -85,7 +84,7 @@ impl World {
                 (self.faults_suspended, self.no_faults_until) = (true, Us::MAX);
                 self.cx.blackout_armed = false;
                 self.cx.has_crash_points = false;
-                self.cx.net.faults = LinkFaults::default();
+                self.cx.net.heal();
                 self.schedule_when_healthy(SETTLE_US, *then);
             }
             MistakeStep::WhenHealthy(then, _) if self.is_healthy() => return self.mistake(*then),

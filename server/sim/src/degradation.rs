@@ -108,7 +108,12 @@ impl World {
                 ),
             };
             let library = dice.pick(&Library::RESUMING).filter(|_| dice.percent(80));
-            let library = library.unwrap_or(Library::ClickHouse);
+            // Always include a busy kazoo client, which depends most on its server.
+            let library = if id == 4 {
+                Library::Kazoo
+            } else {
+                library.unwrap_or(Library::ClickHouse)
+            };
             let holds_lock = dice.percent(75);
             let workload = Workload::setup(
                 holds_lock.then_some(id),

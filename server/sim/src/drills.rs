@@ -46,7 +46,9 @@ impl World {
     fn all_serve(&self) -> bool {
         let serves = |server: &crate::server::Server| {
             let role = self.role(server.sid);
-            !server.paused && role.is_some_and(|(_, serving)| serving)
+            !server.paused
+                && self.cx.checks.is_current(server.sid)
+                && role.is_some_and(|(_, serving)| serving)
         };
         self.partitions.is_empty() && self.servers.values().all(serves)
     }

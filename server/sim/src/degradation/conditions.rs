@@ -83,7 +83,7 @@ impl Conditions {
             2..4 => Incident::NetworkOutage,
             4 => Incident::LearnerRestart,
             5..7 if !params.storage.policy.vote_after_data_loss => Incident::LearnerReplaced,
-            7 => Incident::LearnerIsolated,
+            7 | 9 => Incident::LearnerIsolated,
             8 => Incident::LearnerDiskHangs,
             _ => Incident::None,
         };
