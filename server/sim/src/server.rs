@@ -270,6 +270,7 @@ impl Server {
     }
 
     /// Handles an event addressed to this server.
+    #[expect(clippy::too_many_lines, reason = "one arm per kind")]
     pub(crate) fn handle_event(&mut self, cx: &mut Context, event: Event) -> Result<(), Interrupt> {
         match event {
             Event::ElectionArrive { from, message, .. } => {

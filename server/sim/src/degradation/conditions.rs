@@ -217,7 +217,7 @@ impl Conditions {
     }
 
     /// Whether a client's path is healthy. Its writes, behind which its pings wait, take at most a sixth of its session
-    /// timeout. So does a lease renewal, unless the client has no lock and the replication link keeps its session alive.
+    /// timeout. So does a lease renewal, unless the client has no lock and replication keeps its session alive.
     pub(super) fn is_healthy(&self, params: &Parameters, client: &ClientPlan) -> bool {
         let is_quick = |us| us + self.throttle_us <= client.timeout_us / 6;
         let touch_us = params.tick_ms * 500 + self.round_trip_us() + self.backlog_us();
