@@ -19,6 +19,9 @@ const INTERVAL_MAX_MS: u64 = 200;
 /// is shorter.
 const MISSED_MIN: u64 = 5;
 
+/// The timeout in the heartbeats of a leader that has heard no quorum for half of its real timeout.
+pub(crate) const NO_QUORUM: u32 = 0;
+
 /// Maximum number of times that the timeout doubles.
 const DOUBLINGS_MAX: u32 = 10;
 
@@ -115,13 +118,16 @@ impl LivenessClock {
         }
     }
 
-    /// Records that a role ended for missing heartbeats. Each repetition within `window_ms` doubles the timeout.
-    pub(crate) fn back_off(&mut self, window_ms: u64) {
+    /// Records that a role ended for missing heartbeats. The timeout doubles if the leader fell silent within one
+    /// timeout of the previous loss, which is more likely a shared fault than a second failure.
+    pub(crate) fn back_off(&mut self) {
         self.doublings = match self.at < self.backoff_until {
             true => DOUBLINGS_MAX.min(self.doublings + 1),
             false => 0,
         };
-        self.backoff_until = self.at.plus(window_ms);
+        self.backoff_until = self
+            .at
+            .plus(self.timeout_ms.saturating_mul(2 << self.doublings));
     }
 
     /// Builds a heartbeat that announces this server's heartbeat interval and `timeout_ms`.
@@ -139,6 +145,8 @@ impl LivenessClock {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct FailureDetector {
     /// The running time of this process, excluding pauses, when the peer last sent anything, in ms.
+    last_data_ms: u64,
+    /// The same, but not advanced by a leader that hears no quorum.
     last_activity_ms: u64,
     /// The peer's latest heartbeat; `None` if it has sent none. Apache servers never do.
     last: Option<Heartbeat>,
@@ -148,18 +156,37 @@ impl FailureDetector {
     pub(crate) fn new(clock: &LivenessClock) -> Self {
         Self {
             last_activity_ms: clock.ran_ms,
+            last_data_ms: clock.ran_ms,
             last: None,
         }
     }
 
-    /// Restarts the timeout because data of any kind has arrived from the peer.
+    /// Restarts the timeout because data of any kind has arrived from the peer. A leader without a quorum counts as
+    /// silent since half a timeout before it first said so.
     pub(crate) fn record_activity(&mut self, clock: &LivenessClock) {
-        self.last_activity_ms = clock.ran_ms;
+        if !self.lacks_quorum() {
+            self.last_activity_ms = clock.ran_ms;
+        }
+        self.last_data_ms = clock.ran_ms;
+    }
+
+    /// Whether the peer is a leader that hears no quorum.
+    pub(crate) fn lacks_quorum(&self) -> bool {
+        self.last.is_some_and(|last| last.timeout_ms == NO_QUORUM)
+    }
+
+    /// Whether the peer sends heartbeats, and has been silent for half of the timeout.
+    pub(crate) fn is_overdue(&self, clock: &LivenessClock) -> bool {
+        self.lost_at(clock)
+            .is_some_and(|at| at <= clock.at.plus(clock.timeout_ms() / 2))
     }
 
     /// Records a heartbeat from the peer. The first heartbeat arms the detector.
     pub(crate) fn record_heartbeat(&mut self, heartbeat: Heartbeat) {
         self.last = Some(heartbeat);
+        if !self.lacks_quorum() {
+            self.last_activity_ms = self.last_data_ms;
+        }
     }
 
     /// Returns the peer's latest heartbeat, if it has sent any.
@@ -172,7 +199,8 @@ impl FailureDetector {
     pub(crate) fn lost_at(&self, clock: &LivenessClock) -> Option<Mono> {
         let last = self.last.filter(|_| clock.has_heartbeats())?;
         let promised_ms = MISSED_MIN * u64::from(last.interval_ms);
-        let silent_ms = clock.ran_ms - self.last_activity_ms;
+        let reported_ms = u64::from(self.lacks_quorum()) * clock.timeout_ms() / 2;
+        let silent_ms = clock.ran_ms - self.last_activity_ms + reported_ms;
         let left_ms = clock
             .timeout_ms()
             .max(promised_ms)
@@ -268,9 +296,9 @@ mod tests {
     #[test]
     fn repeated_losses_double_the_timeout_until_they_stop() {
         let (mut awake, _) = one_heartbeat();
-        let timeouts = [1000, 5000, 9000, 30_000].map(|at| {
+        let timeouts = [1000, 4000, 9000, 30_000].map(|at| {
             turn(&mut awake, at);
-            awake.back_off(20_000);
+            awake.back_off();
             awake.timeout_ms()
         });
         assert_eq!(timeouts, [2000, 4000, 8000, 2000]);

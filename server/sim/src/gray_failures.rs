@@ -91,23 +91,11 @@ impl World {
                 }
             }
         }
-        // A leader that only cannot receive still sends heartbeats. As in Apache, it stays until `syncLimit`.
-        let mut grace_us = 0;
-        if let Some(loss) = &mut self.cx.port_loss
-            && loss.until > now
-            && (loss.sid, loss.port, loss.is_inbound) == (leader, Port::Quorum, true)
-        {
-            grace_us = 1_000
-                * (self.cx.params.tick_ms * self.cx.params.limits.1
-                    - self.cx.params.heartbeat_timeout_ms);
-            loss.until += grace_us;
-        }
         let liveness = &mut self.cx.checks.liveness;
-        liveness.expect_writes(now, WRITE_GAP_MAX_US + grace_us, now + DRILL_US + grace_us);
+        liveness.expect_writes(now, WRITE_GAP_MAX_US, now + DRILL_US);
         // Delay the next drill, because the last operation on a slow disk can complete long after the fault ends.
-        self.cx.q.after(
-            DRILL_US + grace_us + 6_000_000,
-            Event::Drill(DrillStep::Next),
-        );
+        self.cx
+            .q
+            .after(DRILL_US + 6_000_000, Event::Drill(DrillStep::Next));
     }
 }

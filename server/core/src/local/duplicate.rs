@@ -1,8 +1,8 @@
 //! Handles a leader's report that another running process has this server's id.
 //!
-//! The other process acknowledges transactions that this server lacks, so a voter stops being a witness. It stays out
-//! of elections for `syncLimit`, and then asks again. Once the other process is gone, it rejoins like a server with a
-//! damaged disk. See "Copies and clones" in `docs/safety.md`.
+//! No server can tell whether the other process has ended or is cut off, and two data directories that vote under one id
+//! can form two quorums. So a voter with data is fenced until a person restarts it. Any other server asks again after
+//! `syncLimit`. See "Copies and clones" in `docs/safety.md`.
 
 use zk_wire::Sid;
 
@@ -15,11 +15,17 @@ use crate::time::Mono;
 #[derive(Debug, Default)]
 pub(crate) struct DuplicateRefusal {
     leader: Option<Sid>,
+    is_fenced: bool,
     /// The end of the pause in which this server takes no role, until it has passed.
     pub(crate) retry_at: Option<Mono>,
 }
 
 impl DuplicateRefusal {
+    /// Whether this server takes no role at present.
+    pub(crate) fn stays_out(&self) -> bool {
+        self.is_fenced || self.retry_at.is_some()
+    }
+
     pub(crate) fn blocker(&self) -> Option<Blocker> {
         self.leader.map(|leader| Blocker::Duplicate { leader })
     }
@@ -28,12 +34,11 @@ impl DuplicateRefusal {
 impl Local {
     /// Records that `leader` has refused this server as a duplicate. The caller must end the role.
     pub(crate) fn mark_duplicate(&mut self, leader: Sid, out: &mut Outputs) {
-        if self.is_witness() && self.ensemble.is_voter(self.cfg.sid) {
-            self.integrity.mark_damaged();
-        }
+        let is_fenced = self.has_vote() && self.ensemble.is_voter(self.cfg.sid);
         self.duplicate = DuplicateRefusal {
             leader: Some(leader),
-            retry_at: Some(self.awake.now().plus(self.ticks(self.cfg.sync_limit))),
+            is_fenced,
+            retry_at: (!is_fenced).then(|| self.awake.now().plus(self.ticks(self.cfg.sync_limit))),
         };
         out.push(Output::Event(PeerEvent::DuplicateId { leader }));
     }

@@ -20,6 +20,6 @@ impl Local {
         let sync_ms = self.ticks(self.cfg.sync_limit);
         let rest_ms = sync_ms.saturating_sub(self.awake.timeout_ms());
         self.resuming.isolation_check_at = Some(self.awake.now().plus(rest_ms.max(ISOLATION_MS)));
-        self.awake.back_off(2 * sync_ms);
+        self.awake.back_off();
     }
 }

@@ -84,7 +84,7 @@ impl Peer {
             self.local.stop_read_only(out);
             self.end_role("its history was abandoned on request", true, now, out);
             Ok("this server takes the leader's data, and sets its own aside")
-        } else if self.local.duplicate.retry_at.is_some() {
+        } else if self.local.duplicate.stays_out() {
             Err("another running server has this server's id; stop one of them instead")
         } else if !is_looking {
             Err("this server has a leader, so there is no loss to accept")

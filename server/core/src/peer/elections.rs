@@ -9,7 +9,7 @@ use crate::election::{Looking, Outcome, Right, Suffrage, Vote, shows_history};
 use crate::io::{DiskOp, Output, Outputs};
 use crate::status::{ElectionCause, ElectionStatus, PeerEvent, Phase};
 use crate::time::{Mono, Now};
-use crate::zab::leader::{Leading, RoleOver};
+use crate::zab::leader::{Leading, RoleOver, fail};
 use crate::zab::learner::Learner;
 
 use super::Peer;
@@ -27,7 +27,7 @@ impl Peer {
     /// Leaves `Role::Draining` once the disk is idle: starts an election, or goes straight to the leader that a
     /// transfer or reconfiguration chose.
     pub(super) fn elect_when_drained(&mut self, now: Now, out: &mut Outputs) {
-        let is_paused = self.local.duplicate.retry_at.is_some();
+        let is_paused = self.local.duplicate.stays_out();
         if !matches!(self.role, Role::Draining) || !self.local.disk.is_idle() || is_paused {
             return;
         }
@@ -325,12 +325,9 @@ impl Peer {
                 .leading()
                 .is_some_and(|leading| leading.misses(from, &self.local))
         {
-            return self.end_role(
-                "its followers have started another election",
-                true,
-                now,
-                out,
-            );
+            let why = "its followers have started another election".to_owned();
+            let RoleOver(why) = fail(why, &mut self.local, out);
+            return self.end_role(&why, true, now, out);
         }
         if let Role::Learner(learner) = &self.role
             && let Err(RoleOver(why)) = learner.check_suspicion(from, n, &mut self.local)

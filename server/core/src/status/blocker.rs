@@ -74,8 +74,8 @@ impl fmt::Display for Blocker {
             Self::Duplicate { leader } => write!(
                 f,
                 "the leader, server {leader}, has refused this server, because another running server has the same \
-                 id. Stop one of them, or give one its own id and an empty data directory. This server rejoins when \
-                 the other one is gone"
+                 id. Stop one of them, or give one its own id and an empty data directory. If this server is a voter \
+                 with data, restart it once the other one is gone for good, and while the ensemble has a leader"
             ),
         }
     }

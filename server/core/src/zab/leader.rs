@@ -53,7 +53,7 @@ use lag::LagReport;
 use late_promise::LatePromises;
 use lease_links::LeaseLink;
 use link::{Link, LinkState};
-use step_down::fail;
+pub(crate) use step_down::fail;
 use transfer::Transfer;
 pub(crate) use transfer::TransferRefusal;
 
@@ -148,6 +148,8 @@ pub(crate) struct Leading {
     backlog: Backlog,
     /// Whether a leadership transfer was already attempted during the current disk stall.
     is_stepping_down: bool,
+    /// Whether too few followers responded at the last heartbeat. Reconnects are refused then, so no session expires.
+    lacks_quorum: bool,
     /// The time since which a quorum of followers has been ahead of this server's disk.
     outpaced_since: Option<Mono>,
     /// The time of the last message from each learner whose link has closed.
@@ -202,6 +204,7 @@ impl Leading {
             transfer: None,
             backlog: Backlog::default(),
             is_stepping_down: false,
+            lacks_quorum: false,
             outpaced_since: None,
             disconnected: BTreeMap::new(),
             comparison: None,

@@ -357,7 +357,8 @@ impl Learner {
         self.timeout_at = now.mono.plus(local.ticks(limit));
         self.detector.record_activity(&local.awake);
         self.last_contact_at = Some(now.mono);
-        (self.suspects_leader, self.has_progress) = (false, true);
+        self.suspects_leader &= self.detector.lacks_quorum();
+        self.has_progress = true;
     }
 
     /// Dispatches a packet from the leader to the handler for the current stage.

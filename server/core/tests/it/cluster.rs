@@ -120,6 +120,8 @@ pub(crate) struct Cluster {
     /// A member whose links each stall at its first session touch: that packet and all later ones are lost.
     pub(crate) loses_touches: Option<i64>,
     stalled: BTreeSet<LinkId>,
+    /// A member that receives nothing on its quorum port.
+    pub(crate) deaf: Option<i64>,
     /// The one-way delay of packets on replication links, and on lease links.
     pub(crate) delays_ms: (u64, u64),
     /// Delayed packets by their time of arrival.
@@ -187,6 +189,7 @@ impl Cluster {
             session_timeout_ms: 6000,
             loses_touches: None,
             stalled: BTreeSet::new(),
+            deaf: None,
             delays_ms: (0, 0),
             in_transit: BTreeMap::new(),
             unreachable_port: None,

@@ -36,33 +36,20 @@ fn assert_rejoined(c: &Cluster) {
     assert_eq!(status.nodes, three().status(1).nodes + 1);
 }
 
+/// The other process may only be cut off, and would then share its vote.
 #[test]
-fn a_refused_voter_rejoins_after_a_pause() {
+fn a_refused_voter_reports_the_cause_and_rejoins_only_after_a_restart() {
     let mut c = refused(three());
-    c.run(1000);
-    assert!(c.status(2).serving && !c.status(1).serving);
-    c.run(5000);
-    assert_rejoined(&c);
-}
-
-#[test]
-fn a_refused_voter_elects_no_leader_that_lacks_the_writes_of_the_other_process() {
-    let c = three();
-    let without_write = c.disk(2);
-    let mut c = refused(c);
-    c.kill(2);
-    c.put_disk(2, without_write);
     c.deliver((Sid(1), Input::AcceptLoss));
-    c.kill(3);
-    c.start(2);
     c.run(30_000);
-    assert_eq!(c.leader(), None);
-    assert!(matches!(
+    assert!(c.status(2).serving && !c.status(1).serving);
+    assert_eq!(
         c.status(1).blocker,
-        Some(Blocker::MissingWitness { .. })
-    ));
-    c.start(3);
-    c.run(5000);
+        Some(Blocker::Duplicate { leader: Sid(3) })
+    );
+    c.kill(1);
+    c.start(1);
+    c.run(1000);
     assert_rejoined(&c);
 }
 

@@ -120,3 +120,18 @@ fn a_candidate_whose_disk_hangs_yields_to_a_quorum_of_healthy_followers() {
     c.run(2000);
     assert_eq!((c.leader(), step_downs(&c, 2)), (Some(3), 1));
 }
+
+#[test]
+fn a_reconnect_waits_only_for_the_writes_of_its_own_session() {
+    for sid in [2, 3] {
+        let mut c = three();
+        let [(conn, writer), (_, idle)] = [(); 2].map(|()| c.connect(1, None));
+        (1..=3).for_each(|sid| c.hang_disk(sid));
+        c.send(1, conn, 1, create("/a", 0));
+        assert_eq!(c.connect(sid, Some(&idle)).1.session, idle.session);
+        assert_eq!(
+            c.connect(sid, Some(&writer)).1.session,
+            crate::cluster::NO_SESSION
+        );
+    }
+}

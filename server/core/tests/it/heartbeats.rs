@@ -139,3 +139,22 @@ fn no_server_gives_up_its_role_if_no_other_leader_can_be_elected() {
         assert_eq!((c.leader(), c.status(3).epoch.0), (Some(3), 1), "{silent}");
     }
 }
+
+#[test]
+fn no_session_expires_while_the_leader_refuses_reconnects() {
+    let mut c = patient(2000);
+    let (_, session) = c.connect(3, None);
+    (1..=2).for_each(|sid| c.pause(sid));
+    c.run(8500);
+    (1..=2).for_each(|sid| c.resume(sid, |_| ()));
+    c.run(3000);
+    assert_eq!(c.connect(3, Some(&session)).1.session, session.session);
+}
+
+#[test]
+fn a_leader_that_sends_but_hears_nothing_is_replaced_in_about_two_seconds() {
+    let mut c = patient(2000);
+    c.deaf = Some(3);
+    c.run(2500);
+    assert_eq!(c.leader(), Some(2));
+}

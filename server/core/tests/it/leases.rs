@@ -226,3 +226,17 @@ fn a_handshake_that_gets_no_lease_is_closed_before_its_session_expires() {
     assert!(matches!(c.take(conn)[..], [ClientEvent::Closed(_)]));
     assert!(!has_expired(&c));
 }
+
+#[test]
+fn an_answer_on_the_lease_link_does_not_complete_a_reconnect() {
+    let (mut c, holder) = lock_holder((3, false, &[]), 6000);
+    let (_, session) = c.connect(1, None);
+    c.run(2000);
+    c.delays_ms = (400, 0);
+    let moved = c.begin_to_connect(3, Some(&session));
+    c.send(3, holder, -2, Request::Ping);
+    c.run(200);
+    assert_eq!((c.headers(holder), c.take(moved)), (vec![(-2, 0)], vec![]));
+    c.run(700);
+    assert!(matches!(c.take(moved)[..], [ClientEvent::Frame(_)]));
+}

@@ -32,11 +32,16 @@ const LAG_SAMPLES_PER_SYNC_LIMIT: u64 = 32;
 /// single commit can notify every connection.
 const OUTPUTS_MAX: usize = 16_384;
 
+/// With more uncommitted proposals, a reconnect waits for all of them instead of searching them for its session's.
+const SEARCHED_PROPOSALS_MAX: usize = 1024;
+
 /// The requester of a sync, to be answered when the sync completes.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum SyncWaiter {
     Client(ConnId),
     Learner(LinkId),
+    /// A learner's own sync, for a session that reconnected to it.
+    Reconnect(LinkId, SessionId),
     /// A session that reconnected to this server. It resumes once the requests of its earlier connections are applied
     /// or rejected.
     Session(ReconnectingClient),
@@ -46,7 +51,7 @@ impl SyncWaiter {
     /// Returns the learner link on which the sync arrived; `None` for a client of this server.
     pub(super) fn link(self) -> Option<LinkId> {
         match self {
-            Self::Learner(link) => Some(link),
+            Self::Learner(link) | Self::Reconnect(link, _) => Some(link),
             Self::Client(_) | Self::Session(_) => None,
         }
     }
@@ -186,6 +191,32 @@ impl Broadcast {
         self.syncs.len() as u64
     }
 
+    /// Returns the last proposal up to `after` that a sync must wait for. A reconnect needs only the writes of its own
+    /// session, because a client's handshake may time out before a slow disk has committed the others.
+    fn last_needed(&self, after: Zxid, waiter: SyncWaiter) -> Zxid {
+        let session = match waiter {
+            SyncWaiter::Client(_) | SyncWaiter::Learner(_) => return after,
+            _ if self.proposals.len() > SEARCHED_PROPOSALS_MAX => return after,
+            SyncWaiter::Reconnect(_, session) => session,
+            SyncWaiter::Session(who) => who.session,
+        };
+        let own = self
+            .proposals
+            .iter()
+            .rfind(|entry| entry.txn.header.session == session);
+        // A learner matches the replies to its syncs by their order.
+        let earlier = waiter.link().and_then(|link| {
+            self.syncs
+                .iter()
+                .rfind(|(_, other)| other.link() == Some(link))
+        });
+        after.min(
+            own.map(LogEntry::zxid)
+                .max(earlier.map(|(zxid, _)| *zxid))
+                .unwrap_or_default(),
+        )
+    }
+
     /// Answers the sync of `waiter` as soon as the proposal `after` is committed, which may be immediately.
     pub(super) fn sync_after(
         &mut self,
@@ -195,6 +226,7 @@ impl Broadcast {
         now: Now,
         out: &mut Outputs,
     ) {
+        let after = self.last_needed(after, waiter);
         if after <= self.committed {
             answer_sync(waiter, self, local, now, out);
         } else {
@@ -485,7 +517,7 @@ fn answer_sync(
                     .touch(who.session, who.timeout_ms, now.mono);
             local.settle_session(who.conn, is_alive, out);
         }
-        SyncWaiter::Learner(link) => out.push(Output::ToLink {
+        SyncWaiter::Learner(link) | SyncWaiter::Reconnect(link, _) => out.push(Output::ToLink {
             link,
             packet: Packet::Sync,
         }),

@@ -74,6 +74,8 @@ pub(super) struct Confirmations {
     /// The actions that wait for a leadership confirmation, in order of arrival. That is also the order of their
     /// confirmation rounds, and of the replies on each link.
     waiters: VecDeque<Waiter>,
+    /// The same for lease renewals, which may overtake the other actions.
+    renewals: VecDeque<Waiter>,
 }
 
 impl Confirmations {
@@ -86,7 +88,9 @@ impl Confirmations {
     /// Removes and returns the oldest waiter if it was queued before `zxid` was proposed. The quorum that acknowledged
     /// `zxid` has then confirmed the leadership for it.
     pub(super) fn confirmed_by(&mut self, zxid: Zxid) -> Option<Waiter> {
-        self.waiters.pop_front_if(|waiter| waiter.after < zxid)
+        [&mut self.waiters, &mut self.renewals]
+            .into_iter()
+            .find_map(|queue| queue.pop_front_if(|waiter| waiter.after < zxid))
     }
 
     /// Sends a probe (a PING that confirms the leadership) on `link`, if a round of probes is in flight and the link
@@ -134,12 +138,15 @@ impl Leading {
         out: &mut Outputs,
     ) {
         let follower = from.map(|link| self.follower_of(link).unwrap_or(link));
-        // The answers to one renewer stay in order, but may overtake all other actions.
-        let precedes = |earlier: &Waiter| {
-            action.renewer().is_none() || earlier.action.renewer() == action.renewer()
+        let is_first = match action.renewer() {
+            None => self.confirmations.waiters.is_empty(),
+            renewer => self
+                .confirmations
+                .renewals
+                .iter()
+                .all(|earlier| earlier.action.renewer() != renewer),
         };
-        let is_proven = self.has_quorum(local, |id, _| Some(id) == follower)
-            && !self.confirmations.waiters.iter().any(precedes);
+        let is_proven = is_first && self.has_quorum(local, |id, _| Some(id) == follower);
         let is_skipped = local.cfg.like_apache && from.is_some();
         let Stage::Broadcast(b) = &mut self.stage else {
             return;
@@ -152,10 +159,12 @@ impl Leading {
         if is_proven || is_skipped {
             waiter.run(b, local, now, out);
         } else {
-            self.confirmations.waiters.push_back(waiter);
             if action.renewer().is_some() {
+                self.confirmations.renewals.push_back(waiter);
                 self.start_round(out);
                 self.probe_lease_links(out);
+            } else {
+                self.confirmations.waiters.push_back(waiter);
             }
             self.advance_confirmations(local, now, out);
         }
@@ -199,9 +208,46 @@ impl Leading {
         self.advance_confirmations(local, now, out);
     }
 
+    /// Records that the follower on link `id` has answered `round` on its lease link, which counts only for renewals.
+    pub(super) fn lease_probe_answered(
+        &mut self,
+        id: LinkId,
+        round: u64,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) {
+        if let Some(link) = self
+            .links
+            .get_mut(&id)
+            .filter(|_| round <= self.confirmations.started)
+        {
+            link.answered_lease_round = round;
+        }
+        self.confirm_renewals(local, now, out);
+    }
+
+    fn confirm_renewals(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
+        while let Some(round) = self
+            .confirmations
+            .renewals
+            .front()
+            .map(|waiter| waiter.round)
+            && !self.is_inactive()
+            && self.has_quorum(local, |_, link| {
+                link.answered_round.max(link.answered_lease_round) >= round
+            })
+            && let (Some(waiter), Stage::Broadcast(b)) =
+                (self.confirmations.renewals.pop_front(), &mut self.stage)
+        {
+            waiter.run(b, local, now, out);
+        }
+    }
+
     /// Completes the rounds of confirmation PINGs that a quorum has answered, and starts the next round if an action
     /// still waits after the last.
     pub(super) fn advance_confirmations(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
+        self.confirm_renewals(local, now, out);
         while !self.is_inactive() {
             let Confirmations {
                 started, confirmed, ..

@@ -5,7 +5,7 @@ use zk_wire::Sid;
 
 use super::link::LinkState;
 
-use super::{Leading, RoleOver};
+use super::{Leading, RoleOver, Stage};
 use crate::io::{LinkId, Outputs};
 use crate::local::Local;
 use crate::time::{Mono, Now};
@@ -41,16 +41,19 @@ impl Leading {
     }
 
     /// Sends heartbeats to the learners, and suspects the silent ones. They keep their links until `syncLimit`, unless
-    /// a restarted process waits to replace one. The leader stays too: the followers can replace it without its help.
+    /// a restarted process waits to replace one. The leader stays too: its heartbeats tell the followers if it hears
+    /// no quorum, and they replace it if they can.
     pub(super) fn send_heartbeats(
         &mut self,
         local: &mut Local,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         self.heartbeat_at = local.awake.next_wakeup();
+        let heard = self.followers(|link| !link.detector.is_overdue(&local.awake));
+        let hears_quorum = local.ensemble.is_quorum(heard.chain([self.me]));
         for (id, link) in self.links.iter_mut().filter(|(_, link)| link.stream_open()) {
             link.is_suspected |= link.detector.is_lost(&local.awake);
-            link.send_heartbeat(*id, local, out);
+            link.send_heartbeat(*id, hears_quorum, local, out);
         }
         let is_awaited = |id| {
             self.links
@@ -61,10 +64,17 @@ impl Leading {
             let why = "no heartbeat within quorate.heartbeat.timeoutMs".to_owned();
             self.drop_link(id, why, out);
         }
-        if self.stage.broadcast().is_none() {
+        let lacks_quorum = !self.is_quorum_connected(local);
+        let Stage::Broadcast(b) = &mut self.stage else {
             return Ok(());
+        };
+        if std::mem::replace(&mut self.lacks_quorum, lacks_quorum) && !lacks_quorum {
+            // As after an election, the time without a quorum does not count against a session.
+            for (session, timeout_ms) in local.db.sessions() {
+                b.sessions.touch(session, timeout_ms, local.awake.now());
+            }
         }
-        if self.is_quorum_connected(local) {
+        if !lacks_quorum {
             self.permit_shutdowns(local, out);
             return Ok(());
         }

@@ -1,8 +1,9 @@
 //! Lease links: a second connection from each learner, which carries only lease renewals and the probes that confirm
 //! them. On the replication link, these small packets wait behind all queued transactions (head-of-line blocking).
 //!
-//! A learner answers on its lease link only while it follows this leader, so the answer to a probe proves the same on
-//! both links. Nothing else depends on the order between the two.
+//! A learner answers on its lease link only while it follows this leader, so the answer to a probe confirms a
+//! renewal. It confirms no sync: a reconnect also needs proof that the follower has received the session's move, which
+//! travels on the replication link.
 
 use zk_wire::quorum::{Packet, SessionPacket, probe_round};
 use zk_wire::{Sid, Zxid};
@@ -88,7 +89,7 @@ impl Leading {
         } else if let Packet::PingReply { zxid, .. } = packet
             && let (Some(round), Some(follower)) = (probe_round(*zxid), self.follower_of(id))
         {
-            self.probe_answered(follower, round, local, now, out);
+            self.lease_probe_answered(follower, round, local, now, out);
         }
     }
 

@@ -5,7 +5,7 @@ use zk_wire::timeline::LineageClaim;
 use zk_wire::{Epoch, Sid, Zxid};
 
 use super::lag::Lag;
-use crate::heartbeat::FailureDetector;
+use crate::heartbeat::{FailureDetector, NO_QUORUM};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::status::{SyncKind, Synchronization};
@@ -82,6 +82,8 @@ pub(crate) struct Link {
     pub(crate) is_suspected: bool,
     /// The last round of leadership confirmation PINGs that the learner has answered.
     pub(crate) answered_round: u64,
+    /// The same for its lease link.
+    pub(crate) answered_lease_round: u64,
     /// One unacknowledged proposal, and the time since which the follower has made no progress towards it. That time may
     /// not exceed `syncLimit`. As in Apache, the wait in the send queue does not count against the follower.
     pub(crate) oldest_unacked: Option<(Zxid, Mono)>,
@@ -116,6 +118,7 @@ impl Link {
             detector,
             is_suspected: false,
             answered_round: 0,
+            answered_lease_round: 0,
             oldest_unacked: None,
 
             synced_to: Zxid::ZERO,
@@ -127,9 +130,19 @@ impl Link {
     }
 
     /// Sends a heartbeat to the learner, if both sides use heartbeats.
-    pub(crate) fn send_heartbeat(&self, id: LinkId, local: &Local, out: &mut Outputs) {
+    pub(crate) fn send_heartbeat(
+        &self,
+        id: LinkId,
+        hears_quorum: bool,
+        local: &Local,
+        out: &mut Outputs,
+    ) {
         if self.heartbeats && local.awake.has_heartbeats() {
-            let packet = Packet::Heartbeat(local.heartbeat(local.awake.now().as_ms()));
+            let mut beat = local.heartbeat(local.awake.now().as_ms());
+            if !hears_quorum {
+                beat.timeout_ms = NO_QUORUM;
+            }
+            let packet = Packet::Heartbeat(beat);
             out.push(Output::ToLink { link: id, packet });
         }
     }

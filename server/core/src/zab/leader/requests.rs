@@ -3,7 +3,7 @@
 
 use zk_wire::client::{ErrorCode, OpCode, Request};
 use zk_wire::quorum::{ForwardedRequest, Packet, SessionPacket, probe_round};
-use zk_wire::{SessionId, Zxid};
+use zk_wire::{SessionId, Xid, Zxid};
 
 use super::broadcast::SyncWaiter;
 use super::write_request::WriteRequest;
@@ -131,10 +131,10 @@ impl Leading {
     /// queued reports of session activity are read.
     ///
     /// `None` while the closeSessions of previously expired sessions are uncommitted. Also `None` during a leadership
-    /// transfer, because the next leader restarts all session timeouts.
+    /// transfer, because the next leader restarts all session timeouts, and without a quorum.
     pub(super) fn expiry_deadline(&self, local: &Local) -> Option<Mono> {
         let b = self.stage.broadcast()?;
-        let may_expire = self.transfer.is_none() && b.expiring.is_empty();
+        let may_expire = self.transfer.is_none() && b.expiring.is_empty() && !self.lacks_quorum;
         let at = b.sessions.next_deadline().filter(|_| may_expire)?;
         Some(local.awake.defer_timeout(at))
     }
@@ -296,7 +296,11 @@ impl Leading {
         } = request;
         let write = match OpCode::from_wire(op) {
             Some(OpCode::Sync) => {
-                self.sync(SyncWaiter::Learner(id), local, now, out);
+                let waiter = match xid == Xid(0) && !local.cfg.like_apache {
+                    true => SyncWaiter::Reconnect(id, session),
+                    false => SyncWaiter::Learner(id),
+                };
+                self.sync(waiter, local, now, out);
                 return Ok(());
             }
             Some(OpCode::CloseSession) => Write::CloseSession,

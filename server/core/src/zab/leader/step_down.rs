@@ -15,7 +15,7 @@ const TRANSFER_MAX_MS: u64 = 1_000;
 
 /// Ends a leadership that has failed. If the other voters are a quorum, this server briefly stays out of the next
 /// election so that one of them can win.
-pub(super) fn fail(why: String, local: &mut Local, out: &mut Outputs) -> RoleOver {
+pub(crate) fn fail(why: String, local: &mut Local, out: &mut Outputs) -> RoleOver {
     let me = local.cfg.sid;
     if local.ensemble.is_quorum_of(|sid| sid != me) {
         local.ballot.abstention = Some(Abstention::Waiting);

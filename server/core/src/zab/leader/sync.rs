@@ -230,7 +230,7 @@ impl Leading {
         out.push(Output::ToLink { link: id, packet });
         if let Some(link) = self.links.get(&id) {
             // The first heartbeat arms the learner's failure detector.
-            link.send_heartbeat(id, local, out);
+            link.send_heartbeat(id, true, local, out);
         }
         if let Some(sid) = sid {
             synchronize::report(sid, sync, out);

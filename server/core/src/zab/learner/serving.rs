@@ -80,7 +80,11 @@ impl Learner {
                 self.detector.record_heartbeat(beat);
                 self.delay.record_heartbeat(beat.stamp, now.mono);
                 self.send_heartbeats(local, out);
-                Ok(())
+                self.suspects_leader &= self.detector.lacks_quorum();
+                match self.suspects_leader {
+                    true => self.suspect_leader(local, out),
+                    false => Ok(()),
+                }
             }
             Packet::Sync => {
                 self.sync_answered(local, now, out);

@@ -11,10 +11,11 @@ use super::Learner;
 use crate::election::Vote;
 use crate::io::{Output, Outputs};
 use crate::local::Local;
+use crate::time::Mono;
 use crate::zab::leader::RoleOver;
 
 impl Learner {
-    /// Whether the leader has been silent for `quorate.heartbeat.timeoutMs`.
+    /// Whether the leader has been silent, or has heard no quorum, for `quorate.heartbeat.timeoutMs`.
     pub(crate) fn suspects_leader(&self) -> bool {
         self.suspects_leader
     }
@@ -65,8 +66,15 @@ impl Learner {
     }
 
     fn is_quorum_looking(&self, local: &Local) -> bool {
+        let timeout_ago = Mono::from_ms(
+            local
+                .awake
+                .now()
+                .as_ms()
+                .saturating_sub(local.awake.timeout_ms()),
+        );
         self.last_contact_at
-            .is_some_and(|at| local.is_quorum_looking_since(at))
+            .is_some_and(|at| local.is_quorum_looking_since(at.min(timeout_ago)))
     }
 
     fn abandon_leader(&self, local: &mut Local) -> RoleOver {

@@ -46,6 +46,12 @@ impl Cluster {
 
     /// Whether a packet that `from` sends is lost on a stalled link.
     pub(super) fn is_lost(&mut self, from: Sid, link: LinkId, packet: &Packet) -> bool {
+        if self
+            .other_end(from, link)
+            .is_some_and(|(to, _, is_leader)| is_leader && self.deaf == Some(to.0))
+        {
+            return true;
+        }
         if self.loses_touches != Some(from.0) {
             return false;
         }
