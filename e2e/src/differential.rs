@@ -27,7 +27,7 @@ use crate::progress::Progress;
 use schedule::Schedule;
 use store::Store;
 use trial::Lineup;
-use verdict::{Measure, Measurements, Verdict};
+use verdict::{Measure, Measurements, ROUNDS, Verdict};
 
 /// Command-line options of the differential fault test.
 #[derive(Debug, Clone, Args)]
@@ -130,8 +130,11 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
 impl Comparison {
     /// Adds rounds until there is a verdict, or the deadline has passed.
     fn complete(&mut self, store: &Store) -> Result<()> {
-        let schedule = Schedule::generate(self.seed);
+        let mut schedule = Schedule::generate(self.seed);
         while self.verdict() == Verdict::Undecided {
+            if self.rounds.len() == ROUNDS {
+                schedule = schedule.escalated();
+            }
             let trial = |lineup| store.load_or_run(&schedule, lineup, self.rounds.len());
             let Some(round) = trial(Lineup::Apache)?.zip(trial(self.lineup)?) else {
                 break;
@@ -157,7 +160,10 @@ fn report(comparisons: &[Comparison]) -> Result<()> {
         let verdict = comparison.verdict();
         if rounds.len() > usize::from(verdict == Verdict::Passed) {
             println!("{}\n  {lineup:?}: {verdict:?}", Schedule::generate(*seed));
-            for [apache, other] in rounds {
+            for (n, [apache, other]) in rounds.iter().enumerate() {
+                if n == ROUNDS {
+                    println!("  escalated:");
+                }
                 println!("    Apache: {apache}\n    {lineup:?}: {other}");
             }
         }

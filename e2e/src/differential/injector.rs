@@ -12,6 +12,7 @@ use crate::disk_faults::bad_disk::BadDisk;
 use crate::lab::Lab;
 use crate::lab::delay::DelayQueue;
 use crate::lab::links::Links;
+use crate::lab::network::CLIENTS;
 use crate::lab::programs::now_ms;
 use crate::limits::cgroup::Cgroup;
 use crate::peers::Server;
@@ -226,9 +227,16 @@ fn impair_links(
         Effect::Loss { percent } => filter(&format!(
             "-m statistic --mode random --probability 0.{percent:02} -j DROP"
         ))?,
+        Effect::Partition(Cut::Total) if is_faulty => {
+            filter("-j DROP")?;
+            links.filter(network, &[CLIENTS], id, "-j DROP")?;
+            links.cut(network, id, CLIENTS)?;
+        }
         Effect::Partition(Cut::Inbound) if !is_faulty => {}
         Effect::Partition(Cut::Outbound) if is_faulty && is_split => {}
-        Effect::Partition(Cut::Silent | Cut::Inbound | Cut::Outbound) => filter("-j DROP")?,
+        Effect::Partition(Cut::Silent | Cut::Total | Cut::Inbound | Cut::Outbound) => {
+            filter("-j DROP")?
+        }
         Effect::Partition(Cut::Reset) => {
             filter("--tcp-flags RST NONE -j REJECT --reject-with tcp-reset")?
         }

@@ -38,9 +38,11 @@ pub(super) enum Cut {
     Outbound,
     QuorumPort,
     ElectionPort,
+    /// All packets, including those of clients. Only for [`Schedule::escalated`].
+    Total,
 }
 
-/// Network faults affect the links between servers, in both directions. Clients reach every server.
+/// Network faults affect the links between servers, in both directions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Effect {
     Delay {
@@ -225,6 +227,34 @@ impl Schedule {
             _ => schedule.add_degraded_rejoin(scope),
         }
         schedule.add_clients(random);
+        schedule
+    }
+
+    /// The same schedule, except that the last server loses its network just before the first fault would end. Until
+    /// then no server can tell the two apart, so a lock overlap here shows that serving the holders was unsafe in both.
+    pub(super) fn escalated(&self) -> Self {
+        let mut schedule = self.clone();
+        let ends = self.faults.iter().map(|fault| fault.time.end);
+        let (at, last) = (
+            ends.min().unwrap_or_default().saturating_sub(100),
+            self.positions(1),
+        );
+        // See `add_clients`.
+        schedule
+            .clients
+            .retain(|c| (c.library, c.behavior) != (Library::Kazoo, Behavior::BusyHolder));
+        // An overlap depends on the phase of a holder's pings.
+        for library in [Library::Java, Library::Go].repeat(5) {
+            for behavior in [Behavior::IdleHolder, Behavior::BusyHolder] {
+                schedule.clients.push(ClientSpec {
+                    library,
+                    behavior,
+                    position: last.start,
+                    timeout: 4000,
+                });
+            }
+        }
+        schedule.add(Effect::Partition(Cut::Total), last, at..at + 7000);
         schedule
     }
 

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 /// A measure is repeatably worse if it is worse in this many rounds in a row.
-const ROUNDS: usize = 3;
+pub(super) const ROUNDS: usize = 3;
 
 /// A count or a time in milliseconds. Less is better.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -106,6 +106,7 @@ pub(super) enum Verdict {
 }
 
 /// Judges rounds of Apache's result and the other lineup's. `is_pure` is true if the latter has only Quorate servers.
+/// The rounds after the first [`ROUNDS`] are of the escalated schedule, and count only for the guarantees.
 pub(super) fn judge(rounds: &[[Measurements; 2]], is_pure: bool) -> Verdict {
     for measure in [
         Measure::LostWrites,
@@ -119,6 +120,7 @@ pub(super) fn judge(rounds: &[[Measurements; 2]], is_pure: bool) -> Verdict {
     let is_worse = |measure: Measure| {
         rounds
             .iter()
+            .take(ROUNDS)
             .all(|[apache, other]| other.get(measure) > measure.tolerated(apache.get(measure)))
     };
     let worse: Vec<_> = Measure::ALL.into_iter().filter(|m| is_worse(*m)).collect();
@@ -133,8 +135,12 @@ pub(super) fn judge(rounds: &[[Measurements; 2]], is_pure: bool) -> Verdict {
         Verdict::Passed
     } else if rounds.len() < ROUNDS {
         Verdict::Undecided
-    } else if apache_overlaps && worse.iter().all(only_hits_holders) {
+    } else if !worse.iter().all(only_hits_holders) {
+        Verdict::Worse(worse)
+    } else if apache_overlaps {
         Verdict::Excused(worse)
+    } else if rounds.len() < 2 * ROUNDS {
+        Verdict::Undecided
     } else {
         Verdict::Worse(worse)
     }
@@ -167,16 +173,19 @@ mod tests {
 
     #[test]
     fn the_same_measure_must_be_worse_in_every_round() {
-        let mut rounds = vec![round(Disconnects, [0, 9]); ROUNDS];
-        assert_eq!(judge(&rounds, true), Verdict::Worse(vec![Disconnects]));
-        rounds[2] = round(Recovery, [0, 9000]);
+        let mut rounds = vec![round(Recovery, [0, 9000]); ROUNDS];
+        assert_eq!(judge(&rounds, true), Verdict::Worse(vec![Recovery]));
+        rounds[2] = round(Disconnects, [0, 9]);
         assert_eq!(judge(&rounds, true), Verdict::Passed);
     }
 
     #[test]
     fn an_overlap_on_apache_excuses_only_the_lock_holders() {
         let mut rounds = vec![round(Disconnects, [0, 9]); ROUNDS];
-        rounds[0][0].values.insert(LockOverlap, 500);
+        assert_eq!(judge(&rounds, true), Verdict::Undecided);
+        rounds.extend(vec![round(LockOverlap, [0, 0]); ROUNDS]);
+        assert_eq!(judge(&rounds, true), Verdict::Worse(vec![Disconnects]));
+        rounds[ROUNDS][0].values.insert(LockOverlap, 500);
         assert_eq!(judge(&rounds, true), Verdict::Excused(vec![Disconnects]));
         for [_, other] in &mut rounds {
             other.values.insert(Measure::LocklessDisconnects, 3);

@@ -22,7 +22,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::shell;
 
 /// Last byte of the clients' address.
-const CLIENTS: u8 = 254;
+pub(crate) const CLIENTS: u8 = 254;
 
 /// Index of the start time among the fields of `/proc/PID/stat` that follow the command name.
 const STARTED_AT: usize = 19;
