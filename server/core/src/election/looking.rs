@@ -19,7 +19,7 @@ const FINALIZE_MS: u64 = 200;
 const RESEND_MIN_MS: u64 = 200;
 /// Maximum delay before a vote is resent, in ms. Apache backs off to a minute, so one lost message can stall an
 /// election for that long. One small message per peer every few seconds is cheap.
-const RESEND_MAX_MS: u64 = 3200;
+const RESEND_MAX_MS: u64 = 800;
 
 /// Delay before an unfinished election is first logged, in ms. The delay doubles after each report.
 const REPORT_MIN_MS: u64 = 2_000;
