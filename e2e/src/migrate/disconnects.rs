@@ -16,11 +16,13 @@ pub(super) fn explain(program: Program, turns: &[MigrationStep]) -> Result<Strin
     let name = program.name;
     let report = program.finish(|_| Ok(()))?;
     let (mut stopped, mut apaches, mut turned, mut unexplained) = (0, 0, 0, Vec::new());
+    let mut after_apache = 0;
     for (at_ms, port) in report.losses() {
         match cause(at_ms, port, turns) {
             Some(DisconnectCause::Stopped) => stopped += 1,
             Some(DisconnectCause::ApachesChange) => apaches += 1,
             Some(DisconnectCause::TurnedUnderApache) => turned += 1,
+            Some(DisconnectCause::ApacheLeaderStopped) => after_apache += 1,
             None => unexplained.push(describe(at_ms, port, turns)),
         }
     }
@@ -31,7 +33,8 @@ pub(super) fn explain(program: Program, turns: &[MigrationStep]) -> Result<Strin
     Ok(format!(
         "{name}: {} operations, {} events, no error, no session lost; connections lost: \
              {stopped} to servers that were stopped, {apaches} that Apache's servers close at each \
-             leader change, {turned} to a server that changed its role under a leader of Apache's",
+             leader change, {turned} to a server that changed its role under a leader of Apache's, \
+             {after_apache} when an Apache leader stopped",
         report.operations, report.events
     ))
 }
@@ -45,6 +48,8 @@ enum DisconnectCause {
     /// The client's server became a follower under an Apache leader. That leader treats the reconnected server as a
     /// different one, and rejects each session's first write with SessionMoved.
     TurnedUnderApache,
+    /// An Apache leader was stopped. It leaves no record of moved sessions, so no suspended connection can resume.
+    ApacheLeaderStopped,
 }
 
 /// One step of a migration: its time interval and the servers that it affects.
@@ -58,6 +63,7 @@ pub(super) struct MigrationStep {
     apaches: Vec<u16>,
     /// Client port of the server that changes its role under an Apache leader, if any.
     turned: Option<u16>,
+    stops_apache_leader: bool,
 }
 
 impl MigrationStep {
@@ -65,12 +71,17 @@ impl MigrationStep {
     pub(super) fn begin(ensemble: &Ensemble, stopped: Option<u16>) -> Self {
         let servers = ensemble.servers.iter();
         let apaches = servers.filter(|server| server.kind == Kind::Apache);
+        let leader = ensemble.current_leader();
+        let stops_apache_leader = apaches
+            .clone()
+            .any(|server| Some(server.id) == leader && Some(server.ports.client) == stopped);
         Self {
             from_ms: now_ms(),
             until_ms: u64::MAX,
             stopped,
             apaches: apaches.map(|server| server.ports.client).collect(),
             turned: None,
+            stops_apache_leader,
         }
     }
 
@@ -97,6 +108,8 @@ fn cause(at_ms: u64, port: u16, turns: &[MigrationStep]) -> Option<DisconnectCau
         Some(DisconnectCause::ApachesChange)
     } else if meanwhile().any(|turn| turn.turned == Some(port)) {
         Some(DisconnectCause::TurnedUnderApache)
+    } else if meanwhile().any(|turn| turn.stops_apache_leader) {
+        Some(DisconnectCause::ApacheLeaderStopped)
     } else {
         None
     }

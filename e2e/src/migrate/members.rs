@@ -60,8 +60,7 @@ impl Migration<'_> {
             .with_context(|| format!("server {new} joins"))?;
         self.turns.push(turn.end());
 
-        // Where a change of the members removes a leader of Apache's, servers that stay close the
-        // connections that have writes under way; where the leader is stopped, they hold them.
+        // An Apache leader is stopped before its removal, so that the reconfiguration does not change the leader.
         let port = self.lab.server(old)?.ports.client;
         let leads = self.lab.ensemble.leader()? == old;
         let stops_first = leads && self.lab.server(old)?.kind == Kind::Apache;
