@@ -58,11 +58,10 @@ impl World {
             return Ok(());
         }
         match step {
-            // Two losses in a row double the heartbeat timeout for twice `syncLimit`. The limits assume the normal one.
+            // Two losses in a row can double the heartbeat timeout for a while. The limits assume the normal one.
             DrillStep::Next if self.silent_losses >= 2 => {
                 self.silent_losses = 0;
-                let params = &self.cx.params;
-                self.next_step(2_000 * params.tick_ms * params.limits.1, DrillStep::Next);
+                self.next_step(4_000 * self.cx.params.heartbeat_timeout_ms, DrillStep::Next);
             }
             DrillStep::Next if self.all_serve() => self.begin_drill(),
             DrillStep::Next => self.next_step(POLL_US, DrillStep::Next),
