@@ -18,7 +18,7 @@ const FINALIZE_MS: u64 = 200;
 /// Initial delay before a vote is resent, in ms (Apache's `minNotificationInterval`).
 const RESEND_MIN_MS: u64 = 200;
 /// Maximum delay before a vote is resent, in ms. Apache backs off to a minute, so one lost message can stall an
-/// election for that long. One small message per peer every few seconds is cheap.
+/// election for that long. One small message per peer and second is cheap.
 const RESEND_MAX_MS: u64 = 800;
 
 /// Delay before an unfinished election is first logged, in ms. The delay doubles after each report.

@@ -138,7 +138,7 @@ fn one_voter_needs_nobody() {
 }
 
 #[test]
-fn a_vote_that_nobody_answers_is_sent_again_after_3200_ms_at_most() {
+fn a_vote_that_nobody_answers_is_sent_again_after_800_ms_at_most() {
     let mut b = Fixture::new(3, vote(1, 5, 1));
     let (mut pauses, mut last) = (Vec::new(), 0);
     while pauses.len() < 7 {
@@ -150,7 +150,7 @@ fn a_vote_that_nobody_answers_is_sent_again_after_3200_ms_at_most() {
             last = now.as_ms();
         }
     }
-    assert_eq!(pauses, [200, 400, 800, 1600, 3200, 3200, 3200]);
+    assert_eq!(pauses, [200, 400, 800, 800, 800, 800, 800]);
 }
 
 #[test]
