@@ -14,7 +14,7 @@ use clap::{Args, ValueEnum};
 use crate::disk_faults::bad_disk::BadDisk;
 use crate::lab::Lab;
 use crate::lab::links::Links;
-use crate::peers::{Settings, admin};
+use crate::peers::{Client, Settings, admin, wait_for};
 use crate::plain_http;
 use crate::progress::Progress;
 
@@ -107,6 +107,7 @@ fn inflict_each(progress: &Progress, plan: &Plan, lab: &mut Lab, disks: &[BadDis
         ));
         ensure!(gap <= GAP_MAX, "{failure:?}: writes paused for {gap:?}");
         if failure == Failure::HungDisk {
+            fill_backlog(lab, sick)?;
             check_stall(lab, sick)?;
         }
         disk.delay_syncs(Duration::ZERO);
@@ -167,6 +168,21 @@ fn longest_gap(lab: &Lab) -> Result<Duration> {
         }
     }
     Ok(longest)
+}
+
+/// The followers commit without the leader's disk, so the leader steps down only once its backlog of at most 128 MiB is
+/// full. Each write must succeed within [`GAP_MAX`].
+fn fill_backlog(lab: &mut Lab, leader: u8) -> Result<()> {
+    let follower = lab.server(leader % 3 + 1)?.client_address();
+    let value = vec![0; 1_000_000];
+    for _ in 0..140 {
+        wait_for("a large write", GAP_MAX, || {
+            let written =
+                Client::connect(follower, GAP_MAX).and_then(|mut client| client.set("/", &value));
+            written.map_err(|error| error.to_string())
+        })?;
+    }
+    Ok(())
 }
 
 /// A server whose disk hangs says so, and does not lead.
