@@ -145,7 +145,8 @@ impl Comparison {
     }
 
     fn verdict(&self) -> Verdict {
-        verdict::judge(&self.rounds, self.lineup == Lineup::Quorate)
+        let fsync = Schedule::generate(self.seed).restart_fsync();
+        verdict::judge(&self.rounds, self.lineup == Lineup::Quorate, fsync)
     }
 }
 
@@ -168,7 +169,7 @@ fn report(comparisons: &[Comparison]) -> Result<()> {
             }
         }
         match verdict {
-            Verdict::Passed | Verdict::Excused(_) => {}
+            Verdict::Passed | Verdict::Excused(_) | Verdict::ExcusedFlushes => {}
             Verdict::Undecided => undecided += 1,
             Verdict::Worse(_) | Verdict::Broken(_) => failed.push((seed, lineup)),
         }
