@@ -257,7 +257,7 @@ fn a_joining_voter_that_leads_is_followed_whatever_the_round() {
 fn rounds_in_which_nobody_is_elected_get_longer_up_to_16_seconds() {
     let mut b = with_joining_voter();
     let (mut lengths, mut begun) = (Vec::new(), 0);
-    for _ in 0..60 {
+    for _ in 0..160 {
         let (now, round) = (b.looking.deadline(), b.looking.round());
         assert_eq!(b.looking.tick(&b.ensemble, now, &mut b.out), None);
         if b.looking.round() != round {

@@ -28,6 +28,8 @@ fn a_snapshot_is_sent_and_not_written() {
     let files = || -> Vec<_> {
         let entries = std::fs::read_dir(dir.path().join("data/version-2")).unwrap();
         let mut names: Vec<_> = entries.map(|e| e.unwrap().file_name()).collect();
+        // The start of the epoch may still be replacing the timeline.
+        names.retain(|name| name != "quorate.timeline.tmp");
         names.sort();
         names
     };
