@@ -68,6 +68,9 @@ impl Stream {
 pub(crate) struct Net {
     delay_us: (Us, Us),
     pub faults: LinkFaults,
+    /// Whether election messages keep their order, as on a connection that is never replaced.
+    pub orders_votes: bool,
+    election_last_at: BTreeMap<(u8, u8), Us>,
     next: u64,
     shapes: BTreeMap<(Host, Host), Shape>,
     /// The links that are sending at a limited rate. Each has one `LinkFree` event scheduled.
@@ -87,6 +90,8 @@ impl Net {
         Self {
             delay_us,
             faults: LinkFaults::default(),
+            orders_votes: false,
+            election_last_at: BTreeMap::new(),
             next: 0,
             shapes: BTreeMap::new(),
             busy: BTreeMap::new(),
@@ -517,7 +522,9 @@ impl Net {
             self.election_last_sent.insert((from, to), message.clone());
             let link = (Host::Server(from), Host::Server(to));
             let delay = self.delay(dice, link, q.now()) + self.faults.election_delay_us(dice);
-            q.after(delay, Event::ElectionArrive { from, to, message });
+            let at = self.election_last_at.entry((from, to)).or_default();
+            *at = (q.now() + delay).max(if self.orders_votes { *at } else { 0 });
+            q.at(*at, Event::ElectionArrive { from, to, message });
         }
     }
 

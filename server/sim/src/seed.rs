@@ -394,8 +394,9 @@ impl Parameters {
         let mut disks = Self::disk_dice(!config.seed);
         let storage = StorageOptions::draw(&mut disks, history_len, log_diffs);
         let mut links = Dice::new(config.seed ^ LINK_FAULTS_SALT);
-        // The disk backlog limit must be high enough for a healthy disk to stay below it.
-        let small_backlog = if slow_disk { 40_000 } else { 2_000 };
+        // The disk backlog limit must be high enough for a healthy disk to stay below it, also in the bursts that a slow
+        // network delivers.
+        let small_backlog = if slow_disk || slow_net { 40_000 } else { 2_000 };
         Self {
             servers,
             clients: u8::try_from(dice.between(2, 4)).unwrap_or(2),

@@ -113,6 +113,7 @@ impl World {
             coverage: None,
         };
         cx.net.faults = cx.params.link_faults;
+        cx.net.orders_votes = cx.params.drills;
         cx.checks.may_fork = may_fork;
         let local_sessions = cx.params.local_sessions;
         cx.checks.set_local_sessions(local_sessions);
