@@ -116,6 +116,12 @@ pub(crate) fn pending<F: Fs>(
         Some(_) => tmp,
         None => snap_format::path(snap_dir, zxid),
     };
+    if fs.len(&file).on("access", &file)?.is_none() {
+        return Err(StorageError::Missing {
+            path: file,
+            reason: format!("{MARKER} says that this snapshot replaces all other files"),
+        });
+    }
     Ok(Some(PendingInstall { zxid, old, file }))
 }
 
