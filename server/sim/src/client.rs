@@ -506,8 +506,10 @@ impl Client {
         }
         let closes = pending.request == Request::CloseSession;
         let sync = matches!(pending.request, Request::Sync { .. });
-        // Closing a temporary read-only session needs no transaction, so it does not count as a write.
-        let is_known_here_alone = self.session.is_none();
+        // Closing a temporary or local session needs no transaction, so it does not count as a write.
+        let is_known_here_alone = self
+            .session()
+            .is_none_or(|id| cx.checks.local.may_be_local(id));
         let writes = sync || (is_write(&pending.request) && !(closes && is_known_here_alone));
         check_read_only(writes, header.err)?;
         if closes {

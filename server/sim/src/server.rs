@@ -9,6 +9,7 @@ pub(crate) mod settings;
 pub(crate) mod sockets;
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use bytes::Bytes;
 use zk_core::{HistoryState, Input, Now, Peer};
@@ -244,15 +245,15 @@ impl Server {
     }
 
     /// Whether the process keeps `stream` open although it runs, has had time for its timers since any pause, and has
-    /// received a frame on it within `silence_max_us`.
-    pub(crate) fn keeps_open(&self, stream: StreamId, silence_max_us: Us, now: Us) -> bool {
+    /// received a frame on it during the period `heard`.
+    pub(crate) fn keeps_open(&self, stream: StreamId, heard: &Range<Us>, now: Us) -> bool {
         let is_running = !self.paused && now > self.resumed_at + 1_000;
         let socket = self
             .process
             .as_ref()
             .and_then(|p| p.sockets.streams.get(&stream));
         is_running
-            && matches!(socket, Some(SocketState::Client { received_at, .. }) if now < received_at + silence_max_us)
+            && matches!(socket, Some(SocketState::Client { received_at, .. }) if received_at.iter().any(|at| heard.contains(at)))
     }
 
     /// Defers `event` if the process is paused. Otherwise returns it for immediate handling.

@@ -555,10 +555,10 @@ impl World {
     /// Checks that the lock holders whose sessions the last event has expired were disconnected by their servers.
     fn check_expired_holders(&mut self) -> CheckResult {
         let now = self.cx.q.now();
-        self.cx.checks.locks.check_closed(|stream, silence_max_us| {
+        self.cx.checks.locks.check_closed(|stream, heard| {
             self.servers
                 .values()
-                .any(|server| server.keeps_open(stream, silence_max_us, now))
+                .any(|server| server.keeps_open(stream, &heard, now))
         })
     }
 

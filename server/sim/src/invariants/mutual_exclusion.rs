@@ -13,6 +13,7 @@
 //! ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use zk_wire::txn::{Txn, TxnBody};
 use zk_wire::{SessionId, Xid, Zxid};
@@ -98,10 +99,14 @@ impl Locks {
     }
 
     /// Checks that no running server keeps the connection of a holder that has just lost its lock. `is_open` gets
-    /// the silence after which the server counts as cut off from the client.
-    pub(crate) fn check_closed(&mut self, is_open: impl Fn(StreamId, Us) -> bool) -> CheckResult {
-        self.must_be_closed.drain(..).try_for_each(|(stream, client, heard)| ensure(!is_open(stream, heard.timeout_us * 3 / 4), NAME, || { let session = heard.session;
-format!("session {session} has expired, but client {client} holds its lock until its server closes the connection") }))
+    /// the period in which the server must have heard the client. It ends early, because a server takes up to a
+    /// twentieth of the timeout to react to a client that was cut off.
+    pub(crate) fn check_closed(
+        &mut self,
+        is_open: impl Fn(StreamId, Range<Us>) -> bool,
+    ) -> CheckResult {
+        self.must_be_closed.drain(..).try_for_each(|(stream, client, heard)| { let ago = |twentieths: u64| self.now.saturating_sub(heard.timeout_us * twentieths / 20); ensure(!is_open(stream, ago(15)..ago(1)), NAME, || { let session = heard.session;
+format!("session {session} has expired, but client {client} holds its lock until its server closes the connection") })})
     }
 
     fn check(&mut self, session: SessionId) -> CheckResult {

@@ -31,8 +31,8 @@ pub(crate) enum SocketState {
         /// `None` until the connect request has arrived.
         dialect: Option<Dialect>,
         session: Option<SessionId>,
-        /// The time of the last request, or of the accept.
-        received_at: Us,
+        /// The arrival times of the requests.
+        received_at: Vec<Us>,
     },
     /// An incoming connection from a learner.
     Learner { link: LinkId, buf: BytesMut },
@@ -90,7 +90,7 @@ impl Server {
                     conn,
                     dialect: None,
                     session: None,
-                    received_at: cx.q.now(),
+                    received_at: Vec::new(),
                 };
                 ports.streams.insert(stream, client);
                 Ok(())
@@ -272,7 +272,7 @@ impl Server {
                 session,
                 received_at,
             }) => {
-                *received_at = cx.q.now();
+                received_at.push(cx.q.now());
                 if let Some(session) = *session {
                     cx.checks.expiry.touch(sid, session, now_ms);
                     if serving {
