@@ -175,6 +175,10 @@ impl Leading {
         {
             spent += cost;
             match queued {
+                // The writes ahead of a cleanup may have refreshed or replaced its node.
+                Queued::Write(ask)
+                    if matches!(&ask.write, Write::DeleteContainer { path }
+                        if !self.may_clean_up(path, local, now)) => {}
                 Queued::Write(ask) => self.propose_now(*ask, local, now, out)?,
                 Queued::Sync(who) => self.sync_now(who, local, now, out),
             }

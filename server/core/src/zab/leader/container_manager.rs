@@ -109,6 +109,16 @@ fn is_deletable(stat: &StatPersisted, children: i32, kinds: &NodeSettings, wall_
 }
 
 impl Leading {
+    /// Whether the node at `path` may be deleted after all uncommitted writes.
+    pub(super) fn may_clean_up(&self, path: &str, local: &Local, now: Now) -> bool {
+        let kinds = &local.cfg.node_settings;
+        let node = self
+            .stage
+            .broadcast()
+            .and_then(|b| b.outstanding.node(&local.db, path));
+        node.is_some_and(|node| is_deletable(&node.stat, node.children, kinds, now.wall_ms))
+    }
+
     /// Advances the scan for empty containers and expired TTL nodes, and proposes the deletions that are due.
     pub(super) fn cleanup(
         &mut self,
@@ -127,11 +137,7 @@ impl Leading {
             let Some(path) = b.cleanup.next(&kinds, now) else {
                 return Ok(());
             };
-            let due = b
-                .outstanding
-                .node(&local.db, &path)
-                .is_some_and(|node| is_deletable(&node.stat, node.children, &kinds, now.wall_ms));
-            if due {
+            if self.may_clean_up(&path, local, now) {
                 self.propose_cleanup(path, local, now, out)?;
             }
         }
