@@ -152,6 +152,10 @@ impl Link {
     pub(crate) fn start_serving(&mut self, local: &Local) {
         self.state = LinkState::Serving;
         self.detector.record_activity(&local.awake);
+        // A learner that reports its progress is not silent while it catches up, so its first heartbeat is not awaited.
+        if self.heartbeats && self.supports_lease_link && local.awake.has_heartbeats() {
+            self.detector.record_heartbeat(local.heartbeat(0));
+        }
     }
 
     /// Restarts the wait for an acknowledgement.
