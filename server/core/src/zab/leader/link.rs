@@ -147,8 +147,8 @@ impl Link {
         }
     }
 
-    /// Moves the link to the `Serving` state. Only the learner's first heartbeat arms the failure detector, because
-    /// UPTODATE may wait behind many proposals.
+    /// Moves the link to the `Serving` state. UPTODATE may wait behind many proposals, so a learner that reports no
+    /// progress arms the failure detector only with its first heartbeat.
     pub(crate) fn start_serving(&mut self, local: &Local) {
         self.state = LinkState::Serving;
         self.detector.record_activity(&local.awake);
