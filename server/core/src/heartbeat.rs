@@ -146,7 +146,7 @@ impl LivenessClock {
 pub(crate) struct FailureDetector {
     /// The running time of this process, excluding pauses, when the peer last sent anything, in ms.
     last_data_ms: u64,
-    /// The same, but not advanced by a leader that hears no quorum.
+    /// The value of `last_data_ms` from which the timeout counts. Frozen while the peer's heartbeats carry `NO_QUORUM`.
     last_activity_ms: u64,
     /// The peer's latest heartbeat; `None` if it has sent none. Apache servers never do.
     last: Option<Heartbeat>,

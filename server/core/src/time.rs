@@ -25,6 +25,11 @@ impl Mono {
         Self(self.0.saturating_add(ms))
     }
 
+    /// Returns the timestamp `ms` milliseconds earlier, saturating at the origin.
+    pub(crate) const fn minus(self, ms: u64) -> Self {
+        Self(self.0.saturating_sub(ms))
+    }
+
     /// Returns the time elapsed since `earlier`, or zero if `earlier` is after `self`.
     #[must_use]
     pub const fn since(self, earlier: Self) -> Duration {

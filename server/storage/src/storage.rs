@@ -99,7 +99,7 @@ impl<F: Fs> Storage<F> {
         }
         let mut locks = Vec::new();
         for dir in all {
-            // The start that created the mark has already made its directory durable.
+            // Skip the fsync of the parent if `quorate.mark` exists: that file is created only in a durable directory.
             let mark = dir.join(crate::mark::FILE);
             if !fs.is_dir(dir).on("access", dir)? || fs.len(&mark).on("access", &mark)?.is_none() {
                 durable::create_dirs(&fs, dir)?;

@@ -38,7 +38,7 @@ impl Peer {
             .is_some_and(|leading| !leading.is_quorum_connected(local))
         {
             Some("this leader has lost its quorum")
-        } else if matches!(&self.role, Role::Learner(learner) if learner.suspects_leader()) {
+        } else if self.role.suspects_leader() {
             Some("this server has lost contact with its leader")
         } else if read_only && request.read_only != Some(true) {
             Some("this server is in read-only mode, which the client does not accept")

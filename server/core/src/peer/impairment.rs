@@ -11,7 +11,7 @@ const DELAY_MAX_MS: u64 = 60_000;
 
 impl Peer {
     pub(super) fn impairment(&self) -> Option<Impairment> {
-        let suspects = matches!(&self.role, Role::Learner(learner) if learner.suspects_leader());
+        let suspects = self.role.suspects_leader();
         let impairment = self
             .outpaced_disk()
             .or_else(|| self.excessive_delay())

@@ -23,6 +23,11 @@ impl Role {
         }
     }
 
+    /// Whether this is a learner that suspects its leader to have failed.
+    pub(super) fn suspects_leader(&self) -> bool {
+        matches!(self, Self::Learner(learner) if learner.suspects_leader())
+    }
+
     /// Returns the learner role if `link` is its connection to the leader.
     pub(super) fn learner_on(&mut self, link: LinkId) -> Option<&mut Learner> {
         if let Self::Learner(learner) = self {

@@ -7,7 +7,7 @@ use super::{Peer, Role};
 use crate::io::{ClientFrame, ConnId, Outputs};
 use crate::local::failover::ISOLATION_MS;
 use crate::request::clients::{HandshakeRetry, ReleasedRequests};
-use crate::time::{Mono, Now};
+use crate::time::Now;
 use crate::zab::leader::RoleOver;
 
 impl Peer {
@@ -27,7 +27,7 @@ impl Peer {
         if local.cfg.hold.waits_if_isolated || !local.ensemble.is_quorum_of(|sid| sid != me) {
             return;
         }
-        let recently = Mono::from_ms(now.mono.as_ms().saturating_sub(2 * ISOLATION_MS));
+        let recently = now.mono.minus(2 * ISOLATION_MS);
         let takes_part = match &self.role {
             Role::Leading(_) => true,
             Role::Learner(learner) => learner.last_contact_at.is_some(),

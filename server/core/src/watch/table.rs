@@ -371,7 +371,8 @@ impl WatchTable {
     pub(crate) fn may_trigger_between(&self, first: &str, last: &str) -> bool {
         let range = (Bound::Included(first), Bound::Included(last));
         let mut found = self.by_path.range::<str, _>(range).next().is_some();
-        // An ancestor of such a node is either in the range, or a prefix of `first` that a byte up to '/' follows.
+        // Child and recursive watches on ancestors fire too. An ancestor outside the range is a prefix of `first` whose
+        // next byte sorts at or before '/': a range from `/a-` can contain `/a/x`, whose parent is `/a`.
         let ends = first.bytes().enumerate().filter(|(_, byte)| *byte <= b'/');
         for watchers in ends.filter_map(|(end, _)| self.by_path.get(first.get(..end.max(1))?)) {
             watchers.for_each(|_, watch| found |= watch.is_recursive() || !watch.child.is_empty());

@@ -315,8 +315,8 @@ impl Learner {
         }
     }
 
-    /// Sends a heartbeat to the leader, if the leader sends heartbeats too, and to this server's observers. Also runs
-    /// the other periodic work.
+    /// Sends a heartbeat to the leader, if the leader sends heartbeats too, and to this server's observers. Also
+    /// maintains the lease link or, during synchronization, reports progress to the leader.
     fn send_heartbeats(&mut self, local: &mut Local, out: &mut Outputs) {
         self.heartbeat_at = local.awake.next_wakeup();
         match local.serving {

@@ -218,7 +218,7 @@ impl Renewals {
 
     /// Shortens a new lease after the session timeout was reduced by `by_ms`, to `timeout_ms`.
     pub(super) fn shorten(&mut self, id: ConnId, lease: &mut Lease, by_ms: u64, timeout_ms: i32) {
-        lease.valid_until = Mono::from_ms(lease.valid_until.as_ms().saturating_sub(by_ms));
+        lease.valid_until = lease.valid_until.minus(by_ms);
         self.schedule_check(id, lease, lease.lapses_at(timeout_ms));
     }
 }
@@ -448,7 +448,8 @@ impl Clients {
             if !lease.has_left(RESERVE, conn.timeout_ms, now)
                 && db.ephemerals_of(conn.session).next().is_some()
             {
-                // A client that waits for its connect response sends no pings. Only its next reconnect keeps the session alive.
+                // A client sends no pings while its connect response is withheld, so its lease is no longer renewed. Close
+                // the connection: the reconnect restarts the session timeout.
                 match lease.is_withholding() && lease.renewal_ms(conn.timeout_ms, 0, now).is_none()
                 {
                     true => self.close(id, "renewals take too long for its session timeout", out),

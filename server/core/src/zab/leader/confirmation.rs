@@ -74,7 +74,7 @@ pub(super) struct Confirmations {
     /// The actions that wait for a leadership confirmation, in order of arrival. That is also the order of their
     /// confirmation rounds, and of the replies on each link.
     waiters: VecDeque<Waiter>,
-    /// The same for lease renewals, which may overtake the other actions.
+    /// The lease renewals that wait for a confirmation, in order of arrival. They may overtake `waiters`.
     renewals: VecDeque<Waiter>,
 }
 

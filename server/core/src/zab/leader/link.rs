@@ -82,7 +82,7 @@ pub(crate) struct Link {
     pub(crate) is_suspected: bool,
     /// The last round of leadership confirmation PINGs that the learner has answered.
     pub(crate) answered_round: u64,
-    /// The same for its lease link.
+    /// The last round of confirmation PINGs that the learner has answered on its lease link.
     pub(crate) answered_lease_round: u64,
     /// One unacknowledged proposal, and the time since which the follower has made no progress towards it. That time may
     /// not exceed `syncLimit`. As in Apache, the wait in the send queue does not count against the follower.

@@ -11,7 +11,6 @@ use super::Learner;
 use crate::election::Vote;
 use crate::io::{Output, Outputs};
 use crate::local::Local;
-use crate::time::Mono;
 use crate::zab::leader::RoleOver;
 
 impl Learner {
@@ -66,13 +65,7 @@ impl Learner {
     }
 
     fn is_quorum_looking(&self, local: &Local) -> bool {
-        let timeout_ago = Mono::from_ms(
-            local
-                .awake
-                .now()
-                .as_ms()
-                .saturating_sub(local.awake.timeout_ms()),
-        );
+        let timeout_ago = local.awake.now().minus(local.awake.timeout_ms());
         self.last_contact_at
             .is_some_and(|at| local.is_quorum_looking_since(at.min(timeout_ago)))
     }
