@@ -18,6 +18,12 @@ const FAMILIES: u64 = 10;
 /// Number of the kinds of schedules: one for each family, and two with a lasting fault.
 const STRATA: u64 = FAMILIES + 2;
 
+/// Number of the writes with which each library begins [`Traffic::Flood`].
+const FLOOD_BURST: u64 = 80;
+
+/// Size of a write of [`Behavior::Bulk`] in kilobits.
+const BULK_KBIT: u64 = 400;
+
 /// The servers' settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Profile {
@@ -230,15 +236,25 @@ impl Schedule {
         schedule
     }
 
-    /// The same schedule, except that the last server loses its network just before the first fault would end. Until
-    /// then no server can tell the two apart, so a lock overlap here shows that serving the holders was unsafe in both.
+    /// The time at which a learner has been without news from its leader for longest: when the burst of a flood has
+    /// crossed a limited link, and otherwise just before the first fault ends.
+    fn peak(&self) -> u64 {
+        let peaks = self.faults.iter().map(|fault| {
+            if let (Effect::Bandwidth { mbit }, Traffic::Flood) = (fault.effect, self.traffic) {
+                return fault
+                    .time
+                    .end
+                    .min(LIBRARIES.len() as u64 * FLOOD_BURST * BULK_KBIT / mbit);
+            }
+            fault.time.end
+        });
+        peaks.min().unwrap_or_default().saturating_sub(100)
+    }
+
+    /// The same schedule, except that the last server loses its network at the peak of the faults. Until then no server
+    /// can tell the two apart, so a lock overlap here shows that serving the holders was unsafe in both.
     pub(super) fn escalated(&self) -> Self {
-        let mut schedule = self.clone();
-        let ends = self.faults.iter().map(|fault| fault.time.end);
-        let (at, last) = (
-            ends.min().unwrap_or_default().saturating_sub(100),
-            self.positions(1),
-        );
+        let (mut schedule, at, last) = (self.clone(), self.peak(), self.positions(1));
         // See `add_clients`.
         schedule
             .clients
@@ -429,7 +445,7 @@ impl Schedule {
         }
         let (burst, interval) = match self.traffic {
             Traffic::Light | Traffic::Large => return,
-            Traffic::Flood => (80, 60),
+            Traffic::Flood => (FLOOD_BURST, 60),
             Traffic::Steady => (0, 120),
         };
         for library in LIBRARIES {
