@@ -70,6 +70,17 @@ pub struct PeerConfig {
     pub keeper: Option<KeeperSettings>,
 }
 
+impl PeerConfig {
+    /// The time by which a leader lets every global session outlive its timeout. A standalone server needs none, because
+    /// it renews its own leases at once.
+    pub(crate) fn session_grace_ms(&self) -> u32 {
+        match self.membership.is_some() && !self.like_apache {
+            true => u32::try_from(self.tick_ms / 2).unwrap_or(u32::MAX),
+            false => 0,
+        }
+    }
+}
+
 /// The facts about this server that clients of Keeper's dialect can read below `/keeper`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeeperSettings {

@@ -62,4 +62,4 @@ pub(crate) use check::{LocalSessionInfo, SessionCheck};
 pub(crate) use ids::SessionIds;
 pub(crate) use local::LocalSessions;
 pub(crate) use moves::MoveTable;
-pub(crate) use tracker::{Owner, SessionTracker};
+pub(crate) use tracker::{Owner, SessionTracker, grace_max_ms};

@@ -397,6 +397,8 @@ impl Checks {
         self.counts.expired += 1;
         let timeout = self.oracle.sessions().get(&session).copied();
         let timeout = timeout.and_then(|ms| u64::try_from(ms).ok());
+        // The logged timeout may include a grace period, which an Apache leader does not add to a touch.
+        let timeout = timeout.map(|ms| self.local.granted_ms(session).unwrap_or(ms).min(ms));
         match timeout {
             Some(timeout_ms) => self.expiry.on_expiry(sid, session, timeout_ms, now_ms),
             // The session has already been closed.

@@ -166,6 +166,7 @@ impl Peer {
         let here = local.local_sessions.touch(session, timeout_ms, now.mono);
         if !here {
             local.clients.begin_lease(conn);
+            local.clients.renew_during_handshake(&local.db, conn);
         }
         let returning = ReconnectingClient {
             conn,

@@ -44,7 +44,10 @@ impl Peer {
         if !local.serving {
             return;
         }
-        let Some(touches) = local.clients.begin_renewal() else {
+        let Some(touches) = local
+            .clients
+            .begin_renewal(&local.db, local.cfg.session_grace_ms().into())
+        else {
             return;
         };
         match &mut self.role {

@@ -66,6 +66,17 @@ pub(crate) enum Write {
     Refused(ErrorCode),
 }
 
+impl Write {
+    /// Adds the grace period to the timeout of a new session. A later leader knows only the logged timeout, so it then
+    /// honours leases that rely on the grace period, even if it is an Apache server.
+    pub(crate) fn with_grace(mut self, grace_ms: u32) -> Self {
+        if let Self::CreateSession { timeout_ms } = &mut self {
+            *timeout_ms = timeout_ms.saturating_add_unsigned(grace_ms);
+        }
+        self
+    }
+}
+
 /// The result of preparing a write.
 #[derive(Debug)]
 pub(crate) enum Prepared {

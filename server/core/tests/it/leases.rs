@@ -8,6 +8,7 @@ use crate::helpers::{THREE, create, exists, three};
 
 const STEP_MS: u64 = 50;
 const EPHEMERAL: i32 = 1;
+const GRACE_MS: i32 = 500;
 
 /// Test topologies: the lock holder's server id, whether observer masters are enabled, and the members that behave like
 /// Apache ZooKeeper.
@@ -119,7 +120,7 @@ fn the_pings_of_an_idle_client_are_answered_in_time() {
 fn a_leader_without_a_quorum_stops_answering_pings_before_it_notices() {
     let (mut c, conn) = lock_holder((3, false, &[]), 2000);
     (1..=2).for_each(|sid| c.pause(sid));
-    c.run(450);
+    c.run(950);
     c.send(3, conn, -2, Request::Ping);
     c.run(100);
     assert_eq!((c.leader(), c.headers(conn)), (Some(3), vec![]));
@@ -143,13 +144,13 @@ fn a_notification_postpones_the_expiry_of_a_dead_lock_holder_only_briefly() {
 }
 
 #[test]
-fn a_reconnect_does_not_lengthen_the_session_timeout() {
+fn a_reconnect_gets_at_most_the_logged_timeout() {
     let mut c = three();
     let (_, session) = c.connect(1, None);
     c.session_timeout_ms = 20_000;
     assert_eq!(
         c.connect(2, Some(&session)).1.timeout_ms,
-        session.timeout_ms
+        session.timeout_ms + GRACE_MS
     );
 }
 
@@ -180,11 +181,38 @@ fn assert_pings_are_answered(
 }
 
 #[test]
-fn renewals_may_take_a_fifth_of_the_timeout() {
-    for (sid, one_way_ms) in [(1, 590), (3, 590), (4, 295)] {
-        assert_pings_are_answered((sid, false, &[]), EPHEMERAL, 1200, |c| {
+fn renewals_may_take_a_fifth_of_the_timeout_and_half_a_tick() {
+    for (sid, one_way_ms) in [(1, 840), (3, 840), (4, 420)] {
+        assert_pings_are_answered((sid, false, &[]), EPHEMERAL, 1800, |c| {
             c.delays_ms = (one_way_ms, one_way_ms)
         });
+    }
+}
+
+#[test]
+fn an_apache_successor_honours_the_grace_period() {
+    let (mut c, conn) = lock_holder((3, false, &[1, 2]), 2000);
+    c.run(300);
+    c.send(3, conn, -2, Request::Ping);
+    c.run(STEP_MS);
+    c.kill(3);
+    c.run(2500);
+    assert!(c.leader().is_some() && !has_expired(&c));
+    c.run(2000);
+    assert!(has_expired(&c));
+}
+
+#[test]
+fn an_apache_leader_grants_no_grace_period() {
+    for (like_apache, replies) in [(&[][..], 2), (&[3], 1)] {
+        let (mut c, conn) = lock_holder((1, false, like_apache), 2000);
+        c.run(300);
+        c.send(1, conn, -2, Request::Ping);
+        c.run(STEP_MS);
+        c.loses_touches = Some(1);
+        c.run(700);
+        c.send(1, conn, -2, Request::Ping);
+        assert_eq!(c.headers(conn).len(), replies);
     }
 }
 
@@ -220,7 +248,7 @@ fn a_handshake_that_gets_no_lease_is_closed_before_its_session_expires() {
     c.send(1, first, 2, Request::CloseSession);
     let (conn, session) = c.connect(1, None);
     c.send(1, conn, 1, create("/lock", EPHEMERAL));
-    c.delays_ms = (700, 700);
+    c.delays_ms = (900, 900);
     let conn = c.begin_to_connect(2, Some(&session));
     c.run(6000);
     assert!(matches!(c.take(conn)[..], [ClientEvent::Closed(_)]));

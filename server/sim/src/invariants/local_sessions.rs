@@ -35,6 +35,11 @@ impl LocalSessions {
         self.timeouts.insert(session, timeout_ms);
     }
 
+    /// Returns the timeout in the session's last connect response.
+    pub(crate) fn granted_ms(&self, session: SessionId) -> Option<u64> {
+        self.timeouts.get(&session).copied()
+    }
+
     /// Records that the client of `session` requested an ephemeral node.
     pub(crate) fn on_ephemeral_request(&mut self, session: SessionId) {
         self.wants_ephemeral.insert(session);

@@ -12,6 +12,9 @@
 //!
 //! The margin covers network delay and clock drift. The guarantee does not depend on when a failure is detected.
 //!
+//! A Quorate leader also grants a grace period (`session/tracker.rs`), which postpones the earliest expiry and lengthens
+//! the time to send by the same amount. It counts only as far as the session's logged timeout includes it.
+//!
 //! If too little of the lease is left, outgoing frames are withheld in order until a renewal, and later requests wait
 //! in the backlog (`backlog.rs`). A session without ephemeral nodes holds no lock, so nothing is withheld from it.
 //! Local sessions have no lease.
@@ -28,6 +31,7 @@ use super::{Clients, ReleasedRequests};
 use crate::db::Database;
 use crate::io::{ConnId, Output, Outputs};
 use crate::reply_frame::ReplyFrame;
+use crate::session::grace_max_ms;
 use crate::status::HoldEndReason;
 use crate::time::Mono;
 
@@ -79,6 +83,18 @@ fn twentieths(n: u64, timeout_ms: i32) -> u64 {
     full_timeout_ms(timeout_ms) * n / 20
 }
 
+/// The grace period that every leader grants a session when it takes office.
+fn logged_grace_ms(db: &Database, session: SessionId, timeout_ms: i32) -> u64 {
+    let logged_ms = db.session_timeout_ms(session).map_or(0, full_timeout_ms);
+    logged_ms
+        .saturating_sub(full_timeout_ms(timeout_ms))
+        .min(grace_max_ms(timeout_ms))
+}
+
+fn holds_lock(db: &Database, session: SessionId) -> bool {
+    db.ephemerals_of(session).next().is_some()
+}
+
 fn weight(frame: &ReplyFrame) -> u64 {
     frame.size() as u64 + FRAME_OVERHEAD
 }
@@ -97,6 +113,9 @@ pub(super) struct Lease {
     /// Invariant: once the session is established, no leader expires it before this time. Only a confirmed renewal
     /// extends it.
     valid_until: Mono,
+    /// Like `valid_until`, but with the grace period. It ends with the leader, because a touch to an Apache successor can
+    /// move the expiry earlier.
+    grace_until: Option<Mono>,
     /// The last time at which the client sent a frame, or was waiting for a reply from this server.
     last_active_at: Mono,
     /// The send time of the latest renewal, while it is in flight.
@@ -114,6 +133,7 @@ impl Lease {
     pub(super) fn new(now: Mono, timeout_ms: i32) -> Self {
         Self {
             valid_until: now.plus(full_timeout_ms(timeout_ms)),
+            grace_until: None,
             last_active_at: now,
             renewing_since: None,
             check_at: now,
@@ -140,6 +160,11 @@ impl Lease {
         now.plus(twentieths(part, timeout_ms)) <= self.valid_until
     }
 
+    fn permits_sending(&self, timeout_ms: i32, now: Mono) -> bool {
+        let needed = now.plus(twentieths(RESERVE, timeout_ms));
+        needed <= self.valid_until || Some(needed) <= self.grace_until
+    }
+
     pub(super) fn is_withholding(&self) -> bool {
         !self.withheld.is_empty()
     }
@@ -164,6 +189,14 @@ impl Lease {
     }
 }
 
+/// The lease that a connection gets once the leader confirms its renewal.
+#[derive(Debug)]
+struct Renewal {
+    conn: ConnId,
+    valid_until: Mono,
+    grace_ms: u64,
+}
+
 /// Batches the lease renewals of all connections. Batches are pipelined, and complete in order.
 #[derive(Debug, Default)]
 pub(super) struct Renewals {
@@ -172,8 +205,8 @@ pub(super) struct Renewals {
     due: Option<Mono>,
     /// The time at which the last renewal batch was sent.
     sent_at: Option<Mono>,
-    /// The batches in flight: the send time, and each connection with its new `valid_until` once the leader confirms.
-    in_flight: VecDeque<(Mono, Vec<(ConnId, Mono)>)>,
+    /// The batches in flight, each with its send time.
+    in_flight: VecDeque<(Mono, Vec<Renewal>)>,
     /// The time that the last batch took.
     latency_ms: u64,
     /// The next time to check whether each lease has lapsed. A renewal leaves the entry as it is.
@@ -240,6 +273,16 @@ impl Clients {
         }
     }
 
+    /// Requests the grace period for a lock holder that reconnects, so that a slow handshake needs no further round trip.
+    pub(crate) fn renew_during_handshake(&mut self, db: &Database, id: ConnId) {
+        if let Some(conn) = self.conns.get(&id)
+            && logged_grace_ms(db, conn.session, conn.timeout_ms) > 0
+            && holds_lock(db, conn.session)
+        {
+            self.renewals.request(id, 0, self.now);
+        }
+    }
+
     /// Discards the renewals in flight after the leader is lost. Connections request new ones when they resume.
     pub(crate) fn abort_renewal(&mut self) {
         self.renewals.in_flight.clear();
@@ -248,7 +291,7 @@ impl Clients {
             .values_mut()
             .filter_map(|conn| conn.lease.as_mut())
         {
-            lease.renewing_since = None;
+            (lease.renewing_since, lease.grace_until) = (None, None);
         }
     }
 
@@ -281,7 +324,7 @@ impl Clients {
             let is_active = !lease.has_left(RENEW_BELOW, timeout_ms, lease.last_active_at);
             if now < lapses_at {
                 self.renewals.schedule_check(id, lease, lapses_at);
-            } else if is_cut_off || is_active && db.ephemerals_of(conn.session).next().is_some() {
+            } else if is_cut_off || is_active && holds_lock(db, conn.session) {
                 self.close(id, "the leader did not confirm its session in time", out);
             } else {
                 self.renewals
@@ -315,8 +358,7 @@ impl Clients {
         };
         let is_ping = kind == FrameKind::PingReply;
         let is_allowed = !lease.is_withholding()
-            && (lease.has_left(RESERVE, conn.timeout_ms, self.now)
-                || db.ephemerals_of(conn.session).next().is_none());
+            && (lease.permits_sending(conn.timeout_ms, self.now) || !holds_lock(db, conn.session));
         if is_allowed {
             return true;
         }
@@ -380,7 +422,11 @@ impl Clients {
 
     /// Starts the next batch of lease renewals if it is due, and returns the sessions that the leader should keep
     /// alive, each with a timeout. [`Clients::end_renewal`] completes the batch.
-    pub(crate) fn begin_renewal(&mut self) -> Option<Vec<(SessionId, i32)>> {
+    pub(crate) fn begin_renewal(
+        &mut self,
+        db: &Database,
+        grace_ms: u64,
+    ) -> Option<Vec<(SessionId, i32)>> {
         let now = self.now;
         self.renewal_deadline().filter(|due| *due <= now)?;
         let (mut touches, mut batch) = (Vec::new(), Vec::new());
@@ -391,13 +437,21 @@ impl Clients {
                 continue;
             };
             if let Some(lease) = &mut conn.lease
-                && !lease.is_fresh(conn.timeout_ms, now)
+                && !(conn.established && lease.is_fresh(conn.timeout_ms, now))
                 && !lease.is_renewing(conn.timeout_ms, now)
                 && let Some(ms) = lease.renewal_ms(conn.timeout_ms, self.renewals.latency_ms, now)
             {
                 lease.renewing_since = Some(now);
-                touches.push((conn.session, i32::try_from(ms).unwrap_or(i32::MAX)));
-                batch.push((id, now.plus(ms)));
+                let grace_ms = grace_ms.min(logged_grace_ms(db, conn.session, conn.timeout_ms));
+                touches.push((
+                    conn.session,
+                    i32::try_from(ms + grace_ms).unwrap_or(i32::MAX),
+                ));
+                batch.push(Renewal {
+                    conn: id,
+                    valid_until: now.plus(ms),
+                    grace_ms,
+                });
             }
         }
         self.renewals.due = (!self.renewals.requested.is_empty()).then_some(now);
@@ -427,7 +481,12 @@ impl Clients {
             return released;
         };
         self.renewals.latency_ms = now.as_ms() - sent_at.as_ms();
-        for (id, valid_until) in batch {
+        for Renewal {
+            conn: id,
+            valid_until,
+            grace_ms,
+        } in batch
+        {
             let Some(conn) = self.conns.get_mut(&id) else {
                 continue;
             };
@@ -435,7 +494,7 @@ impl Clients {
                 continue;
             };
             if !all_alive && !lease.has_left(DRIFT, conn.timeout_ms, now) {
-                if db.ephemerals_of(conn.session).next().is_some() {
+                if holds_lock(db, conn.session) {
                     self.close(id, "its session may have expired", out);
                     continue;
                 }
@@ -444,10 +503,11 @@ impl Clients {
                 }
             }
             lease.valid_until = lease.valid_until.max(valid_until);
+            lease.grace_until = lease
+                .grace_until
+                .max(all_alive.then(|| valid_until.plus(grace_ms)));
             lease.renewing_since.take_if(|at| *at == sent_at);
-            if !lease.has_left(RESERVE, conn.timeout_ms, now)
-                && db.ephemerals_of(conn.session).next().is_some()
-            {
+            if !lease.permits_sending(conn.timeout_ms, now) && holds_lock(db, conn.session) {
                 // A client sends no pings while its connect response is withheld, so its lease is no longer renewed. Close
                 // the connection: the reconnect restarts the session timeout.
                 match lease.is_withholding() && lease.renewal_ms(conn.timeout_ms, 0, now).is_none()

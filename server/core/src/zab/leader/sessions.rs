@@ -27,9 +27,12 @@ impl Leading {
         if self.is_inactive() {
             return;
         }
+        let Stage::Broadcast(b) = &mut self.stage else {
+            return;
+        };
         let mut all_alive = true;
-        for (session, timeout_ms) in touches {
-            all_alive &= self.touch_session(*session, *timeout_ms, now);
+        for (session, for_ms) in touches {
+            all_alive &= b.sessions.extend(*session, *for_ms, now.mono);
         }
         let from = match renewer {
             Renewer::Local => None,
