@@ -28,17 +28,25 @@ impl Local {
             id,
             confirmed: None,
         };
+        // Only a forced config has a version from an epoch that no leader has begun.
+        let config = Zxid::from_wire(self.ensemble.version());
+        let is_forced =
+            config.counter() == 0 && config.epoch() > self.epochs.current && config.epoch() < epoch;
+        // An empty history starts a new lineage, unless a person has chosen this intact member to continue the old one.
+        let was_forced = timeline
+            .forks
+            .iter()
+            .any(|fork| fork.kind == ForkKind::ForcedRecovery);
+        let is_intact_member = self.has_vote() && self.has_history() && timeline.lineage.is_some();
+        let is_survivor = is_intact_member && (is_forced || was_forced);
+        let is_founding = base == Zxid::ZERO && !is_survivor;
         let mut lineage = match (timeline.lineage, inherited) {
-            _ if base == Zxid::ZERO || self.restored.is_some() => unconfirmed(id),
+            _ if is_founding || self.restored.is_some() => unconfirmed(id),
             (Some(own), _) if is_final || inherited.is_none_or(|id| id == own.id) => own,
             _ => unconfirmed(inherited.unwrap_or(id)),
         };
         lineage.confirmed = lineage.confirmed.or(confirms.then_some(epoch));
         timeline.lineage = Some(lineage);
-        // Only a forced config has a version from an epoch that no leader has begun.
-        let config = Zxid::from_wire(self.ensemble.version());
-        let is_forced =
-            config.counter() == 0 && config.epoch() > self.epochs.current && config.epoch() < epoch;
         if let Some(restored) = self.restored {
             let restore = timeline
                 .terms
@@ -51,7 +59,7 @@ impl Local {
                 at,
                 epoch: restored.epoch,
             }];
-        } else if is_forced && base > Zxid::ZERO {
+        } else if is_forced && !is_founding {
             timeline.push_fork(Fork {
                 id,
                 kind: ForkKind::ForcedRecovery,

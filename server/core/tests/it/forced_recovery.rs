@@ -1,7 +1,7 @@
 //! Tests recovery from the loss of a quorum: an administrator forces a membership in which one surviving server is the
 //! only voter.
 
-use zk_core::Input;
+use zk_core::{Blocker, Input};
 use zk_wire::client::Request;
 use zk_wire::client::request::ReconfigRequest;
 
@@ -108,4 +108,47 @@ fn who_was_left_behind_and_looks_takes_the_forced_members_from_the_leader() {
     c.run(LONG_MS);
     assert_eq!(c.leader(), Some(3));
     assert_eq!(ask(&mut c, 1, exists("/b", false)), -101);
+}
+
+/// A stopped ensemble in which server 3 took part in the founding, but has missed every transaction.
+fn survivor_without_transactions() -> Cluster {
+    let mut c = three();
+    c.transfer(3, Some(2));
+    c.run(LONG_MS);
+    c.kill(3);
+    assert_eq!(ask(&mut c, 1, create("/a", 0)), 0);
+    c.power_fails(&[1, 2]);
+    c.set_file(FORCED);
+    c
+}
+
+#[test]
+fn the_members_follow_a_survivor_without_transactions() {
+    for starts in [1, 2] {
+        let mut c = survivor_without_transactions();
+        for _ in 0..starts {
+            c.kill(3);
+            c.start(3);
+            c.run(LONG_MS);
+        }
+        c.start(1);
+        c.run(LONG_MS);
+        assert_eq!(c.status(1).blocker, None, "{starts} starts");
+        assert_eq!(ask(&mut c, 1, exists("/a", false)), -101);
+    }
+}
+
+#[test]
+fn the_members_refuse_a_survivor_whose_disk_was_replaced() {
+    let mut c = survivor_without_transactions();
+    c.wipe(3);
+    for sid in [3, 1] {
+        c.start(sid);
+        c.run(LONG_MS);
+    }
+    assert!(matches!(
+        c.status(1).blocker,
+        Some(Blocker::Conflict { .. })
+    ));
+    assert_eq!(c.durable(1), c.durable(2));
 }
