@@ -336,7 +336,7 @@ pub enum PeerEvent {
         /// The size limit that the request exceeds.
         limit: Oversized,
     },
-    /// This server gives up its role because its disk is stalled (as leader) or too far behind the quorum (as learner).
+    /// This server gives up its role because its disk is too slow (as leader) or too far behind the quorum (as learner).
     DiskTooSlow {
         /// The role that the server gives up.
         state: ServerState,

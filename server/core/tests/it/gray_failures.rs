@@ -135,3 +135,39 @@ fn a_reconnect_waits_only_for_the_writes_of_its_own_session() {
         );
     }
 }
+
+/// Keeps the backlog full for 12 s. The `slow` disks complete their writes every `flush_ms`, which is no stall.
+fn saturate(slow: &[i64], flush_ms: u64) -> Cluster {
+    let mut c = Cluster::new(THREE);
+    (c.sync_limit, c.session_timeout_ms) = (10, 20_000);
+    c.limits.disk_backlog_bytes = 2000;
+    (1..=3).for_each(|sid| c.start(sid));
+    c.run(3000);
+    let (conn, _) = c.connect(1, None);
+    slow.iter().for_each(|sid| c.hang_disk(*sid));
+    (1..=200).for_each(|xid| c.send(1, conn, xid, create(&format!("/{xid}"), 0)));
+    for _ in 0..12_000 / flush_ms {
+        c.run(flush_ms);
+        for &sid in slow {
+            c.heal_disk(sid);
+            c.hang_disk(sid);
+        }
+    }
+    c
+}
+
+#[test]
+fn a_leader_whose_slow_disk_keeps_pausing_the_writes_steps_down() {
+    let c = saturate(&[3], 2000);
+    assert_eq!(step_downs(&c, 3), 1);
+    assert_eq!(c.status(1).nodes, three().status(1).nodes + 200);
+}
+
+#[test]
+fn a_leader_with_a_full_backlog_stays_if_the_pauses_are_short_or_no_quorum_is_faster() {
+    for (slow, flush_ms) in [(&[3][..], 400), (&[2, 3], 2000), (&[1, 2, 3], 2000)] {
+        let c = saturate(slow, flush_ms);
+        assert!(c.status(3).disk_backlog_bytes > 1000, "{slow:?}");
+        assert_eq!((c.leader(), step_downs(&c, 3)), (Some(3), 0), "{slow:?}");
+    }
+}

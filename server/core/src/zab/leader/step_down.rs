@@ -1,4 +1,4 @@
-//! Steps down a leader that has failed or whose disk is stalled, so that another server can lead.
+//! Steps down a leader that has failed or whose disk is too slow, so that another server can lead.
 
 use zk_wire::election::ServerState;
 
@@ -10,7 +10,7 @@ use crate::local::ballot::Abstention;
 use crate::status::{ElectionCause, PeerEvent};
 use crate::time::{Mono, Now};
 
-/// Maximum timeout of a leadership transfer caused by a stalled disk, in ms.
+/// Maximum timeout of a leadership transfer caused by a slow disk, in ms.
 const TRANSFER_MAX_MS: u64 = 1_000;
 
 /// Ends a leadership that has failed. If the other voters are a quorum, this server briefly stays out of the next
@@ -61,7 +61,7 @@ impl Leading {
         Err(fail(why, local, out))
     }
 
-    /// Steps down if the leader's stalled disk blocks the ensemble, and a quorum of followers has long been ahead of it.
+    /// Steps down if the leader's slow disk blocks the ensemble, and a quorum of followers has long been ahead of it.
     /// Tries a leadership transfer once, and otherwise ends the role immediately.
     pub(super) fn check_disk(
         &mut self,
@@ -72,7 +72,7 @@ impl Leading {
         self.outpaced_since = self
             .is_outpaced(local)
             .then(|| self.outpaced_since.unwrap_or(now.mono));
-        if !local.is_disk_stalled() {
+        if !self.is_disk_slow(local, now) {
             self.is_stepping_down = false;
             return Ok(());
         }
@@ -97,7 +97,17 @@ impl Leading {
                 return self.continue_transfer(local, out);
             }
         }
-        Err(fail("its disk is stalled".into(), local, out))
+        Err(fail("its disk is too slow".into(), local, out))
+    }
+
+    /// Whether the current disk operation has taken long enough to justify a change of leader. With a full backlog,
+    /// every flush pauses all writes, so an established leader does not wait for a stall.
+    fn is_disk_slow(&self, local: &Local, now: Now) -> bool {
+        if self.stage.broadcast().is_none() {
+            return local.is_disk_stalled();
+        }
+        let is_overdue = |at: Mono| at.plus(local.cfg.tick_ms / 2) <= now.mono;
+        local.awake.may_time_out() && local.disk.busy_since().is_some_and(is_overdue)
     }
 
     /// Whether a quorum of followers has completed a write that the leader's disk has not.
