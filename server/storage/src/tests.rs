@@ -10,7 +10,9 @@ mod lost_data;
 mod purge;
 mod read_errors;
 mod scenarios;
+mod second_faults;
 mod std_fs;
+mod sync_rounds;
 mod tolerated_damage;
 
 use bytes::Bytes;

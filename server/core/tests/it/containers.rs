@@ -157,3 +157,28 @@ fn a_container_that_is_used_again_is_passed_over_and_costs_no_transaction() {
     assert!(has(&mut c, conn, "/second"));
     assert_eq!(c.status(3).zxid_logged, last);
 }
+
+#[test]
+fn a_cleanup_in_the_backlog_spares_a_container_that_earlier_writes_have_replaced() {
+    let mut c = Cluster::new(THREE);
+    c.kinds.container_check_interval_ms = 5000;
+    (c.sync_limit, c.session_timeout_ms) = (10, 20_000);
+    // One write that waits for the disk fills the backlog.
+    c.limits.disk_backlog_bytes = 500;
+    (1..=3).for_each(|sid| c.start(sid));
+    c.run(3000);
+    let (conn, _) = c.connect(1, None);
+    let container = || create(CreateOp::Container, "/c", 4, NO_TTL);
+    c.send(1, conn, 1, container());
+    c.send(1, conn, 2, create(CreateOp::Create, "/c/child", 0, NO_TTL));
+    c.hang_disk(3);
+    c.send(1, conn, 3, delete("/c/child"));
+    c.send(1, conn, 4, delete("/c"));
+    c.send(1, conn, 5, container());
+    c.run(4000);
+    assert_eq!(c.headers(conn), [(1, 0), (2, 0), (3, 0)]);
+    c.heal_disk(3);
+    c.run(100);
+    assert_eq!(c.headers(conn), [(4, 0), (5, 0)]);
+    assert!(has(&mut c, conn, "/c"));
+}

@@ -158,3 +158,20 @@ fn a_leader_that_sends_but_hears_nothing_is_replaced_in_about_two_seconds() {
     c.run(2500);
     assert_eq!(c.leader(), Some(2));
 }
+
+#[test]
+fn a_leader_that_stops_hearing_before_the_first_heartbeat_is_replaced_as_fast() {
+    let mut c = patient(2000);
+    c.power_fails(&[1, 2, 3]);
+    (1..=3).for_each(|sid| c.boot(sid));
+    c.run_until(|c| c.status(3).learners.iter().filter(|l| l.synced).count() == 2);
+    c.deaf = Some(3);
+    // Also lose the heartbeats that are already on their way.
+    c.pause(3);
+    c.run(0);
+    c.resume(3, |waiting| {
+        waiting.retain(|input| !matches!(input, Input::LearnerPacket { .. }))
+    });
+    c.run(2500);
+    assert_eq!(c.leader(), Some(2));
+}

@@ -1,0 +1,37 @@
+//! Tests a second fault that occurs before the first one is repaired.
+
+use super::*;
+
+/// Starts as a member of an ensemble does, and requires that recovery finds damage.
+#[track_caller]
+fn start_damaged(fs: &MemFs) -> Storage<MemFs> {
+    let mut storage = Storage::open(fs.clone(), config()).unwrap();
+    let error = storage.recover(&mut History::default()).unwrap_err();
+    assert!(error.is_damage(), "{error}");
+    storage.continue_without_data().unwrap();
+    storage
+}
+
+#[test]
+fn a_loss_that_only_the_unsynced_mark_revealed_is_found_again_after_a_power_loss() {
+    let fs = MemFs::default();
+    let (mut storage, ..) = start(&fs, config()).unwrap();
+    log(&mut storage, &[z(1, 1)]);
+    drop(storage);
+    fs.delete("/data/version-2/log.100000001");
+    start_damaged(&fs);
+    fs.lose_power_keeping(|_| false);
+    start_damaged(&fs);
+}
+
+#[test]
+fn a_leader_can_replace_the_lost_snapshot_of_an_interrupted_installation() {
+    let fs = MemFs::default();
+    start(&fs, config()).unwrap();
+    fs.put("/data/version-2/quorate.install", b"100000005\n");
+    let last = z(1, 9);
+    start_damaged(&fs)
+        .replace_history(last, [body(&[last])], (last, 0))
+        .unwrap();
+    assert_eq!(start(&fs, config()).unwrap().2, [last]);
+}
