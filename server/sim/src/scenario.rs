@@ -1,6 +1,6 @@
 //! Scripted combinations of precisely timed faults that random injection would almost never produce.
 //!
-//! They test what happens to in-flight requests when a server loses its leader.
+//! They test what happens to in-flight requests when a server loses its leader, and to syncs on a deposed leader.
 
 use crate::client::Client;
 use crate::endpoint::Host;
@@ -37,6 +37,10 @@ impl World {
         };
         self.no_faults_until = self.cx.q.now() + SCENARIO_US;
         self.cx.checks.counts.faults += 1;
+        let leader_has_client = self.clients.values().any(|c| c.server() == Some(leader));
+        if leader_has_client && self.scenario_dice.percent(25) {
+            return self.depose_unnoticed(leader, &sids);
+        }
         let left_behind = self.scenario_dice.percent(60);
         let now = self.cx.q.now();
         self.cx.trace.record(
@@ -53,6 +57,25 @@ impl World {
         } else {
             self.one_way_link(sid, leader);
         }
+    }
+
+    /// Partitions the leader, and resets its connections only at the other servers, which elect a successor at once. The
+    /// old leader's clients only sync and read, because a write that cannot commit would block all later syncs.
+    fn depose_unnoticed(&mut self, leader: u8, sids: &[u8]) {
+        self.start_read_phase(leader);
+        let (cx, us) = (&mut self.cx, self.scenario_dice.between(300_000, 900_000));
+        cx.trace
+            .record(cx.q.now(), "scenario", u64::from(leader), &[], || {
+                "deposed".to_owned()
+            });
+        for sid in sids.iter().filter(|sid| **sid != leader) {
+            cx.net
+                .reset_between(&mut cx.q, Host::Server(*sid), Host::Server(leader), us);
+        }
+        // Start the partition 1 us later, so that it does not block the resets.
+        let links = links_between(&[leader], sids);
+        cx.q.after(1, Event::Partition { links, us });
+        cx.q.after(us, Event::ResumeWorkload);
     }
 
     /// Partitions server `sid` from the other servers while it has requests in flight, and then from its clients. The
