@@ -273,8 +273,9 @@ pub enum DiskOp {
         /// Encoded transaction.
         raw: Bytes,
     },
-    /// Write the file `acceptedEpoch`.
-    AcceptedEpoch(Epoch),
+    /// Write the file `acceptedEpoch`. The timeline is a hint, which makes a later [`DiskOp::Timeline`] with the same
+    /// value faster.
+    AcceptedEpoch(Epoch, Option<Box<Timeline>>),
     /// Write the file `currentEpoch`.
     CurrentEpoch(Epoch),
     /// Persist the committed config, and the proposed config if there is a newer one.

@@ -24,6 +24,7 @@ use zk_wire::election::ServerState;
 use zk_wire::membership::Role;
 use zk_wire::quorum::Heartbeat;
 use zk_wire::recovery::SetAside;
+use zk_wire::timeline::Timeline;
 use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, SessionId, Sid, Xid, Zxid};
 
@@ -360,10 +361,12 @@ impl Local {
         created.map(|entry| entry.txn.header.session).collect()
     }
 
-    /// Writes `acceptedEpoch`, the promise to follow no leader of an epoch before `epoch`.
+    /// Writes `acceptedEpoch`, the promise to follow no leader of an epoch before `epoch`. `expected` is the timeline
+    /// with which the epoch would begin.
     pub(crate) fn accept_epoch(
         &mut self,
         epoch: Epoch,
+        expected: Option<Timeline>,
         after: Option<OnDurable>,
         out: &mut Outputs,
     ) {
@@ -373,7 +376,8 @@ impl Local {
             "epoch {epoch} is accepted after {accepted}"
         );
         self.epochs.accepted = epoch;
-        self.submit_to_disk(DiskOp::AcceptedEpoch(epoch), after, out);
+        let op = DiskOp::AcceptedEpoch(epoch, expected.map(Box::new));
+        self.submit_to_disk(op, after, out);
     }
 
     /// Writes `currentEpoch`. The initial history of `epoch` must already have been submitted to the disk.

@@ -44,6 +44,7 @@ pub struct Executor<F: Fs> {
     storage: Storage<F>,
     policy: RecoveryPolicy,
     has_unflushed: bool,
+    has_unsynced_timeline: bool,
     /// The last operation that was executed.
     last: DiskSeq,
     /// The last operation whose completion has yet to be reported.
@@ -57,6 +58,7 @@ impl<F: Fs> Executor<F> {
             storage,
             policy,
             has_unflushed: false,
+            has_unsynced_timeline: false,
             last: DiskSeq::default(),
             unreported: None,
         }
@@ -83,14 +85,22 @@ impl<F: Fs> Executor<F> {
         if !matches!(op, DiskOp::Append { .. }) {
             self.flush(host)?;
         }
+        // These two sync the recovered log together with their own files.
+        if !matches!(op, DiskOp::AcceptedEpoch(..) | DiskOp::Append { .. }) {
+            self.storage.sync_deferred()?;
+        }
         match op {
             DiskOp::Append { zxid, raw } => {
                 self.storage.append(zxid, &raw)?;
                 self.has_unflushed = true;
             }
-            DiskOp::AcceptedEpoch(epoch) => self.storage.write_accepted_epoch(epoch)?,
+            DiskOp::AcceptedEpoch(epoch, None) => self.storage.write_accepted_epoch(epoch)?,
+            DiskOp::AcceptedEpoch(epoch, Some(next)) => self.storage.prepare_epoch(epoch, *next)?,
             DiskOp::CurrentEpoch(epoch) => self.storage.write_current_epoch(epoch)?,
-            DiskOp::Timeline(timeline) => self.storage.write_timeline(&timeline)?,
+            DiskOp::Timeline(timeline) => {
+                self.storage.switch_timeline(&timeline)?;
+                self.has_unsynced_timeline = true;
+            }
             DiskOp::Config(configs) => host.write_configs(&configs)?,
             DiskOp::MarkOutvoted => self.storage.mark_diverged()?,
             DiskOp::AbandonHistory => self.storage.abandon_history()?,
@@ -144,10 +154,13 @@ impl<F: Fs> Executor<F> {
     }
 
     fn flush(&mut self, host: &mut impl Host<F>) -> Result<(), StorageError> {
-        match std::mem::take(&mut self.has_unflushed) {
-            true => host.flush(&mut self.storage),
-            false => Ok(()),
+        if std::mem::take(&mut self.has_unflushed) {
+            host.flush(&mut self.storage)?;
         }
+        if std::mem::take(&mut self.has_unsynced_timeline) {
+            self.storage.sync_deferred()?;
+        }
+        Ok(())
     }
 
     /// Runs an operation that has its own completion, after reporting the earlier ones.

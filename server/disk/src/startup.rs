@@ -45,7 +45,8 @@ pub fn has_other_voters(membership: &Membership, sid: Sid) -> bool {
 }
 
 /// Recovers the state through `sink`, which is or wraps [`RecoveryPolicy::builder`]. Of a damaged history, the result
-/// has the part that can be read, and the files stay unchanged.
+/// has the part that can be read, and the files stay unchanged. Transactions that were never flushed are durable once the
+/// first disk operation is.
 ///
 /// # Errors
 /// Fails on an I/O error. Fails on damage if this is the only voter, unless a person has accepted the loss.
@@ -87,7 +88,7 @@ fn recover_history<F: Fs>(
     sink: &mut (impl RecoverySink + BorrowMut<RecoveryBuilder>),
 ) -> Result<Recovery, StorageError> {
     let is_alone = storage.config().sole_voter;
-    let result = storage.recover(sink);
+    let result = storage.recover_deferring_sync(sink);
     let builder: RecoveryBuilder = std::mem::take(sink.borrow_mut());
     let is_accepted =
         is_alone && LossRequest::new(storage.fs().clone(), &storage.config().data_dir).take()?;

@@ -169,7 +169,7 @@ impl Process {
                 cx.checks.history.set_log_end(sid, zxid);
                 Ok(())
             }
-            DiskOp::AcceptedEpoch(epoch) | DiskOp::CurrentEpoch(epoch) => {
+            DiskOp::AcceptedEpoch(epoch, _) | DiskOp::CurrentEpoch(epoch) => {
                 trace(cx, "epoch", sid, &epoch.0.to_le_bytes(), || {
                     format!("{op:?}")
                 });

@@ -136,6 +136,9 @@ impl Server {
             },
         );
         cx.on_recovered(self.sid, &recovery)?;
+        if !storage.has_unsynced_history() {
+            cx.checks.on_recovery_synced(self.sid);
+        }
         cx.checks.total_order.starts_at(self.sid, end);
         let now = self.now(cx);
         let version = config.membership.as_ref().map_or(0, |m| m.version);

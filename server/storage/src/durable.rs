@@ -16,34 +16,77 @@ use crate::fs::{Fs, FsFile};
 /// Fails on an I/O error.
 pub fn replace<F: Fs>(fs: &F, path: &Path, content: &[u8]) -> Result<(), StorageError> {
     let tmp = tmp_path(path);
-    let mut file = fs.create(&tmp).on("create", &tmp)?;
-    file.write_all_at(content, 0).on("write", &tmp)?;
-    file.sync().on("sync", &tmp)?;
+    create(fs, &tmp, content)?.sync().on("sync", &tmp)?;
     publish(fs, &tmp, path)
 }
 
-/// Like [`replace`], but with one fsync instead of two if only one byte changes, because such a write cannot tear.
-/// After a process crash, the file must be synced before its content is relied on.
-pub(crate) fn update<F: Fs>(fs: &F, path: &Path, content: &[u8]) -> Result<(), StorageError> {
-    let old = StorageError::none_if_damaged(read_bytes(fs, path, content.len() as u64))?;
-    let is_atomic = old.is_some_and(|old| {
-        old.len() == content.len() && old.iter().zip(content).filter(|(a, b)| a != b).count() == 1
-    });
-    if !is_atomic {
-        return replace(fs, path, content);
-    }
-    let mut file = match fs.open_write(path) {
-        Err(e) if e.kind() == io::ErrorKind::PermissionDenied => return replace(fs, path, content),
-        other => other.on("open", path)?,
-    };
+/// Creates or overwrites a file, without an fsync.
+pub(crate) fn create<F: Fs>(fs: &F, path: &Path, content: &[u8]) -> Result<F::File, StorageError> {
+    let mut file = fs.create(path).on("create", path)?;
     file.write_all_at(content, 0).on("write", path)?;
-    file.sync().on("sync", path)
+    Ok(file)
 }
 
-/// Fsyncs files and directories that need no order, so that a slow disk is waited for only once.
-pub(crate) fn sync_all<F: Fs>(fs: &F, paths: &[PathBuf]) -> Result<(), StorageError> {
-    let mut results = fs.sync_all(paths).into_iter().zip(paths);
-    results.try_for_each(|(result, path)| result.on("sync", path))
+/// Like [`replace`], but syncs `round` at the same time. A change of one byte cannot tear, so it is written in place.
+/// After a process crash, the file must be synced before its content is relied on.
+pub(crate) fn update<F: Fs>(
+    fs: &F,
+    path: &Path,
+    content: &[u8],
+    round: &mut SyncRound,
+) -> Result<(), StorageError> {
+    let old = StorageError::none_if_damaged(read_bytes(fs, path, content.len() as u64))?;
+    let is_atomic = old.is_some_and(|old| {
+        old.len() == content.len() && old.iter().zip(content).filter(|(a, b)| a != b).count() <= 1
+    });
+    match is_atomic.then(|| fs.open_write(path)) {
+        Some(Err(e)) if e.kind() == io::ErrorKind::PermissionDenied => {}
+        Some(opened) => {
+            let mut file = opened.on("open", path)?;
+            file.write_all_at(content, 0).on("write", path)?;
+            return round.sync_with(fs, &mut file, path);
+        }
+        None => {}
+    }
+    let tmp = tmp_path(path);
+    round.sync_with(fs, &mut create(fs, &tmp, content)?, &tmp)?;
+    publish(fs, &tmp, path)
+}
+
+/// Files and directories whose fsyncs need no order. They run concurrently, so a slow disk is waited for only once.
+#[derive(Debug, Default)]
+pub(crate) struct SyncRound(Vec<PathBuf>);
+
+impl SyncRound {
+    pub(crate) fn add(&mut self, path: &Path) {
+        if !self.0.iter().any(|added| added == path) {
+            self.0.push(path.to_owned());
+        }
+    }
+
+    /// Fsyncs all paths, and empties the round.
+    pub(crate) fn sync<F: Fs>(&mut self, fs: &F) -> Result<(), StorageError> {
+        let paths = std::mem::take(&mut self.0);
+        if paths.is_empty() {
+            return Ok(());
+        }
+        let mut results = fs.sync_all(&paths).into_iter().zip(&paths);
+        results.try_for_each(|(result, path)| result.on("sync", path))
+    }
+
+    /// Like [`SyncRound::sync`], and includes `file`, which is open at `path`.
+    pub(crate) fn sync_with<F: Fs>(
+        &mut self,
+        fs: &F,
+        file: &mut F::File,
+        path: &Path,
+    ) -> Result<(), StorageError> {
+        if self.0.is_empty() {
+            return file.sync().on("sync", path);
+        }
+        self.add(path);
+        self.sync(fs)
+    }
 }
 
 /// Renames an already synced file to its final name and fsyncs the directory.

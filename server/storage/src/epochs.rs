@@ -4,11 +4,11 @@
 //! Loading follows Apache's `QuorumPeer.loadDataBase`, with one more recoverable case: if a server logged transactions
 //! of an accepted epoch and crashed before writing `currentEpoch`, that epoch becomes its current epoch.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use zk_wire::{Epoch, Zxid};
 
-use crate::durable;
+use crate::durable::{self, SyncRound};
 use crate::error::{IoContext, StorageError};
 use crate::fs::Fs;
 
@@ -16,25 +16,27 @@ pub(crate) const ACCEPTED: &str = "acceptedEpoch";
 pub(crate) const CURRENT: &str = "currentEpoch";
 const LEN_MAX: u64 = 64;
 
-/// Durably writes the epoch file `name` (`acceptedEpoch` or `currentEpoch`).
+/// Durably writes the epoch file `name` (`acceptedEpoch` or `currentEpoch`), and syncs `round` at the same time.
 pub(crate) fn write<F: Fs>(
     fs: &F,
     dir: &Path,
     name: &str,
     epoch: Epoch,
+    round: &mut SyncRound,
 ) -> Result<(), StorageError> {
-    durable::update(fs, &dir.join(name), epoch.to_string().as_bytes())
+    durable::update(fs, &dir.join(name), epoch.to_string().as_bytes(), round)
 }
 
-/// Returns the paths to sync at a start, so that the epochs and the mark that a crashed process wrote are durable.
-pub(crate) fn paths_to_sync<F: Fs>(fs: &F, dir: &Path) -> Result<Vec<PathBuf>, StorageError> {
-    let mut paths = vec![dir.to_owned()];
+/// Returns the fsyncs that make the epochs and the mark of a crashed process durable.
+pub(crate) fn unsynced<F: Fs>(fs: &F, dir: &Path) -> Result<SyncRound, StorageError> {
+    let mut round = SyncRound::default();
+    round.add(dir);
     for path in [ACCEPTED, CURRENT, crate::mark::FILE].map(|name| dir.join(name)) {
         if fs.len(&path).on("access", &path)?.is_some() {
-            paths.push(path);
+            round.add(&path);
         }
     }
-    Ok(paths)
+    Ok(round)
 }
 
 /// Returns the accepted and the current epoch, after checking them against each other and against `last`, the last zxid

@@ -68,6 +68,20 @@ impl Evidence {
         })
     }
 
+    /// Whether the mark proves that both epochs and the timeline are durable, and they need no change for a history that
+    /// ends at `last`.
+    pub(crate) fn is_settled(&self, last: Zxid) -> bool {
+        let Self { mark, timeline, .. } = self;
+        let mut fitted = timeline.clone();
+        fitted.truncate(last);
+        self.is_current
+            && self.epoch_files == [Some(mark.accepted), Some(mark.current)]
+            && timeline.epoch == mark.current
+            && fitted == *timeline
+            && mark.durable <= last
+            && last.epoch() <= mark.current
+    }
+
     /// Fails if the end of an epoch, or a whole epoch, is missing in the middle of the log.
     pub(crate) fn check_no_hole(&self, dirs: &Dirs, scan: &Scan) -> Result<(), StorageError> {
         for &(earlier, later) in &scan.epoch_changes {

@@ -109,13 +109,7 @@ pub trait Fs: Clone + Send + 'static {
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 
     /// Fsyncs files and directories in no particular order, and concurrently if possible. Returns the result for each.
-    fn sync_all(&self, paths: &[PathBuf]) -> Vec<io::Result<()>> {
-        let sync = |path: &PathBuf| match self.is_dir(path)? {
-            true => self.sync_dir(path),
-            false => self.open_write(path)?.sync(),
-        };
-        paths.iter().map(sync).collect()
-    }
+    fn sync_all(&self, paths: &[PathBuf]) -> Vec<io::Result<()>>;
 
     /// Checks that this process may write to the directory, without modifying it.
     ///

@@ -18,6 +18,7 @@
 //! - [`Storage::append`] only buffers. After [`Storage::flush`], all appended transactions are durable, including the
 //!   directory entry of their log file.
 //! - Epoch writes and snapshot installations are atomic, and durable when the call returns.
+//! - Fsyncs that need no order run concurrently. `storage/epoch_change.rs` lists the rounds of joining a leader.
 //! - A truncation is durable when the call returns. A crash during it leaves a prefix of the old history, without gaps.
 //! - A failed write or fsync poisons the [`Storage`]: the contents of the disk are unknown, even if a second fsync
 //!   succeeds.

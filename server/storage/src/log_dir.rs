@@ -13,7 +13,7 @@ use crate::fs::Fs;
 use crate::install;
 use crate::recovery::Dirs;
 
-const BESIDE_LOG: &str = "quorate.log-dir";
+pub(crate) const BESIDE_LOG: &str = "quorate.log-dir";
 const BESIDE_SNAPSHOTS: &str = "quorate.has-log-dir";
 
 fn exists<F: Fs>(fs: &F, file: &Path) -> Result<bool, StorageError> {
@@ -37,6 +37,13 @@ pub(crate) fn check<F: Fs>(fs: &F, dirs: &Dirs) -> Result<(), StorageError> {
         reason: "this server had a separate log directory; set dataLogDir and mount its volume"
             .to_owned(),
     })
+}
+
+/// Whether [`record`] has nothing to change.
+pub(crate) fn is_recorded<F: Fs>(fs: &F, dirs: &Dirs) -> Result<bool, StorageError> {
+    let is_separate = dirs.log != dirs.snap;
+    Ok(exists(fs, &dirs.log.join(BESIDE_LOG))? == is_separate
+        && exists(fs, &dirs.snap.join(BESIDE_SNAPSHOTS))? == is_separate)
 }
 
 /// Creates the marker files that record a separate log directory, or removes them if the log is not separate. Call only

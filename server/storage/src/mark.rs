@@ -126,7 +126,7 @@ struct Latest<F: Fs> {
 struct Synced<F: Fs> {
     file: F::File,
     spare: usize,
-    /// True until the first fsync. The previous process may have died between writing a slot and its fsync.
+    /// Whether the previous process may have left a slot unsynced, so that the other one must not be overwritten yet.
     is_inherited: bool,
     mark: Mark,
 }
@@ -191,11 +191,27 @@ impl<F: Fs> MarkFile<F> {
             file,
             spare,
             mark,
-            is_inherited: true,
+            is_inherited: false,
         });
         let file = fs.open_write(path).on("open", path)?;
         *lock(&self.latest) = Some(Latest { file, record });
         Ok(())
+    }
+
+    /// Like [`MarkFile::open`], for a file that recovery has not synced yet.
+    pub(crate) fn open_unsynced(&self, fs: &F) -> Result<(), StorageError> {
+        if lock(&self.latest).is_none() {
+            self.open(fs, Zxid::ZERO)?;
+            if let Some(synced) = &mut *lock(&self.synced) {
+                synced.is_inherited = true;
+            }
+        }
+        Ok(())
+    }
+
+    /// The epoch that is known to be durable in `currentEpoch`.
+    pub(crate) fn current_epoch(&self) -> Option<Epoch> {
+        Some(lock(&self.latest).as_ref()?.record.mark.current)
     }
 
     /// Changes the mark without an fsync. After lowering a field, call [`MarkFile::lower`].

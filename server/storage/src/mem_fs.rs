@@ -63,6 +63,7 @@ struct Disk {
     mutations: CallCounter,
     syncs: CallCounter,
     reads: CallCounter,
+    sync_rounds: usize,
 }
 
 impl Disk {
@@ -120,6 +121,12 @@ impl MemFs {
     #[must_use]
     pub fn file_syncs(&self) -> usize {
         self.disk().syncs.calls
+    }
+
+    /// Number of fsyncs of files and directories so far. Concurrent ones count once.
+    #[must_use]
+    pub fn sync_rounds(&self) -> usize {
+        self.disk().sync_rounds
     }
 
     /// Sets a crash point: `calls` more mutating calls succeed, and all later ones fail.

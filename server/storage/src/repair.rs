@@ -1,6 +1,6 @@
 //! The write phase of recovery: cleans up after a crash, once the read-only scan has succeeded.
 
-use crate::durable;
+use crate::durable::{self, SyncRound};
 use crate::epochs;
 use crate::error::{IoContext, StorageError};
 use crate::fs::{Fs, FsFile};
@@ -10,9 +10,9 @@ use crate::set_aside;
 use crate::snapshot::pristine;
 use crate::txnlog::format as log_format;
 
-/// Makes the files match the state that `scan` recovered, and syncs them: after a process crash, that state may exist
-/// only in the page cache.
-pub(crate) fn repair<F: Fs>(fs: &F, dirs: &Dirs, scan: &Scan) -> Result<(), StorageError> {
+/// Makes the files match the state that `scan` recovered. Returns the fsyncs that make this state durable: after a
+/// process crash, it may exist only in the page cache.
+pub(crate) fn repair<F: Fs>(fs: &F, dirs: &Dirs, scan: &Scan) -> Result<SyncRound, StorageError> {
     let Dirs { snap, log } = dirs;
     if let Some(pending) = &scan.pending {
         install::finish(fs, dirs, pending)?;
@@ -34,18 +34,18 @@ pub(crate) fn repair<F: Fs>(fs: &F, dirs: &Dirs, scan: &Scan) -> Result<(), Stor
         durable::remove(fs, &log_format::path(log, *name))?;
         fs.sync_dir(log).on("sync", log)?;
     }
-    let mut unsynced = epochs::paths_to_sync(fs, snap)?;
-    unsynced.extend((log != snap).then(|| log.clone()));
+    let mut unsynced = epochs::unsynced(fs, snap)?;
+    unsynced.add(log);
     if let Some((name, end)) = scan.end.last {
         let path = log_format::path(log, name);
         let mut file = fs.open_write(&path).on("open", &path)?;
         file.set_len(end).on("cut", &path)?;
-        unsynced.push(path);
+        unsynced.add(&path);
     }
     for name in fs.list(snap).on("list", snap)? {
         if name.starts_with("quorate-") && name.ends_with(".tmp") {
             durable::remove(fs, &snap.join(name))?;
         }
     }
-    durable::sync_all(fs, &unsynced)
+    Ok(unsynced)
 }

@@ -114,8 +114,20 @@ pub fn finish_commit<F: Fs>(fs: &F, data_dir: &Path, log_dir: &Path) -> Result<(
         if let Some(epoch) = epoch {
             let accepted = epochs::read(fs, &to, epochs::ACCEPTED)?;
             let accepted = accepted.map_or(epoch, |accepted| accepted.max(epoch));
-            epochs::write(fs, &to, epochs::ACCEPTED, accepted)?;
-            epochs::write(fs, &to, epochs::CURRENT, epoch)?;
+            epochs::write(
+                fs,
+                &to,
+                epochs::ACCEPTED,
+                accepted,
+                &mut durable::SyncRound::default(),
+            )?;
+            epochs::write(
+                fs,
+                &to,
+                epochs::CURRENT,
+                epoch,
+                &mut durable::SyncRound::default(),
+            )?;
         }
         // Move the snapshot last: once it is in place, a retry after a crash finds data and does not write the epoch
         // files.
@@ -202,8 +214,22 @@ mod tests {
         // Simulate a crash after only the epoch files were written.
         let to = dir.join(SUBDIR);
         fs::create_dir(&to).unwrap();
-        epochs::write(&StdFs, &to, epochs::ACCEPTED, Epoch(9)).unwrap();
-        epochs::write(&StdFs, &to, epochs::CURRENT, Epoch(9)).unwrap();
+        epochs::write(
+            &StdFs,
+            &to,
+            epochs::ACCEPTED,
+            Epoch(9),
+            &mut durable::SyncRound::default(),
+        )
+        .unwrap();
+        epochs::write(
+            &StdFs,
+            &to,
+            epochs::CURRENT,
+            Epoch(9),
+            &mut durable::SyncRound::default(),
+        )
+        .unwrap();
         assert_eq!(start(dir).0, z(9, 3));
         // Simulate a crash after the snapshot was moved, but before `restored.taken` was removed.
         fs::create_dir_all(dir.join(COMMITTED).join(SUBDIR)).unwrap();

@@ -1,23 +1,25 @@
 //! [`Storage`], the handle through which a server reads and writes its data and log directories.
 
+mod epoch_change;
 mod recover;
 mod rewrite;
 
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use zk_wire::Zxid;
 use zk_wire::timeline::Timeline;
 use zk_wire::txn::Txn;
-use zk_wire::{Epoch, Zxid};
 
 use crate::config::StorageConfig;
-use crate::durable;
+use crate::durable::{self, SyncRound};
 use crate::epochs;
 use crate::error::{IoContext, StorageError};
 use crate::files;
 use crate::fs::Fs;
 use crate::identity::Identity;
 use crate::job::{Generation, SnapshotJob};
+use crate::log_dir;
 use crate::mark::{self, MarkFile};
 use crate::recovery::Dirs;
 use crate::snapshot::pristine;
@@ -63,6 +65,12 @@ pub struct Storage<F: Fs> {
     /// The end of the history that the last recovery read without finding a hole or corruption, if it did.
     readable_to: Option<Zxid>,
     mark: MarkFile<F>,
+    /// The deferred fsyncs, which run concurrently with the next one that is waited for.
+    round: SyncRound,
+    /// The end of the recovered history, while its fsync is deferred. The mark is raised to it afterwards.
+    recovered_to: Option<Zxid>,
+    /// The timeline that is durable under its temporary name.
+    staged_timeline: Option<Timeline>,
     generation: Generation,
     _locks: Vec<F::Lock>,
 }
@@ -99,8 +107,12 @@ impl<F: Fs> Storage<F> {
         }
         let mut locks = Vec::new();
         for dir in all {
-            // Skip the fsync of the parent if `quorate.mark` exists: that file is created only in a durable directory.
-            let mark = dir.join(crate::mark::FILE);
+            // Skip the fsync of the parent if this file exists: it is created only in a durable directory.
+            let mark = dir.join(if *dir == dirs.snap {
+                mark::FILE
+            } else {
+                log_dir::BESIDE_LOG
+            });
             if !fs.is_dir(dir).on("access", dir)? || fs.len(&mark).on("access", &mark)?.is_none() {
                 durable::create_dirs(&fs, dir)?;
             }
@@ -116,6 +128,9 @@ impl<F: Fs> Storage<F> {
         Ok(Self {
             writer: LogWriter::new(fs.clone(), dirs.log.clone(), config.prealloc_bytes),
             mark: MarkFile::new(&dirs.snap),
+            round: SyncRound::default(),
+            recovered_to: None,
+            staged_timeline: None,
             readable_to: None,
             fs,
             config,
@@ -177,21 +192,21 @@ impl<F: Fs> Storage<F> {
         }
         let result = self
             .ensure_snapshot()
-            .and_then(|()| self.writer.append(zxid, raw));
+            .and_then(|()| self.writer.append(zxid, raw, &mut self.round));
         self.poison_on_io_error(result)?;
         self.last = Some(zxid);
         Ok(())
     }
 
-    /// Makes all appended transactions durable with one fdatasync. Does no I/O if nothing was appended.
+    /// Makes all appended transactions durable with one fdatasync, and runs the deferred fsyncs at the same time.
     ///
     /// # Errors
     /// Fails on an I/O error. Any transaction appended since the last flush may then be lost.
     pub fn flush(&mut self) -> Result<(), StorageError> {
         self.check_not_poisoned()?;
-        let result = match self.writer.flush() {
+        let result = match self.writer.flush(&mut self.round) {
             Ok(true) => self.record_flush(),
-            other => other.map(|_| ()),
+            other => other.and_then(|_| self.sync_deferred()),
         };
         self.poison_on_io_error(result)
     }
@@ -202,16 +217,38 @@ impl<F: Fs> Storage<F> {
     /// Fails on an I/O error, like [`Storage::flush`].
     pub fn roll(&mut self) -> Result<(), StorageError> {
         self.check_not_poisoned()?;
-        let result = match self.writer.roll() {
+        let result = match self.writer.roll(&mut self.round) {
             Ok(true) => self.record_flush(),
-            other => other.map(|_| ()),
+            other => other.and_then(|_| self.sync_deferred()),
         };
+        self.poison_on_io_error(result)
+    }
+
+    /// Whether the recovered history has transactions after the mark, whose fsync is still deferred.
+    pub fn has_unsynced_history(&self) -> bool {
+        self.recovered_to.is_some()
+    }
+
+    /// Runs the fsyncs that [`Storage::recover_deferring_sync`] or [`Storage::switch_timeline`] has deferred, if any.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub fn sync_deferred(&mut self) -> Result<(), StorageError> {
+        self.check_not_poisoned()?;
+        let result = self
+            .round
+            .sync(&self.fs)
+            .and_then(|()| match self.recovered_to.take() {
+                Some(last) => self.mark.update(|mark| mark.durable = last),
+                None => Ok(()),
+            });
         self.poison_on_io_error(result)
     }
 
     /// Raises the mark to the end of the log, which has just become durable.
     fn record_flush(&mut self) -> Result<(), StorageError> {
         let last = self.last_zxid()?;
+        self.recovered_to = None;
         self.mark.update(|mark| {
             assert!(
                 mark.durable <= last,
@@ -221,36 +258,6 @@ impl<F: Fs> Storage<F> {
             mark.durable = last;
         })?;
         self.remove_initialize()
-    }
-
-    /// Durably writes the `acceptedEpoch` file.
-    ///
-    /// # Errors
-    /// Fails on an I/O error.
-    pub fn write_accepted_epoch(&mut self, epoch: Epoch) -> Result<(), StorageError> {
-        self.write_epoch(epochs::ACCEPTED, epoch)?;
-        let result = self.mark.update(|mark| mark.accepted = epoch);
-        self.poison_on_io_error(result)
-    }
-
-    /// Durably writes the `currentEpoch` file.
-    ///
-    /// # Errors
-    /// Fails on an I/O error.
-    pub fn write_current_epoch(&mut self, epoch: Epoch) -> Result<(), StorageError> {
-        self.write_epoch(epochs::CURRENT, epoch)?;
-        let result = self.mark.update(|mark| mark.current = epoch);
-        self.poison_on_io_error(result)
-    }
-
-    /// Durably writes the timeline. The history on disk must be a prefix of the one that it describes.
-    ///
-    /// # Errors
-    /// Fails on an I/O error.
-    pub fn write_timeline(&mut self, timeline: &Timeline) -> Result<(), StorageError> {
-        self.check_not_poisoned()?;
-        let result = timeline::write(&self.fs, &self.dirs.snap.join(timeline::FILE), timeline);
-        self.poison_on_io_error(result)
     }
 
     /// Durably creates the `initialize` file, which tells later starts that the directory is empty by design and not
@@ -271,12 +278,6 @@ impl<F: Fs> Storage<F> {
         self.poison_on_io_error(result)?;
         self.has_initialize_file = true;
         Ok(())
-    }
-
-    fn write_epoch(&mut self, name: &str, epoch: Epoch) -> Result<(), StorageError> {
-        self.check_not_poisoned()?;
-        let result = epochs::write(&self.fs, &self.dirs.snap, name, epoch);
-        self.poison_on_io_error(result)
     }
 
     /// Prepares a snapshot of the state at `zxid`, which [`SnapshotJob::run`] can write on any thread.

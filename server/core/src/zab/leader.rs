@@ -220,7 +220,7 @@ impl Leading {
         local.continue_history(local.next_timeline(epoch, None, true), out);
         local.custody.commit_history(local.last_logged);
         if local.restored.is_some() {
-            local.accept_epoch(epoch, None, out);
+            local.accept_epoch(epoch, None, None, out);
             local.begin_epoch(epoch, None, out);
             local.db.begin_epoch(Zxid::new(epoch, 0));
         }

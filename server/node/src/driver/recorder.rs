@@ -110,7 +110,7 @@ impl Recorder {
                     .history
                     .record_snapshot(state.last_applied(), at_ms);
             }
-            DiskOp::AcceptedEpoch(_)
+            DiskOp::AcceptedEpoch(..)
             | DiskOp::CurrentEpoch(_)
             | DiskOp::ReadLog { .. }
             | DiskOp::Config(_)

@@ -44,8 +44,15 @@ impl Checks {
         self.damage.on_mark_changed(sid, to);
     }
 
+    /// Records that the recovered log of server `sid` must survive any crash from now on.
+    pub(crate) fn on_recovery_synced(&mut self, sid: u8) {
+        self.durability.recovery_synced(sid);
+        self.damage.on_recovery_synced(sid);
+    }
+
     /// Records an operation that must survive any crash from now on.
     pub(crate) fn on_disk_op_durable(&mut self, sid: u8, op: &DiskOp) -> CheckResult {
+        self.on_recovery_synced(sid);
         match op {
             DiskOp::Append { zxid, .. } => self.durability.synced(sid, *zxid),
             DiskOp::InstallSnapshot { state, .. } => {
@@ -53,7 +60,7 @@ impl Checks {
                 self.damage.on_files_replaced(sid);
                 self.on_resynced(sid);
             }
-            DiskOp::AcceptedEpoch(epoch) => self.epochs.accepted(sid, *epoch)?,
+            DiskOp::AcceptedEpoch(epoch, _) => self.epochs.accepted(sid, *epoch)?,
             DiskOp::CurrentEpoch(epoch) => {
                 self.epochs.current(sid, *epoch)?;
                 self.on_resynced(sid);
@@ -100,6 +107,7 @@ impl Checks {
                 self.ledger.except(Exception::MarkWindow);
             }
             self.durability.synced(sid, end);
+            self.durability.defer_after(sid, kept);
             self.epochs.forget(sid);
             return Ok(());
         }
@@ -113,6 +121,7 @@ impl Checks {
             return Ok(());
         }
         self.durability.recovered(sid, end, &self.history)?;
+        self.durability.defer_after(sid, kept);
         self.history.set_log_end(sid, end);
         self.history
             .check_digest(sid, end, recovery.database.digest())

@@ -20,7 +20,7 @@ pub(crate) struct DamageReports {
     unread: BTreeSet<u8>,
     /// For each server with an unsynced change of its mark, the end of its history at the last sync.
     unsynced: BTreeMap<u8, Zxid>,
-    /// The same for each server that may have lost that change since its last recovery.
+    /// The same for each server that may have lost that change and has not raised its mark again.
     lagging: BTreeMap<u8, Zxid>,
 }
 
@@ -51,8 +51,17 @@ impl DamageReports {
 
     /// Records that the mark of server `sid` may have fallen back to its last sync.
     pub(crate) fn lose_unsynced(&mut self, sid: u8) {
-        self.lagging
-            .extend(self.unsynced.get(&sid).map(|end| (sid, *end)));
+        if let Some(end) = self.unsynced.get(&sid) {
+            let lagging = self.lagging.entry(sid).or_insert(*end);
+            *lagging = (*end).min(*lagging);
+        }
+    }
+
+    /// Records that server `sid` has synced its recovered log, and raised the mark to its end.
+    pub(crate) fn on_recovery_synced(&mut self, sid: u8) {
+        if let Some(end) = self.lagging.remove(&sid) {
+            self.on_mark_changed(sid, end);
+        }
     }
 
     pub(crate) fn mark_lags(&self, sid: u8) -> bool {
@@ -61,10 +70,7 @@ impl DamageReports {
 
     /// Records a recovery up to `end`. Returns whether it may have missed damage after that zxid.
     pub(crate) fn on_recovered(&mut self, sid: u8, end: Zxid) -> bool {
-        let is_in_window = self
-            .lagging
-            .remove(&sid)
-            .is_some_and(|synced| synced <= end);
+        let is_in_window = self.lagging.get(&sid).is_some_and(|synced| *synced <= end);
         self.unread.remove(&sid) && is_in_window
     }
 

@@ -18,6 +18,9 @@ const NAME: &str = "durability";
 #[derive(Debug, Default)]
 pub(crate) struct Durability {
     durable: BTreeMap<u8, Zxid>,
+    /// The end of each recovered log with transactions that were never flushed. They count towards no quorum until the
+    /// server has completed a disk operation.
+    unflushed: BTreeMap<u8, Zxid>,
     /// The target zxid of each truncation or snapshot install that is in progress or was interrupted by a crash.
     /// Recovery may return either the old or the new history.
     truncations: BTreeMap<u8, Zxid>,
@@ -45,12 +48,14 @@ impl Durability {
     /// Drops the durable log position of server `sid`, whose previous data is no longer used.
     pub(crate) fn forget(&mut self, sid: u8) {
         self.durable.remove(&sid);
+        self.unflushed.remove(&sid);
         self.truncations.remove(&sid);
     }
 
     /// Swaps the records of two servers whose disks were swapped.
     pub(crate) fn swap_disks(&mut self, a: u8, b: u8) {
         super::swap_servers(&mut self.durable, a, b);
+        super::swap_servers(&mut self.unflushed, a, b);
         super::swap_servers(&mut self.truncations, a, b);
     }
 
@@ -67,7 +72,23 @@ impl Durability {
     /// Records that the log of server `sid` is durable up to `zxid`.
     pub(crate) fn synced(&mut self, sid: u8, zxid: Zxid) {
         self.truncations.remove(&sid);
+        self.unflushed.remove(&sid);
         self.durable.insert(sid, zxid);
+    }
+
+    /// Records that the log that server `sid` has just recovered had been flushed only up to `flushed`.
+    pub(crate) fn defer_after(&mut self, sid: u8, flushed: Zxid) {
+        let end = self.end(sid);
+        self.unflushed.remove(&sid);
+        if flushed < end {
+            self.unflushed.insert(sid, end);
+            self.durable.insert(sid, flushed);
+        }
+    }
+
+    /// Records that the whole recovered log of server `sid` is durable.
+    pub(crate) fn recovery_synced(&mut self, sid: u8) {
+        self.durable.extend(self.unflushed.remove_entry(&sid));
     }
 
     /// Records that server `sid` has started to replace its history with one that ends at `to`.

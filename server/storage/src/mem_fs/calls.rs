@@ -68,6 +68,7 @@ impl FsFile for MemFile {
     fn sync(&mut self) -> io::Result<()> {
         let mut disk = self.fs.disk();
         disk.count_mutation()?;
+        disk.sync_rounds += 1;
         if disk.syncs.count() {
             disk.inode(self.inode)?.fail_sync();
             return Err(io::Error::other("the disk takes nothing"));
@@ -226,8 +227,20 @@ impl Fs for MemFs {
         let mut disk = self.disk();
         disk.require_dir(dir)?;
         disk.count_mutation()?;
+        disk.sync_rounds += 1;
         disk.names.sync(dir);
         Ok(())
+    }
+
+    fn sync_all(&self, paths: &[PathBuf]) -> Vec<io::Result<()>> {
+        let sync = |path: &PathBuf| match self.is_dir(path)? {
+            true => self.sync_dir(path),
+            false => self.open_write(path)?.sync(),
+        };
+        let before = self.sync_rounds();
+        let results = paths.iter().map(sync).collect();
+        self.disk().sync_rounds = before + 1;
+        results
     }
 
     fn check_writable(&self, dir: &Path) -> io::Result<()> {

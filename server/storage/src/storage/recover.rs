@@ -9,7 +9,7 @@ use crate::evidence::Evidence;
 use crate::fs::Fs;
 use crate::mark::Mark;
 use crate::recovery::{self, Recovered, Scan, ScanOptions};
-use crate::{epochs, log_dir, outvoted, repair};
+use crate::{epochs, log_dir, outvoted, repair, timeline};
 
 impl<F: Fs> Storage<F> {
     /// Loads the newest valid snapshot and replays the log into `sink`, then truncates any torn write. Must be called
@@ -18,9 +18,21 @@ impl<F: Fs> Storage<F> {
     /// # Errors
     /// Fails on an I/O error, or if the data is damaged. Damage leaves the directory unchanged.
     pub fn recover(&mut self, sink: &mut dyn RecoverySink) -> Result<Recovered, StorageError> {
-        let result = self
-            .check_not_poisoned()
-            .and_then(|()| self.try_recover(sink));
+        let recovered = self.recover_deferring_sync(sink)?;
+        self.sync_deferred()?;
+        Ok(recovered)
+    }
+
+    /// Like [`Storage::recover`], but the transactions that a crashed process never flushed may become durable only with
+    /// the next flush or write of an epoch. They must not be acknowledged before.
+    ///
+    /// # Errors
+    /// Fails like [`Storage::recover`].
+    pub fn recover_deferring_sync(
+        &mut self,
+        sink: &mut dyn RecoverySink,
+    ) -> Result<Recovered, StorageError> {
+        let result = self.sync_deferred().and_then(|()| self.try_recover(sink));
         self.poison_on_io_error(result)
     }
 
@@ -40,7 +52,7 @@ impl<F: Fs> Storage<F> {
             ..
         } = Evidence::read(&self.fs, &self.dirs.snap)?;
         let (accepted_epoch, current_epoch) = self.surviving_epochs(mark)?;
-        crate::durable::sync_all(&self.fs, &epochs::paths_to_sync(&self.fs, &self.dirs.snap)?)?;
+        epochs::unsynced(&self.fs, &self.dirs.snap)?.sync(&self.fs)?;
         // Transactions after the end of a fully readable history are gone. Behind other damage, they may still exist.
         let committed = self
             .readable_to
@@ -102,12 +114,23 @@ impl<F: Fs> Storage<F> {
         let empty = scan.snapshot.is_none();
         self.has_initialize_file = !self.initialize_files()?.is_empty();
         let trusted = !empty || self.has_initialize_file;
-        repair::repair(&self.fs, &self.dirs, &scan)?;
-        log_dir::record(&self.fs, &self.dirs)?;
-        if !empty {
-            self.remove_initialize()?;
+        self.round = repair::repair(&self.fs, &self.dirs, &scan)?;
+        // Any other write of the recovery must follow the fsyncs. The only voter serves without asking anybody.
+        if evidence.is_settled(scan.last)
+            && !(empty || self.has_initialize_file || self.config.sole_voter)
+            && log_dir::is_recorded(&self.fs, &self.dirs)?
+        {
+            self.mark.commit_point().set(evidence.mark.committed);
+            self.mark.open_unsynced(&self.fs)?;
+            self.recovered_to = Some(scan.last).filter(|last| *last > evidence.mark.durable);
+        } else {
+            self.sync_deferred()?;
+            log_dir::record(&self.fs, &self.dirs)?;
+            if !empty {
+                self.remove_initialize()?;
+            }
+            self.renew_evidence(&mut evidence, scan.last, current_epoch.unwrap_or_default())?;
         }
-        self.renew_evidence(&mut evidence, scan.last, current_epoch.unwrap_or_default())?;
         self.writer = self.new_writer();
         self.last = Some(scan.last);
         self.has_snapshot = !empty;
@@ -156,6 +179,10 @@ impl<F: Fs> Storage<F> {
         last: Zxid,
         current: Epoch,
     ) -> Result<(), StorageError> {
+        if evidence.is_current {
+            let (stored, [accepted, _]) = (&mut evidence.timeline, evidence.epoch_files);
+            timeline::redo_rename(&self.fs, &self.dirs.snap, stored, last.epoch(), accepted)?;
+        }
         let stored = evidence.timeline.clone();
         evidence.timeline.truncate(last);
         evidence.timeline.epoch = evidence.timeline.epoch.max(current);

@@ -1,15 +1,17 @@
 //! Appends to the log with group commit: batches records into preallocated files, with one fdatasync per flush.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use zk_wire::Zxid;
 use zk_wire::txn::Txn;
 
 use super::format::{self, HEADER_LEN, WATERMARK_AT};
-use crate::durable;
+use crate::durable::{self, SyncRound};
 use crate::error::{IoContext, StorageError};
 use crate::fs::{Fs, FsFile};
 
+/// The name of the next log file until its first record is appended.
+const STAGED: &str = "quorate-next.tmp";
 /// Batch size in bytes at which buffered records are written without waiting for a flush, to bound memory use.
 const BATCH_LEN_MAX: usize = 1 << 20;
 /// Bytes by which the synced offset must advance before the log header's copy of it (the watermark) is updated. This
@@ -31,6 +33,8 @@ pub(crate) struct LogWriter<F: Fs> {
     prealloc: u64,
     /// The current log file. `None` until the first append, and after a roll.
     open: Option<OpenLog<F>>,
+    /// Whether the file `STAGED` is written.
+    is_staged: bool,
     /// Framed records that are not written yet.
     batch: Vec<u8>,
     /// Whether the file has writes that are not yet synced.
@@ -57,6 +61,7 @@ impl<F: Fs> LogWriter<F> {
             dir,
             prealloc,
             open: None,
+            is_staged: false,
             batch: Vec::new(),
             dirty: false,
         }
@@ -68,7 +73,50 @@ impl<F: Fs> LogWriter<F> {
         open + self.batch.len() as u64
     }
 
-    pub(crate) fn append(&mut self, zxid: Zxid, body: &[u8]) -> Result<(), StorageError> {
+    /// Writes the header of the next log file, unless a file is open or staged. Returns true if it did: `round` must then
+    /// be synced before the next append, because a crash could otherwise leave a log without a header.
+    pub(crate) fn stage(&mut self, round: &mut SyncRound) -> Result<bool, StorageError> {
+        if self.open.is_some() || self.is_staged {
+            return Ok(false);
+        }
+        let path = self.dir.join(STAGED);
+        let mut file = durable::create(&self.fs, &path, &format::header(0))?;
+        file.set_len(HEADER_LEN as u64 + self.prealloc)
+            .on("extend", &path)?;
+        round.add(&path);
+        self.is_staged = true;
+        Ok(true)
+    }
+
+    /// Opens the log file that starts with `first`. Its name becomes durable with `round`.
+    fn open_next(
+        &mut self,
+        first: Zxid,
+        round: &mut SyncRound,
+    ) -> Result<OpenLog<F>, StorageError> {
+        if self.stage(round)? {
+            round.sync(&self.fs)?;
+        }
+        let (staged, path) = (self.dir.join(STAGED), format::path(&self.dir, first));
+        self.fs.rename(&staged, &path).on("rename", &staged)?;
+        self.is_staged = false;
+        round.add(&self.dir);
+        Ok(OpenLog {
+            file: self.fs.open_write(&path).on("open", &path)?,
+            path,
+            end: HEADER_LEN as u64,
+            len: HEADER_LEN as u64 + self.prealloc,
+            written: HEADER_LEN as u64,
+            watermark: 0,
+        })
+    }
+
+    pub(crate) fn append(
+        &mut self,
+        zxid: Zxid,
+        body: &[u8],
+        round: &mut SyncRound,
+    ) -> Result<(), StorageError> {
         if body.len() > format::BODY_LEN_MAX as usize || body.len() < Txn::HEADER_LEN {
             let why = format!(
                 "transaction {zxid} has {} bytes, but the log takes {} to {}",
@@ -79,7 +127,7 @@ impl<F: Fs> LogWriter<F> {
             return Err(StorageError::Config(why));
         }
         if self.open.is_none() {
-            self.open = Some(OpenLog::create(&self.fs, &self.dir, zxid, self.prealloc)?);
+            self.open = Some(self.open_next(zxid, round)?);
         }
         format::encode_record(body, &mut self.batch);
         // #[gamma::skip(relational.ge_to_gt, reason = "the mutant only delays a write until the flush")]
@@ -89,11 +137,11 @@ impl<F: Fs> LogWriter<F> {
         Ok(())
     }
 
-    /// Makes all appended records durable. Returns true if there was anything to sync.
-    pub(crate) fn flush(&mut self) -> Result<bool, StorageError> {
+    /// Makes all appended records durable, together with `round`. Returns false and syncs nothing if there are none.
+    pub(crate) fn flush(&mut self, round: &mut SyncRound) -> Result<bool, StorageError> {
         self.write_batch()?;
         if let (true, Some(open)) = (self.dirty, &mut self.open) {
-            open.file.sync().on("sync", &open.path)?;
+            round.sync_with(&self.fs, &mut open.file, &open.path)?;
             self.dirty = false;
             return Ok(true);
         }
@@ -102,11 +150,11 @@ impl<F: Fs> LogWriter<F> {
 
     /// Syncs and closes the current log file, trimming its preallocated space. The next append starts a new file.
     /// Returns true if records became durable.
-    pub(crate) fn roll(&mut self) -> Result<bool, StorageError> {
+    pub(crate) fn roll(&mut self, round: &mut SyncRound) -> Result<bool, StorageError> {
         self.write_batch()?;
         if let Some(mut open) = self.open.take() {
             open.file.set_len(open.end).on("cut", &open.path)?;
-            open.file.sync().on("sync", &open.path)?;
+            round.sync_with(&self.fs, &mut open.file, &open.path)?;
         }
         Ok(std::mem::take(&mut self.dirty))
     }
@@ -137,29 +185,6 @@ impl<F: Fs> LogWriter<F> {
 }
 
 impl<F: Fs> OpenLog<F> {
-    /// Creates a log file, and makes its header and name durable before any record is written. Otherwise a crash could
-    /// leave a last log file that Apache rejects.
-    fn create(fs: &F, dir: &Path, first: Zxid, prealloc: u64) -> Result<Self, StorageError> {
-        let path = format::path(dir, first);
-        let mut file = fs.create(&path).on("create", &path)?;
-        file.write_all_at(&format::header(0), 0)
-            .on("write", &path)?;
-        let len = HEADER_LEN as u64 + prealloc;
-        // #[gamma::skip(relational.gt_to_ge, reason = "without preallocation, set_len keeps the current length")]
-        if prealloc > 0 {
-            file.set_len(len).on("extend", &path)?;
-        }
-        durable::sync_all(fs, &[path.clone(), dir.to_owned()])?;
-        Ok(Self {
-            path,
-            file,
-            end: HEADER_LEN as u64,
-            len,
-            written: HEADER_LEN as u64,
-            watermark: 0,
-        })
-    }
-
     /// Writes the synced offset `end` to the header (the watermark) if the stored value lags by at least
     /// `WATERMARK_LAG`. Call only when all written data is synced.
     fn update_watermark(&mut self) -> Result<(), StorageError> {
@@ -199,12 +224,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = LogWriter::new(StdFs, dir.path().to_owned(), prealloc);
         let mut expected = format::header(0).to_vec();
-        let mut ahead = Vec::new();
+        let (mut ahead, mut round) = (Vec::new(), SyncRound::default());
         for (zxid, len) in (1..).zip(lens) {
             let body = vec![7; *len];
             format::encode_record(&body, &mut expected);
-            writer.append(Zxid::from_u64(zxid), &body).unwrap();
-            assert!(writer.flush().unwrap());
+            writer
+                .append(Zxid::from_u64(zxid), &body, &mut round)
+                .unwrap();
+            assert!(writer.flush(&mut round).unwrap());
             let open = writer.open.as_ref().unwrap();
             let file = std::fs::read(&open.path).unwrap();
             let (records, rest) = file.split_at(expected.len());

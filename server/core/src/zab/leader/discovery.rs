@@ -158,7 +158,8 @@ impl Leading {
             .timeline
             .lineage
             .is_some_and(|lineage| lineage.confirmed.is_none());
-        local.accept_epoch(epoch, Some(OnDurable::EpochPromised), out);
+        let expected = Some(self.timeline.clone());
+        local.accept_epoch(epoch, expected, Some(OnDurable::EpochPromised), out);
         let waiting: Vec<LinkId> = self
             .links
             .iter()

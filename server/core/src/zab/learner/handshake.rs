@@ -140,7 +140,8 @@ impl Learner {
         let reply = local.epoch_for_leader();
         self.stage = Stage::Promising { epoch, reply };
         self.last_zxid = local.reported_zxid();
-        local.accept_epoch(epoch, Some(OnDurable::AckEpoch(self.link)), out);
+        let expected = Some(local.timeline_under(self.offer(epoch)));
+        local.accept_epoch(epoch, expected, Some(OnDurable::AckEpoch(self.link)), out);
         Ok(())
     }
 

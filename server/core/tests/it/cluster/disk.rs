@@ -79,7 +79,7 @@ impl Disk {
                 self.initialize = false;
                 self.log.push(raw);
             }
-            DiskOp::AcceptedEpoch(epoch) => self.accepted = epoch,
+            DiskOp::AcceptedEpoch(epoch, _) => self.accepted = epoch,
             DiskOp::CurrentEpoch(epoch) => self.current = epoch,
             DiskOp::Truncate { to, .. } => {
                 self.log.retain(|raw| Txn::zxid_of(raw).unwrap() <= to);

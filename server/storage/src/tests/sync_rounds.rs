@@ -1,0 +1,132 @@
+//! Tests how many serial fsyncs it takes to join a leader, and that the concurrent ones need no order.
+
+use zk_wire::timeline::Term;
+
+use super::*;
+
+/// The timeline of `epoch`, if each earlier epoch has two transactions.
+fn timeline(epoch: u32) -> Timeline {
+    let mut timeline = Timeline::default();
+    for n in 1..=epoch {
+        let base = if n == 1 { Zxid::ZERO } else { z(n - 1, 2) };
+        timeline.push_term(Term {
+            id: n.into(),
+            epoch: Epoch(n),
+            base,
+        });
+    }
+    timeline
+}
+
+fn layouts() -> [StorageConfig; 2] {
+    ["/data", "/log"].map(|dir| StorageConfig {
+        log_dir: dir.into(),
+        sole_voter: false,
+        ..config()
+    })
+}
+
+/// Makes the calls of a learner that receives one transaction.
+fn join(storage: &mut Storage<MemFs>, timeline: &Timeline) -> Result<(), StorageError> {
+    let zxid = Zxid::new(timeline.epoch, 1);
+    storage.prepare_epoch(timeline.epoch, timeline.clone())?;
+    storage.switch_timeline(timeline)?;
+    storage.append(zxid, &txn(zxid, 2000))?;
+    storage.flush()?;
+    storage.write_current_epoch(timeline.epoch)
+}
+
+/// The disk of a server that was killed between the write and the fsync of its second transaction.
+fn killed(config: &StorageConfig) -> MemFs {
+    let fs = MemFs::default();
+    let (mut storage, ..) = start(&fs, config.clone()).unwrap();
+    join(&mut storage, &timeline(1)).unwrap();
+    storage.append(z(1, 2), &txn(z(1, 2), 20)).unwrap();
+    fs.set_crash_point(1);
+    storage.flush().unwrap_err();
+    fs.copy()
+}
+
+fn restart(fs: &MemFs, config: &StorageConfig) -> Result<Storage<MemFs>, StorageError> {
+    let mut storage = Storage::open(fs.clone(), config.clone())?;
+    storage.recover_deferring_sync(&mut History::default())?;
+    Ok(storage)
+}
+
+#[test]
+fn a_restart_and_an_election_each_take_three_rounds() {
+    let under_apache = Timeline {
+        epoch: Epoch(2),
+        ..timeline(1)
+    };
+    for config in layouts() {
+        for next in [&timeline(2), &under_apache] {
+            let fs = killed(&config);
+            let mut storage = restart(&fs, &config).unwrap();
+            join(&mut storage, next).unwrap();
+            assert_eq!(fs.sync_rounds(), 3);
+            let mut next = next.clone();
+            next.push_term(Term {
+                id: 3,
+                epoch: Epoch(3),
+                base: z(2, 1),
+            });
+            join(&mut storage, &next).unwrap();
+            assert_eq!(fs.sync_rounds(), 6);
+        }
+    }
+}
+
+#[test]
+fn a_restart_within_an_epoch_takes_two_rounds() {
+    for config in layouts() {
+        let fs = killed(&config);
+        let mut storage = restart(&fs, &config).unwrap();
+        log(&mut storage, &[z(1, 3)]);
+        storage.write_current_epoch(Epoch(1)).unwrap();
+        assert_eq!(fs.sync_rounds(), 2);
+    }
+}
+
+#[test]
+fn the_write_of_either_epoch_makes_the_recovered_log_durable() {
+    for write in [Storage::write_accepted_epoch, Storage::write_current_epoch] {
+        let [config, _] = layouts();
+        let fs = killed(&config);
+        write(&mut restart(&fs, &config).unwrap(), Epoch(1)).unwrap();
+        fs.lose_power_keeping(|_| false);
+        assert_eq!(start(&fs, config).unwrap().2, [z(1, 1), z(1, 2)]);
+    }
+}
+
+/// Cuts the power after `calls` calls of a rejoin, and checks the next recovery. Returns whether the rejoin was complete.
+fn interrupt(
+    fs: &MemFs,
+    config: &StorageConfig,
+    next: &Timeline,
+    calls: usize,
+    rng: &mut SeededRng,
+) -> bool {
+    fs.set_crash_point(calls);
+    let joined = restart(fs, config).and_then(|mut storage| join(&mut storage, next));
+    rng.cut_power(fs, Tearing::Sectors);
+    let (_, found, history) = start(fs, config.clone()).unwrap();
+    assert_eq!(history[0], z(1, 1));
+    if joined.is_ok() || found.current_epoch == Some(Epoch(2)) {
+        assert_eq!(history, [z(1, 1), z(1, 2), z(2, 1)]);
+        assert_eq!(found.timeline, *next);
+    }
+    joined.is_ok()
+}
+
+#[test]
+fn no_power_loss_leaves_an_epoch_without_its_history_or_its_timeline() {
+    let (mut rng, mut rewritten) = (SeededRng::new(1), timeline(2));
+    rewritten.terms[0].id = 7;
+    for config in layouts() {
+        let fs = killed(&config);
+        for next in [&timeline(2), &rewritten].repeat(30) {
+            assert!((0..100).any(|calls| interrupt(&fs.copy(), &config, next, calls, &mut rng)));
+        }
+    }
+}
