@@ -145,8 +145,7 @@ impl Comparison {
     }
 
     fn verdict(&self) -> Verdict {
-        let fsync = Schedule::generate(self.seed).restart_fsync();
-        verdict::judge(&self.rounds, self.lineup == Lineup::Quorate, fsync)
+        verdict::judge(&self.rounds, self.lineup == Lineup::Quorate)
     }
 }
 
@@ -169,7 +168,7 @@ fn report(comparisons: &[Comparison]) -> Result<()> {
             }
         }
         match verdict {
-            Verdict::Passed | Verdict::Excused(_) | Verdict::ExcusedFlushes => {}
+            Verdict::Passed | Verdict::Excused(_) => {}
             Verdict::Undecided => undecided += 1,
             Verdict::Worse(_) | Verdict::Broken(_) => failed.push((seed, lineup)),
         }

@@ -274,18 +274,6 @@ impl Schedule {
         schedule
     }
 
-    /// The duration of an fsync if a killed server restarts while all disks stay slow, and otherwise 0.
-    pub(super) fn restart_fsync(&self) -> u64 {
-        if let [lasting, outage] = self.faults.as_slice()
-            && let Effect::SlowDisk { fsync } = lasting.effect
-            && lasting.time.end == FOREVER
-            && outage.effect == Effect::Kill
-        {
-            return fsync;
-        }
-        0
-    }
-
     /// The time at which the last transient fault ends.
     pub(super) fn healed_at(&self) -> u64 {
         let ends = self.faults.iter().map(|fault| fault.time.end);

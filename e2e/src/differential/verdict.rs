@@ -101,17 +101,13 @@ pub(super) enum Verdict {
     Worse(Vec<Measure>),
     /// These measures were worse only for lock holders, which Apache kept serving after they had lost their locks.
     Excused(Vec<Measure>),
-    /// The recovery was slower only by two flushes of a restart, which Apache omits at the cost of durability: those of
-    /// the recovered log, and of a new log's directory.
-    ExcusedFlushes,
     /// Quorate broke a guarantee in some round, regardless of Apache's result.
     Broken(Measure),
 }
 
 /// Judges rounds of Apache's result and the other lineup's. `is_pure` is true if the latter has only Quorate servers.
 /// The rounds after the first [`ROUNDS`] are of the escalated schedule, and count only for the guarantees.
-/// `restart_fsync_ms` is the duration of an fsync while a server restarts.
-pub(super) fn judge(rounds: &[[Measurements; 2]], is_pure: bool, restart_fsync_ms: u64) -> Verdict {
+pub(super) fn judge(rounds: &[[Measurements; 2]], is_pure: bool) -> Verdict {
     for measure in [
         Measure::LostWrites,
         Measure::LockOverlap,
@@ -121,16 +117,11 @@ pub(super) fn judge(rounds: &[[Measurements; 2]], is_pure: bool, restart_fsync_m
             return Verdict::Broken(measure);
         }
     }
-    let exceeds = |measure: Measure, allowance: u64| {
-        rounds.iter().take(ROUNDS).all(|[apache, other]| {
-            other.get(measure) > measure.tolerated(apache.get(measure)) + allowance
-        })
-    };
-    let is_worse = |measure: Measure| exceeds(measure, 0);
-    // On slow disks, the time without writes grows with the length of the trial.
-    let is_due_to_flushes = |measure: &Measure| {
-        matches!(measure, Measure::Recovery | Measure::WithoutWrites)
-            && !exceeds(*measure, 2 * restart_fsync_ms)
+    let is_worse = |measure: Measure| {
+        rounds
+            .iter()
+            .take(ROUNDS)
+            .all(|[apache, other]| other.get(measure) > measure.tolerated(apache.get(measure)))
     };
     let worse: Vec<_> = Measure::ALL.into_iter().filter(|m| is_worse(*m)).collect();
     let only_hits_holders = |measure: &Measure| {
@@ -144,8 +135,6 @@ pub(super) fn judge(rounds: &[[Measurements; 2]], is_pure: bool, restart_fsync_m
         Verdict::Passed
     } else if rounds.len() < ROUNDS {
         Verdict::Undecided
-    } else if worse.iter().all(is_due_to_flushes) {
-        Verdict::ExcusedFlushes
     } else if !worse.iter().all(only_hits_holders) {
         Verdict::Worse(worse)
     } else if apache_overlaps {
@@ -171,13 +160,13 @@ mod tests {
 
     #[test]
     fn only_a_difference_beyond_the_margin_is_repeated() {
-        assert_eq!(judge(&[], true, 0), Verdict::Undecided);
+        assert_eq!(judge(&[], true), Verdict::Undecided);
         assert_eq!(
-            judge(&[round(Disconnects, [20, 24])], true, 0),
+            judge(&[round(Disconnects, [20, 24])], true),
             Verdict::Passed
         );
         assert_eq!(
-            judge(&[round(Disconnects, [20, 25])], true, 0),
+            judge(&[round(Disconnects, [20, 25])], true),
             Verdict::Undecided
         );
     }
@@ -185,38 +174,31 @@ mod tests {
     #[test]
     fn the_same_measure_must_be_worse_in_every_round() {
         let mut rounds = vec![round(Recovery, [0, 9000]); ROUNDS];
-        assert_eq!(judge(&rounds, true, 0), Verdict::Worse(vec![Recovery]));
+        assert_eq!(judge(&rounds, true), Verdict::Worse(vec![Recovery]));
         rounds[2] = round(Disconnects, [0, 9]);
-        assert_eq!(judge(&rounds, true, 0), Verdict::Passed);
+        assert_eq!(judge(&rounds, true), Verdict::Passed);
     }
 
     #[test]
     fn an_overlap_on_apache_excuses_only_the_lock_holders() {
         let mut rounds = vec![round(Disconnects, [0, 9]); ROUNDS];
-        assert_eq!(judge(&rounds, true, 0), Verdict::Undecided);
+        assert_eq!(judge(&rounds, true), Verdict::Undecided);
         rounds.extend(vec![round(LockOverlap, [0, 0]); ROUNDS]);
-        assert_eq!(judge(&rounds, true, 0), Verdict::Worse(vec![Disconnects]));
+        assert_eq!(judge(&rounds, true), Verdict::Worse(vec![Disconnects]));
         rounds[ROUNDS][0].values.insert(LockOverlap, 500);
-        assert_eq!(judge(&rounds, true, 0), Verdict::Excused(vec![Disconnects]));
+        assert_eq!(judge(&rounds, true), Verdict::Excused(vec![Disconnects]));
         for [_, other] in &mut rounds {
             other.values.insert(Measure::LocklessDisconnects, 3);
         }
-        assert_eq!(judge(&rounds, true, 0), Verdict::Worse(vec![Disconnects]));
-    }
-
-    #[test]
-    fn a_restart_excuses_at_most_two_flushes() {
-        let verdict = |ms| judge(&vec![round(Recovery, [0, ms]); ROUNDS], true, 1000);
-        assert_eq!(verdict(3500), Verdict::ExcusedFlushes);
-        assert_eq!(verdict(3501), Verdict::Worse(vec![Recovery]));
+        assert_eq!(judge(&rounds, true), Verdict::Worse(vec![Disconnects]));
     }
 
     #[test]
     fn a_broken_guarantee_fails_at_once_even_if_apache_is_worse() {
         for measure in [LostWrites, LockOverlap] {
             let rounds = [round(measure, [50, 1])];
-            assert_eq!(judge(&rounds, true, 0), Verdict::Broken(measure));
-            assert_eq!(judge(&rounds, false, 0), Verdict::Passed);
+            assert_eq!(judge(&rounds, true), Verdict::Broken(measure));
+            assert_eq!(judge(&rounds, false), Verdict::Passed);
         }
     }
 }
