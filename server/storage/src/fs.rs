@@ -8,6 +8,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use rustix::fs::{Access, FlockOperation};
 
@@ -264,22 +265,28 @@ impl Fs for StdFs {
     }
 
     fn sync_all(&self, paths: &[PathBuf]) -> Vec<io::Result<()>> {
-        let sync = |path| File::open(path)?.sync_all();
-        std::thread::scope(|scope| {
-            let spawn = |path| std::thread::Builder::new().spawn_scoped(scope, move || sync(path));
-            let threads: Vec<_> = paths.iter().map(spawn).collect();
-            let results = threads
-                .into_iter()
-                .zip(paths)
-                .map(|(thread, path)| match thread {
-                    Ok(thread) => thread
-                        .join()
-                        .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
-                    // Without another thread, the fsync only takes longer.
-                    Err(_) => sync(path),
-                });
-            results.collect()
-        })
+        // Open all paths first: on some file systems, the fsync of a directory blocks lookups in it.
+        let files: Vec<_> = paths
+            .iter()
+            .map(|path| File::open(path).map(Arc::new))
+            .collect();
+        let start = |file: io::Result<Arc<File>>| {
+            let file = file?;
+            let shared = Arc::clone(&file);
+            io::Result::Ok((
+                file,
+                std::thread::Builder::new().spawn(move || shared.sync_all()),
+            ))
+        };
+        let running: Vec<_> = files.into_iter().map(start).collect();
+        let results = running.into_iter().map(|started| match started? {
+            (_, Ok(thread)) => thread
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            // Without another thread, the fsync only takes longer.
+            (file, Err(_)) => file.sync_all(),
+        });
+        results.collect()
     }
 
     fn check_writable(&self, dir: &Path) -> io::Result<()> {
