@@ -14,7 +14,7 @@ use crate::error::{IoContext, StorageError};
 use crate::fs::{Fs, FsFile};
 
 pub(crate) const FILE: &str = "quorate.timeline";
-const STAGED: &str = "quorate.timeline.tmp";
+pub(crate) const STAGED: &str = "quorate.timeline.tmp";
 pub(crate) const LEN_MAX: u64 = 1 << 20;
 
 /// Atomically and durably writes a timeline to `path`.

@@ -8,7 +8,7 @@ use zk_wire::Epoch;
 use zk_wire::timeline::Timeline;
 
 use super::Storage;
-use crate::error::StorageError;
+use crate::error::{IoContext, StorageError};
 use crate::fs::Fs;
 use crate::{epochs, timeline};
 
@@ -85,7 +85,10 @@ impl<F: Fs> Storage<F> {
     fn try_switch_timeline(&mut self, new: &Timeline) -> Result<(), StorageError> {
         let (fs, dir) = (&self.fs, &self.dirs.snap);
         let path = dir.join(timeline::FILE);
-        if self.staged_timeline.take().as_ref() != Some(new) {
+        let staged = dir.join(timeline::STAGED);
+        if self.staged_timeline.take().as_ref() != Some(new)
+            || fs.len(&staged).on("access", &staged)?.is_none()
+        {
             return timeline::write(fs, &path, new);
         }
         let old = StorageError::none_if_damaged(timeline::read(fs, &path))?;

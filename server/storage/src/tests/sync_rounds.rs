@@ -130,3 +130,20 @@ fn no_power_loss_leaves_an_epoch_without_its_history_or_its_timeline() {
         }
     }
 }
+
+#[test]
+fn staged_files_may_be_deleted() {
+    let [config, _] = layouts();
+    let fs = killed(&config);
+    let mut storage = restart(&fs, &config).unwrap();
+    storage.prepare_epoch(Epoch(2), timeline(2)).unwrap();
+    for name in ["quorate-next.tmp", "quorate.timeline.tmp"] {
+        fs.remove(&config.data_dir.join("version-2").join(name))
+            .unwrap();
+    }
+    storage.switch_timeline(&timeline(2)).unwrap();
+    storage.append(z(2, 1), &txn(z(2, 1), 20)).unwrap();
+    storage.flush().unwrap();
+    drop(storage);
+    assert_eq!(restart(&fs, &config).unwrap().last_zxid().unwrap(), z(2, 1));
+}

@@ -76,10 +76,13 @@ impl<F: Fs> LogWriter<F> {
     /// Writes the header of the next log file, unless a file is open or staged. Returns true if it did: `round` must then
     /// be synced before the next append, because a crash could otherwise leave a log without a header.
     pub(crate) fn stage(&mut self, round: &mut SyncRound) -> Result<bool, StorageError> {
-        if self.open.is_some() || self.is_staged {
+        let path = self.dir.join(STAGED);
+        // A cleanup job may have taken the staged file for litter.
+        if self.open.is_some()
+            || self.is_staged && self.fs.len(&path).on("access", &path)?.is_some()
+        {
             return Ok(false);
         }
-        let path = self.dir.join(STAGED);
         let mut file = durable::create(&self.fs, &path, &format::header(0))?;
         file.set_len(HEADER_LEN as u64 + self.prealloc)
             .on("extend", &path)?;
