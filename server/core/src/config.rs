@@ -71,7 +71,7 @@ pub struct PeerConfig {
 }
 
 impl PeerConfig {
-    /// The time by which a leader lets every global session outlive its timeout. A standalone server needs none, because
+    /// The time by which a lease may outlast the timeout of its session. A standalone server needs none, because
     /// it renews its own leases at once.
     pub(crate) fn session_grace_ms(&self) -> u32 {
         match self.membership.is_some() && !self.like_apache {

@@ -393,12 +393,19 @@ impl Checks {
     }
 
     /// Checks that leader `sid` does not expire `session` before its timeout.
-    pub(crate) fn on_expiry(&mut self, sid: u8, session: SessionId, now_ms: u64) -> CheckResult {
+    pub(crate) fn on_expiry(
+        &mut self,
+        sid: u8,
+        session: SessionId,
+        tick_ms: u64,
+        now_ms: u64,
+    ) -> CheckResult {
         self.counts.expired += 1;
         let timeout = self.oracle.sessions().get(&session).copied();
         let timeout = timeout.and_then(|ms| u64::try_from(ms).ok());
-        // The logged timeout may include a grace period, which an Apache leader does not add to a touch.
-        let timeout = timeout.map(|ms| self.local.granted_ms(session).unwrap_or(ms).min(ms));
+        // The logged timeout may include a grace period, which only leases rely on.
+        let granted = self.local.granted_ms(session);
+        let timeout = timeout.map(|ms| granted.unwrap_or(ms.saturating_sub(tick_ms / 2)));
         match timeout {
             Some(timeout_ms) => self.expiry.on_expiry(sid, session, timeout_ms, now_ms),
             // The session has already been closed.

@@ -431,7 +431,9 @@ impl Process {
                 Ok(())
             }
             PeerEvent::Applied { zxid, digest, .. } => cx.checks.applied(sid, zxid, digest),
-            PeerEvent::SessionExpired { session } => cx.checks.on_expiry(sid, session, now_ms),
+            PeerEvent::SessionExpired { session } => {
+                cx.checks.on_expiry(sid, session, cx.params.tick_ms, now_ms)
+            }
             PeerEvent::DigestMismatch { .. } | PeerEvent::NoDigestQuorum { .. }
                 if cx.may_mix_histories() =>
             {

@@ -44,10 +44,14 @@ impl Peer {
         if !local.serving {
             return;
         }
-        let Some(touches) = local
-            .clients
-            .begin_renewal(&local.db, local.cfg.session_grace_ms().into())
-        else {
+        // Under a leader without lease links, a delayed touch or reconnect can take the grace period back.
+        let grace_ms = match &self.role {
+            Role::Learner(learner) if learner.renewals.token.is_none() => 0,
+            Role::Learner(_) | Role::Leading(_) | Role::Draining | Role::Looking(_) => {
+                local.cfg.session_grace_ms()
+            }
+        };
+        let Some(touches) = local.clients.begin_renewal(&local.db, grace_ms.into()) else {
             return;
         };
         match &mut self.role {

@@ -93,7 +93,7 @@ mod tests {
     const EXPIRED: Result<(), ErrorCode> = Err(ErrorCode::SessionExpired);
 
     fn session_check(high_byte: i64, owner: Owner, enabled: bool, here: bool) -> SessionCheck {
-        let mut tracker = SessionTracker::new(std::iter::empty(), 1000, 0, Mono::from_ms(0));
+        let mut tracker = SessionTracker::new(std::iter::empty(), 1000, Mono::from_ms(0));
         let me = Sid(3);
         let local = LocalSessionInfo { me, enabled, here };
         SessionCheck::evaluate(SessionId(high_byte << 56 | 7), owner, &mut tracker, local)

@@ -26,7 +26,18 @@ impl ExpiryQueue {
 
     /// Sets a session's deadline to `timeout_ms` after `now`, rounded up to the next tick.
     pub(crate) fn touch(&mut self, session: SessionId, now: Mono, timeout_ms: u64) {
-        let at = self.deadline_from(now, timeout_ms);
+        self.schedule(session, self.deadline_from(now, timeout_ms));
+    }
+
+    /// Postpones a session's deadline, if necessary, to the first half tick after `until`.
+    pub(crate) fn extend(&mut self, session: SessionId, until: Mono) {
+        if self.deadline.get(&session) <= Some(&until) {
+            let half = self.tick_ms.div_ceil(2);
+            self.schedule(session, Mono::from_ms((until.as_ms() / half + 1) * half));
+        }
+    }
+
+    fn schedule(&mut self, session: SessionId, at: Mono) {
         if self.deadline.get(&session) == Some(&at) {
             return;
         }
@@ -38,6 +49,10 @@ impl ExpiryQueue {
     /// Whether [`ExpiryQueue::touch`] would not postpone the deadline.
     pub(crate) fn is_touched(&self, session: SessionId, now: Mono, timeout_ms: u64) -> bool {
         self.deadline.get(&session) >= Some(&self.deadline_from(now, timeout_ms))
+    }
+
+    pub(crate) fn deadline(&self, session: SessionId) -> Option<Mono> {
+        self.deadline.get(&session).copied()
     }
 
     fn deadline_from(&self, now: Mono, timeout_ms: u64) -> Mono {

@@ -1,8 +1,8 @@
 //! The leader's authoritative record of global sessions: their expiry deadlines and owning servers. Mirrors Apache's
 //! `SessionTrackerImpl`.
 //!
-//! Apache rounds a deadline up to the next tick. In an ensemble, this tracker adds a *grace period* of half a tick and
-//! rounds up to the other half. Sessions expire in the same range, but a lease can rely on the grace period.
+//! As in Apache, a touch rounds the deadline up to the next tick. A lease renewal may ask for a *grace period* of up to half
+//! a tick, and is rounded up to half a tick. So sessions expire in the same range, but a lease can rely on a part of it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -24,6 +24,9 @@ pub(crate) enum Owner {
 
 #[derive(Debug)]
 struct Session {
+    /// The client's timeout, from the session's creation under this leader until its first reconnect. It caps touches, because
+    /// every learner reports the logged timeout once, which includes the grace period.
+    created_with_ms: Option<u64>,
     owner: Option<Owner>,
     /// Whether the client has reconnected under this leader, so that another server may still have its old connection.
     reconnected: bool,
@@ -42,7 +45,6 @@ pub(crate) struct SessionTracker {
     ended: VecDeque<SessionId>,
     ended_ids: BTreeSet<SessionId>,
     expiry: ExpiryQueue,
-    grace_ms: u64,
 }
 
 fn ms(timeout_ms: i32) -> u64 {
@@ -51,28 +53,25 @@ fn ms(timeout_ms: i32) -> u64 {
 
 /// The most grace that a lease may rely on, whatever the `tickTime` of its server.
 pub(crate) fn grace_max_ms(timeout_ms: i32) -> u64 {
-    ms(timeout_ms) / 4
+    (ms(timeout_ms) / 4).min(1000)
 }
 
 impl SessionTracker {
-    /// Creates a tracker in which each of `sessions` has its logged timeout from `now`, so that time without a leader
+    /// Creates a tracker in which each of `sessions` has its full timeout from `now`, so that time without a leader
     /// does not count against a session.
     pub(crate) fn new(
         sessions: impl Iterator<Item = (SessionId, i32)>,
         tick_ms: u64,
-        grace_ms: u64,
         now: Mono,
     ) -> Self {
         let mut tracker = Self {
             sessions: BTreeMap::new(),
             ended: VecDeque::new(),
             ended_ids: BTreeSet::new(),
-            expiry: ExpiryQueue::new(tick_ms - grace_ms),
-            grace_ms,
+            expiry: ExpiryQueue::new(tick_ms),
         };
         for (id, timeout_ms) in sessions {
             tracker.add(id, timeout_ms, None, now);
-            tracker.expiry.touch(id, now, ms(timeout_ms));
         }
         tracker
     }
@@ -80,6 +79,7 @@ impl SessionTracker {
     /// Starts tracking a session. If it is already tracked, resets its deadline and sets its owner, if one is given.
     pub(crate) fn add(&mut self, id: SessionId, timeout_ms: i32, owner: Option<Owner>, now: Mono) {
         let session = self.sessions.entry(id).or_insert(Session {
+            created_with_ms: owner.map(|_| ms(timeout_ms)),
             owner,
             reconnected: false,
             closing: false,
@@ -88,34 +88,41 @@ impl SessionTracker {
             session.owner = owner;
         }
         if !session.closing {
-            self.expiry.touch(id, now, ms(timeout_ms) + self.grace_ms);
+            self.expiry.touch(id, now, ms(timeout_ms));
         }
     }
 
-    /// Records client activity: keeps a session alive for `timeout_ms` and the grace period. Returns false if the session
-    /// is unknown or closing.
+    /// Keeps a session alive for at least `timeout_ms`. Returns false if it is unknown or closing. The deadline never
+    /// moves earlier, because a server may hold a lease (a promise that the session will not expire before a given
+    /// time).
     pub(crate) fn touch(&mut self, id: SessionId, timeout_ms: i32, now: Mono) -> bool {
-        self.extend(id, timeout_ms, now.plus(self.grace_ms))
+        match self.sessions.get_mut(&id) {
+            Some(session) if !session.closing => {
+                let for_ms = ms(timeout_ms).min(session.created_with_ms.unwrap_or(u64::MAX));
+                if !self.expiry.is_touched(id, now, for_ms) {
+                    self.expiry.touch(id, now, for_ms);
+                }
+                true
+            }
+            _ => false,
+        }
     }
 
-    /// Keeps a session alive for at least `for_ms` after `from`. Returns false if it is unknown or closing. The deadline
-    /// never moves earlier, because a server may hold a lease (a promise that the session will not expire before a given
-    /// time).
-    pub(crate) fn extend(&mut self, id: SessionId, for_ms: i32, from: Mono) -> bool {
+    /// Like [`SessionTracker::touch`], for a lease renewal whose `for_ms` may include a grace period.
+    pub(crate) fn renew(&mut self, id: SessionId, for_ms: i32, now: Mono) -> bool {
         let is_alive = self
             .sessions
             .get(&id)
             .is_some_and(|session| !session.closing);
-        if is_alive && !self.expiry.is_touched(id, from, ms(for_ms)) {
-            self.expiry.touch(id, from, ms(for_ms));
+        if is_alive {
+            self.expiry.extend(id, now.plus(ms(for_ms)));
         }
         is_alive
     }
 
     /// Whether the session is alive, and [`SessionTracker::touch`] would not postpone its deadline.
     pub(crate) fn is_touched(&self, id: SessionId, timeout_ms: i32, now: Mono) -> bool {
-        self.expiry
-            .is_touched(id, now, ms(timeout_ms) + self.grace_ms)
+        self.expiry.is_touched(id, now, ms(timeout_ms))
     }
 
     /// Whether the session is tracked, even if it is closing.
@@ -156,17 +163,17 @@ impl SessionTracker {
         if let Some(session) = self.sessions.get_mut(&id).filter(|_| alive) {
             session.owner = Some(owner);
             session.reconnected = true;
+            session.created_with_ms = None;
             // Unlike a request or ping, a reconnect may move the deadline earlier: its timeout may be shorter, and the
-            // session lifetime promised to earlier connections (their leases) no longer matters. The new connection's own
-            // lease may have overtaken the reconnect.
-            let longest_ms = ms(timeout_ms)
-                + match self.grace_ms {
-                    0 => 0,
-                    own_ms => own_ms.max(grace_max_ms(timeout_ms)),
-                };
-            if self.expiry.is_touched(id, now, longest_ms) {
-                self.expiry.touch(id, now, longest_ms);
-            }
+            // session lifetime promised to earlier connections (their leases) no longer matters. A grace period stays,
+            // because the renewal of the current connection may have overtaken this request.
+            let graced = now.plus(ms(timeout_ms) + grace_max_ms(timeout_ms));
+            let promised = self
+                .expiry
+                .deadline(id)
+                .map_or(now, |at| at.minus(1).min(graced));
+            self.expiry.touch(id, now, ms(timeout_ms));
+            self.expiry.extend(id, promised);
         }
         alive
     }
@@ -242,12 +249,16 @@ mod tests {
 
     #[test]
     fn the_grace_period_stays_within_the_tick_of_apache() {
-        for touched_at in 0..2000 {
-            let (id, start) = (SessionId(1), Mono::from_ms(0));
-            let mut tracker = SessionTracker::new([(id, 4500)].into_iter(), 1000, 500, start);
-            assert!(tracker.touch(id, 4000, start.plus(touched_at)));
-            let lifetime_ms = tracker.next_deadline().unwrap().as_ms() - touched_at;
-            assert!((4501..=5000).contains(&lifetime_ms), "{touched_at}");
+        for at in 0..4000 {
+            let (id, now) = (SessionId(1), Mono::from_ms(at));
+            let lifetime_ms =
+                |tracker: &SessionTracker| tracker.next_deadline().unwrap().as_ms() - at;
+            let mut tracker = SessionTracker::new(std::iter::empty(), 2000, now);
+            tracker.add(id, 40_000, Some(Owner::Leader), now);
+            assert!(tracker.touch(id, 41_000, now) && tracker.renew(id, 41_000, now));
+            assert!((41_001..=42_000).contains(&lifetime_ms(&tracker)));
+            assert!(tracker.reopen(id, 16_000, Owner::Leader, now));
+            assert!((17_001..=18_000).contains(&lifetime_ms(&tracker)));
         }
     }
 
@@ -256,7 +267,7 @@ mod tests {
         let now = Mono::from_ms(0);
         let id = SessionId(1);
         let (here, there) = (Owner::Leader, Owner::Learner(LinkId(2)));
-        let mut tracker = SessionTracker::new([(id, 4000)].into_iter(), 1000, 0, now);
+        let mut tracker = SessionTracker::new([(id, 4000)].into_iter(), 1000, now);
         assert_eq!(tracker.check(id, here), Ok(()));
         assert_eq!(tracker.check(id, there), Err(ErrorCode::SessionMoved));
         assert!(tracker.reopen(id, 4000, there, now));

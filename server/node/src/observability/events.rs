@@ -166,7 +166,7 @@ pub fn record(metrics: &Metrics, data_dir: &Path, event: &PeerEvent) {
         PeerEvent::DiskTooSlow { state } => {
             metrics.disk_step_downs.inc();
             let what = match state {
-                ServerState::Leading => "is stalled, so it gives up the leadership",
+                ServerState::Leading => "is too slow, so it gives up the leadership",
                 ServerState::Following | ServerState::Observing | ServerState::Looking => {
                     "cannot keep up, so it leaves the leader until the disk has caught up"
                 }

@@ -503,9 +503,7 @@ impl Clients {
                 }
             }
             lease.valid_until = lease.valid_until.max(valid_until);
-            lease.grace_until = lease
-                .grace_until
-                .max(all_alive.then(|| valid_until.plus(grace_ms)));
+            lease.grace_until = lease.grace_until.max(Some(valid_until.plus(grace_ms)));
             lease.renewing_since.take_if(|at| *at == sent_at);
             if !lease.permits_sending(conn.timeout_ms, now) && holds_lock(db, conn.session) {
                 // A client sends no pings while its connect response is withheld, so its lease is no longer renewed. Close

@@ -93,12 +93,7 @@ pub(crate) struct Broadcast {
 
 impl Broadcast {
     pub(super) fn new(local: &Local, epoch: Epoch, now: Now) -> Self {
-        let sessions = SessionTracker::new(
-            local.db.sessions(),
-            local.cfg.tick_ms,
-            local.cfg.session_grace_ms().into(),
-            now.mono,
-        );
+        let sessions = SessionTracker::new(local.db.sessions(), local.cfg.tick_ms, now.mono);
         let last = local.db.last_applied();
         Self {
             epoch,
@@ -462,7 +457,7 @@ impl Leading {
             if let TxnBody::CreateSession { timeout_ms } = entry.txn.body {
                 // Restart the session timeout: the client learns of its session only now, however long the commit took.
                 let session = entry.txn.header.session;
-                b.sessions.extend(session, timeout_ms, now.mono);
+                b.sessions.touch(session, timeout_ms, now.mono);
             }
             local.apply_committed(&entry, out);
             let count = b.applied(zxid, local);

@@ -32,7 +32,7 @@ impl Leading {
         };
         let mut all_alive = true;
         for (session, for_ms) in touches {
-            all_alive &= b.sessions.extend(*session, *for_ms, now.mono);
+            all_alive &= b.sessions.renew(*session, *for_ms, now.mono);
         }
         let from = match renewer {
             Renewer::Local => None,

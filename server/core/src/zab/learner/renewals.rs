@@ -29,7 +29,7 @@ struct LeaseLink {
 #[derive(Debug, Default)]
 pub(crate) struct Renewals {
     /// The token from [`SessionPacket::LeaseLinkOffer`]; `None` if the leader has no lease links.
-    pub(super) token: Option<u64>,
+    pub(crate) token: Option<u64>,
     /// The unanswered renewals, oldest first. The first has the number `completed`.
     pending: VecDeque<(Renewer, Vec<(SessionId, i32)>)>,
     completed: u64,

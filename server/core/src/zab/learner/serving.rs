@@ -316,16 +316,7 @@ impl Learner {
         let zxid = entry.zxid();
         let next = leader.and_then(|leader| Some((config_from_txn(entry)?, leader)));
         if let TxnBody::CreateSession { timeout_ms } = entry.txn.body {
-            // A Quorate leader has added the grace period to this timeout, and adds it to every touch.
-            let grace_ms = if self.leader_confirms {
-                local.cfg.session_grace_ms()
-            } else {
-                0
-            };
-            self.touched.insert(
-                entry.txn.header.session,
-                timeout_ms.saturating_sub_unsigned(grace_ms),
-            );
+            self.touched.insert(entry.txn.header.session, timeout_ms);
         }
         local.apply_committed(entry, out);
         self.delay.record_txn(entry.txn.header.time_ms, now);
