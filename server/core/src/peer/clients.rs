@@ -35,7 +35,7 @@ impl Peer {
         } else if self
             .role
             .leading()
-            .is_some_and(|leading| !leading.is_quorum_connected(local))
+            .is_some_and(|leading| leading.is_cut_off(local))
         {
             Some("this leader has lost its quorum")
         } else if self.role.suspects_leader() {

@@ -38,6 +38,9 @@ fn the_loss_of_the_quorum_is_noticed_in_two_seconds() {
     assert_eq!(c.leader(), Some(3), "a quorum is left");
     c.pause(2);
     c.run(2200);
+    assert!(c.status(3).learners.iter().all(|learner| !learner.synced));
+    // New clients wait for another tick, in case the followers are only paused.
+    c.run(1000);
     c.connect(3, None);
     assert_eq!(
         c.turned_away,

@@ -217,6 +217,23 @@ fn an_apache_leader_grants_no_grace_period() {
 }
 
 #[test]
+fn a_leader_keeps_and_accepts_clients_during_a_brief_pause_of_its_followers() {
+    let (mut c, holder) = lock_holder((3, false, &[]), 6000);
+    c.run(700);
+    c.send(3, holder, -2, Request::Ping);
+    c.run(2900);
+    (1..=2).for_each(|sid| c.pause(sid));
+    c.send(3, holder, -2, Request::Ping);
+    c.run(2300);
+    let newcomer = c.begin_to_connect(3, None);
+    c.resume(1, |_| {});
+    c.send(3, holder, -2, Request::Ping);
+    c.run(200);
+    assert_eq!(c.headers(holder), [(-2, 0); 3]);
+    assert!(matches!(c.take(newcomer)[..], [ClientEvent::Frame(_)]));
+}
+
+#[test]
 fn renewals_need_only_one_fast_link() {
     for (sid, masters) in [(1, false), (3, false), (4, false), (4, true)] {
         for delays_ms in [(1500, 0), (0, 60_000)] {

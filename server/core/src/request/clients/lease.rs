@@ -160,8 +160,8 @@ impl Lease {
         now.plus(twentieths(part, timeout_ms)) <= self.valid_until
     }
 
-    fn permits_sending(&self, timeout_ms: i32, now: Mono) -> bool {
-        let needed = now.plus(twentieths(RESERVE, timeout_ms));
+    fn has_left_with_grace(&self, part: u64, timeout_ms: i32, now: Mono) -> bool {
+        let needed = now.plus(twentieths(part, timeout_ms));
         needed <= self.valid_until || Some(needed) <= self.grace_until
     }
 
@@ -300,8 +300,8 @@ impl Clients {
         self.renewals.checks.first().map(|(at, _)| *at)
     }
 
-    /// Closes the connections whose lease has lapsed: that of an active lock holder always, and the others only if the
-    /// leader has been silent for a third of their timeout. Another server may still be able to save their sessions.
+    /// Closes the connections whose lease has lapsed: that of an active lock holder after its grace period, and all if
+    /// the leader has been silent for a third of their timeout. Another server may still be able to save their sessions.
     pub(crate) fn close_lapsed(
         &mut self,
         db: &Database,
@@ -322,9 +322,11 @@ impl Clients {
             let is_cut_off =
                 leader_contact.is_none_or(|at| at.plus(full_timeout_ms(timeout_ms) / 3) <= now);
             let is_active = !lease.has_left(RENEW_BELOW, timeout_ms, lease.last_active_at);
+            // The next check is due after a twentieth.
+            let is_in_grace = lease.has_left_with_grace(LAPSED + 1, timeout_ms, now);
             if now < lapses_at {
                 self.renewals.schedule_check(id, lease, lapses_at);
-            } else if is_cut_off || is_active && holds_lock(db, conn.session) {
+            } else if is_cut_off || is_active && !is_in_grace && holds_lock(db, conn.session) {
                 self.close(id, "the leader did not confirm its session in time", out);
             } else {
                 self.renewals
@@ -358,7 +360,8 @@ impl Clients {
         };
         let is_ping = kind == FrameKind::PingReply;
         let is_allowed = !lease.is_withholding()
-            && (lease.permits_sending(conn.timeout_ms, self.now) || !holds_lock(db, conn.session));
+            && (lease.has_left_with_grace(RESERVE, conn.timeout_ms, self.now)
+                || !holds_lock(db, conn.session));
         if is_allowed {
             return true;
         }
@@ -505,7 +508,9 @@ impl Clients {
             lease.valid_until = lease.valid_until.max(valid_until);
             lease.grace_until = lease.grace_until.max(Some(valid_until.plus(grace_ms)));
             lease.renewing_since.take_if(|at| *at == sent_at);
-            if !lease.permits_sending(conn.timeout_ms, now) && holds_lock(db, conn.session) {
+            if !lease.has_left_with_grace(RESERVE, conn.timeout_ms, now)
+                && holds_lock(db, conn.session)
+            {
                 // A client sends no pings while its connect response is withheld, so its lease is no longer renewed. Close
                 // the connection: the reconnect restarts the session timeout.
                 match lease.is_withholding() && lease.renewal_ms(conn.timeout_ms, 0, now).is_none()

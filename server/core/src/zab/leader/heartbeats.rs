@@ -40,6 +40,16 @@ impl Leading {
             .max()
     }
 
+    /// Whether this leader has been without a quorum for so long that new clients should try another server. The
+    /// followers may only be paused, so their silence counts one tick after the heartbeat timeout.
+    pub(crate) fn is_cut_off(&self, local: &Local) -> bool {
+        let patience_ms = local.awake.timeout_ms() + local.cfg.tick_ms;
+        !self.is_quorum_connected(local)
+            && self
+                .quorum_contact_at(local)
+                .is_none_or(|at| at.plus(patience_ms) <= local.awake.now())
+    }
+
     /// Sends heartbeats to the learners, and suspects the silent ones. They keep their links until `syncLimit`, unless
     /// a restarted process waits to replace one. The leader stays too: its heartbeats tell the followers if it hears
     /// no quorum, and they replace it if they can.
