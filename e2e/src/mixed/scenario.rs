@@ -236,6 +236,12 @@ impl Scenario<'_> {
         self.goes_on("while the network is partitioned")?;
         self.lab.network()?.heal()?;
         self.all_serve()?;
+        for id in ids {
+            // After SNAP, Apache can overwrite the snapshot in place. If it is killed meanwhile, it restarts with a gap.
+            if self.lab.server(*id)?.kind == Kind::Apache {
+                self.summary.ended_itself += self.lab.wait_writes_restarting(FAR_BEHIND)?;
+            }
+        }
         self.goes_on("after the network is whole again")
     }
 
