@@ -29,7 +29,19 @@ pub struct Flaky {
 }
 
 /// The known flaky tests, which are all from Curator.
-pub const FLAKY: [Flaky; 6] = [
+pub const FLAKY: [Flaky; 8] = [
+    Flaky {
+        test: "org.apache.curator.framework.imps.TestReconfiguration#testBasicGetConfig()",
+        why: "compares the connection string before a background callback has updated it",
+        late: "org.apache.curator.framework.imps.EnsembleTracker#processConfigData:500",
+        is_expected: |reason| reason.starts_with("expected: <127.0.0.1:"),
+    },
+    Flaky {
+        test: "org.apache.curator.framework.recipes.queue.TestDistributedPriorityQueue#testAdditions()",
+        why: "expects that its consumer takes no item before the producer has added those of higher priority",
+        late: "org.apache.curator.framework.recipes.queue.DistributedPriorityQueue#priorityToString:100",
+        is_expected: |reason| reason.starts_with("Value: (") && reason.contains(" Previous: ("),
+    },
     Flaky {
         test: "org.apache.curator.framework.recipes.cache.TestTreeCache#testKilledSession()",
         why: "tells the client that its session ended before it marks it as closed. A client that is \
