@@ -162,6 +162,15 @@ pub enum Input {
     Credentials(Box<Credentials>),
     /// Replaces the zone that this server reports in `/keeper/availability_zone`.
     Zone(Option<String>),
+    /// Replaces the most memory that the data may take, in bytes. It is unlimited at first.
+    MemoryCapacity(u64),
+    /// Replaces the limits that follow from this server's volumes. They are unlimited at first.
+    DiskCapacity {
+        /// See [`crate::capacity::Capacity::snapshot_bytes`].
+        snapshot_bytes: u64,
+        /// See [`crate::capacity::Capacity::is_log_full`].
+        is_log_full: bool,
+    },
     /// A client connection ended. Not delivered after [`Output::CloseClient`].
     ClientClosed {
         /// The client connection that ended.

@@ -21,6 +21,7 @@
 //! "Zab: High-performance broadcast for primary-backup systems" (DSN 2011); and the behaviour of Apache ZooKeeper 3.9.
 
 pub mod audit;
+pub mod capacity;
 pub mod config;
 pub mod db;
 mod dialect;

@@ -28,6 +28,7 @@ use zk_wire::txn::TxnBody;
 use zk_wire::{Epoch, SessionId, Sid, Xid, Zxid};
 
 use crate::audit::AuditEntry;
+use crate::capacity::Capacity;
 use crate::config::{PeerConfig, disk_stall_ms};
 use crate::db::{
     CONFIG_PATH, Change, Database, HistoryState, LogEntry, Recovery, RestoredState, TxnOutcome,
@@ -73,6 +74,7 @@ pub(crate) struct Local {
     pub(crate) cfg: PeerConfig,
     pub(crate) ensemble: Ensemble,
     pub(crate) db: Database,
+    pub(crate) capacity: Capacity,
     pub(crate) history: History,
     tail: Tail,
     /// Scratch buffer for a transaction's znode changes, reused to save an allocation. Empty between transactions.
@@ -160,6 +162,7 @@ impl Local {
             duplicate: DuplicateRefusal::default(),
             last_logged: recovery.database.last_applied(),
             db: recovery.database,
+            capacity: Capacity::UNLIMITED,
             history: History::new(recovery.recent, cfg.history),
             tail: Tail::default(),
             changes: Vec::new(),

@@ -124,6 +124,9 @@ impl Peer {
         }
         self.advance_role_change(now, out);
         self.update_keeper_writes(out);
+        if let Role::Learner(learner) = &mut self.role {
+            learner.report_capacity(&self.local, out);
+        }
         self.resume_clients(now, out);
         self.handle_released(now, out);
         self.renew_leases(now, out);
@@ -265,6 +268,18 @@ impl Peer {
             }
             Input::Zone(zone) => {
                 self.local.clients.set_zone(zone);
+                Ok(())
+            }
+            Input::MemoryCapacity(bytes) => {
+                self.local.capacity.memory_bytes = bytes;
+                Ok(())
+            }
+            Input::DiskCapacity {
+                snapshot_bytes,
+                is_log_full,
+            } => {
+                let capacity = &mut self.local.capacity;
+                (capacity.snapshot_bytes, capacity.is_log_full) = (snapshot_bytes, is_log_full);
                 Ok(())
             }
             Input::ClientClosed { conn } => {

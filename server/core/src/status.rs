@@ -9,6 +9,7 @@ use zk_wire::membership::Membership;
 use zk_wire::timeline::{Fork, LineageClaim};
 use zk_wire::{Epoch, Round, Sid, Zxid};
 
+use crate::capacity::CapacityStatus;
 use crate::db::HistoryState;
 use crate::ensemble::Configs;
 use crate::time::Mono;
@@ -203,6 +204,8 @@ pub struct Status {
     pub nodes: u64,
     /// Sum of path and data lengths, bytes.
     pub approximate_data_bytes: u64,
+    /// The size of the data, beside its limits.
+    pub capacity: CapacityStatus,
     /// Number of ephemerals.
     pub ephemerals: u64,
     /// Number of global sessions.

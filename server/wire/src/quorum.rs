@@ -3,6 +3,7 @@
 //! The wire layout is `int type, long zxid, buffer data, vector<Id> authinfo`. Packets follow each other without a
 //! length prefix. A packet with null data and null authinfo is 20 bytes long.
 
+mod capacity;
 mod comparison;
 mod heartbeat;
 mod records;
@@ -15,6 +16,7 @@ use crate::error::DecodeError;
 use crate::ids::{Epoch, SessionId, Sid, Zxid};
 use crate::jute::{Reader, Writer};
 use crate::timeline::LeaderHistory;
+pub use capacity::Capacity;
 pub use comparison::ComparisonPacket;
 pub use heartbeat::Heartbeat;
 pub use records::{ForwardedRequest, Instance, LearnerInfo, PROTOCOL_VERSION, TransferPacket};
@@ -36,6 +38,8 @@ const FOREIGN_HISTORY: i32 = 1106;
 const KEEPER_SUPPORT: i32 = 1107;
 /// Packet type of [`Packet::History`].
 const HISTORY: i32 = 1108;
+
+const CAPACITY: i32 = 1109;
 
 /// A packet between the leader and a learner. Types above 1100 are Quorate extensions.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -142,6 +146,8 @@ pub enum Packet {
     /// Tells a learner, for each server that the leader knows about, whether it can execute Keeper's writes. Sent only
     /// between servers that have those extensions enabled (type 1107, a Quorate extension).
     KeeperSupport(Vec<(Sid, bool)>),
+    /// Follower to a leader that has offered a lease link: the follower's limits on the data, whenever they change.
+    Capacity(Capacity),
     /// Describes the leader's history before LEADERINFO, so that the learner can check that it includes the learner's
     /// committed transactions. Sent again after UPTODATE if the lineage is confirmed late (type 1108, a Quorate extension).
     History(Box<LeaderHistory>),
@@ -301,6 +307,7 @@ impl Packet {
                 Some(history.encode()),
                 None,
             ),
+            Self::Capacity(capacity) => (CAPACITY, 0, Some(capacity.encode()), None),
             Self::KeeperSupport(servers) => {
                 let mut w = Writer::new();
                 w.count(servers.len());
@@ -420,6 +427,7 @@ impl Packet {
             (HISTORY, PacketSource::Leader) => {
                 Self::History(Box::new(LeaderHistory::decode(zxid, reader()?)?))
             }
+            (CAPACITY, PacketSource::Learner) => Self::Capacity(Capacity::decode(reader()?)?),
             (KEEPER_SUPPORT, PacketSource::Leader) => {
                 let servers = reader()?.vector(|r| Ok((Sid(r.i64()?), r.bool()?)))?;
                 Self::KeeperSupport(servers.unwrap_or_default())
@@ -677,6 +685,14 @@ mod tests {
         round_trip(Packet::ForeignHistory, PacketSource::Leader);
         let servers = vec![(Sid(1), true), (Sid(7), false)];
         round_trip(Packet::KeeperSupport(servers), PacketSource::Leader);
+        round_trip(
+            Packet::Capacity(Capacity {
+                snapshot_bytes: 7,
+                is_log_full: true,
+                ..Capacity::UNLIMITED
+            }),
+            PacketSource::Learner,
+        );
     }
 
     #[test]

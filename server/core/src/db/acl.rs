@@ -69,6 +69,17 @@ impl AclTable {
         }
     }
 
+    /// Number of references to `list`.
+    pub(super) fn ref_count(&self, list: &[Acl]) -> i64 {
+        let entry = self
+            .by_list
+            .get(list)
+            .and_then(|id| self.ref_counts.get(&id.to_be_bytes()));
+        entry
+            .and_then(|entry| entry.value.first_chunk().copied())
+            .map_or(0, i64::from_be_bytes)
+    }
+
     /// Whether `id` is in the table or is the id of the open ACL.
     pub(super) fn contains(&self, id: i64) -> bool {
         id == ACL_OPEN_UNSAFE || self.by_id.contains_key(&id)

@@ -2,6 +2,7 @@
 
 use zk_wire::{SessionId, Zxid};
 
+use crate::capacity::CapacityStatus;
 use crate::config::PeerConfig;
 use crate::db::HistoryState;
 use crate::io::DiskSeq;
@@ -48,6 +49,12 @@ impl Peer {
             digest: local.db.digest(),
             nodes: local.db.node_count(),
             approximate_data_bytes: local.db.approximate_data_bytes(),
+            capacity: CapacityStatus {
+                memory_bytes: local.db.memory_bytes(),
+                snapshot_bytes: local.db.snapshot_len(),
+                limits: local.capacity,
+                exhausted: leading.and_then(|l| l.exhausted(local)),
+            },
             ephemerals: local.db.ephemeral_count(),
             sessions: local.db.session_count(),
             local_sessions: local.local_sessions.len(),

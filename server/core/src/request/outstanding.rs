@@ -11,6 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use zk_wire::{SessionId, Stat, StatPersisted, Zxid};
 
+use crate::capacity::GrowthLedger;
 use crate::db::{AclList, Database, NodeHeader, client_stat, digest_with_new_stat, node_digest};
 use crate::namespaces::namespace_of;
 use crate::status::PeerEvent;
@@ -81,6 +82,7 @@ pub(crate) struct Outstanding {
     touched: VecDeque<(Zxid, Arc<str>)>,
     digest: u64,
     journal: Option<Journal>,
+    pub(crate) ledger: GrowthLedger,
     /// The namespace (top-level znode) of each write that exceeded a quota and has not been reported yet.
     over_quota: Vec<Arc<str>>,
     /// The event for a refused request that has not been reported yet.
@@ -104,6 +106,7 @@ impl Outstanding {
             touched: VecDeque::new(),
             digest,
             journal: None,
+            ledger: GrowthLedger::default(),
             over_quota: Vec::new(),
             refused: None,
         }
@@ -236,6 +239,7 @@ impl Outstanding {
 
     /// Drops the changes of all transactions up to and including `through`, which the database has applied.
     pub(crate) fn applied(&mut self, through: Zxid) {
+        self.ledger.applied(through);
         while let Some((zxid, path)) = self.touched.pop_front_if(|(zxid, _)| *zxid <= through) {
             if let Entry::Occupied(change) = self.changes.entry(path)
                 && change.get().zxid == zxid
@@ -272,6 +276,15 @@ impl Outstanding {
         for (path, change) in journal.before.into_iter().rev() {
             self.replace(&path, change);
         }
+    }
+
+    /// Whether `session` has at least `count` applied or proposed ephemeral nodes.
+    pub(crate) fn owns_at_least(&self, db: &Database, session: SessionId, count: usize) -> bool {
+        let proposed = self
+            .ephemerals
+            .range((session, Arc::from(""))..)
+            .take_while(|(owner, _)| *owner == session);
+        db.ephemeral_path_lens(session).take(count).count() + proposed.take(count).count() >= count
     }
 
     /// Returns the paths of the ephemeral nodes that a session will own once all outstanding changes are applied,

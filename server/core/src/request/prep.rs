@@ -12,6 +12,7 @@ use zk_wire::txn::TxnBody;
 use zk_wire::{Acl, Id, SessionId, Sid, Zxid};
 
 mod create;
+mod growth;
 mod keeper;
 mod reconfig;
 mod restore;
@@ -20,6 +21,7 @@ use super::acl;
 use super::cost::{self, EPHEMERALS_LISTED_MAX, Estimator, INPUT_BUDGET, TXN_FRAME_BYTES};
 use super::outstanding::{FutureNode, Outstanding};
 use super::quota;
+use crate::capacity::{Growth, Room};
 use crate::config::PeerConfig;
 use crate::db::{BUILT_IN, Database, is_valid, parent_of};
 use crate::ensemble::Ensemble;
@@ -47,6 +49,8 @@ pub(crate) struct WriteContext<'a> {
     pub(crate) ensemble: &'a Ensemble,
     /// The members that are connected and in sync with the leader. Filled in only for a reconfig.
     pub(crate) synced: &'a [Sid],
+    /// The growth that a quorum has room for.
+    pub(crate) room: Room,
 }
 
 /// A write for the leader to prepare, requested by a client or by the server itself.
@@ -100,13 +104,20 @@ pub(crate) fn prepare(
         outstanding,
         context,
         work,
+        growth: Growth::default(),
     };
+    if prep.is_near_limit() {
+        prep.outstanding.set_savepoint();
+    }
     let outcome = match write {
         Write::Client(request) if !prep.fits(request) => Err(prep.refuse(Oversized::Transaction)),
         Write::CreateSession { timeout_ms } => Ok(TxnBody::CreateSession {
             timeout_ms: *timeout_ms,
         }),
-        Write::CloseSession => return prep.close_session(),
+        Write::CloseSession => match prep.close_session() {
+            Some(body) => Ok(body),
+            None => return Prepared::UnlistedClose,
+        },
         Write::Refused(code) => Err(*code),
         Write::Client(Request::Multi(ops)) => prep.multi(ops, |prep, op, bodies| {
             bodies.push(prep.multi_op(op)?);
@@ -131,6 +142,15 @@ pub(crate) fn prepare(
         // Reads have no transaction. A learner that forwards a read gets an error.
         Write::Client(_) => Err(ErrorCode::Unimplemented),
     };
+    // A reconfiguration may be the way to add larger servers.
+    if matches!(write, Write::Client(Request::Reconfig(_))) {
+        prep.growth = Growth::default();
+    }
+    let outcome = outcome.and_then(|body| prep.admit_growth().map(|()| body));
+    match outcome {
+        Ok(_) => prep.outstanding.release_savepoint(),
+        Err(_) => prep.outstanding.roll_back(),
+    }
     Prepared::Recorded(outcome.unwrap_or_else(|code| TxnBody::Error {
         code: code.to_wire(),
     }))
@@ -142,6 +162,8 @@ struct Prep<'a> {
     context: WriteContext<'a>,
     /// The estimated CPU cost of this write's ACL checks and quota recounts so far.
     work: u64,
+    /// The growth of this write so far.
+    growth: Growth,
 }
 
 impl Prep<'_> {
@@ -219,6 +241,7 @@ impl Prep<'_> {
     /// Records the deletion of a node, and updates its parent's pzxid and child count.
     fn remove(&mut self, path: &str, node: &FutureNode) {
         let zxid = self.context.zxid;
+        self.count_deleted(path, node);
         self.outstanding.remove(path, zxid, node);
         if let Some((parent_path, _)) = parent_of(path)
             && let Some(mut parent) = self.outstanding.node(self.db, parent_path)
@@ -260,6 +283,7 @@ impl Prep<'_> {
         data: Option<&Bytes>,
         version: i32,
     ) -> TxnBody {
+        self.count_data(node.data.as_ref(), data);
         node.data = data.cloned();
         node.stat.version = version;
         node.stat.mzxid = self.context.zxid.to_wire();
@@ -301,6 +325,7 @@ impl Prep<'_> {
     ) -> TxnBody {
         let before = node.stat;
         node.stat.aversion = version;
+        self.count_acl(node.acl.as_deref(), acl.as_deref());
         node.acl = acl.as_deref().map(Arc::from);
         self.outstanding
             .set_stat(path, self.context.zxid, node, &before);
@@ -344,7 +369,8 @@ impl Prep<'_> {
         })
     }
 
-    fn close_session(&mut self) -> Prepared {
+    /// Returns `None` if the session has too many ephemerals to list.
+    fn close_session(&mut self) -> Option<TxnBody> {
         let (mut paths, mut bytes) = (Vec::new(), TXN_FRAME_BYTES);
         for path in self
             .outstanding
@@ -352,7 +378,7 @@ impl Prep<'_> {
         {
             bytes += 4 + path.len() as u64;
             if paths.len() == EPHEMERALS_LISTED_MAX || bytes > self.context.cfg.limits.txn_bytes {
-                return Prepared::UnlistedClose;
+                return None;
             }
             paths.push(path);
         }
@@ -362,7 +388,7 @@ impl Prep<'_> {
                 self.remove(path, &node);
             }
         }
-        Prepared::Recorded(TxnBody::CloseSession { paths: Some(paths) })
+        Some(TxnBody::CloseSession { paths: Some(paths) })
     }
 
     fn multi_op(&mut self, op: &MultiOp) -> Result<TxnBody, ErrorCode> {
@@ -408,7 +434,15 @@ impl Prep<'_> {
                 }
             }
         }
+        if failed.is_none()
+            && let Err(code) = self.admit_growth()
+        {
+            // The first operation fails, so that none of the refused data reaches the log.
+            bodies.clear();
+            failed = Some(code);
+        }
         if let Some(code) = failed {
+            self.growth = Growth::default();
             self.outstanding.roll_back();
             bodies.push(TxnBody::Error {
                 code: code.to_wire(),

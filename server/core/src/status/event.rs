@@ -9,6 +9,7 @@ use zk_wire::{SessionId, Sid, Zxid};
 
 use super::{ElectionStatus, Phase, Synchronization};
 use crate::audit::AuditEntry;
+use crate::capacity::Resource;
 use crate::time::Mono;
 
 /// Whether a server announces the writes of Keeper's dialect, which the leader must support.
@@ -118,6 +119,8 @@ pub enum Oversized {
     Work,
     /// The authentication would give the connection too many identities, or too long ones.
     Identities,
+    /// The write would grow the data beyond the capacity of a quorum.
+    Data(Resource),
 }
 
 /// The result of checking the name that a client sends with the `ensemble` authentication scheme.

@@ -22,6 +22,7 @@ mod late_promise;
 mod lease_links;
 mod link;
 mod requests;
+mod room;
 mod sessions;
 mod step_down;
 mod sync;

@@ -27,6 +27,7 @@ use zk_wire::quorum::Packet;
 use zk_wire::timeline::LeaderHistory;
 use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
+use crate::capacity::Capacity;
 use crate::db::{Database, LogEntry, Recovery};
 use crate::heartbeat::{FailureDetector, LivenessClock};
 use crate::io::{ConnId, LinkId, Output, Outputs};
@@ -145,6 +146,8 @@ pub(crate) struct Learner {
     revalidations: Revalidations,
     /// Whether the leader is known to support [`Packet::Transfer`].
     leader_supports_transfer: bool,
+    /// The capacity that was last sent to the leader.
+    reported_capacity: Option<Capacity>,
     /// Whether the leader executes Keeper's writes. Such a leader sends [`Packet::KeeperSupport`] before NEWLEADER.
     pub(crate) leader_supports_keeper: bool,
     /// The earliest time to report another digest mismatch to the leader.
@@ -200,6 +203,7 @@ impl Learner {
             touched: BTreeMap::new(),
             syncs: VecDeque::new(),
             renewals: Renewals::default(),
+            reported_capacity: None,
             leader_confirms: false,
             barrier_session: None,
             revalidations: Revalidations::default(),
@@ -312,6 +316,19 @@ impl Learner {
             && std::mem::take(&mut self.has_progress)
         {
             self.answer_ping(Zxid::ZERO, Vec::new(), out);
+        }
+    }
+
+    /// Sends this server's capacity to a leader that supports it, if the capacity has changed.
+    pub(crate) fn report_capacity(&mut self, local: &Local, out: &mut Outputs) {
+        if local.serving
+            && self.renewals.token.is_some()
+            && self.reported_capacity.replace(local.capacity) != Some(local.capacity)
+        {
+            out.push(Output::ToLink {
+                link: self.link,
+                packet: Packet::Capacity(local.capacity),
+            });
         }
     }
 

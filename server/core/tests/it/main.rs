@@ -5,6 +5,7 @@
 #![expect(clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod bootstrap;
+mod capacity;
 mod client_stats;
 mod cluster;
 mod containers;

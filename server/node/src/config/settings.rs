@@ -69,6 +69,8 @@ pub struct Settings {
     pub leadership_transfer: bool,
     /// `quorate.keeperExtensions`: whether the server speaks ClickHouse Keeper's extensions of the client protocol.
     pub keeper_extensions: bool,
+    /// `quorate.enforceCapacity`: whether this server limits the data to what its memory and its volumes can hold.
+    pub enforce_capacity: bool,
     /// Settings that enable and restrict dynamic reconfiguration.
     pub reconfig: ReconfigSettings,
     /// `tickTime`: the length of a tick in milliseconds.
@@ -291,6 +293,7 @@ impl Settings {
             preallocate_bytes: storage::preallocate_bytes(r)?,
             create_data_dir: r.boolean("datadir.autocreate", true)?,
             create_database: r.boolean("db.autocreate", true)? && !awaits_members,
+            enforce_capacity: r.boolean("quorate.enforceCapacity", true)?,
             vote_after_data_loss: r.boolean("quorate.voteAfterDataLoss", false)?,
             trust_log_alone: r.boolean("snapshot.trust.empty", false)?,
             diff_factor: storage::diff_factor(r),

@@ -216,6 +216,8 @@ impl Core {
                     | Input::Bootstrap
                     | Input::Credentials(_)
                     | Input::Zone(_)
+                    | Input::MemoryCapacity(_)
+                    | Input::DiskCapacity { .. }
                     | Input::AcceptLoss
                     | Input::ClientConnect { .. }
                     | Input::ClientFrame { .. }

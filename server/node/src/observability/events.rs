@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use tracing::{debug, error, info, warn};
+use zk_core::capacity::Resource;
 use zk_core::status::KeeperWrites;
 use zk_core::status::{ClientLimit, Oversized, Phase};
 use zk_core::{Blocker, HoldEndReason, Mono, PeerEvent};
@@ -46,6 +47,14 @@ fn oversized(limit: Oversized) -> (Limit, &'static str) {
         Oversized::Work => (
             Limit::RequestWork,
             "the ACL checks and quota recounts of the multi take too long; split it, or shorten the ACLs",
+        ),
+        Oversized::Data(Resource::Memory) => (
+            Limit::DataMemory,
+            "the data would not fit into the memory of a quorum; delete nodes, or raise the memory limit",
+        ),
+        Oversized::Data(Resource::Disk) => (
+            Limit::DataDisk,
+            "the write would not fit onto the volumes of a quorum; delete nodes, free space, or enlarge the volumes",
         ),
         Oversized::Identities => (
             Limit::Identities,

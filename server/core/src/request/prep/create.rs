@@ -128,6 +128,7 @@ impl Prep<'_> {
         let acl = create.acl.as_deref().map(Arc::from);
         let mut node = FutureNode::new(create.data.clone(), acl, self.new_stat(create.kind));
         node.is_ephemeral = create.kind == CreateKind::Ephemeral;
+        self.count_created(&create.path, &node);
         self.outstanding.set(&create.path, zxid, node);
         TxnBody::Create(create)
     }

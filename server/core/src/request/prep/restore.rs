@@ -33,10 +33,7 @@ impl Prep<'_> {
         };
         self.outstanding.set_savepoint();
         let bodies: Result<Vec<_>, _> = ops.iter().map(|op| self.restore_one(op)).collect();
-        match bodies {
-            Ok(_) => self.outstanding.release_savepoint(),
-            Err(_) => self.outstanding.roll_back(),
-        }
+
         bodies.map(TxnBody::Multi)
     }
 

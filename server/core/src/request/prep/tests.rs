@@ -79,6 +79,7 @@ impl Fixture {
             None => Ensemble::standalone(Sid(1)),
         };
         let asker = WriteContext {
+            room: Room::new(crate::capacity::Capacity::UNLIMITED, &self.db),
             session_check: crate::session::SessionCheck::ALLOWED,
             session: SessionId(session),
             auth: &self.auth,

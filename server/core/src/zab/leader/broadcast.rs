@@ -290,7 +290,7 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let standalone = self.standalone;
+        let (standalone, room) = (self.standalone, self.room(local));
         let synced: Vec<Sid> = if let Write::Client(Request::Reconfig(_)) = &request.write {
             self.synced().collect()
         } else {
@@ -332,6 +332,7 @@ impl Leading {
             cfg: &local.cfg,
             ensemble: &local.ensemble,
             synced: &synced,
+            room,
         };
         let before = b.outstanding.len();
         let body = match prepare(&local.db, &mut b.outstanding, asker, &write) {

@@ -5,6 +5,7 @@ use zk_wire::timeline::LineageClaim;
 use zk_wire::{Epoch, Sid, Zxid};
 
 use super::lag::Lag;
+use crate::capacity::Capacity;
 use crate::heartbeat::{FailureDetector, NO_QUORUM};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
@@ -72,6 +73,8 @@ pub(crate) struct Link {
     /// Whether the learner supports heartbeats.
     pub(crate) heartbeats: bool,
     pub(crate) supports_lease_link: bool,
+    /// The learner's last report of its limits.
+    pub(crate) capacity: Option<Capacity>,
     /// Whether both the leader and the learner have Keeper's extensions enabled.
     pub(crate) shares_keeper: bool,
     /// The time at which the link is dropped unless the learner sends something first.
@@ -113,6 +116,7 @@ impl Link {
             state: LinkState::ExpectInfo,
             heartbeats: false,
             supports_lease_link: false,
+            capacity: None,
             shares_keeper: false,
             timeout_at,
             detector,

@@ -242,6 +242,12 @@ impl Leading {
                 }
                 Ok(())
             }
+            Packet::Capacity(capacity) => {
+                if let Some(link) = self.links.get_mut(&id) {
+                    link.capacity = Some(capacity);
+                }
+                Ok(())
+            }
             Packet::Comparison(step) => self.comparison_packet(id, step, local, now, out),
             // Ignore unknown or unexpected packets and keep the link, as Apache does.
             _ => Ok(()),

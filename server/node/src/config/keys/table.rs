@@ -193,6 +193,7 @@ pub(super) const SUPPORTED: &[(&str, Scope)] = &[
     ("quorate.sasl.usersDir", Prefixed),
     ("quorate.leadershipTransfer", Prefixed),
     ("quorate.voteAfterDataLoss", Prefixed),
+    ("quorate.enforceCapacity", Prefixed),
     (super::HAND_OVER_KEY, Prefixed),
     ("quorate.heartbeat.timeoutMs", Prefixed),
     ("quorate.keeperExtensions", Prefixed),

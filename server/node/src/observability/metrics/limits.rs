@@ -60,6 +60,10 @@ pub enum Limit {
     SnapshotDownloads,
     /// The per-namespace metrics track their maximum number of namespaces, so a new namespace is not counted.
     MetricLabels,
+    /// The data would exceed the memory of a quorum, so the write is refused.
+    DataMemory,
+    /// The data or the log would exceed the volumes of a quorum, so the write is refused.
+    DataDisk,
 }
 
 impl LabelValue for Limit {
@@ -91,6 +95,8 @@ impl LabelValue for Limit {
         Self::Sessions,
         Self::SnapshotDownloads,
         Self::MetricLabels,
+        Self::DataMemory,
+        Self::DataDisk,
     ];
 
     fn name(self) -> &'static str {
@@ -121,6 +127,8 @@ impl LabelValue for Limit {
             Self::Sessions => "sessions",
             Self::SnapshotDownloads => "snapshot_downloads",
             Self::MetricLabels => "metric_labels",
+            Self::DataMemory => "data_memory",
+            Self::DataDisk => "data_disk",
         }
     }
 }

@@ -1,0 +1,180 @@
+//! Admission control for writes that grow the data.
+//!
+//! All voters hold the same data, so they would run out of memory or disk together. Each follower therefore reports
+//! its [`Capacity`], and the leader refuses a write unless a quorum has room for it. The decision uses accounted bytes
+//! and not resident memory, so a delete takes effect at once.
+//!
+//! A write that does not grow the data is admitted. Small ephemeral and container nodes may also borrow from a reserve
+//! above the limit, so that locks, elections and registrations keep working. The last part of the reserve is for
+//! sessions with few ephemerals, so the client that filled the ensemble cannot take it.
+
+use std::collections::VecDeque;
+
+use zk_wire::Zxid;
+pub use zk_wire::quorum::Capacity;
+
+use crate::db::Database;
+
+/// The most bytes that a write may borrow from the reserve, or add to a full log.
+const SMALL_WRITE_BYTES: i64 = 8 << 10;
+
+/// A session with fewer ephemerals may use the whole reserve.
+pub(crate) const FEW_EPHEMERALS: usize = 16;
+
+/// The bytes by which locks may exceed a limit, if the data takes `used` bytes of memory.
+#[must_use]
+pub fn lock_reserve_bytes(used: u64) -> u64 {
+    (used / 64).max(256 << 10)
+}
+
+pub(crate) fn signed(bytes: impl TryInto<i64>) -> i64 {
+    bytes.try_into().unwrap_or(i64::MAX)
+}
+
+/// A resource that limits the data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Resource {
+    /// The memory of the server's process.
+    Memory,
+    /// The volumes of snapshots and logs.
+    Disk,
+}
+
+impl Resource {
+    /// The name in logs, metrics and the status.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Memory => "memory",
+            Self::Disk => "disk",
+        }
+    }
+}
+
+/// The size of a server's data, beside its limits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CapacityStatus {
+    /// The memory that the data takes, in bytes.
+    pub memory_bytes: u64,
+    /// The size that a snapshot would have, in bytes.
+    pub snapshot_bytes: u64,
+    /// This server's own limits.
+    pub limits: Capacity,
+    /// On a leader that refuses growth, the resource that a quorum lacks.
+    pub exhausted: Option<Resource>,
+}
+
+/// The growth that a server has room for. A greater value admits every write that a lesser one does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Room {
+    has_log_space: bool,
+    /// Negative if the data exceeds the limit.
+    bytes: i64,
+    /// The resource that runs out first.
+    resource: Resource,
+}
+
+impl Room {
+    pub(crate) fn new(capacity: Capacity, db: &Database) -> Self {
+        let memory = signed(capacity.memory_bytes) - signed(db.memory_bytes());
+        let mut disk = signed(capacity.snapshot_bytes) - signed(db.snapshot_len());
+        if capacity.is_log_full {
+            disk = disk.min(0);
+        }
+        let (bytes, resource) = (memory, Resource::Memory).min((disk, Resource::Disk));
+        Self {
+            has_log_space: !capacity.is_log_full,
+            bytes,
+            resource,
+        }
+    }
+}
+
+/// The share of the reserve that a write may use, in quarters.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ReserveShare {
+    #[default]
+    Nothing = 0,
+    ManyEphemerals = 2,
+    /// Lock recipes create the parent of their ephemerals as a container.
+    Container = 3,
+    FewEphemerals = 4,
+}
+
+/// The estimated effect of one write on the size of the data.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Growth {
+    pub(crate) added: i64,
+    pub(crate) freed: i64,
+    pub(crate) share: ReserveShare,
+}
+
+impl Growth {
+    fn net(self) -> i64 {
+        self.added - self.freed
+    }
+}
+
+/// The leader's account of the growth that it has admitted.
+#[derive(Debug, Default)]
+pub(crate) struct GrowthLedger {
+    /// The net growth of each proposal that grows the data and is not applied yet.
+    pending: VecDeque<(Zxid, i64)>,
+    /// Invariant: the sum of `pending`.
+    pending_bytes: i64,
+    /// The used part of the reserve; `None` before this leader's first write.
+    borrowed: Option<i64>,
+    /// The growth of the last refused write, until there is room for it.
+    refused_bytes: i64,
+}
+
+impl GrowthLedger {
+    /// Whether `room` is enough for any transaction of up to `txn_bytes`. A byte of a request takes at most 16 in memory.
+    pub(crate) fn is_ample(&self, room: Room, txn_bytes: u64) -> bool {
+        (room.bytes - self.pending_bytes) / 16 > signed(txn_bytes)
+    }
+
+    /// Admits and records the write `zxid`, or returns the resource that it lacks. `used` is the memory of the data.
+    pub(crate) fn admit(
+        &mut self,
+        zxid: Zxid,
+        growth: Growth,
+        room: Room,
+        used: u64,
+    ) -> Result<(), Resource> {
+        let (net, left) = (growth.net(), room.bytes - self.pending_bytes);
+        let reserve = signed(lock_reserve_bytes(used));
+        // A new leader assumes that its predecessor has lent out the first share, so that elections add no room.
+        let borrowed = self.borrowed.unwrap_or(reserve / 2).min((-left).max(0));
+        let may_borrow =
+            net <= SMALL_WRITE_BYTES && borrowed + net <= reserve * growth.share as i64 / 4;
+        if !room.has_log_space && growth.added > SMALL_WRITE_BYTES {
+            return Err(Resource::Disk);
+        }
+        if net > left.max(0) && !may_borrow {
+            self.refused_bytes = net;
+            return Err(room.resource);
+        }
+        if left >= self.refused_bytes {
+            self.refused_bytes = 0;
+        }
+        self.borrowed = Some((borrowed + net).saturating_sub(left.max(0)).max(0));
+        if net > 0 {
+            self.pending.push_back((zxid, net));
+            self.pending_bytes += net;
+        }
+        Ok(())
+    }
+
+    /// Forgets the proposals up to `through`, which the database now accounts for.
+    pub(crate) fn applied(&mut self, through: Zxid) {
+        while let Some((_, bytes)) = self.pending.pop_front_if(|(zxid, _)| *zxid <= through) {
+            self.pending_bytes -= bytes;
+        }
+    }
+
+    /// Returns the resource that is used up, or that the last refused write would still lack.
+    pub(crate) fn exhausted(&self, room: Room) -> Option<Resource> {
+        (room.bytes < self.refused_bytes.max(1)).then_some(room.resource)
+    }
+}

@@ -1,0 +1,52 @@
+//! Derives the room for growth from the capacities of the connected voters (`capacity.rs`).
+
+use zk_wire::Sid;
+
+use super::Leading;
+use crate::capacity::{Capacity, Resource, Room};
+use crate::local::Local;
+
+impl Leading {
+    fn rooms(&self, local: &Local) -> impl Iterator<Item = (Sid, Room)> {
+        let followers = self
+            .links
+            .values()
+            .filter(|link| link.is_serving() && !link.observer);
+        let capacities = followers.filter_map(|link| {
+            // The report of a follower with a lease link is on its way. Other servers never send one.
+            let assumed = if link.supports_lease_link {
+                local.capacity
+            } else {
+                Capacity::UNLIMITED
+            };
+            Some((link.sid?, link.capacity.unwrap_or(assumed)))
+        });
+        capacities
+            .chain([(self.me, local.capacity)])
+            .map(|(sid, capacity)| (sid, Room::new(capacity, &local.db)))
+    }
+
+    /// Returns the largest room that all members of some quorum have. If every server has ample room, returns the least.
+    pub(super) fn room(&self, local: &Local) -> Room {
+        let rooms = || self.rooms(local).map(|(_, room)| room);
+        let least = rooms().min().expect("the leader has a capacity");
+        let ledger = self.stage.broadcast().map(|b| &b.outstanding.ledger);
+        if ledger.is_some_and(|ledger| ledger.is_ample(least, local.cfg.limits.txn_bytes)) {
+            return least;
+        }
+        let has_quorum = |needed: &Room| {
+            let enough = self.rooms(local).filter(|(_, room)| room >= needed);
+            local.ensemble.is_quorum(enough.map(|(sid, _)| sid))
+        };
+        rooms().filter(has_quorum).max().unwrap_or(least)
+    }
+
+    /// Returns the resource for whose lack this leader refuses growth.
+    pub(crate) fn exhausted(&self, local: &Local) -> Option<Resource> {
+        self.stage
+            .broadcast()?
+            .outstanding
+            .ledger
+            .exhausted(self.room(local))
+    }
+}

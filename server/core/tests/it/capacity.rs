@@ -1,0 +1,184 @@
+//! Tests the refusal of writes that would grow the data beyond the capacity of a quorum.
+
+use zk_core::capacity::Resource;
+use zk_core::{ConnId, Input};
+use zk_wire::client::{MultiOp, Request};
+use zk_wire::{Acl, Sid};
+
+use crate::cluster::Cluster;
+use crate::helpers::{create, exists, three};
+
+const REFUSED: i32 = -8;
+const EPHEMERAL: i32 = 1;
+
+fn sized(path: &str, flags: i32, len: usize) -> Request {
+    let mut request = create(path, flags);
+    if let Request::Create { create, .. } = &mut request {
+        create.data = Some(vec![0; len].into());
+    }
+    request
+}
+
+fn set(path: &str, len: usize) -> Request {
+    Request::SetData {
+        path: path.into(),
+        data: Some(vec![1; len].into()),
+        version: -1,
+    }
+}
+
+fn delete(path: &str) -> Request {
+    Request::Delete {
+        path: path.into(),
+        version: -1,
+    }
+}
+
+fn limit(c: &mut Cluster, sids: &[i64], bytes: u64) {
+    for sid in sids {
+        c.deliver((Sid(*sid), Input::MemoryCapacity(bytes)));
+    }
+    c.run(10);
+}
+
+fn code(c: &mut Cluster, conn: ConnId, request: Request) -> i32 {
+    c.send(1, conn, 1, request);
+    c.headers(conn)[0].1
+}
+
+/// Returns an ensemble with the node `/a` of 20 kB, and a client of server 1.
+fn with_data() -> (Cluster, ConnId) {
+    let mut c = three();
+    let (conn, _) = c.connect(1, None);
+    assert_eq!(code(&mut c, conn, sized("/a", 0, 20_000)), 0);
+    (c, conn)
+}
+
+#[test]
+fn pipelined_writes_stop_at_the_limit_and_resume_after_a_delete() {
+    let (mut c, conn) = with_data();
+    limit(&mut c, &[1, 2, 3], 200_000);
+    c.send_all(
+        1,
+        conn,
+        (0..200).map(|n| (n + 2, sized(&format!("/{n}"), 0, 2000))),
+    );
+    assert_eq!(c.headers(conn).last(), Some(&(201, REFUSED)));
+    let status = c.status(3).capacity;
+    assert!(
+        (170_000..215_000).contains(&status.memory_bytes),
+        "{status:?}"
+    );
+    assert_eq!(code(&mut c, conn, sized("/b", 0, 30_000)), REFUSED);
+    assert_eq!(c.status(3).capacity.exhausted, Some(Resource::Memory));
+    for n in 0..30 {
+        assert_eq!(code(&mut c, conn, delete(&format!("/{n}"))), 0);
+    }
+    assert_eq!(c.status(3).capacity.exhausted, None);
+    assert_eq!(code(&mut c, conn, sized("/b", 0, 30_000)), 0);
+    assert!((1..=3).all(|sid| c.status(sid).digest_mismatches == 0));
+}
+
+#[test]
+fn a_full_ensemble_refuses_only_growth() {
+    let (mut c, _) = with_data();
+    limit(&mut c, &[1, 2, 3], 0);
+    let (conn, _) = c.connect(1, None);
+    let set_acl = |acl| Request::SetAcl {
+        path: "/a".into(),
+        acl: Some(acl),
+        version: -1,
+    };
+    for (request, expected) in [
+        (create("/b", 0), REFUSED),
+        (create("/a", 0), -110),
+        (set("/a", 20_001), REFUSED),
+        (set("/a", 20_000), 0),
+        (set_acl(vec![Acl::world(31), Acl::world(1)]), REFUSED),
+        (set_acl(vec![Acl::world(31)]), 0),
+        (sized("/large", EPHEMERAL, 20_000), REFUSED),
+        (create("/lock", EPHEMERAL), 0),
+        (exists("/b", true), -101),
+        (delete("/a"), 0),
+    ] {
+        let op = request.op();
+        assert_eq!(code(&mut c, conn, request), expected, "{op:?}");
+    }
+    assert_eq!(c.status(1).digest_mismatches, 0);
+}
+
+#[test]
+fn a_multi_counts_with_its_net_growth() {
+    let (mut c, conn) = with_data();
+    limit(&mut c, &[1, 2, 3], 0);
+    for (len, expected) in [(20_001, -101), (20_000, 0)] {
+        let Request::Create { create, op } = sized("/b", 0, len) else {
+            unreachable!()
+        };
+        let ops = vec![
+            MultiOp::Create { create, op },
+            MultiOp::Delete {
+                path: "/a".into(),
+                version: -1,
+            },
+        ];
+        code(&mut c, conn, Request::Multi(ops));
+        assert_eq!(code(&mut c, conn, exists("/b", false)), expected);
+    }
+    assert_eq!(c.status(1).digest_mismatches, 0);
+}
+
+#[test]
+fn one_session_cannot_take_the_reserve_for_locks_even_across_elections() {
+    let (mut c, greedy) = with_data();
+    limit(&mut c, &[1, 2, 3], 100_000);
+    let refused_at = (0..500)
+        .find(|n| code(&mut c, greedy, sized(&format!("/{n}"), EPHEMERAL, 2000)) == REFUSED);
+    assert!(refused_at > Some(60), "{refused_at:?}");
+    c.kill(3);
+    c.run(1000);
+    assert_eq!(
+        code(&mut c, greedy, sized("/more", EPHEMERAL, 8000)),
+        REFUSED
+    );
+    let (other, _) = c.connect(1, None);
+    for _ in 0..200 {
+        assert_eq!(code(&mut c, other, sized("/lock", EPHEMERAL, 2000)), 0);
+        assert_eq!(code(&mut c, other, delete("/lock")), 0);
+    }
+}
+
+#[test]
+fn a_small_member_limits_the_data_only_while_the_quorum_needs_it() {
+    for small in [1, 3] {
+        let (mut c, conn) = with_data();
+        limit(&mut c, &[small], 0);
+        assert_eq!(code(&mut c, conn, create("/b", 0)), 0);
+        c.kill(2);
+        c.run(100);
+        assert_eq!(code(&mut c, conn, create("/c", 0)), REFUSED);
+        limit(&mut c, &[small], 1 << 20);
+        assert_eq!(code(&mut c, conn, create("/c", 0)), 0);
+    }
+}
+
+#[test]
+fn a_full_log_also_refuses_large_rewrites() {
+    let (mut c, conn) = with_data();
+    for sid in [1, 2] {
+        c.deliver((
+            Sid(sid),
+            Input::DiskCapacity {
+                snapshot_bytes: u64::MAX,
+                is_log_full: true,
+            },
+        ));
+    }
+    c.run(10);
+    assert_eq!(c.status(3).capacity.exhausted, Some(Resource::Disk));
+    assert_eq!(code(&mut c, conn, set("/a", 20_000)), REFUSED);
+    assert_eq!(code(&mut c, conn, create("/b", 0)), REFUSED);
+    for request in [set("/a", 0), create("/lock", EPHEMERAL), delete("/a")] {
+        assert_eq!(code(&mut c, conn, request), 0);
+    }
+}
