@@ -283,7 +283,7 @@ impl Prep<'_> {
         data: Option<&Bytes>,
         version: i32,
     ) -> TxnBody {
-        self.count_data(node.data.as_ref(), data);
+        self.count_data(path, node.data.as_ref(), data);
         node.data = data.cloned();
         node.stat.version = version;
         node.stat.mzxid = self.context.zxid.to_wire();

@@ -1,12 +1,14 @@
 //! Tests the refusal of writes that would grow the data beyond the capacity of a quorum.
 
 use zk_core::capacity::Resource;
+use zk_core::db::SITE_REGISTRY_PATH;
 use zk_core::{ConnId, Input};
 use zk_wire::client::{MultiOp, Request};
 use zk_wire::{Acl, Sid};
 
 use crate::cluster::Cluster;
 use crate::helpers::{create, exists, three};
+use crate::identities::{SUPER, auth, super_is};
 
 const REFUSED: i32 = -8;
 const EPHEMERAL: i32 = 1;
@@ -105,6 +107,18 @@ fn a_full_ensemble_refuses_only_growth() {
         assert_eq!(code(&mut c, conn, request), expected, "{op:?}");
     }
     assert_eq!(c.status(1).digest_mismatches, 0);
+}
+
+#[test]
+fn the_superuser_can_still_write_the_registry_of_sites() {
+    let (mut c, conn) = with_data();
+    limit(&mut c, &[1, 2, 3], 0);
+    assert_eq!(code(&mut c, conn, create(SITE_REGISTRY_PATH, 0)), REFUSED);
+    c.judge_by(1, super_is(&[SUPER]));
+    assert_eq!(code(&mut c, conn, auth("digest", "super:pw")), 0);
+    assert_eq!(code(&mut c, conn, create(SITE_REGISTRY_PATH, 0)), 0);
+    assert_eq!(code(&mut c, conn, set(SITE_REGISTRY_PATH, 20_000)), 0);
+    assert_eq!(code(&mut c, conn, create("/b", 0)), REFUSED);
 }
 
 #[test]

@@ -19,7 +19,7 @@ const THREE: &str = "server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888
 const U: &str = "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=";
 
 /// `super:pw` as a digest identity.
-const SUPER: &str = "super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
+pub(crate) const SUPER: &str = "super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
 
 /// The sentinel with which `Cluster::headers` represents a closed connection.
 const CLOSED: (i32, i32) = (i32::MIN, 0);
@@ -53,7 +53,7 @@ fn only_u() -> Vec<Acl> {
     only(U)
 }
 
-fn auth(scheme: &str, data: &'static str) -> Request {
+pub(crate) fn auth(scheme: &str, data: &'static str) -> Request {
     Request::Auth {
         scheme: Some(scheme.into()),
         auth: Some(Bytes::from_static(data.as_bytes())),
@@ -284,7 +284,7 @@ fn a_node_that_goes_is_announced_to_those_who_could_read_it() {
     assert_eq!(seen, expected, "events come before what reveals them");
 }
 
-fn super_is(digests: &[&str]) -> Credentials {
+pub(crate) fn super_is(digests: &[&str]) -> Credentials {
     let digests = digests.iter().map(|digest| Secret((*digest).to_owned()));
     Credentials {
         super_digests: digests.collect(),

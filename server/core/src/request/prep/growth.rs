@@ -7,6 +7,7 @@ use zk_wire::client::ErrorCode;
 use super::Prep;
 use crate::capacity::{FEW_EPHEMERALS, ReserveShare, signed};
 use crate::db::{acl_bytes, container_owner, node_bytes};
+use crate::request::acl::is_super;
 use crate::request::outstanding::FutureNode;
 use crate::status::Oversized;
 
@@ -33,7 +34,15 @@ impl Prep<'_> {
             .map_or(0, |acl| signed(acl_bytes(acl)))
     }
 
+    /// Whether the superuser is changing the ensemble's own nodes. Enlarging a site needs a write to the sites' registry.
+    fn is_exempt(&self, path: &str) -> bool {
+        path.starts_with("/zookeeper/") && is_super(self.context.auth)
+    }
+
     pub(super) fn count_created(&mut self, path: &str, node: &FutureNode) {
+        if self.is_exempt(path) {
+            return;
+        }
         self.growth.added += size_of_node(path, node) + self.size_of_acl(node.acl.as_deref(), 0);
         let share = if node.is_ephemeral && self.is_near_limit() {
             match self
@@ -55,7 +64,10 @@ impl Prep<'_> {
         self.growth.freed += size_of_node(path, node);
     }
 
-    pub(super) fn count_data(&mut self, old: Option<&Bytes>, new: Option<&Bytes>) {
+    pub(super) fn count_data(&mut self, path: &str, old: Option<&Bytes>, new: Option<&Bytes>) {
+        if self.is_exempt(path) {
+            return;
+        }
         self.growth.freed += signed(old.map_or(0, Bytes::len));
         self.growth.added += signed(new.map_or(0, Bytes::len));
     }
