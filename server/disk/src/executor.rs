@@ -1,5 +1,7 @@
 //! Executes the core's disk operations in order, with group commit.
 
+mod room;
+
 use tracing::{info, warn};
 use zk_core::db::LogEntry;
 use zk_core::{Configs, Database, DiskOp, DiskSeq, Input, LinkId};
@@ -19,7 +21,7 @@ pub trait Host<F: Fs> {
     /// Fails if the server must stop.
     fn write_configs(&mut self, configs: &Configs) -> Result<(), StorageError>;
 
-    /// Runs a [`Storage::snapshot_job`] for `state` in the background, or skips it. The log is durable and rolled.
+    /// Runs a [`Storage::snapshot_job`] for `state` in the background. The log is durable and rolled, and no job runs.
     ///
     /// # Errors
     /// Fails if the server must stop.
@@ -38,11 +40,12 @@ pub trait Host<F: Fs> {
     }
 }
 
-/// Executes batches of disk operations: [`Executor::execute`] for each, then [`Executor::end_batch`]. After an error,
-/// the server must stop, because it could acknowledge writes that are not durable.
+/// Executes batches of disk operations: [`Executor::make_room`] and [`Executor::execute`] for each, then
+/// [`Executor::end_batch`]. After an error, the server must stop, because it could acknowledge writes that are not durable.
 pub struct Executor<F: Fs> {
     storage: Storage<F>,
     policy: RecoveryPolicy,
+    room: room::RoomState,
     has_unflushed: bool,
     has_unsynced_timeline: bool,
     /// The last operation that was executed.
@@ -57,6 +60,7 @@ impl<F: Fs> Executor<F> {
         Self {
             storage,
             policy,
+            room: room::RoomState::default(),
             has_unflushed: false,
             has_unsynced_timeline: false,
             last: DiskSeq::default(),
@@ -89,7 +93,18 @@ impl<F: Fs> Executor<F> {
         if !matches!(op, DiskOp::AcceptedEpoch(..) | DiskOp::Append { .. }) {
             self.storage.sync_deferred()?;
         }
+        if matches!(
+            op,
+            DiskOp::Truncate { .. }
+                | DiskOp::InstallSnapshot { .. }
+                | DiskOp::MarkOutvoted
+                | DiskOp::AbandonHistory
+        ) {
+            self.room.history_replaced();
+        }
         match op {
+            DiskOp::Checkpoint(_) => {}
+            DiskOp::Append { zxid, .. } if zxid <= self.room.checkpoint => {}
             DiskOp::Append { zxid, raw } => {
                 self.storage.append(zxid, &raw)?;
                 self.has_unflushed = true;
@@ -108,8 +123,12 @@ impl<F: Fs> Executor<F> {
             DiskOp::Truncate { to, keeps_tail } => {
                 return self.reply(host, |this| this.truncate(to, keeps_tail));
             }
-            DiskOp::ReadLog { after, link } => {
-                return self.reply(host, |this| this.read_log(after, link));
+            DiskOp::ReadLog {
+                after,
+                bytes_max,
+                link,
+            } => {
+                return self.reply(host, |this| this.read_log(after, bytes_max, link));
             }
             DiskOp::InstallSnapshot {
                 state,
@@ -140,7 +159,7 @@ impl<F: Fs> Executor<F> {
         Ok(self.unreported.take())
     }
 
-    /// Rolls the log, and starts a snapshot of `state` in the background.
+    /// Rolls the log, and starts a snapshot of `state` in the background, unless another one runs or there is no room.
     ///
     /// # Errors
     /// Fails on an I/O error.
@@ -149,6 +168,9 @@ impl<F: Fs> Executor<F> {
         state: &Database,
         host: &mut impl Host<F>,
     ) -> Result<(), StorageError> {
+        if !self.admit_snapshot(state, host)? {
+            return Ok(());
+        }
         self.storage.roll()?;
         host.start_snapshot(&self.storage, state)
     }
@@ -197,9 +219,14 @@ impl<F: Fs> Executor<F> {
         }
     }
 
-    fn read_log(&mut self, after: Zxid, link: LinkId) -> Result<Input, StorageError> {
+    fn read_log(
+        &mut self,
+        after: Zxid,
+        bytes_max: u64,
+        link: LinkId,
+    ) -> Result<Input, StorageError> {
         let entry = |(txn, raw)| LogEntry { txn, raw };
-        let found = self.storage.log_after(after)?;
+        let found = self.storage.log_after(after, bytes_max)?;
         let found = found.map(|(common, rest)| (common, rest.into_iter().map(entry).collect()));
         Ok(Input::LogRead {
             seq: self.last,

@@ -47,8 +47,8 @@ pub enum SaveOutcome {
         /// The size of the snapshot file in bytes; `None` if it could not be read.
         len: Option<u64>,
     },
-    /// No snapshot was saved, because another snapshot was being written, or because a truncation or a snapshot from
-    /// the leader made this one obsolete.
+    /// No snapshot was saved, because another snapshot was being written, there was no room, or a truncation or a
+    /// snapshot from the leader made this one obsolete.
     Skipped,
 }
 
@@ -66,10 +66,20 @@ enum Job {
     Save(Box<Database>, oneshot::Sender<SaveOutcome>),
 }
 
+impl Job {
+    fn op(&self) -> Option<&DiskOp> {
+        match self {
+            Self::Op { op, .. } => Some(op),
+            Self::Save(..) => None,
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 struct PendingJobs {
     ops: VecDeque<Job>,
     closed: bool,
+    snapshot_ended: bool,
     /// Whether the storage thread is waiting on the condition variable. Tracked because a notification costs a system
     /// call even when no thread waits.
     worker_is_asleep: bool,
@@ -121,7 +131,7 @@ impl DiskQueue {
         !self.lock().worker_is_asleep
     }
 
-    /// Closes the queue. The storage thread exits after it has finished the queued operations.
+    /// Closes the queue. The storage thread exits after it has finished the queued operations that have room.
     pub fn close(&self) {
         self.lock().closed = true;
         self.work_available.notify_one();
@@ -144,22 +154,25 @@ impl DiskQueue {
         self.lock().ops.is_empty()
     }
 
-    /// Blocks until jobs are queued and takes them all. Returns `None` once the queue is closed and empty.
-    fn take(&self) -> Option<VecDeque<Job>> {
-        let mut todo = self.lock();
-        loop {
-            if !todo.ops.is_empty() {
-                return Some(std::mem::take(&mut todo.ops));
-            }
-            if todo.closed {
-                return None;
-            }
-            todo.worker_is_asleep = true;
-            todo = self
-                .work_available
-                .wait(todo)
-                .unwrap_or_else(PoisonError::into_inner);
-        }
+    /// Takes all queued jobs. Without any, first waits for a job, the end of a snapshot or `timeout`. Returns `None` once
+    /// the queue is closed and empty.
+    fn take(&self, timeout: Duration) -> Option<VecDeque<Job>> {
+        let is_idle = |todo: &mut PendingJobs| {
+            todo.worker_is_asleep = todo.ops.is_empty() && !todo.closed && !todo.snapshot_ended;
+            todo.worker_is_asleep
+        };
+        let waited = self
+            .work_available
+            .wait_timeout_while(self.lock(), timeout, is_idle);
+        let (mut todo, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        todo.snapshot_ended = false;
+        Some(std::mem::take(&mut todo.ops)).filter(|ops| !(ops.is_empty() && todo.closed))
+    }
+
+    /// Wakes the storage thread, whose operations may be waiting for the space that a snapshot frees.
+    fn snapshot_ended(&self) {
+        self.lock().snapshot_ended = true;
+        self.work_available.notify_one();
     }
 
     /// Queues a report and wakes the driver.
@@ -209,8 +222,8 @@ mod tests {
             queue.push(seq, op, Duration::ZERO);
         }
         queue.close();
-        assert_eq!(queue.take().map(|ops| ops.len()), Some(3));
-        assert!(queue.take().is_none());
+        assert_eq!(queue.take(Duration::ZERO).map(|ops| ops.len()), Some(3));
+        assert!(queue.take(Duration::ZERO).is_none());
         queue.push_report(Input::DiskDone {
             through: DiskSeq(1),
         });

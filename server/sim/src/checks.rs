@@ -92,6 +92,10 @@ pub struct Counts {
     pub damaged_disks: u64,
     /// Number of times that the simulated person ran `quorate accept-loss`.
     pub losses_accepted: u64,
+    /// Number of times that appends waited for a checkpoint.
+    pub checkpoints: u64,
+    /// Number of writes that were refused for lack of capacity.
+    pub refusals: u64,
     /// Number of forced recoveries.
     pub forced_recoveries: u64,
     /// Number of clients that had to stay connected during a degradation.
@@ -106,6 +110,8 @@ impl Counts {
         let pairs = [
             (&mut self.steps, other.steps),
             (&mut self.elections, other.elections),
+            (&mut self.checkpoints, other.checkpoints),
+            (&mut self.refusals, other.refusals),
             (&mut self.crashes, other.crashes),
             (&mut self.faults, other.faults),
             (&mut self.writes, other.writes),

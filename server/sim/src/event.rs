@@ -72,6 +72,8 @@ pub(crate) enum Event {
     DiskFaultOf { sid: u8 },
     /// The simulated person looks at the servers.
     Attend,
+    /// A foreign file or a memory limit changes.
+    Squeeze,
     /// All machines lose power.
     Blackout,
     /// The next scripted multi-fault scenario starts.

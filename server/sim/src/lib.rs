@@ -60,6 +60,7 @@ mod endpoint;
 mod event;
 mod fault_injection;
 mod faults;
+mod full_disks;
 mod gray_failures;
 mod invariants;
 mod keeper_counts;

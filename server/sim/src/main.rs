@@ -331,6 +331,10 @@ fn print_counts(counts: &Counts, virtual_us: u64) {
         counts.damaged_disks, counts.losses_accepted, counts.forced_recoveries
     );
     println!(
+        "waits for a checkpoint {}; writes refused {}",
+        counts.checkpoints, counts.refusals
+    );
+    println!(
         "clients on a healthy path in degraded runs {}",
         counts.healthy_paths
     );

@@ -178,6 +178,7 @@ impl Process {
             DiskOp::MarkOutvoted
             | DiskOp::AbandonHistory
             | DiskOp::Initialize
+            | DiskOp::Checkpoint(_)
             | DiskOp::Timeline(_) => {
                 if matches!(op, DiskOp::Initialize) && self.contacts.may_found(cx.clock_ms(sid)) {
                     cx.checks.ledger.except(Exception::Founding);

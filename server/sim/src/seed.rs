@@ -26,6 +26,8 @@ pub enum Operation {
     Disasters,
     /// Degrade links, disks and CPUs for the whole run, instead of injecting random faults.
     Degradation,
+    /// Fill small disks and memories with data, rewrites and foreign files.
+    Exhaustion,
 }
 
 /// The caller's configuration of a simulation run.
@@ -221,6 +223,7 @@ impl Parameters {
             42..54 if is_free && config.keeper != Some(true) && config.drills.is_none() => {
                 Operation::Degradation
             }
+            54..60 if is_free && config.keeper != Some(true) => Operation::Exhaustion,
             _ => Operation::None,
         };
         let operation = config.operation.unwrap_or(drawn);
@@ -232,6 +235,9 @@ impl Parameters {
         }
         if operation == Operation::Disasters {
             return self.for_disasters(&mut dice);
+        }
+        if operation == Operation::Exhaustion {
+            return self.for_exhaustion(&mut dice);
         }
         if operation == Operation::Degradation {
             return self.for_degradation(&mut dice);
@@ -286,6 +292,22 @@ impl Parameters {
             local_sessions: false,
             keeper: Rollout::Off,
             ..self
+        }
+    }
+
+    /// Adjusts the parameters for finite disks: the ledger's writers, no damage, and only leaders that refuse growth.
+    fn for_exhaustion(self, dice: &mut Dice) -> Self {
+        Self {
+            operation: Operation::Exhaustion,
+            disk_faults: false,
+            like_apache: BTreeSet::new(),
+            snap_count: if dice.percent(70) {
+                100_000
+            } else {
+                self.snap_count
+            },
+            disk_backlog_bytes: self.disk_backlog_bytes.max(600_000),
+            ..self.for_disasters(dice)
         }
     }
 

@@ -114,6 +114,7 @@ impl Server {
             || policy.vote_after_data_loss
             || cx.checks.may_fork
             || cx.checks.leadership.newest().is_none();
+        self.free_room_to_start(cx);
         maybe_set_crash_point(cx, &self.fs, 24, cx.params.crash_per_mille);
         let mut storage = Storage::open(self.fs.clone(), settings::storage_config(cx, &config))
             .map_err(|error| interrupt(cx, self.sid, &self.fs, &error))?;
@@ -161,6 +162,7 @@ impl Server {
         }
         self.schedule_mark_sync(cx);
         self.run(cx, |peer, now, out| peer.start(now, out))?;
+        self.poll_space(cx)?;
         // Like the operator, bootstrap the voters until the ensemble has had a leader.
         if !policy.db_autocreate && cx.checks.counts.elections == 0 && self.sid <= cx.params.servers
         {
@@ -304,7 +306,10 @@ impl Server {
             }
             Event::DiskStep { .. } => self.disk_step(cx)?,
             Event::SnapshotJob { .. } => self.snapshot_job(cx)?,
-            Event::SyncMark { .. } => self.sync_mark(cx)?,
+            Event::SyncMark { .. } => {
+                self.sync_mark(cx)?;
+                self.poll_space(cx)?;
+            }
             Event::Stop { .. } => {
                 self.drain_disk(cx)?;
                 return Err(Interrupt::Crash(Crash::Process));
@@ -329,6 +334,7 @@ impl Server {
             | Event::Resume { .. }
             | Event::Fault
             | Event::Attend
+            | Event::Squeeze
             | Event::DiskFault
             | Event::DiskFaultOf { .. }
             | Event::Kill { .. }

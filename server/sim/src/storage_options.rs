@@ -1,5 +1,7 @@
 //! The storage settings of a run: the shipped defaults or the operator's, with variations.
 
+use std::path::Path;
+
 use zk_disk::RecoveryPolicy;
 use zk_storage::StorageConfig;
 
@@ -19,6 +21,11 @@ pub(crate) struct StorageOptions {
 }
 
 impl StorageOptions {
+    /// The log directory and the data directory, which may be the same.
+    pub(crate) fn roots(&self) -> [&Path; 2] {
+        [&self.config.log_dir, &self.config.data_dir]
+    }
+
     /// Draws the settings. `history_len` is the number of transactions that are kept in memory for learners. Without
     /// `log_diffs`, a learner that is further behind gets a snapshot.
     pub(crate) fn draw(dice: &mut Dice, history_len: usize, log_diffs: bool) -> Self {

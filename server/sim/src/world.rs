@@ -86,7 +86,10 @@ impl World {
         let mut dice = Dice::new(config.seed);
         let params = Parameters::draw(config, &mut dice);
         let servers = params.servers;
-        let may_fork = params.operation == Operation::Disasters;
+        let may_fork = matches!(
+            params.operation,
+            Operation::Disasters | Operation::Exhaustion
+        );
         let mut cx = Context {
             q: Queue::new(),
             net: Net::new(params.delay_us),
@@ -195,6 +198,7 @@ impl World {
                 self.cx.q.after(first_us, Event::Attend);
             }
             Operation::Disasters => self.cx.q.after(0, Event::Attend),
+            Operation::Exhaustion => self.mount_volumes(),
             Operation::Mistakes => self.schedule_mistakes(first_us),
         }
         while self.cx.checks.counts.steps < self.steps && self.cx.q.now() < FAULTS_MAX_US {
@@ -210,6 +214,9 @@ impl World {
     /// Runs the phases that follow the faults.
     fn recover(&mut self) -> CheckResult {
         self.heal();
+        if self.cx.params.operation == Operation::Exhaustion {
+            self.relieve_volumes();
+        }
         if self.cx.checks.may_fork {
             return self.outlast_disasters();
         }
@@ -470,6 +477,7 @@ impl World {
             }
             Event::DiskFaultOf { sid } => self.damage_disk(sid, 120_000, false),
             Event::DiskFault => self.disk_fault(),
+            Event::Squeeze => self.squeeze(),
             Event::Attend => self.attend(),
             Event::Blackout => {
                 self.blackout();

@@ -1,9 +1,10 @@
 //! The client of a disaster run, which creates the ledger's numbered znodes.
 //!
 //! Each connection has a new session and no last seen zxid, so the client writes to any history that a server offers.
+//! With finite disks, it also creates, rewrites and deletes large znodes.
 
 use bytes::Bytes;
-use zk_wire::client::{ConnectRequest, ReplyHeader};
+use zk_wire::client::{ConnectRequest, ErrorCode, ReplyHeader, Request};
 use zk_wire::jute::Reader;
 use zk_wire::{Xid, Zxid};
 
@@ -12,6 +13,7 @@ use crate::endpoint::{End, Host, Segment, StreamId};
 use crate::event::Event;
 use crate::invariants::ledger::path_of;
 use crate::queue::Us;
+use crate::seed::Operation;
 use crate::workload::create_persistent;
 
 const SESSION_TIMEOUT_MS: i32 = 1_000;
@@ -19,6 +21,29 @@ const READ_TIMEOUT_US: Us = 500_000;
 
 /// Length of the simulator's own header before each frame to a client.
 const HEADER_LEN: usize = 9;
+
+/// The xid of the requests for large znodes, which the ledger does not track.
+const BULK_XID: Xid = Xid(i32::MAX);
+
+/// Draws the requests that write or delete a large znode. After the faults, there are only deletes.
+fn bulk_requests(cx: &mut Context) -> Vec<Request> {
+    let (path, version) = (format!("/bulk-{}", cx.dice.below(40)), -1);
+    if !cx.faults_enabled || cx.dice.percent(10) {
+        return vec![Request::Delete { path, version }];
+    }
+    let data = Some(Bytes::from(vec![b'x'; cx.dice.below(24_000)]));
+    let count = if cx.dice.percent(10) { 12 } else { 1 };
+    let mut requests = vec![create_persistent(&path)];
+    requests.resize(
+        1 + count,
+        Request::SetData {
+            path,
+            data,
+            version,
+        },
+    );
+    requests
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Writer {
@@ -42,6 +67,13 @@ impl Writer {
             None => self.connect(cx, Host::Client(id)),
             Some(_) if cx.q.now() > self.last_received + READ_TIMEOUT_US => self.disconnect(cx),
             Some(stream) if self.has_session => {
+                if cx.params.operation == Operation::Exhaustion {
+                    for request in bulk_requests(cx) {
+                        let frame = request.encode_with_header(BULK_XID);
+                        cx.net
+                            .send(&mut cx.q, &mut cx.dice, stream, End::Dialer, frame);
+                    }
+                }
                 let write = cx.checks.ledger.issue();
                 let frame =
                     create_persistent(&path_of(write)).encode_with_header(Xid(write.cast_signed()));
@@ -93,6 +125,10 @@ impl Writer {
             return;
         }
         match ReplyHeader::decode(&mut Reader::unlimited(frame.slice(HEADER_LEN..))) {
+            Ok(header) if header.err == ErrorCode::BadArguments.to_wire() => {
+                cx.checks.counts.refusals += 1
+            }
+            Ok(header) if header.xid == BULK_XID => {}
             Ok(header) if header.err == 0 => {
                 cx.checks.counts.writes += 1;
                 cx.checks

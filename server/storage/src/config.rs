@@ -16,8 +16,10 @@ pub struct StorageConfig {
     pub log_dir: PathBuf,
     /// Log files grow by this many bytes at a time; 0 turns preallocation off.
     pub prealloc_bytes: u64,
-    /// Number of snapshots that a purge keeps. At least one is always kept.
+    /// Number of snapshots that a purge keeps. At least one is always kept. `usize::MAX` turns purging off.
     pub snap_retain: usize,
+    /// Whether to apply the policy of [`crate::space`] (`quorate.enforceCapacity`).
+    pub manages_space: bool,
     /// The ensemble that the directory must belong to; `None` skips the check.
     pub ensemble_id: Option<String>,
     /// The server that the directory must belong to; `None` skips the check.
@@ -43,6 +45,7 @@ impl StorageConfig {
             data_dir,
             prealloc_bytes: 64 << 20,
             snap_retain: 3,
+            manages_space: true,
             ensemble_id: None,
             server_id: None,
             autocreate: true,

@@ -127,11 +127,19 @@ pub enum StorageError {
     Poisoned,
 }
 
+/// Whether the volume or a quota is exhausted.
+pub(crate) fn is_no_space(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
+}
+
 /// Returns advice for the administrator on how to fix an I/O error.
 fn remedy(error: &io::Error) -> &'static str {
     let is = |kinds: [io::ErrorKind; 2]| kinds.contains(&error.kind());
-    if is([io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded]) {
-        "free some disk space and start the server again"
+    if is_no_space(error) {
+        "free some disk space, at least 1 MiB, and start the server again"
     } else if is([
         io::ErrorKind::PermissionDenied,
         io::ErrorKind::ReadOnlyFilesystem,
@@ -160,6 +168,10 @@ impl StorageError {
                 | Self::Epochs { .. }
                 | Self::Outvoted { .. }
         )
+    }
+
+    pub(crate) fn is_no_space(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if is_no_space(source))
     }
 
     /// Treats damaged data as absent. Other errors pass through.

@@ -6,12 +6,13 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, FlockOperation};
 
 use crate::disk_reader::DiskReader;
+use crate::space::Volume;
 
 /// The file system operations that storage needs, with explicit durability guarantees.
 pub trait Fs: Clone + Send + 'static {
@@ -62,6 +63,15 @@ pub trait Fs: Clone + Send + 'static {
     /// # Errors
     /// Fails on an I/O error, or with `NotFound` if the directory does not exist.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
+
+    /// Returns the paths of the subdirectories that can be listed. For measurements only.
+    fn subdirs(&self, dir: &Path) -> Vec<PathBuf>;
+
+    /// Returns the bytes that a file takes on its volume, without holes, or 0 if that is unknown.
+    fn allocated(&self, path: &Path) -> u64;
+
+    /// Measures the volume of `dir`. Returns `None` if it does not report a size.
+    fn volume(&self, dir: &Path) -> Option<Volume>;
 
     /// Renames a file or directory within one file system, replacing any file at `to`. The rename is atomic even across
     /// a power loss, and durable after [`Fs::sync_dir`].
@@ -140,6 +150,12 @@ pub trait FsFile: Send {
     /// Fails on an I/O error.
     fn set_len(&mut self, len: u64) -> io::Result<()>;
 
+    /// Allocates `len` bytes from `offset`, so that writes to them find space. Changes neither content nor length.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, with `StorageFull`, or with `Unsupported` if the file system cannot do that.
+    fn allocate(&mut self, offset: u64, len: u64) -> io::Result<()>;
+
     /// Makes the file's content and length durable (fdatasync), but not its directory entry.
     ///
     /// # Errors
@@ -176,6 +192,23 @@ impl FsFile for File {
 
     fn set_len(&mut self, len: u64) -> io::Result<()> {
         File::set_len(self, len)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn allocate(&mut self, offset: u64, len: u64) -> io::Result<()> {
+        use rustix::fs::{FallocateFlags, fallocate};
+        use rustix::io::{Errno, retry_on_intr};
+        match retry_on_intr(|| fallocate(&*self, FallocateFlags::KEEP_SIZE, offset, len)) {
+            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::PERM) => {
+                Err(io::ErrorKind::Unsupported.into())
+            }
+            other => Ok(other?),
+        }
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    fn allocate(&mut self, _: u64, _: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 
     fn sync(&mut self) -> io::Result<()> {
@@ -229,6 +262,32 @@ impl Fs for StdFs {
             }
         }
         Ok(names)
+    }
+
+    fn subdirs(&self, dir: &Path) -> Vec<PathBuf> {
+        let entries = fs::read_dir(dir)
+            .into_iter()
+            .flatten()
+            .map_while(Result::ok);
+        let dirs = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+        dirs.map(|entry| entry.path()).collect()
+    }
+
+    fn allocated(&self, path: &Path) -> u64 {
+        fs::metadata(path).map_or(0, |file| file.blocks() * 512)
+    }
+
+    fn volume(&self, dir: &Path) -> Option<Volume> {
+        let is_reclaiming = crate::reclaim::is_running();
+        let found = rustix::fs::statvfs(dir).ok()?;
+        // Elastic file systems report exabytes. The bound keeps sums from overflowing.
+        let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize).min(1 << 60);
+        Some(Volume {
+            id: fs::metadata(dir).ok()?.dev(),
+            size: Some(bytes(found.f_blocks)).filter(|size| *size > 0)?,
+            free: bytes(found.f_bavail),
+            is_reclaiming,
+        })
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

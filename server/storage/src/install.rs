@@ -22,7 +22,7 @@ use crate::snapshot::writer::{self, TrailerSections};
 use crate::{set_aside, timeline};
 
 const MARKER: &str = "quorate.install";
-const TMP: &str = "quorate-install.tmp";
+pub(crate) const TMP: &str = "quorate-install.tmp";
 const TIMELINE_TMP: &str = "quorate-install-timeline.tmp";
 const MARKER_LEN_MAX: u64 = 64;
 /// The keyword in the marker file `quorate.install` that means: move the old files to a subdirectory instead of

@@ -14,20 +14,43 @@ use crate::retention;
 use crate::snapshot::format;
 use crate::snapshot::writer::{self, BodyChunks, TrailerSections};
 
+/// The prefix of a snapshot that is being written. Apache would mistake `snapshot.*.tmp` for a snapshot.
+pub(crate) const TMP_PREFIX: &str = "quorate-snapshot.";
+
 /// A fencing counter for snapshot jobs, incremented by each truncation or snapshot installation. A job from an older
 /// generation must not publish its snapshot, which may contain discarded transactions.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Generation(Arc<Mutex<u64>>);
+pub(crate) struct Generation {
+    number: Arc<Mutex<u64>>,
+    /// The last snapshot of this generation that was read back, and whether it was readable.
+    verdict: Arc<Mutex<Option<(Zxid, bool)>>>,
+}
 
 impl Generation {
     pub(crate) fn lock(&self) -> MutexGuard<'_, u64> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.number.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether a job holds a clone.
+    pub(crate) fn is_shared(&self) -> bool {
+        Arc::strong_count(&self.number) > 1
+    }
+
+    /// Whether the snapshot `zxid` was readable, if it has been read back.
+    pub(crate) fn is_readable(&self, zxid: Zxid) -> Option<bool> {
+        let (read, is_readable) = (*self.verdict.lock().unwrap_or_else(PoisonError::into_inner))?;
+        (read == zxid).then_some(is_readable)
+    }
+
+    pub(crate) fn set_verdict(&self, verdict: Option<(Zxid, bool)>) {
+        *self.verdict.lock().unwrap_or_else(PoisonError::into_inner) = verdict;
     }
 
     /// Invalidates all existing snapshot jobs. No job can publish or purge files while the returned guard is held.
     pub(crate) fn advance(&self) -> MutexGuard<'_, u64> {
         let mut now = self.lock();
         *now += 1;
+        self.set_verdict(None);
         now
     }
 }
@@ -42,6 +65,8 @@ pub enum SnapshotOutcome {
     },
     /// The snapshot was discarded, because a truncation or snapshot installation started after the job was created.
     Superseded,
+    /// The snapshot was abandoned, because the volume became full.
+    NoSpace,
 }
 
 /// A prepared snapshot that can be written on any thread. Created by [`crate::Storage::snapshot_job`].
@@ -49,6 +74,9 @@ pub struct SnapshotJob<F: Fs> {
     pub(crate) fs: F,
     pub(crate) dirs: Dirs,
     pub(crate) retain: usize,
+    pub(crate) manages_space: bool,
+    /// Whether to read the snapshot back, so that an early purge does not have to while appends wait.
+    pub(crate) verifies: bool,
     pub(crate) body: BodyChunks,
     pub(crate) sections: TrailerSections,
     pub(crate) created_in_generation: u64,
@@ -80,12 +108,23 @@ impl<F: Fs> SnapshotJob<F> {
     /// Fails with [`StorageError::Io`]. The log stays usable, but a temporary file may remain until the next recovery.
     pub fn run(self) -> Result<SnapshotOutcome, StorageError> {
         let (tmp, zxid) = (self.tmp_path(), self.zxid());
-        writer::write(&self.fs, &tmp, self.body, self.sections)?;
+        match writer::write(&self.fs, &tmp, self.body, self.sections) {
+            Err(error) if error.is_no_space() && self.manages_space => {
+                durable::remove(&self.fs, &tmp)?;
+                return Ok(SnapshotOutcome::NoSpace);
+            }
+            written => written?,
+        }
+        let is_readable = self
+            .verifies
+            .then(|| retention::is_readable(&self.fs, &tmp, None))
+            .transpose()?;
         let now = self.generation.lock();
         if *now != self.created_in_generation {
             durable::remove(&self.fs, &tmp)?;
             return Ok(SnapshotOutcome::Superseded);
         }
+        self.generation.set_verdict(Some(zxid).zip(is_readable));
         durable::publish(&self.fs, &tmp, &format::path(&self.dirs.snap, zxid))?;
         let Dirs { snap, log } = &self.dirs;
         let purged = retention::purge(&self.fs, snap, log, self.retain)?;
@@ -93,10 +132,7 @@ impl<F: Fs> SnapshotJob<F> {
     }
 
     fn tmp_path(&self) -> PathBuf {
-        // Avoid the name `snapshot.*.tmp`, which Apache would mistake for a snapshot.
         let zxid = self.zxid().as_u64();
-        self.dirs
-            .snap
-            .join(format!("quorate-snapshot.{zxid:x}.tmp"))
+        self.dirs.snap.join(format!("{TMP_PREFIX}{zxid:x}.tmp"))
     }
 }

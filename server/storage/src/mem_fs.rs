@@ -9,11 +9,12 @@ mod inode;
 mod names;
 #[cfg(test)]
 mod tests;
+mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 pub use calls::{MemFile, MemLock, MemReader};
 use inode::{Change, Inode};
@@ -57,6 +58,9 @@ impl CallCounter {
 struct Disk {
     inodes: Vec<Inode>,
     names: Names,
+    mounts: Vec<volumes::Mount>,
+    /// The inode and first path of each created file. It takes space while it is open, even without a name.
+    created: Vec<(usize, Weak<Path>)>,
     locked: BTreeSet<PathBuf>,
     /// Counts the calls that modify the disk. After an injected failure, all later ones fail too, which simulates a
     /// crash.

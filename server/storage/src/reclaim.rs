@@ -7,6 +7,7 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::Instant;
 
@@ -14,6 +15,14 @@ use crate::fs::{Fs, StdFs};
 
 /// Bytes freed by each truncation step.
 const STEP: u64 = 4 << 20;
+
+/// Each thread that frees a file holds a clone.
+static RUNNING: LazyLock<Arc<()>> = LazyLock::new(Arc::default);
+
+/// Whether a removed file still takes space.
+pub(crate) fn is_running() -> bool {
+    Arc::strong_count(&RUNNING) > 1
+}
 
 /// Opens a snapshot of a running server under a shared lock, so that its content stays readable even if the server
 /// purges it.
@@ -37,9 +46,13 @@ pub(crate) fn remove(path: &Path) -> io::Result<()> {
     };
     // If gradual truncation fails, closing the file frees the remaining space at once.
     let warn = |e| tracing::warn!("cannot free the space of an old snapshot gradually: {e}");
+    let running = Arc::clone(&RUNNING);
     let spawned = thread::Builder::new()
         .name("quorate-reclaim".into())
-        .spawn(move || shrink(&file).unwrap_or_else(warn));
+        .spawn(move || {
+            shrink(&file).unwrap_or_else(warn);
+            drop(running);
+        });
     spawned.map_or_else(warn, drop);
     Ok(())
 }

@@ -10,6 +10,7 @@ use crate::error::{IoContext, StorageError};
 use crate::files;
 use crate::fs::Fs;
 use crate::recovery::{self, Dirs, Discard, ScanOptions};
+use crate::snapshot::compressed::Compression;
 use crate::snapshot::{format as snap_format, reader};
 use crate::txnlog::format as log_format;
 
@@ -35,7 +36,9 @@ pub(crate) fn purge<F: Fs>(
             break;
         }
     }
-    oldest.map_or(Ok(0), |oldest| remove_before(fs, snap_dir, log_dir, oldest))
+    oldest.map_or(Ok(0), |oldest| {
+        remove_before(fs, snap_dir, log_dir, oldest, durable::remove_large)
+    })
 }
 
 /// Removes the files that are not needed to rebuild the state at `last`, after verifying that the others can.
@@ -46,8 +49,35 @@ pub(crate) fn purge_before_readable<F: Fs>(
 ) -> Result<usize, StorageError> {
     let scan = recovery::scan(fs, dirs, ScanOptions::default(), &mut Discard);
     let base = scan.map(|scan| scan.snapshot.filter(|_| scan.last >= last));
-    StorageError::none_if_damaged(base)?
-        .map_or(Ok(0), |base| remove_before(fs, &dirs.snap, &dirs.log, base))
+    StorageError::none_if_damaged(base)?.map_or(Ok(0), |base| {
+        remove_before(fs, &dirs.snap, &dirs.log, base, durable::remove_large)
+    })
+}
+
+/// Removes the files that are not needed to recover from the snapshot `oldest`, and frees their space at once.
+pub(crate) fn purge_now<F: Fs>(fs: &F, dirs: &Dirs, oldest: Zxid) -> Result<usize, StorageError> {
+    remove_before(fs, &dirs.snap, &dirs.log, oldest, durable::remove)
+}
+
+/// Reads a whole snapshot, and returns whether it parses and has valid checksums.
+pub(crate) fn is_readable<F: Fs>(
+    fs: &F,
+    path: &Path,
+    compression: Option<Compression>,
+) -> Result<bool, StorageError> {
+    match reader::read(fs, path, compression, &mut |_| Ok(())) {
+        Err(damage) if damage.is_damage() => {
+            tracing::warn!(%damage, "cannot read a snapshot; keeping the older files");
+            Ok(false)
+        }
+        other => other.map(|_| true),
+    }
+}
+
+/// The number of leading `logs` that recovery from `snapshot` does not need.
+pub(crate) fn obsolete_logs(logs: &[Zxid], snapshot: Zxid) -> usize {
+    logs.partition_point(|first| *first <= snapshot)
+        .saturating_sub(1)
 }
 
 /// Removes the files that are not needed to recover from the snapshot `oldest`. Returns how many were removed.
@@ -56,21 +86,19 @@ fn remove_before<F: Fs>(
     snap_dir: &Path,
     log_dir: &Path,
     oldest: Zxid,
+    remove_snapshot: fn(&F, &Path) -> Result<(), StorageError>,
 ) -> Result<usize, StorageError> {
     let snapshots = files::snapshots(fs, snap_dir)?;
     let mut removed = 0;
     // Durably remove snapshots before logs. A snapshot that outlived its logs could pass for a complete history,
     // because recovery cannot detect a missing log file at an epoch boundary.
     for snapshot in snapshots.iter().filter(|s| s.zxid < oldest) {
-        durable::remove_large(fs, &snap_dir.join(&snapshot.file))?;
+        remove_snapshot(fs, &snap_dir.join(&snapshot.file))?;
         removed += 1;
     }
     fs.sync_dir(snap_dir).on("sync", snap_dir)?;
     let logs = files::logs(fs, log_dir)?;
-    let needed = logs
-        .partition_point(|first| *first <= oldest)
-        .saturating_sub(1);
-    for first in logs.iter().take(needed) {
+    for first in logs.iter().take(obsolete_logs(&logs, oldest)) {
         durable::remove(fs, &log_format::path(log_dir, *first))?;
         removed += 1;
     }

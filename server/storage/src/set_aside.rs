@@ -14,15 +14,35 @@ use crate::txnlog::format as log_format;
 use crate::txnlog::recover::LogChain;
 use crate::{durable, files};
 
+const DIR_PREFIX: &str = "quorate-set-aside.";
 const TAILS_DIR: &str = "quorate-truncated";
 const TAILS_MAX: u64 = 64;
 
 /// The name of the `n`th directory of a server that continued from `zxid`.
 fn dir_name(zxid: Zxid, n: u32) -> String {
     match n {
-        0 => format!("quorate-set-aside.{:x}", zxid.as_u64()),
-        _ => format!("quorate-set-aside.{:x}.{n}", zxid.as_u64()),
+        0 => format!("{DIR_PREFIX}{:x}", zxid.as_u64()),
+        _ => format!("{DIR_PREFIX}{:x}.{n}", zxid.as_u64()),
     }
+}
+
+/// The bytes of the whole files that were set aside. A person may be deleting them, so errors are ignored.
+pub(crate) fn bytes<F: Fs>(fs: &F, dirs: &Dirs) -> u64 {
+    let mut all = fs.subdirs(&dirs.snap);
+    if dirs.log != dirs.snap {
+        all.extend(fs.subdirs(&dirs.log));
+    }
+    all.retain(|dir| {
+        let name = dir.file_name().unwrap_or_default().to_string_lossy();
+        name.starts_with(DIR_PREFIX)
+    });
+    let files = all.iter().flat_map(|dir| {
+        fs.list(dir)
+            .into_iter()
+            .flatten()
+            .map(|name| dir.join(name))
+    });
+    files.map(|file| fs.allocated(&file)).sum()
 }
 
 fn count_dirs<F: Fs>(fs: &F, dirs: &Dirs, zxid: Zxid) -> Result<u32, StorageError> {

@@ -3,6 +3,7 @@
 mod epoch_change;
 mod recover;
 mod rewrite;
+mod volumes;
 
 use std::path::PathBuf;
 
@@ -22,6 +23,7 @@ use crate::job::{Generation, SnapshotJob};
 use crate::log_dir;
 use crate::mark::{self, MarkFile};
 use crate::recovery::Dirs;
+use crate::reserve::Reserve;
 use crate::snapshot::pristine;
 use crate::snapshot::writer::TrailerSections;
 use crate::timeline;
@@ -72,6 +74,9 @@ pub struct Storage<F: Fs> {
     /// The timeline that is durable under its temporary name.
     staged_timeline: Option<Timeline>,
     generation: Generation,
+    verifies_snapshots: bool,
+    data_reserve: Reserve<F>,
+    log_reserve: Reserve<F>,
     _locks: Vec<F::Lock>,
 }
 
@@ -142,6 +147,9 @@ impl<F: Fs> Storage<F> {
             poisoned: false,
             damaged: false,
             generation: Generation::default(),
+            verifies_snapshots: false,
+            data_reserve: Reserve::new(),
+            log_reserve: Reserve::new(),
             _locks: locks,
         })
     }
@@ -280,6 +288,11 @@ impl<F: Fs> Storage<F> {
         Ok(())
     }
 
+    /// Sets whether later snapshot jobs read their file back, which [`Storage::purge_oldest`] otherwise does.
+    pub fn verify_snapshots(&mut self, verifies: bool) {
+        self.verifies_snapshots = verifies;
+    }
+
     /// Prepares a snapshot of the state at `zxid`, which [`SnapshotJob::run`] can write on any thread.
     ///
     /// The log must be durable up to `zxid`: call [`Storage::roll`] or [`Storage::flush`] first. `body` yields the
@@ -298,6 +311,8 @@ impl<F: Fs> Storage<F> {
             fs: self.fs.clone(),
             dirs: self.dirs.clone(),
             retain: self.config.snap_retain,
+            manages_space: self.measure_volumes().is_some(),
+            verifies: self.verifies_snapshots,
             body: Box::new(body.into_iter()),
             sections: TrailerSections {
                 digest,
@@ -323,7 +338,7 @@ impl<F: Fs> Storage<F> {
     ///
     /// Returns the last zxid that both have, and the transactions after it. That zxid is lower than `zxid` if the
     /// learner has transactions that this log lacks. Returns `None` if the log does not cover the range, or if the DIFF
-    /// is too large relative to a snapshot.
+    /// exceeds `bytes_max` or is too large relative to a snapshot.
     ///
     /// Apache measures file sizes, including preallocation; Quorate measures the records. Apache can also send a DIFF
     /// across the gap that an installed snapshot left in its log (ZOOKEEPER-2846); Quorate sends nothing from before
@@ -331,7 +346,11 @@ impl<F: Fs> Storage<F> {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn log_after(&mut self, zxid: Zxid) -> Result<Option<LogDiff>, StorageError> {
+    pub fn log_after(
+        &mut self,
+        zxid: Zxid,
+        bytes_max: u64,
+    ) -> Result<Option<LogDiff>, StorageError> {
         self.flush()?;
         let Some(factor) = self.config.diff_factor else {
             return Ok(None);
@@ -352,7 +371,7 @@ impl<F: Fs> Storage<F> {
             clippy::cast_sign_loss,
             reason = "a rule of thumb needs no precision"
         )]
-        let limit = ((newest as f64 * factor) as u64).min(LOG_DIFF_LEN_MAX);
+        let limit = ((newest as f64 * factor) as u64).min(LOG_DIFF_LEN_MAX.min(bytes_max));
         // A zxid with counter 0 marks the start of an epoch and has no log record, so a DIFF from such a zxid needs a
         // log that starts before it.
         let at_start = zxid.counter() == 0;

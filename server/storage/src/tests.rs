@@ -14,6 +14,7 @@ mod second_faults;
 mod std_fs;
 mod sync_rounds;
 mod tolerated_damage;
+mod volumes;
 
 use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;

@@ -1,32 +1,43 @@
-//! Tests a full disk: the server names the file, exits, and loses no acknowledged write.
+//! Tests full disks: the servers refuse growth, keep running, and resume by themselves.
 
+use std::ffi::CString;
 use std::fs::{self, File};
 use std::io::Write;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use quorate_e2e::fill::{Fill, Shape, check_running, check_usable};
 use quorate_e2e::lab::load::Load;
-use quorate_e2e::peers::{Client, Ensemble, Kind, Settings};
+use quorate_e2e::peers::{Client, Ensemble, Kind, Settings, wait_for};
 use rustix::mount::{MountFlags, UnmountFlags, mount, mount_remount, unmount};
 
-/// Timeout for the disk to fill and the server to exit.
+/// Timeout for a disk to fill and for a server to react.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// A small tmpfs. Mounting it requires root.
 struct SmallDisk(PathBuf);
 
 impl SmallDisk {
-    fn mounted_at(path: &Path) -> Result<Self> {
+    fn mounted_at(path: &Path, mib: u32) -> Result<Self> {
+        let size = CString::new(format!("size={mib}m"))?;
         mount(
             "tmpfs",
             path,
             "tmpfs",
             MountFlags::empty(),
-            Some(c"size=1m"),
+            Some(size.as_c_str()),
         )
         .context("cannot mount a small disk (only root can)")?;
         Ok(Self(path.to_owned()))
+    }
+
+    /// Takes all free space with a foreign file.
+    fn fill(&self) -> Result<()> {
+        let mut filler = File::create(self.0.join("filler"))?;
+        while filler.write(&[0; 4096]).is_ok_and(|len| len > 0) {}
+        Ok(())
     }
 
     fn enlarge(&self) -> Result<()> {
@@ -42,16 +53,178 @@ impl Drop for SmallDisk {
     }
 }
 
+/// Running servers, each on its own small disk.
+struct SmallEnsemble {
+    // Dropped first, because a mount point cannot be removed.
+    disks: Vec<SmallDisk>,
+    ensemble: Ensemble,
+}
+
+impl SmallEnsemble {
+    fn start(count: usize, mib: u32, purges: bool) -> Result<Self> {
+        let purging = format!("autopurge.purgeInterval={}", u8::from(purges));
+        let extra = [
+            &purging,
+            "maxSessionTimeout=120000",
+            "initLimit=60",
+            "syncLimit=30",
+        ];
+        let settings = Settings {
+            extra: extra.map(str::to_owned).into(),
+            ..Settings::default()
+        };
+        let ensemble = Ensemble::configured(&vec![Kind::Quorate; count], &settings)?;
+        let disks = ensemble
+            .servers
+            .iter()
+            .map(|server| SmallDisk::mounted_at(&server.data_directory(), mib));
+        let mut this = Self {
+            disks: disks.collect::<Result<_>>()?,
+            ensemble,
+        };
+        this.ensemble.configure()?;
+        this.check("start")?;
+        Ok(this)
+    }
+
+    fn address(&mut self) -> Result<SocketAddr> {
+        Ok(self.ensemble.server(1)?.client_address())
+    }
+
+    /// Checks that no server has exited, starts the stopped ones, and checks that all are usable after `step`.
+    fn check(&mut self, step: &'static str) -> Result<()> {
+        check_running(&mut self.ensemble).context(step)?;
+        self.ensemble.start_all()?;
+        self.ensemble.wait_serving().context(step)?;
+        self.ensemble
+            .addresses()
+            .into_iter()
+            .try_for_each(check_usable)
+            .context(step)
+    }
+
+    fn change_leader(&mut self) -> Result<()> {
+        let leader = self.ensemble.leader()?;
+        self.ensemble.server(leader)?.kill()?;
+        self.ensemble.leader()?;
+        self.check("leader change")
+    }
+
+    /// Restarts a follower as it is and empty, and then the leader.
+    fn replace_servers(&mut self) -> Result<()> {
+        let follower = self.ensemble.leader()? % 3 + 1;
+        self.ensemble.server(follower)?.kill()?;
+        self.check("restart")?;
+        let server = self.ensemble.server(follower)?;
+        server.kill()?;
+        fs::remove_dir_all(server.data_directory().join("version-2"))?;
+        self.check("empty follower")?;
+        self.change_leader()
+    }
+}
+
 #[test]
-fn a_full_disk_ends_the_server_and_no_acknowledged_write() -> Result<()> {
+fn every_shape_of_data_is_refused_until_it_is_deleted() -> Result<()> {
+    let mut servers = SmallEnsemble::start(3, 16, true)?;
+    for shape in Shape::ALL {
+        let fill = Fill::until_refused(servers.address()?, shape)?;
+        ensure!(
+            fill.nodes() > 140,
+            "only {} nodes of {shape:?} fit",
+            fill.nodes()
+        );
+        servers.check("refusal")?;
+        fill.delete(servers.address()?)?;
+    }
+    servers.check("deletes")
+}
+
+#[test]
+fn rewrites_restarts_and_elections_work_at_the_limit() -> Result<()> {
+    let mut servers = SmallEnsemble::start(3, 16, true)?;
+    let fill = Fill::until_refused(servers.address()?, Shape::Data)?;
+    fill.rewrite(servers.address()?, 5)?;
+    servers.replace_servers()?;
+    servers.ensemble.server(2)?.kill()?;
+    servers.ensemble.leader()?;
+    servers.ensemble.server(1)?.wait_serving(LIMIT)?;
+    fill.rewrite(servers.address()?, 2)?;
+    servers.check("a follower that lacks more log than it has room for")?;
+    fill.delete(servers.address()?)
+}
+
+#[test]
+fn sessions_elections_and_deletes_work_after_a_foreign_file_takes_all_space() -> Result<()> {
+    let mut servers = SmallEnsemble::start(3, 16, true)?;
+    let fill = Fill::until_refused(servers.address()?, Shape::Data)?;
+    servers.check("refusal")?;
+    servers.disks.iter().try_for_each(SmallDisk::fill)?;
+    servers.check("foreign file")?;
+    servers.change_leader()?;
+    fill.delete(servers.address()?)?;
+    servers.check("deletes")
+}
+
+#[test]
+fn without_purging_rewrites_are_refused_until_the_volume_grows() -> Result<()> {
+    let mut servers = SmallEnsemble::start(3, 16, false)?;
+    let mut client = Client::connect(servers.address()?, LIMIT)?;
+    client.create("/a", b"", 0)?;
+    let fill = Fill::until_refused(servers.address()?, Shape::Data)?;
+    fill.delete(servers.address()?)?;
+    let value = vec![0; 100_000];
+    let refusal = (0..200).find_map(|_| client.set("/a", &value).err());
+    ensure!(
+        refusal.as_ref().and_then(|error| error.code()) == Some(-8),
+        "{refusal:?}"
+    );
+    for disk in &servers.disks {
+        ensure!(
+            disk.0.join("version-2/log.100000001").exists(),
+            "the first log is purged"
+        );
+    }
+    servers.replace_servers()?;
+    servers.disks.iter().try_for_each(SmallDisk::enlarge)?;
+    let mut client = Client::connect(servers.address()?, LIMIT)?;
+    wait_for("a rewrite", LIMIT, || {
+        client.set("/a", &value).map_err(|e| e.to_string())
+    })?;
+    servers.check("larger volumes")
+}
+
+#[test]
+fn a_server_without_any_space_says_what_it_needs_and_waits() -> Result<()> {
+    let mut servers = SmallEnsemble::start(1, 1, false)?;
+    let mut client = Client::connect(servers.address()?, LIMIT)?;
+    client.create("/a", &[0; 4_000], 0)?;
+    let writer =
+        std::thread::spawn(move || (0..400).all(|_| client.set("/a", &[1; 4_000]).is_ok()));
+    let log = servers.ensemble.server(1)?.log_path();
+    wait_for("the message", LIMIT, || {
+        let said = fs::read_to_string(&log).unwrap_or_default();
+        said.contains("more bytes, and this server waits")
+            .then_some(())
+            .ok_or(said)
+    })?;
+    servers.disks.iter().try_for_each(SmallDisk::enlarge)?;
+    ensure!(matches!(writer.join(), Ok(true)), "a write failed");
+    servers.check("a larger volume")
+}
+
+#[test]
+fn an_unmanaged_full_disk_ends_the_server_and_loses_no_acknowledged_write() -> Result<()> {
     // Logs grow in small steps, so that the disk fills with transactions.
     let settings = Settings {
-        extra: vec!["preAllocSize=64".to_owned()],
+        extra: vec![
+            "preAllocSize=64".to_owned(),
+            "quorate.enforceCapacity=false".to_owned(),
+        ],
         ..Settings::default()
     };
     let mut ensemble = Ensemble::configured(&[Kind::Quorate], &settings)?;
     let directory = ensemble.server(1)?.data_directory();
-    let disk = SmallDisk::mounted_at(&directory)?;
+    let disk = SmallDisk::mounted_at(&directory, 1)?;
     ensemble.start_all()?;
     ensemble.wait_serving()?;
 
@@ -83,9 +256,8 @@ fn a_disk_that_is_full_from_the_start_takes_no_write() -> Result<()> {
     let mut ensemble = Ensemble::configured(&[Kind::Quorate], &Settings::default())?;
     let server = ensemble.server(1)?;
     let directory = server.data_directory();
-    let _disk = SmallDisk::mounted_at(&directory)?;
-    let mut filler = File::create(directory.join("filler"))?;
-    while filler.write(&[0; 4096]).is_ok_and(|len| len > 0) {}
+    let disk = SmallDisk::mounted_at(&directory, 1)?;
+    disk.fill()?;
     server.start()?;
     // Opening a session is a write; the server may also find out before it serves anyone.
     let session = server.wait_serving(LIMIT).is_ok()

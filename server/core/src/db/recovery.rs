@@ -113,6 +113,8 @@ pub struct Recovery {
     pub database: Database,
     /// The most recent transactions, oldest first, for synchronizing learners with DIFF.
     pub recent: VecDeque<RecentTxn>,
+    /// The number and the bytes of the transactions after the snapshot.
+    pub replayed: (u64, u64),
     /// Content of `acceptedEpoch`.
     pub accepted_epoch: Epoch,
     /// Content of `currentEpoch`.
@@ -145,6 +147,7 @@ pub struct RecoveryBuilder {
     database: Database,
     recent: VecDeque<RecentTxn>,
     recent_bytes: usize,
+    replayed: (u64, u64),
     recent_max: HistoryLimits,
     /// The snapshot that is being read.
     loading: Option<(Zxid, SnapshotLoad)>,
@@ -175,6 +178,7 @@ impl RecoveryBuilder {
             database: Database::new(),
             recent: VecDeque::new(),
             recent_bytes: 0,
+            replayed: (0, 0),
             recent_max: HistoryLimits::default(),
             loading: None,
             expected: None,
@@ -232,6 +236,7 @@ impl RecoveryBuilder {
             timeline: Timeline::default(),
             database: self.database,
             recent: self.recent,
+            replayed: self.replayed,
             accepted_epoch,
             current_epoch,
         }
@@ -324,6 +329,7 @@ impl RecoverySink for RecoveryBuilder {
                 ));
             }
         }
+        self.replayed = (self.replayed.0 + 1, self.replayed.1 + raw.len() as u64);
         let entry = RecentTxn::new(zxid, &raw);
         let (recent, bytes) = (&mut self.recent, &mut self.recent_bytes);
         keep_recent(recent, bytes, entry, self.recent_max);

@@ -1,9 +1,11 @@
 //! Decides when a server writes its next snapshot.
 
+use zk_wire::Zxid;
+
 /// With a large tree, a snapshot may be postponed until the log has this many times `snapCount` transactions.
 const SNAP_COUNT_FACTOR_MAX: u64 = 3;
 
-/// Counts the transactions and bytes logged since the last snapshot began, or since startup.
+/// Counts the transactions and bytes logged since the last snapshot began.
 #[derive(Debug)]
 pub(crate) struct SnapshotSchedule {
     /// The `snapCount` setting: the approximate number of transactions between snapshots.
@@ -14,6 +16,10 @@ pub(crate) struct SnapshotSchedule {
     /// The randomized number of transactions after which the next snapshot is due.
     after: u64,
     random: u64,
+    /// Whether [`crate::Input::SnapshotWanted`] is unanswered.
+    pub(crate) is_wanted: bool,
+    /// The zxid of an unanswered [`crate::Input::CheckpointWanted`].
+    pub(crate) checkpoint_through: Option<Zxid>,
 }
 
 impl SnapshotSchedule {
@@ -25,9 +31,20 @@ impl SnapshotSchedule {
             bytes: 0,
             after: 0,
             random: seed | 1,
+            is_wanted: false,
+            checkpoint_through: None,
         };
         schedule.reset();
         schedule
+    }
+
+    /// Counts the log that recovery has replayed, so that restarts do not postpone the snapshot.
+    pub(super) fn after_replay(self, (txns, bytes): (u64, u64)) -> Self {
+        Self {
+            txns,
+            bytes,
+            ..self
+        }
     }
 
     /// Number of transactions logged since the last snapshot began.
@@ -94,6 +111,19 @@ mod tests {
         assert!(schedule.is_due(u64::MAX));
         schedule.reset();
         assert!(!schedule.is_due(0));
+    }
+
+    #[test]
+    fn the_replayed_log_counts() {
+        let is_due = |replayed| {
+            SnapshotSchedule::new(100, 100_000, 7)
+                .after_replay(replayed)
+                .is_due(0)
+        };
+        assert_eq!(
+            [(10, 100), (101, 100), (10, 100_001)].map(is_due),
+            [false, true, true]
+        );
     }
 
     #[test]

@@ -217,3 +217,29 @@ fn transactions_that_another_program_may_have_appended_are_set_aside() {
     start(&mut c, &[1, 2, 3]);
     assert_eq!(c.disk(1).set_aside, Some(SetAside::Tail { after }));
 }
+
+#[test]
+fn an_apache_snapshot_sets_nothing_aside_if_it_has_a_later_write_of_the_same_epoch() {
+    for (has_later_write, kept) in [(true, SetAside::Nothing), (false, SetAside::State)] {
+        let mut c = Cluster::new(THREE);
+        c.like_apache = vec![2, 3];
+        start(&mut c, &[1, 2, 3]);
+        write(&mut c, 3, "/old");
+        c.connect(3, None);
+        c.kill(1);
+        if has_later_write {
+            write(&mut c, 3, "/later");
+        }
+        c.kill(3);
+        start(&mut c, &[3]);
+        write(&mut c, 3, "/next");
+        // Replace both logs by snapshots, so that no leader can send a DIFF.
+        for sid in [2, 3] {
+            c.kill(sid);
+            c.put_disk(sid, c.disk(sid).compacted());
+            start(&mut c, &[sid]);
+        }
+        start(&mut c, &[1]);
+        assert_eq!(c.disk(1).set_aside, Some(kept));
+    }
+}

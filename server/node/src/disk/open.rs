@@ -101,6 +101,7 @@ pub fn lock(settings: &Settings) -> Result<Storage<StdFs>, OpenError> {
         log_dir: settings.data_log_dir.clone(),
         prealloc_bytes: settings.preallocate_bytes,
         snap_retain: settings.retain.unwrap_or(usize::MAX),
+        manages_space: settings.enforce_capacity,
         ensemble_id: settings.ensemble_id.clone(),
         server_id: settings.own_id(),
         autocreate: settings.create_data_dir,

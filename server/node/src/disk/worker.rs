@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::JoinHandle;
 
@@ -11,7 +10,7 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tracing::{error, info, warn};
 use zk_core::{Configs, Database, DiskOp, DiskSeq, Input};
-use zk_disk::{Executor, Host, MARK_INTERVAL};
+use zk_disk::{Executor, Host, MARK_INTERVAL, SPACE_INTERVAL};
 use zk_storage::{MarkFile, SnapshotOutcome, StdFs, Storage, StorageError, restored};
 use zk_wire::Zxid;
 
@@ -42,7 +41,6 @@ pub fn spawn(
     handle_reports: impl Fn() -> bool + Send + 'static,
 ) -> std::io::Result<JoinHandle<()>> {
     let runtime = Handle::current();
-    let saving = Arc::new(AtomicBool::new(false));
     let mark_thread = spawn_mark_thread(storage.mark().clone())?;
     let mut executor = Executor::new(storage, policy(&context.settings));
     let mut worker = Worker {
@@ -51,7 +49,6 @@ pub fn spawn(
         context,
         staged,
         handle_reports: Box::new(handle_reports),
-        saving,
         snapshot_reply: None,
     };
     std::thread::Builder::new()
@@ -60,9 +57,7 @@ pub fn spawn(
             // Enter the tokio runtime, because this thread sometimes runs the core and executes its outputs, which may
             // spawn tasks.
             let _runtime = runtime.enter();
-            while let Some(ops) = worker.queue.take() {
-                exit_on_error(worker.batch(&mut executor, ops));
-            }
+            exit_on_error(worker.run(&mut executor));
             drop(mark_thread);
             exit_on_error(executor.storage().mark().sync());
         })
@@ -107,17 +102,42 @@ struct Worker {
     context: Arc<ServerContext>,
     staged: Arc<StagedRestore>,
     handle_reports: Box<dyn Fn() -> bool + Send>,
-    saving: Arc<AtomicBool>,
     /// The administrator who waits for the snapshot that is about to start.
     snapshot_reply: Option<oneshot::Sender<SaveOutcome>>,
     config_files: Option<ConfigFiles>,
 }
 
 impl Worker {
+    /// Executes jobs until the queue is closed. Those that still wait for space then were never acknowledged.
+    fn run(&mut self, executor: &mut Executor<StdFs>) -> Result<(), StorageError> {
+        let mut jobs = VecDeque::new();
+        let mut poll_at = self.context.clock.elapsed();
+        loop {
+            let now = self.context.clock.elapsed();
+            if now >= poll_at {
+                poll_at = now + SPACE_INTERVAL;
+                executor.poll_space(self)?;
+                self.context
+                    .metrics
+                    .set_aside_bytes
+                    .set(executor.set_aside_bytes());
+            }
+            match self.queue.take(poll_at.saturating_sub(now)) {
+                None => return Ok(()),
+                Some(new) if jobs.is_empty() => jobs = new,
+                Some(new) => jobs.extend(new),
+            }
+            if !jobs.is_empty() {
+                self.batch(executor, &mut jobs)?;
+            }
+        }
+    }
+
+    /// Executes `ops`, up to the first that must wait for space.
     fn batch(
         &mut self,
         executor: &mut Executor<StdFs>,
-        ops: VecDeque<Job>,
+        ops: &mut VecDeque<Job>,
     ) -> Result<(), StorageError> {
         let metrics = &self.context.metrics;
         let count = ops.len() as u64;
@@ -125,12 +145,22 @@ impl Worker {
         // A batch drains the whole queue, so the batch size is also the queue length.
         metrics.stages.log_queue.observe(count);
 
-        for job in ops {
+        while let Some(job) = ops.pop_front() {
+            if let Some(op) = job.op()
+                && !executor.make_room(op, ops.iter().filter_map(Job::op), self)?
+            {
+                ops.push_front(job);
+                break;
+            }
             let (seq, op, since) = match job {
                 Job::Op { seq, op, since } => (seq, op, since),
                 Job::Save(state, reply) => {
                     self.snapshot_reply = Some(reply);
                     executor.save_snapshot(&state, self)?;
+                    if let Some(reply) = self.snapshot_reply.take() {
+                        // Ignore a failed send: the requester may have disconnected.
+                        reply.send(SaveOutcome::Skipped).unwrap_or_default();
+                    }
                     continue;
                 }
             };
@@ -209,8 +239,7 @@ impl Host<StdFs> for Worker {
         Ok(())
     }
 
-    /// Writes a snapshot on a background thread. The snapshot is skipped if another is in progress,
-    /// because a later snapshot will supersede it anyway.
+    /// Writes a snapshot on a background thread.
     fn start_snapshot(
         &mut self,
         storage: &Storage<StdFs>,
@@ -220,16 +249,9 @@ impl Host<StdFs> for Worker {
         let zxid = state.last_applied();
         // Ignore a failed send: the requester may have disconnected.
         let answer = move |saved| reply.map(|reply| reply.send(saved).is_ok());
-        // Check this before creating the job, because `snapshot_job` would block while the previous job purges old
-        // files.
-        if self.saving.swap(true, Ordering::AcqRel) {
-            info!("snapshot {zxid} skipped: the previous snapshot is still being written");
-            answer(SaveOutcome::Skipped);
-            return Ok(());
-        }
         let body = Throttled::new(state.snapshot());
         let job = storage.snapshot_job(zxid, body, (zxid, state.digest()))?;
-        let (saving, context) = (self.saving.clone(), self.context.clone());
+        let (queue, context) = (self.queue.clone(), self.context.clone());
         let spawned = std::thread::Builder::new()
             .name("quorate-snapshot".into())
             .spawn(move || {
@@ -250,9 +272,16 @@ impl Host<StdFs> for Worker {
                         info!("snapshot {zxid} not kept: there is a newer one");
                         SaveOutcome::Skipped
                     }
+                    Ok(SnapshotOutcome::NoSpace) => {
+                        warn!(
+                            "snapshot {zxid} abandoned: no space is left for {}",
+                            path.display()
+                        );
+                        SaveOutcome::Skipped
+                    }
                     Err(e) => fatal(exit_code::SNAPSHOT, &format!("snapshot: {e}")),
                 };
-                saving.store(false, Ordering::Release);
+                queue.snapshot_ended();
                 answer(saved);
             });
         if let Err(e) = spawned {

@@ -115,6 +115,7 @@ impl Recorder {
             | DiskOp::ReadLog { .. }
             | DiskOp::Config(_)
             | DiskOp::Initialize
+            | DiskOp::Checkpoint(_)
             | DiskOp::MarkOutvoted
             | DiskOp::AbandonHistory
             | DiskOp::Timeline(_)

@@ -70,6 +70,7 @@ impl Checks {
             | DiskOp::AbandonHistory
             | DiskOp::Timeline(_)
             | DiskOp::SaveSnapshot(_)
+            | DiskOp::Checkpoint(_)
             | DiskOp::Config(_)
             | DiskOp::Truncate { .. }
             | DiskOp::ReadLog { .. } => {}

@@ -9,7 +9,8 @@ use std::collections::VecDeque;
 use zk_core::{Configs, Database, DiskOp, DiskSeq, Input};
 use zk_disk::{Executor, Host, MARK_INTERVAL};
 use zk_storage::mem_fs::MemFs;
-use zk_storage::{SnapshotJob, Storage, StorageError};
+use zk_storage::space::METADATA_BYTES;
+use zk_storage::{Fs, SnapshotJob, Storage, StorageError};
 use zk_wire::Zxid;
 
 use crate::context::Context;
@@ -21,6 +22,9 @@ use crate::snapshots::Snapshots;
 
 /// Probability of a crash point in an append or in a sync of the mark, per mille.
 const FREQUENT_CRASH_PER_MILLE: u64 = 4;
+
+/// Time after which an operation that waits for space is tried again.
+const RETRY_US: Us = 10_000;
 
 /// The way in which a server's process ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,6 +89,14 @@ impl DiskQueue {
 
     /// Returns the number of file system calls within which the next step may crash, and whether it only appends.
     fn next_step(&self) -> (usize, bool) {
+        // A waiting append may write a checkpoint.
+        if self
+            .waiting
+            .iter()
+            .any(|(_, op)| matches!(op, DiskOp::Checkpoint(_)))
+        {
+            return (40, false);
+        }
         let mut ops = self.running.iter().map(|(_, op)| op);
         match ops.find(|op| !matches!(op, DiskOp::Append { .. })) {
             None => (6, true),
@@ -119,10 +131,9 @@ impl Host<MemFs> for SimHost<'_> {
         storage: &Storage<MemFs>,
         state: &Database,
     ) -> Result<(), StorageError> {
-        if self.job.is_none() {
-            let (zxid, body) = (state.last_applied(), self.snapshots.freeze(state));
-            *self.job = Some(storage.snapshot_job(zxid, body, (zxid, state.digest()))?);
-        }
+        assert!(self.job.is_none(), "two snapshots run at once");
+        let (zxid, body) = (state.last_applied(), self.snapshots.freeze(state));
+        *self.job = Some(storage.snapshot_job(zxid, body, (zxid, state.digest()))?);
         Ok(())
     }
 }
@@ -161,8 +172,9 @@ impl Process {
         }
     }
 
-    /// Executes the batch up to its next operation that is no append, or to its end.
-    fn execute_step(&mut self, cx: &mut Context, sid: u8, fs: &MemFs) -> Result<(), Interrupt> {
+    /// Executes the batch up to its next operation that is no append, or to its end. Returns whether an operation must
+    /// wait for space.
+    fn execute_step(&mut self, cx: &mut Context, sid: u8, fs: &MemFs) -> Result<bool, Interrupt> {
         let disk = &mut self.disk;
         let mut host = SimHost {
             fs,
@@ -170,8 +182,15 @@ impl Process {
             job: &mut disk.job,
             snapshots: &mut self.snapshots,
         };
-        let mut last_append = None;
+        let (mut last_append, mut must_wait) = (None, false);
         while let Some((seq, op)) = disk.running.pop_front() {
+            let later = disk.running.iter().chain(&disk.waiting).map(|(_, op)| op);
+            let has_room = disk.executor.make_room(&op, later, &mut host);
+            must_wait = !has_room.map_err(|error| interrupt(cx, sid, fs, &error))?;
+            if must_wait {
+                disk.running.push_front((seq, op));
+                break;
+            }
             cx.checks.on_disk_op_started(sid, &op);
             let result = disk.executor.execute(seq, op.clone(), &mut host);
             result.map_err(|error| interrupt(cx, sid, fs, &error))?;
@@ -185,7 +204,7 @@ impl Process {
             }
             break;
         }
-        if disk.running.is_empty() {
+        if disk.running.is_empty() || must_wait {
             let result = disk.executor.end_batch(&mut host);
             if let Some(through) = result.map_err(|error| interrupt(cx, sid, fs, &error))? {
                 host.complete(Input::DiskDone { through });
@@ -194,7 +213,7 @@ impl Process {
         if let Some(op) = last_append {
             cx.checks.on_disk_op_durable(sid, &op)?;
         }
-        Ok(())
+        Ok(must_wait)
     }
 }
 
@@ -212,20 +231,51 @@ impl Server {
         };
         let was_saving = process.disk.job.is_some();
         maybe_set_crash_point(cx, &self.fs, calls, per_mille);
-        process.execute_step(cx, sid, &self.fs)?;
+        let must_wait = process.execute_step(cx, sid, &self.fs)?;
         self.fs.clear_crash_point();
         if process.disk.job.is_some() && !was_saving {
             let us = cx.disk_us(sid) * 3;
             cx.q.after(us, Event::SnapshotJob { sid, incarnation });
         }
         if !process.disk.running.is_empty() {
-            let us = process.disk.step_us(cx, sid);
+            let us = process.disk.step_us(cx, sid) + u64::from(must_wait) * RETRY_US;
             cx.q.after(us, Event::DiskStep { sid, incarnation });
         }
         for input in std::mem::take(&mut process.disk.completions) {
             self.complete(cx, input)?;
         }
         Ok(())
+    }
+
+    /// Lets the executor measure the volumes, and passes its reports to the core.
+    pub(super) fn poll_space(&mut self, cx: &mut Context) -> Result<(), Interrupt> {
+        let Some(process) = &mut self.process else {
+            return Ok(());
+        };
+        let mut reports = VecDeque::new();
+        let result = process.disk.executor.poll_space(&mut SimHost {
+            fs: &self.fs,
+            completions: &mut reports,
+            job: &mut process.disk.job,
+            snapshots: &mut process.snapshots,
+        });
+        result.map_err(|error| interrupt(cx, self.sid, &self.fs, &error))?;
+        Ok(reports
+            .into_iter()
+            .try_for_each(|input| self.complete(cx, input))?)
+    }
+
+    /// Shrinks a foreign file that leaves no room for a start, as the server's error message would ask a person to.
+    pub(super) fn free_room_to_start(&self, cx: &Context) {
+        for root in cx.params.storage.roots() {
+            if self
+                .fs
+                .volume(root)
+                .is_some_and(|volume| volume.free < METADATA_BYTES)
+            {
+                self.fs.leave_free(root, METADATA_BYTES);
+            }
+        }
     }
 
     fn complete(&mut self, cx: &mut Context, input: Input) -> CheckResult {
@@ -242,6 +292,11 @@ impl Server {
             );
         } else if let Input::Truncated { recovery, .. } = &input {
             cx.on_recovered(sid, recovery)?;
+        } else if let Input::DiskCapacity { .. } | Input::CheckpointWanted { .. } = &input {
+            cx.checks.counts.checkpoints +=
+                u64::from(matches!(input, Input::CheckpointWanted { .. }));
+            cx.trace
+                .record(now, "space", u64::from(sid), &[], || format!("{input:?}"));
         }
         self.run(cx, |peer, now, out| peer.handle(now, input, out))?;
         // The tree may lag the log after a truncation. The remaining transactions are applied once a leader is
@@ -288,7 +343,9 @@ impl Server {
         if let Some(process) = &mut self.process {
             process.disk.running.append(&mut process.disk.waiting);
             while !process.disk.running.is_empty() {
-                process.execute_step(cx, self.sid, &self.fs)?;
+                if process.execute_step(cx, self.sid, &self.fs)? {
+                    break;
+                }
             }
         }
         self.sync_mark(cx)

@@ -163,6 +163,18 @@ fn disasters_destroy_no_last_copy() {
 }
 
 #[test]
+fn full_disks_stop_no_server_and_lose_no_write() {
+    let mut counts = Counts::default();
+    for seed in 1..=8 {
+        counts.add(&check(&RunConfig {
+            operation: Some(Operation::Exhaustion),
+            ..config(seed, 3)
+        }));
+    }
+    assert!(counts.checkpoints > 0 && counts.refusals > 0, "{counts:?}");
+}
+
+#[test]
 fn seeds_with_keeper_clients_use_every_operation_and_end_well() {
     let mut counts = Counts::default();
     for seed in 1..=8 {

@@ -2,10 +2,12 @@
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use super::inode::{Change, Content, Inode};
 use super::names::{Entry, NameChange};
 use super::{Disk, MemFs, not_found};
+use crate::space::Volume;
 use crate::{Fs, FsFile};
 
 fn to_index(offset: u64) -> io::Result<usize> {
@@ -43,6 +45,7 @@ impl Disk {
 pub struct MemFile {
     fs: MemFs,
     inode: usize,
+    path: Arc<Path>,
 }
 
 impl FsFile for MemFile {
@@ -51,6 +54,7 @@ impl FsFile for MemFile {
         // The first write that fails in a simulated crash may still reach the disk, so record it before returning the
         // error.
         if !disk.mutations.has_failed() {
+            disk.check_room(&self.path, self.inode, offset + bytes.len() as u64)?;
             let change = Change::Write(to_index(offset)?, bytes.to_vec());
             disk.inode(self.inode)?.change(change);
         }
@@ -62,6 +66,15 @@ impl FsFile for MemFile {
         disk.count_mutation()?;
         disk.inode(self.inode)?
             .change(Change::SetLen(to_index(len)?));
+        Ok(())
+    }
+
+    fn allocate(&mut self, offset: u64, len: u64) -> io::Result<()> {
+        let mut disk = self.fs.disk();
+        disk.count_mutation()?;
+        disk.check_room(&self.path, self.inode, offset + len)?;
+        let inode = disk.inode(self.inode)?;
+        inode.preallocated = inode.preallocated.max(offset + len);
         Ok(())
     }
 
@@ -136,12 +149,19 @@ impl Fs for MemFs {
         }
         let (fs, inode) = (self.clone(), disk.index_of(path)?);
         disk.inode(inode)?.change(Change::SetLen(0));
-        Ok(MemFile { fs, inode })
+        let path = Arc::from(path);
+        disk.created.retain(|(_, path)| path.strong_count() > 0);
+        disk.created.push((inode, Arc::downgrade(&path)));
+        Ok(MemFile { fs, inode, path })
     }
 
     fn open_write(&self, path: &Path) -> io::Result<MemFile> {
         let (fs, inode) = (self.clone(), self.disk().index_of(path)?);
-        Ok(MemFile { fs, inode })
+        Ok(MemFile {
+            fs,
+            inode,
+            path: path.into(),
+        })
     }
 
     fn open_read(&self, path: &Path, offset: u64) -> io::Result<MemReader> {
@@ -179,6 +199,27 @@ impl Fs for MemFs {
         Ok(names
             .map(|name| name.to_string_lossy().into_owned())
             .collect())
+    }
+
+    fn subdirs(&self, dir: &Path) -> Vec<PathBuf> {
+        let disk = self.disk();
+        let entries = disk.names.cached.iter();
+        let dirs =
+            entries.filter(|(path, entry)| **entry == Entry::Dir && path.parent() == Some(dir));
+        dirs.map(|(path, _)| path.clone()).collect()
+    }
+
+    fn allocated(&self, path: &Path) -> u64 {
+        let disk = self.disk();
+        let inode = disk
+            .index_of(path)
+            .ok()
+            .and_then(|index| disk.inodes.get(index));
+        inode.map_or(0, Inode::allocated)
+    }
+
+    fn volume(&self, dir: &Path) -> Option<Volume> {
+        self.disk().volume(dir)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

@@ -73,10 +73,22 @@ pub(super) struct Inode {
     pub(super) cached: Content,
     durable: Content,
     unsynced: Vec<Change>,
+    /// The offset up to which space is allocated ahead of writes.
+    pub(super) preallocated: u64,
 }
 
 impl Inode {
+    /// The bytes that the file takes on its volume.
+    pub(super) fn allocated(&self) -> u64 {
+        self.preallocated.max(self.cached.bytes.len() as u64)
+    }
+
     pub(super) fn change(&mut self, change: Change) {
+        if let Change::SetLen(len) = change
+            && len <= self.cached.len
+        {
+            self.preallocated = self.preallocated.min(len as u64);
+        }
         self.cached.apply(&change);
         self.unsynced.push(change);
     }

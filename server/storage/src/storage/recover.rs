@@ -114,6 +114,7 @@ impl<F: Fs> Storage<F> {
         let empty = scan.snapshot.is_none();
         self.has_initialize_file = !self.initialize_files()?.is_empty();
         let trusted = !empty || self.has_initialize_file;
+        self.purge_if_full(&scan)?;
         self.round = repair::repair(&self.fs, &self.dirs, &scan)?;
         // Any other write of the recovery must follow the fsyncs. The only voter serves without asking anybody.
         if evidence.is_settled(scan.last)

@@ -13,9 +13,9 @@ use crate::error::StorageError;
 use crate::fs::Fs;
 use crate::install::{self, OldFiles};
 use crate::mark::{self, Mark};
-use crate::snapshot::writer::TrailerSections;
+use crate::snapshot::writer::{self, TrailerSections};
 use crate::truncate::{self, TruncOutcome};
-use crate::{log_dir, outvoted, retention, set_aside};
+use crate::{durable, log_dir, outvoted, retention, set_aside};
 
 impl<F: Fs> Storage<F> {
     /// Durably marks the data as diverged from the quorum. It counts as damaged, even after a restart, until
@@ -88,6 +88,59 @@ impl<F: Fs> Storage<F> {
         self.base = zxid;
         let result = self.remove_initialize();
         self.poison_on_io_error(result)
+    }
+
+    /// Atomically replaces all snapshots and logs with a snapshot at or after the end of the same history. Returns false
+    /// and keeps the files if the snapshot does not fit or cannot be read back.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, or if the directory has not been recovered.
+    pub fn checkpoint(
+        &mut self,
+        zxid: Zxid,
+        body: impl IntoIterator<Item = Bytes>,
+        digest: u64,
+    ) -> Result<bool, StorageError> {
+        let last = self.last_zxid()?;
+        assert!(
+            !self.damaged && zxid >= last,
+            "snapshot {zxid} replaces a log that is damaged or ends with {last}"
+        );
+        self.roll()?;
+        let result = self.try_checkpoint(
+            body,
+            TrailerSections {
+                digest: (zxid, digest),
+                last_zxid: zxid,
+            },
+        );
+        let is_written = self.poison_on_io_error(result)?;
+        if is_written {
+            (self.last, self.base) = (Some(zxid), zxid);
+        }
+        Ok(is_written)
+    }
+
+    fn try_checkpoint(
+        &self,
+        body: impl IntoIterator<Item = Bytes>,
+        sections: TrailerSections,
+    ) -> Result<bool, StorageError> {
+        let (fs, dirs, zxid) = (&self.fs, &self.dirs, sections.last_zxid);
+        let _jobs_ended = self.generation.advance();
+        let tmp = dirs.snap.join(install::TMP);
+        let is_usable = match writer::write(fs, &tmp, body, sections) {
+            Err(error) if error.is_no_space() => false,
+            written => written.and_then(|()| retention::is_readable(fs, &tmp, None))?,
+        };
+        if !is_usable {
+            return durable::remove(fs, &tmp).map(|()| false);
+        }
+        // Recovery has removed the timeline of any interrupted installation, so the current one stays.
+        durable::sync_parent(fs, &tmp)?;
+        install::commit(fs, dirs, zxid, OldFiles::Remove)?;
+        self.mark.update(|mark| mark.durable = zxid)?;
+        Ok(true)
     }
 
     /// Rewrites the epoch files, which may be among the damaged ones. A learner does not write an epoch twice.

@@ -111,7 +111,7 @@ fn asked(storage: &mut Storage<MemFs>, zxid: Zxid) -> Option<Vec<Zxid>> {
 }
 
 fn behind(storage: &mut Storage<MemFs>, zxid: Zxid) -> Option<(Zxid, Vec<Zxid>)> {
-    let (common, all) = storage.log_after(zxid).unwrap()?;
+    let (common, all) = storage.log_after(zxid, u64::MAX).unwrap()?;
     let zxids = all.iter().map(|(txn, _)| txn.header.zxid);
     Some((common, zxids.collect()))
 }

@@ -89,7 +89,7 @@ fn a_learner_gets_no_snapshot_for_it() {
         (fs, storage)
     };
     each_read_fails(started, |_, mut storage| {
-        let found = storage.log_after(z(1, 1))?;
+        let found = storage.log_after(z(1, 1), u64::MAX)?;
         assert_eq!(found.map(|(_, behind)| behind.len()), Some(1));
         Ok(())
     });

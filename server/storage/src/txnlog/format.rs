@@ -111,6 +111,12 @@ pub(crate) fn encode_record(body: &[u8], out: &mut Vec<u8>) {
     out.push(END_OF_RECORD);
 }
 
+/// The bytes that a transaction takes in the log, with its checksum, length and end marker.
+#[must_use]
+pub fn record_len(body: &[u8]) -> u64 {
+    body.len() as u64 + 8 + 4 + 1
+}
+
 /// The path of the log file whose first record is `first`.
 pub(crate) fn path(dir: &Path, first: Zxid) -> PathBuf {
     dir.join(format!("log.{:x}", first.as_u64()))

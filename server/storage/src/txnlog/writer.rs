@@ -1,5 +1,6 @@
 //! Appends to the log with group commit: batches records into preallocated files, with one fdatasync per flush.
 
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use zk_wire::Zxid;
@@ -7,7 +8,7 @@ use zk_wire::txn::Txn;
 
 use super::format::{self, HEADER_LEN, WATERMARK_AT};
 use crate::durable::{self, SyncRound};
-use crate::error::{IoContext, StorageError};
+use crate::error::{IoContext, StorageError, is_no_space};
 use crate::fs::{Fs, FsFile};
 
 /// The name of the next log file until its first record is appended.
@@ -50,6 +51,8 @@ struct OpenLog<F: Fs> {
     len: u64,
     /// The offset up to which records or zeros have been written.
     written: u64,
+    /// The offset up to which space is allocated, if space is managed.
+    allocated: Option<u64>,
     /// The synced offset that was last recorded in the file header.
     watermark: u64,
 }
@@ -107,8 +110,46 @@ impl<F: Fs> LogWriter<F> {
             end: HEADER_LEN as u64,
             len: HEADER_LEN as u64 + self.prealloc,
             written: HEADER_LEN as u64,
+            allocated: None,
             watermark: 0,
         })
+    }
+
+    /// The allocated bytes after the last record.
+    pub(crate) fn room(&self) -> u64 {
+        let allocated = self.open.as_ref().and_then(|open| open.allocated);
+        allocated.unwrap_or(0).saturating_sub(self.file_len())
+    }
+
+    /// Allocates `bytes` for the records from `next` on. Returns false if the volume lacks them.
+    pub(crate) fn allocate(
+        &mut self,
+        next: Zxid,
+        bytes: u64,
+        round: &mut SyncRound,
+    ) -> Result<bool, StorageError> {
+        let open = match self.open.take() {
+            Some(open) => open,
+            None => self.open_next(next, round)?,
+        };
+        let open = self.open.insert(open);
+        let end = open.end + self.batch.len() as u64;
+        match open.file.allocate(end, bytes) {
+            Err(error) if is_no_space(&error) => {
+                if open.allocated.replace(end) != Some(end) {
+                    tracing::warn!(
+                        "cannot extend {} by {bytes} bytes: {error}; waiting for space",
+                        open.path.display()
+                    );
+                }
+                return Ok(false);
+            }
+            // The caller has measured the space, which is the best that such a file system allows.
+            Err(error) if error.kind() == ErrorKind::Unsupported => {}
+            other => other.on("extend", &open.path)?,
+        }
+        open.allocated = Some(end + bytes);
+        Ok(true)
     }
 
     pub(crate) fn append(
@@ -169,7 +210,8 @@ impl<F: Fs> LogWriter<F> {
             open.update_watermark()?;
         }
         if end > open.written && self.batch.len() <= ZEROING_BATCH_MAX {
-            let room = usize::try_from(open.len.saturating_sub(end)).unwrap_or(usize::MAX);
+            let limit = open.len.min(open.allocated.unwrap_or(u64::MAX));
+            let room = usize::try_from(limit.saturating_sub(end)).unwrap_or(usize::MAX);
             let len = self.batch.len() + room.min(ZEROED_AHEAD);
             self.batch.resize(len, 0);
         }

@@ -98,13 +98,14 @@ pub(super) async fn take(
                 (headers(zxid, len), body).into_response()
             }
             Some(SaveOutcome::Skipped) => {
-                let why = "the server is writing another snapshot; try again";
+                let why = "the server is writing another snapshot, or has no room; try again";
                 refuse(StatusCode::SERVICE_UNAVAILABLE, why)
             }
             None => failed(),
         };
     }
-    let Some(state) = core.inspect(|peer| peer.database().clone()).await else {
+    let state = core.inspect(|peer| (!peer.is_unloaded()).then(|| peer.database().clone()));
+    let Some(Some(state)) = state.await else {
         return failed();
     };
     let (zxid, making) = (state.last_applied(), context.clone());
