@@ -13,6 +13,7 @@ pub mod differential;
 pub mod disk_faults;
 pub mod docs;
 pub mod faults;
+pub mod fill;
 pub mod gray;
 pub mod histories;
 pub mod image;

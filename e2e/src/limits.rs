@@ -3,6 +3,7 @@
 //! all resources must be released afterwards.
 
 pub(crate) mod cgroup;
+pub mod full_memory;
 mod pressure;
 mod state;
 pub(crate) mod well_behaved;

@@ -28,15 +28,20 @@ impl Cgroup {
     /// Creates a group with a memory limit.
     pub(crate) fn with_memory(name: &str, bytes: u64) -> Result<Self> {
         let group = Self::create("memory", name)?;
-        group.set(
+        group.limit_memory(bytes)?;
+        Ok(group)
+    }
+
+    /// Changes the memory limit.
+    pub(crate) fn limit_memory(&self, bytes: u64) -> Result<()> {
+        self.set(
             if is_unified() {
                 "memory.max"
             } else {
                 "memory.limit_in_bytes"
             },
             &bytes.to_string(),
-        )?;
-        Ok(group)
+        )
     }
 
     /// Creates a group that may use `percent` of one core in each period of 100 ms. Its weight is high, so that other

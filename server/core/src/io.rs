@@ -90,7 +90,7 @@ pub enum Input {
         /// The connection id from `DialLeader`.
         link: LinkId,
     },
-    /// The leader sent a packet other than SNAP, which arrives as `LeaderSnapshot`.
+    /// The leader sent a packet. SNAP is optional here: it lets the core make room for the `LeaderSnapshot`.
     LeaderPacket {
         /// The connection on which the packet arrived.
         link: LinkId,
@@ -164,6 +164,8 @@ pub enum Input {
     Zone(Option<String>),
     /// Replaces the most memory that the data may take, in bytes. It is unlimited at first.
     MemoryCapacity(u64),
+    /// Replaces the restrictions that follow from the free memory. Repeated while writes are paced, in place of a timer.
+    MemoryPressure(MemoryPressure),
     /// Replaces the limits that follow from this server's volumes. They are unlimited at first.
     DiskCapacity {
         /// See [`crate::capacity::Capacity::snapshot_bytes`].
@@ -171,11 +173,38 @@ pub enum Input {
         /// See [`crate::capacity::Capacity::is_log_full`].
         is_log_full: bool,
     },
+    /// Disk space is short. The reply is a [`DiskOp::SaveSnapshot`], as soon as this server serves.
+    SnapshotWanted,
+    /// Appends wait for disk space. The reply is a [`DiskOp::Checkpoint`], as soon as the state includes `through`.
+    CheckpointWanted {
+        /// The last zxid that is written to the log.
+        through: Zxid,
+    },
     /// A client connection ended. Not delivered after [`Output::CloseClient`].
     ClientClosed {
         /// The client connection that ended.
         conn: ConnId,
     },
+}
+
+/// The restrictions on a server that has little free memory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MemoryPressure {
+    /// The most bytes that any one queue may hold.
+    pub queue_bytes: u64,
+    /// Whether writes must slow down, because they copy the pages that a snapshot in progress holds.
+    pub paces_writes: bool,
+}
+
+impl MemoryPressure {
+    /// No restriction.
+    pub const NONE: Self = Self {
+        queue_bytes: u64::MAX,
+        paces_writes: false,
+    };
+
+    /// The time between two paced writes, in ms.
+    pub const PACE_MS: u64 = 100;
 }
 
 /// A frame from a client, decoded as far as possible before it enters the core.
@@ -311,6 +340,8 @@ pub enum DiskOp {
     ReadLog {
         /// The last zxid that the learner has.
         after: Zxid,
+        /// The size of the transactions beyond which the learner gets a snapshot instead.
+        bytes_max: u64,
         /// The connection of the learner that needs the transactions.
         link: LinkId,
     },
@@ -326,6 +357,8 @@ pub enum DiskOp {
     /// Start a new log file and write a snapshot of this state in the background. `DiskDone` does not wait for the
     /// snapshot, and a crash may lose it.
     SaveSnapshot(Box<Database>),
+    /// A state that may replace the log and the earlier appends that wait for space. In its own turn, it has no effect.
+    Checkpoint(Box<Database>),
 }
 
 /// An action that the core asks the shell to perform. Outputs must be handled in order.

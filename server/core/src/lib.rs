@@ -52,7 +52,7 @@ pub use dialect::Dialect;
 pub use ensemble::Configs;
 pub use io::{
     ClientFrame, CloseCause, ConnId, Discarded, DiskOp, DiskSeq, Input, LargeRead, LargeReply,
-    LinkId, Output, Outputs, SharedRead,
+    LinkId, MemoryPressure, Output, Outputs, SharedRead,
 };
 pub use peer::Peer;
 pub use reply_frame::ReplyFrame;

@@ -9,6 +9,7 @@ pub(crate) mod failover;
 pub(crate) mod history;
 mod integrity;
 mod keeper_support;
+mod memory;
 mod outvoted;
 pub(crate) mod resuming;
 pub(crate) mod role_change;
@@ -37,7 +38,7 @@ use crate::db::{
 };
 use crate::ensemble::Ensemble;
 use crate::heartbeat::LivenessClock;
-use crate::io::{ConnId, Discarded, DiskOp, DiskSeq, LinkId, Output, Outputs};
+use crate::io::{ConnId, Discarded, DiskOp, DiskSeq, LinkId, MemoryPressure, Output, Outputs};
 use crate::request::clients::Clients;
 use crate::session::{LocalSessions, MoveTable, SessionIds};
 use crate::status::{PeerEvent, Phase};
@@ -75,7 +76,10 @@ pub(crate) struct Local {
     pub(crate) cfg: PeerConfig,
     pub(crate) ensemble: Ensemble,
     pub(crate) db: Database,
+    /// Whether `db` is only an outline of the state (`local/memory.rs`).
+    pub(crate) is_unloaded: bool,
     pub(crate) capacity: Capacity,
+    pub(crate) pressure: MemoryPressure,
     pub(crate) history: History,
     tail: Tail,
     /// Scratch buffer for a transaction's znode changes, reused to save an allocation. Empty between transactions.
@@ -163,7 +167,9 @@ impl Local {
             duplicate: DuplicateRefusal::default(),
             last_logged: recovery.database.last_applied(),
             db: recovery.database,
+            is_unloaded: false,
             capacity: Capacity::UNLIMITED,
+            pressure: MemoryPressure::NONE,
             history: History::new(recovery.recent, cfg.history),
             tail: Tail::default(),
             changes: Vec::new(),
@@ -180,7 +186,8 @@ impl Local {
             local_sessions: LocalSessions::new(cfg.tick_ms),
             error_overrides: BTreeMap::new(),
             disk: DiskTracker::default(),
-            snapshots: SnapshotSchedule::new(cfg.snap_count, cfg.snap_bytes, cfg.seed),
+            snapshots: SnapshotSchedule::new(cfg.snap_count, cfg.snap_bytes, cfg.seed)
+                .after_replay(recovery.replayed),
             bootstrap_seq: None,
             awake: LivenessClock::new(cfg.heartbeat_timeout_ms, now.mono),
             started: now.mono,
@@ -441,6 +448,7 @@ impl Local {
 
     /// Returns a clone of the database with the uncommitted tail applied.
     pub(crate) fn database_with_tail(&self) -> Database {
+        assert!(!self.is_unloaded, "an unloaded tree is copied");
         let mut db = self.db.clone();
         for entry in self.tail.iter() {
             db.apply(&entry.txn, &mut Vec::new());
@@ -453,6 +461,7 @@ impl Local {
     pub(crate) fn begin_serving(&mut self, epoch: Epoch, out: &mut Outputs) {
         let current = self.epochs.current;
         assert_eq!(epoch, current, "epoch {epoch} is served in epoch {current}");
+        assert!(!self.is_unloaded, "an unloaded tree is served");
         assert!(self.has_vote(), "an incomplete history is served");
         self.custody.commit_history(self.last_logged);
         self.serving = true;
@@ -526,6 +535,7 @@ impl Local {
 
     /// Swaps in another database and clears the recent transactions. The old data is freed outside of the core's lock.
     fn replace_state(&mut self, database: Database, out: &mut Outputs) {
+        self.is_unloaded = false;
         let old = std::mem::replace(&mut self.db, database);
         let old = Discarded::new(old, self.history.take());
         out.push(Output::Discard(old));
@@ -533,9 +543,32 @@ impl Local {
 
     fn snapshot_if_due(&mut self, out: &mut Outputs) {
         if self.serving && self.snapshots.is_due(self.db.snapshot_len()) {
-            let state = Box::new(self.db.clone());
-            self.submit_to_disk(DiskOp::SaveSnapshot(state), None, out);
-            self.snapshots.reset();
+            self.save_snapshot(out);
+        }
+    }
+
+    fn save_snapshot(&mut self, out: &mut Outputs) {
+        let state = Box::new(self.db.clone());
+        self.submit_to_disk(DiskOp::SaveSnapshot(state), None, out);
+        self.snapshots.reset();
+    }
+
+    /// Sends the disk the states that it has asked for to free space, if they are available.
+    pub(crate) fn supply_snapshots(&mut self, out: &mut Outputs) {
+        if self.serving && std::mem::take(&mut self.snapshots.is_wanted) {
+            self.save_snapshot(out);
+        }
+        if let Some(through) = self.snapshots.checkpoint_through
+            && !self.is_unloaded
+            && through <= self.history_last()
+        {
+            self.snapshots.checkpoint_through = None;
+            // Avoid the tail if possible: only a leader's snapshot can remove it from a checkpoint.
+            let state = match through <= self.db.last_applied() {
+                true => self.db.clone(),
+                false => self.database_with_tail(),
+            };
+            self.submit_to_disk(DiskOp::Checkpoint(Box::new(state)), None, out);
         }
     }
 

@@ -123,6 +123,7 @@ impl Peer {
             self.end_role(&why, true, now, out);
         }
         self.advance_role_change(now, out);
+        self.local.supply_snapshots(out);
         self.update_keeper_writes(out);
         if let Role::Learner(learner) = &mut self.role {
             learner.report_capacity(&self.local, out);
@@ -274,12 +275,24 @@ impl Peer {
                 self.local.capacity.memory_bytes = bytes;
                 Ok(())
             }
+            Input::MemoryPressure(pressure) => {
+                self.local.pressure = pressure;
+                Ok(())
+            }
             Input::DiskCapacity {
                 snapshot_bytes,
                 is_log_full,
             } => {
                 let capacity = &mut self.local.capacity;
                 (capacity.snapshot_bytes, capacity.is_log_full) = (snapshot_bytes, is_log_full);
+                Ok(())
+            }
+            Input::SnapshotWanted => {
+                self.local.snapshots.is_wanted = true;
+                Ok(())
+            }
+            Input::CheckpointWanted { through } => {
+                self.local.snapshots.checkpoint_through = Some(through);
                 Ok(())
             }
             Input::ClientClosed { conn } => {

@@ -16,6 +16,7 @@ use quorate_server::lifecycle::{dev, serve};
 use quorate_server::observability::{log_targets, version};
 use quorate_server::shutdown::exit_code;
 use quorate_server::status;
+use quorate_server::subtrees::{self, SubtreesArguments};
 use quorate_telemetry::{Levels, Log, LogFormat, Targets};
 
 /// A coordination server that is compatible with Apache ZooKeeper.
@@ -81,6 +82,8 @@ enum Command {
         #[arg(long, env = "QUORATE_ADMIN", default_value = "http://127.0.0.1:8080")]
         admin: String,
     },
+    /// Print the largest subtrees of a running server
+    Subtrees(SubtreesArguments),
     /// Print the token with which a caller of the admin port counts as local
     AdminToken {
         /// Data directory of the running server
@@ -136,6 +139,7 @@ fn main() -> ExitCode {
             observer,
         } => {
             let log = format.start(&Levels::info());
+            allocator::adapt_to_limit();
             allocator::spawn_purge_thread();
             let pod = pod_name.zip(id_base).map(|(name, id_base)| PodIdentity {
                 name,
@@ -180,6 +184,7 @@ fn main() -> ExitCode {
             report(quorate_server::accept_loss::run(&data_dir).map(|effect| println!("{effect}")))
         }
         Command::Status { admin } => report(status::print(&admin)),
+        Command::Subtrees(what) => report(subtrees::print(&what)),
         Command::AdminToken { data_dir } => {
             report(token::read(&data_dir).map(|token| println!("{token}")))
         }

@@ -3,10 +3,14 @@
 //! The tree and its snapshot need the most memory, and their size is up to the users. Memory that clients can make the
 //! server hold gets small budgets: an eighth each for unread replies, incoming requests and watches, and less for
 //! sessions and the committed log. Together, these budgets take less than half of the memory. The disk backlog and the
-//! send queues to other servers have separate limits.
+//! send queues to other servers have separate limits. The queues shrink when little memory is free (`memory/pressure.rs`).
+
+pub(crate) mod pressure;
 
 use std::path::Path;
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
 
 use zk_core::HistoryLimits;
 
@@ -26,18 +30,42 @@ const DISK_BACKLOG_MAX: u64 = 256 << 20;
 const FALLBACK_MEMORY: u64 = 1 << 30;
 
 /// The memory limit of this process in bytes, detected on first use.
-static MEMORY: LazyLock<u64> = LazyLock::new(|| {
-    detect_memory_limit(Path::new("/proc"), Path::new("/sys/fs/cgroup")).unwrap_or(FALLBACK_MEMORY)
-});
+static MEMORY: LazyLock<AtomicU64> =
+    LazyLock::new(|| read_limit().unwrap_or(FALLBACK_MEMORY).into());
+
+/// Interval at which the limit is read again, because a container can be resized in place.
+const LIMIT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Bytes of memory per permitted session, which yields the default session limit. A session takes a few hundred bytes,
 /// but its connection takes much more.
 const PER_SESSION: u64 = 8 * 1024;
 
+/// Returns the memory limit of this process in bytes: that of its cgroup, or the machine's memory.
+#[must_use]
+pub fn limit_bytes() -> u64 {
+    MEMORY.load(Relaxed)
+}
+
+/// Keeps [`limit_bytes`] up to date.
+pub(crate) async fn watch_limit() {
+    loop {
+        tokio::time::sleep(LIMIT_INTERVAL).await;
+        if let Ok(Some(bytes)) = tokio::task::spawn_blocking(read_limit).await
+            && MEMORY.swap(bytes, Relaxed) != bytes
+        {
+            tracing::info!("the memory limit is now {} MiB", bytes >> 20);
+        }
+    }
+}
+
+fn read_limit() -> Option<u64> {
+    detect_memory_limit(Path::new("/proc"), Path::new("/sys/fs/cgroup"))
+}
+
 /// Returns the size in bytes of the largest snapshot that a running server will restore. By the end of a restore, the
 /// data is in memory twice.
 pub(crate) fn restore_bytes() -> u64 {
-    *MEMORY / 4
+    (limit_bytes() / 4).min(pressure::queue_bytes() / 4 * 3)
 }
 
 /// Returns the limits, in transactions and in bytes, of the in-memory committed log.
@@ -74,7 +102,7 @@ impl MemoryBudgets {
     /// Computes the budgets from the memory limit of this process. Limits in `settings` override the computed values.
     #[must_use]
     pub fn for_process(settings: &MemoryLimits) -> Self {
-        Self::for_memory(settings, *MEMORY)
+        Self::for_memory(settings, limit_bytes())
     }
 
     fn for_memory(settings: &MemoryLimits, memory: u64) -> Self {

@@ -85,7 +85,7 @@ pub(crate) fn check_memory(len: u64) -> Result<(), RestoreError> {
     let max = memory::restore_bytes();
     if len > max {
         return Err(RestoreError::Refused(format!(
-            "the snapshot is larger than {max} bytes, a quarter of this server's memory; restore smaller subtrees"
+            "the snapshot is larger than {max} bytes, a quarter of this server's memory or most of its free memory; restore smaller subtrees"
         )));
     }
     Ok(())

@@ -5,6 +5,11 @@ use quorate_e2e::limits::{self, Plan};
 use quorate_e2e::progress::Progress;
 
 #[test]
+fn servers_with_full_memory_stay_up() -> Result<()> {
+    limits::full_memory::run(&Progress::default(), 128 << 20, 900)
+}
+
+#[test]
 fn a_small_server_at_all_its_limits_serves_and_forgets() -> Result<()> {
     let plan = Plan {
         servers: 1,

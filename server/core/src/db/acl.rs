@@ -8,6 +8,7 @@ use std::sync::Arc;
 use zk_wire::Acl;
 use zk_wire::snapshot::ACL_OPEN_UNSAFE;
 
+use super::heap::block_len;
 use super::paged::{PagedMap, ValuePatch};
 
 /// A shared ACL. `None` means open to everyone, which needs no entry in the ACL table.
@@ -27,6 +28,26 @@ pub(crate) fn acl_weight(list: &[Acl]) -> u64 {
     list.iter().map(weight).sum::<usize>() as u64
 }
 
+/// The memory of an ACL's entries in both indexes, and in the copies of the indexes that a snapshot can hold.
+const INDEX_BYTES: usize = 192;
+
+/// The lengths of the schemes and ids in `list`.
+fn text_lens(list: &[Acl]) -> impl Iterator<Item = usize> {
+    let texts = list.iter().flat_map(|acl| [&acl.id.scheme, &acl.id.id]);
+    texts.flatten().map(String::len)
+}
+
+/// The memory of an entry in the ACL table, in bytes.
+pub(crate) fn acl_bytes(list: &[Acl]) -> usize {
+    let shared = block_len(2 * size_of::<usize>() + size_of_val(list));
+    INDEX_BYTES + shared + text_lens(list).map(block_len).sum::<usize>()
+}
+
+/// The size of an ACL in a snapshot: its id and count, and for each entry the permissions and two strings.
+fn encoded_len(list: &[Acl]) -> usize {
+    12 + 12 * list.len() + text_lens(list).sum::<usize>()
+}
+
 /// Interned, reference-counted ACLs, indexed by id and by content.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AclTable {
@@ -38,9 +59,23 @@ pub(super) struct AclTable {
     last_id: i64,
     /// An upper bound on the [`acl_weight`] of every ACL in the table. It never decreases.
     weight_max: u64,
+    /// Invariant: the sum of [`acl_bytes`] over `by_id`.
+    bytes: usize,
+    /// Invariant: the sum of [`encoded_len`] over `by_id`.
+    encoded_len: usize,
 }
 
 impl AclTable {
+    /// The memory of the table, in bytes.
+    pub(super) fn memory(&self) -> usize {
+        self.bytes + self.ref_counts.memory()
+    }
+
+    /// The size of the table in a snapshot, in bytes.
+    pub(super) fn snapshot_len(&self) -> u64 {
+        self.encoded_len as u64
+    }
+
     /// Interns `list`, increments its reference count and returns its id.
     pub(super) fn acquire(&mut self, list: Option<&[Acl]>) -> i64 {
         let Some(list) = list else {
@@ -95,6 +130,8 @@ impl AclTable {
     /// Inserts an ACL under the given id, without any references.
     pub(super) fn load(&mut self, id: i64, list: Arc<[Acl]>) {
         self.weight_max = self.weight_max.max(acl_weight(&list));
+        self.bytes += acl_bytes(&list);
+        self.encoded_len += encoded_len(&list);
         Arc::make_mut(&mut self.by_id).insert(id, Arc::clone(&list));
         Arc::make_mut(&mut self.by_list).insert(list, id);
         self.last_id = self.last_id.max(id);
@@ -111,9 +148,12 @@ impl AclTable {
 
     fn remove(&mut self, id: i64) {
         self.ref_counts.remove(&id.to_be_bytes());
-        if let Some(list) = Arc::make_mut(&mut self.by_id).remove(&id)
-            && self.by_list.get(&list) == Some(&id)
-        {
+        let Some(list) = Arc::make_mut(&mut self.by_id).remove(&id) else {
+            return;
+        };
+        self.bytes -= acl_bytes(&list);
+        self.encoded_len -= encoded_len(&list);
+        if self.by_list.get(&list) == Some(&id) {
             Arc::make_mut(&mut self.by_list).remove(&list);
         }
     }

@@ -1,4 +1,7 @@
 //! Accounts for the memory that the database takes.
+//!
+//! Each part keeps a running total of its allocations, including their slack. The total depends on the order of the
+//! writes, so it differs somewhat between servers with the same data.
 
 use zk_wire::Acl;
 
@@ -10,23 +13,12 @@ pub(crate) fn node_bytes(path_len: usize, data_len: usize, is_indexed: bool) -> 
     100 + (path_len << usize::from(is_indexed)) + data_len
 }
 
-/// Estimates the memory of an entry in the ACL table.
-pub(crate) fn acl_bytes(list: &[Acl]) -> usize {
-    let text = |text: &Option<String>| {
-        text.as_ref()
-            .map_or(0, |text| text.len().next_multiple_of(16))
-    };
-    160 + list
-        .iter()
-        .map(|acl| size_of::<Acl>() + text(&acl.id.scheme) + text(&acl.id.id))
-        .sum::<usize>()
-}
-
 impl Database {
     /// The memory of the nodes, ACLs and sessions, in bytes.
     #[must_use]
     pub fn memory_bytes(&self) -> u64 {
-        self.snapshot_len()
+        let indexes = self.containers_and_ttls.memory() + self.quotas.memory();
+        (self.tree.memory() + self.acls.memory() + self.session_table.memory() + indexes) as u64
     }
 
     /// Number of nodes that have the ACL `list`.
@@ -34,3 +26,6 @@ impl Database {
         self.acls.ref_count(list)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -12,6 +12,7 @@
 //! - Child `i` holds the keys `k` with `separators[i - 1] <= k < separators[i]`. A separator need not be a key of the
 //!   map.
 //! - `Child::len` and `PagedMap::len` equal the number of entries below them.
+//! - `PagedMap::bytes` equals the memory of all pages of the map, shared or not.
 //! - A shared page is never modified: every write goes through `Arc::make_mut` or builds a new page.
 //!
 //! # Differences from a textbook B+ tree
@@ -31,6 +32,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::heap::block_len;
 pub(crate) use bulk_load::BulkLoader;
 pub(crate) use iter::Iter;
 pub(crate) use page::Entry;
@@ -43,10 +45,17 @@ const FAN_OUT: usize = 128;
 const SPLIT_MIN: usize = 8;
 
 /// An ordered map from byte strings to byte strings, stored as a copy-on-write B+ tree.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(crate) struct PagedMap {
     root: Arc<Subtree>,
     len: u64,
+    bytes: usize,
+}
+
+impl Default for PagedMap {
+    fn default() -> Self {
+        Self::with_root(Arc::default(), 0)
+    }
 }
 
 #[derive(Clone)]
@@ -96,6 +105,16 @@ impl fmt::Debug for PagedMap {
 }
 
 impl PagedMap {
+    fn with_root(root: Arc<Subtree>, len: u64) -> Self {
+        let bytes = root.total_bytes();
+        Self { root, len, bytes }
+    }
+
+    /// The memory of the pages and attachments, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        self.bytes
+    }
+
     pub(crate) fn len(&self) -> u64 {
         self.len
     }
@@ -112,7 +131,8 @@ impl PagedMap {
 
     /// Inserts an entry. Returns false and keeps the old value if the key already exists.
     pub(crate) fn insert(&mut self, key: &[u8], value: &[u8], attached: Option<Bytes>) -> bool {
-        let Some(rest) = self.modify_root(|tree| tree.insert(key, value, attached)) else {
+        let Some(rest) = self.modify_root(|tree, bytes| tree.insert(key, value, attached, bytes))
+        else {
             return false;
         };
         self.len += 1;
@@ -129,7 +149,7 @@ impl PagedMap {
     ) {
         let mut edit = Some(edit);
         let mut once = |entry: Entry<'_>| edit.take().and_then(|edit| edit(entry));
-        let rest = self.modify_root(|tree| tree.update(key, &mut once));
+        let rest = self.modify_root(|tree, bytes| tree.update(key, &mut once, bytes));
         self.grow_root(rest);
     }
 
@@ -151,11 +171,12 @@ impl PagedMap {
     /// Removes up to `count_max` consecutive entries of one leaf, starting at `key`. Returns their number, which is 0
     /// if the key is absent.
     fn remove_in_leaf(&mut self, key: &[u8], count_max: usize) -> usize {
-        let count = self.modify_root(|tree| tree.remove(key, count_max));
+        let count = self.modify_root(|tree, bytes| tree.remove(key, count_max, bytes));
         self.len -= count as u64;
         while let Subtree::Inner(inner) = &*self.root
             && let [only] = inner.children.as_slice()
         {
+            self.bytes -= self.root.page_bytes();
             self.root = only.tree.clone();
         }
         count
@@ -163,12 +184,11 @@ impl PagedMap {
 
     /// Drops all leaves before the leaf that `key` belongs in, together with their entries.
     pub(crate) fn release_before(&mut self, key: &[u8]) {
-        self.len -= release_before(&mut self.root, key);
+        self.len -= release_before(&mut self.root, key, &mut self.bytes);
     }
 
-    /// Runs `change` on the root page, after copying that page if it is shared with a clone.
-    fn modify_root<T>(&mut self, change: impl FnOnce(&mut Subtree) -> T) -> T {
-        change(Arc::make_mut(&mut self.root))
+    fn modify_root<T>(&mut self, change: impl FnOnce(&mut Subtree, &mut usize) -> T) -> T {
+        modify(&mut self.root, &mut self.bytes, change)
     }
 
     /// Adds a new root above the two halves if the old root was split.
@@ -180,12 +200,14 @@ impl PagedMap {
             tree: std::mem::take(&mut self.root),
             len: self.len - rest.right.len,
         };
+        self.bytes += rest.right.tree.page_bytes();
         let mut bounds = Page::default();
         bounds.insert(0, &rest.separator, &[], None);
         self.root = Arc::new(Subtree::Inner(InnerPage {
             separators: bounds,
             children: vec![first, rest.right],
         }));
+        self.bytes += self.root.page_bytes();
     }
 
     /// Returns the number of keys less than `key`, which need not be in the map.
@@ -226,7 +248,44 @@ impl PagedMap {
     }
 }
 
+/// Runs `change` on the top page of `tree`, after copying that page if it is shared with a clone. Updates the account
+/// `bytes` for this page; `change` does so for the pages that it adds or drops.
+fn modify<T>(
+    tree: &mut Arc<Subtree>,
+    bytes: &mut usize,
+    change: impl FnOnce(&mut Subtree, &mut usize) -> T,
+) -> T {
+    *bytes -= tree.page_bytes();
+    let result = change(Arc::make_mut(tree), bytes);
+    *bytes += tree.page_bytes();
+    result
+}
+
 impl Subtree {
+    /// The memory of the top page, with its `Arc`.
+    fn page_bytes(&self) -> usize {
+        let buffers = match self {
+            Self::Leaf(page) => page.memory(),
+            Self::Inner(inner) => {
+                inner.separators.memory() + inner.children.capacity() * size_of::<Child>()
+            }
+        };
+        block_len(size_of::<Self>() + 2 * size_of::<usize>()) + buffers
+    }
+
+    /// Sums the memory of all pages.
+    fn total_bytes(&self) -> usize {
+        let below = match self {
+            Self::Leaf(_) => 0,
+            Self::Inner(inner) => inner
+                .children
+                .iter()
+                .map(|part| part.tree.total_bytes())
+                .sum(),
+        };
+        self.page_bytes() + below
+    }
+
     /// Returns `None` if the key already exists, and `Some(Some(_))` if the insertion split this page.
     #[expect(
         clippy::option_option,
@@ -237,6 +296,7 @@ impl Subtree {
         key: &[u8],
         value: &[u8],
         attached: Option<Bytes>,
+        bytes: &mut usize,
     ) -> Option<Option<Split>> {
         match self {
             Self::Leaf(page) => {
@@ -247,9 +307,11 @@ impl Subtree {
             Self::Inner(inner) => {
                 let at = inner.child_index(key);
                 let part = inner.children.get_mut(at)?;
-                let rest = Arc::make_mut(&mut part.tree).insert(key, value, attached)?;
+                let rest = modify(&mut part.tree, bytes, |tree, bytes| {
+                    tree.insert(key, value, attached, bytes)
+                })?;
                 part.len += 1;
-                Some(inner.insert_split(at, rest))
+                Some(inner.insert_split(at, rest, bytes))
             }
         }
     }
@@ -258,6 +320,7 @@ impl Subtree {
         &mut self,
         key: &[u8],
         edit: &mut dyn FnMut(Entry<'_>) -> Option<ValuePatch>,
+        bytes: &mut usize,
     ) -> Option<Split> {
         match self {
             Self::Leaf(page) => {
@@ -269,13 +332,15 @@ impl Subtree {
             Self::Inner(inner) => {
                 let at = inner.child_index(key);
                 let part = inner.children.get_mut(at)?;
-                let rest = Arc::make_mut(&mut part.tree).update(key, edit);
-                inner.insert_split(at, rest)
+                let rest = modify(&mut part.tree, bytes, |tree, bytes| {
+                    tree.update(key, edit, bytes)
+                });
+                inner.insert_split(at, rest, bytes)
             }
         }
     }
 
-    fn remove(&mut self, key: &[u8], count_max: usize) -> usize {
+    fn remove(&mut self, key: &[u8], count_max: usize, bytes: &mut usize) -> usize {
         match self {
             Self::Leaf(page) => page.search(key).map_or(0, |at| {
                 let count = count_max.min(page.len() - at);
@@ -287,10 +352,12 @@ impl Subtree {
                 let Some(part) = inner.children.get_mut(at) else {
                     return 0;
                 };
-                let count = Arc::make_mut(&mut part.tree).remove(key, count_max);
+                let count = modify(&mut part.tree, bytes, |tree, bytes| {
+                    tree.remove(key, count_max, bytes)
+                });
                 if count > 0 {
                     part.len -= count as u64;
-                    inner.compact_child(at);
+                    inner.compact_child(at, bytes);
                 }
                 count
             }
@@ -299,24 +366,30 @@ impl Subtree {
 }
 
 /// Drops the leaves of `tree` before the leaf that `key` belongs in. Returns the number of entries dropped.
-fn release_before(tree: &mut Arc<Subtree>, key: &[u8]) -> u64 {
+fn release_before(tree: &mut Arc<Subtree>, key: &[u8], bytes: &mut usize) -> u64 {
     if matches!(**tree, Subtree::Leaf(_)) {
         return 0;
     }
-    let Subtree::Inner(inner) = Arc::make_mut(tree) else {
-        return 0;
-    };
-    let at = inner.child_index(key);
-    let dropped: u64 = inner.children.drain(..at).map(|part| part.len).sum();
-    if at > 0 {
-        inner.separators = inner.separators.copy_range(at..inner.separators.len());
-    }
-    let Some(first) = inner.children.first_mut() else {
-        return dropped;
-    };
-    let below = release_before(&mut first.tree, key);
-    first.len -= below;
-    dropped + below
+    modify(tree, bytes, |tree, bytes| {
+        let Subtree::Inner(inner) = tree else {
+            return 0;
+        };
+        let at = inner.child_index(key);
+        let mut dropped = 0;
+        for part in inner.children.drain(..at) {
+            dropped += part.len;
+            *bytes -= part.tree.total_bytes();
+        }
+        if at > 0 {
+            inner.separators = inner.separators.copy_range(at..inner.separators.len());
+        }
+        let Some(first) = inner.children.first_mut() else {
+            return dropped;
+        };
+        let below = release_before(&mut first.tree, key, bytes);
+        first.len -= below;
+        dropped + below
+    })
 }
 
 /// Splits a leaf if it is overfull. `added` is true after an insertion and false after an update.
@@ -353,11 +426,12 @@ impl InnerPage {
     }
 
     /// Inserts the page that was split off child `at`, if any. Splits this inner page in turn if it overflows.
-    fn insert_split(&mut self, at: usize, rest: Option<Split>) -> Option<Split> {
+    fn insert_split(&mut self, at: usize, rest: Option<Split>, bytes: &mut usize) -> Option<Split> {
         let Split {
             separator: bound,
             right: part,
         } = rest?;
+        *bytes += part.tree.page_bytes();
         if let Some(before) = self.children.get_mut(at) {
             before.len -= part.len;
         }
@@ -391,12 +465,12 @@ impl InnerPage {
 
     /// Cleans up after a removal from child `at`: drops the child if it is empty, or merges it with a neighbor if it is
     /// a sparse leaf and both fit into one page.
-    fn compact_child(&mut self, at: usize) {
+    fn compact_child(&mut self, at: usize, bytes: &mut usize) {
         let Some(part) = self.children.get(at) else {
             return;
         };
         if part.len == 0 && self.children.len() > 1 {
-            self.children.remove(at);
+            *bytes -= self.children.remove(at).tree.total_bytes();
             self.separators.remove(at.saturating_sub(1), 1);
             return;
         }
@@ -421,6 +495,7 @@ impl InnerPage {
             tree: Arc::new(Subtree::Leaf(before.join(after))),
             len: a.len + b.len,
         };
+        *bytes = *bytes + both.tree.page_bytes() - a.tree.page_bytes() - b.tree.page_bytes();
         self.children.splice(first..first + 2, [both]);
         self.separators.remove(first, 1);
     }

@@ -4,9 +4,9 @@
 //! `zookeeper_stats` holds the usage. The usage is updated in place whenever a node of the subtree is created, deleted
 //! or resized. That update changes no version and fires no watch.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::collections::BTreeMap;
 
+use super::paged::PagedMap;
 use super::{Database, Node, parent_of};
 use crate::namespaces::namespace_of;
 
@@ -119,17 +119,22 @@ pub struct QuotaTotals {
 
 /// The paths that have a quota. Usually empty, which makes lookups free.
 #[derive(Debug, Clone, Default)]
-pub(super) struct QuotaPaths(BTreeSet<Box<str>>);
+pub(super) struct QuotaPaths(PagedMap);
 
 impl QuotaPaths {
+    /// The memory of the set, in bytes.
+    pub(super) fn memory(&self) -> usize {
+        self.0.memory()
+    }
+
     /// Returns the nearest path with a quota among `path` and its ancestors.
     fn deepest<'a>(&self, path: &'a str) -> Option<&'a str> {
-        if self.0.is_empty() {
+        if self.0.len() == 0 {
             return None;
         }
         let mut prefix = path;
         while !prefix.is_empty() {
-            if self.0.contains(prefix) {
+            if self.0.get(prefix.as_bytes()).is_some() {
                 return Some(prefix);
             }
             prefix = parent_of(prefix)?.0;
@@ -164,8 +169,8 @@ impl Database {
     /// Sums quota limits and usage by namespace (top-level znode).
     pub(crate) fn quota_totals(&self) -> BTreeMap<String, QuotaTotals> {
         let mut all: BTreeMap<String, QuotaTotals> = BTreeMap::new();
-        for path in &self.quotas.0 {
-            let Some(namespace) = namespace_of(path) else {
+        for path in self.quotas.0.iter().map(|entry| entry.key_string_from(0)) {
+            let Some(namespace) = namespace_of(&path) else {
                 continue;
             };
             let figures = |name: &str| {
@@ -201,7 +206,7 @@ impl Database {
             && let Some(limited) = limited_path(parent_path)
         {
             if name == LIMITS && !limited.is_empty() {
-                self.quotas.0.insert(limited.into());
+                self.quotas.0.insert(limited.as_bytes(), &[], None);
             } else if name == USAGE {
                 self.recount(limited);
             }
@@ -215,7 +220,7 @@ impl Database {
             && name == LIMITS
             && let Some(limited) = limited_path(parent_path)
         {
-            self.quotas.0.remove(limited);
+            self.quotas.0.remove(limited.as_bytes());
         }
         self.add_usage(path, -1, -signed(len));
     }
@@ -226,10 +231,10 @@ impl Database {
         let Some(first) = paths.first().filter(|_| limited_path(parent).is_none()) else {
             return 0;
         };
-        let from_first = (Bound::Included(first.as_str()), Bound::Unbounded);
-        let next = self.quotas.0.range::<str, _>(from_first).next();
+        let next = self.quotas.0.iter_from(first.as_bytes()).next();
         next.map_or(paths.len(), |limited| {
-            paths.partition_point(|path| **path < **limited)
+            let limited = limited.key_string_from(0);
+            paths.partition_point(|path| *path < limited)
         })
     }
 
@@ -289,7 +294,7 @@ impl Database {
         let limited: Vec<String> = limits.collect();
         for path in limited {
             self.recount(&path);
-            self.quotas.0.insert(path.into());
+            self.quotas.0.insert(path.as_bytes(), &[], None);
         }
     }
 }

@@ -36,6 +36,11 @@ impl SessionTable {
         self.sessions.len()
     }
 
+    /// The memory of the table and the index, in bytes.
+    pub(super) fn memory(&self) -> usize {
+        self.sessions.memory() + self.ephemerals.memory()
+    }
+
     /// Adds a session, or updates its timeout.
     pub(super) fn insert(&mut self, session: SessionId, timeout_ms: i32) {
         let (key, value) = (id_key(session), timeout_ms.to_be_bytes());

@@ -148,7 +148,10 @@ impl Database {
     pub fn snapshot_len(&self) -> u64 {
         // Each node takes its Stat, two 4-byte lengths and an 8-byte ACL id, in addition to its path and data.
         let per_node = StatPersisted::LEN as u64 + 16;
-        self.approximate_data_bytes() + self.node_count() * per_node + self.session_count() * 12
+        self.approximate_data_bytes()
+            + self.node_count() * per_node
+            + self.session_count() * 12
+            + self.acls.snapshot_len()
     }
 }
 

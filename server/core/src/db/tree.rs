@@ -65,7 +65,32 @@ const LINEAR_COUNT_MAX: u32 = 32;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Tree {
     levels: Vec<PagedMap>,
+    totals: Totals,
     child_lists: ChildListCache,
+}
+
+/// Sums over all levels, of which a client can create many thousands.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Totals {
+    len: u64,
+    bytes: usize,
+}
+
+impl Totals {
+    fn of(levels: &[PagedMap]) -> Self {
+        Self {
+            len: levels.iter().map(PagedMap::len).sum(),
+            bytes: levels.iter().map(PagedMap::memory).sum(),
+        }
+    }
+
+    /// Runs `change` on a level, and updates the sums.
+    fn track<T>(&mut self, map: &mut PagedMap, change: impl FnOnce(&mut PagedMap) -> T) -> T {
+        let (len, bytes) = (self.len - map.len(), self.bytes - map.memory());
+        let result = change(map);
+        (self.len, self.bytes) = (len + map.len(), bytes + map.memory());
+        result
+    }
 }
 
 /// Returns the depth of `path` and its key in the map of that depth; `None` if the path is not absolute.
@@ -112,6 +137,10 @@ impl TreeBuilder {
             return false;
         };
         if self.levels.len() <= level {
+            // The buffers of all levels of a deep tree would take more memory than the tree.
+            if let Some(above) = self.levels.last_mut() {
+                above.release_buffer();
+            }
             self.levels.resize_with(level + 1, BulkLoader::default);
         }
         if let Some(filling) = self.levels.get_mut(level) {
@@ -134,6 +163,7 @@ impl TreeBuilder {
             tree.levels.push(map);
         }
         tree.count_children()?;
+        tree.totals = Totals::of(&tree.levels);
         Ok(tree)
     }
 }
@@ -141,7 +171,18 @@ impl TreeBuilder {
 impl Tree {
     /// Number of znodes, counting the root once.
     pub(super) fn len(&self) -> u64 {
-        self.levels.iter().map(PagedMap::len).sum()
+        self.totals.len
+    }
+
+    /// The memory of the znodes, in bytes.
+    pub(super) fn memory(&self) -> usize {
+        self.totals.bytes + size_of_val(self.levels.as_slice())
+    }
+
+    /// Whether the totals equal a recount.
+    #[cfg(test)]
+    pub(super) fn is_accounted(&self) -> bool {
+        self.totals == Totals::of(&self.levels)
     }
 
     /// Looks up a znode. A malformed path (`a`, `/a/`, `//`) is simply not found.
@@ -156,22 +197,22 @@ impl Tree {
         let Some((level, key)) = level_and_key(path) else {
             return false;
         };
-        if self.levels.len() <= level {
-            self.levels.resize_with(level + 1, PagedMap::default);
+        while self.levels.len() <= level {
+            let map = PagedMap::default();
+            self.totals.bytes += map.memory();
+            self.levels.push(map);
         }
         self.child_lists.invalidate(path);
         let EncodedNode { value, attached } = EncodedNode::new(head, data);
-        self.levels
-            .get_mut(level)
-            .is_some_and(|map| map.insert(key.as_bytes(), &value, attached))
+        self.levels.get_mut(level).is_some_and(|map| {
+            self.totals
+                .track(map, |map| map.insert(key.as_bytes(), &value, attached))
+        })
     }
 
     /// Edits a znode's header in place. Does nothing if the node does not exist.
     pub(super) fn edit(&mut self, path: &str, edit: impl FnOnce(&mut NodeHeader)) {
-        let Some((map, key)) = self.map_of(path) else {
-            return;
-        };
-        map.update(key, |entry| {
+        let patch = |entry: Entry<'_>| {
             let (
                 Node {
                     header: mut head,
@@ -182,7 +223,8 @@ impl Tree {
             edit(&mut head);
             let new = head.encode(data.is_some());
             Some(ValuePatch { old_len, new })
-        });
+        };
+        self.modify_level(path, |map, key| map.update(key, patch));
     }
 
     /// Replaces a znode's data, if the node exists. `edit` updates the header and receives the old data length.
@@ -192,33 +234,32 @@ impl Tree {
         data: Option<&[u8]>,
         edit: impl FnOnce(&mut NodeHeader, u64),
     ) {
-        let Some((map, key)) = self.map_of(path) else {
-            return;
-        };
-        let mut moved = None;
-        map.update(key, |entry| {
-            let (node, _) = Node::decode(&entry);
-            let mut head = node.header;
-            edit(&mut head, node.data_len());
-            let new = EncodedNode::new(&head, data);
-            if new.attached.is_some() || entry.attached.is_some() {
-                moved = Some(new);
-                return None;
+        self.modify_level(path, |map, key| {
+            let mut moved = None;
+            map.update(key, |entry| {
+                let (node, _) = Node::decode(&entry);
+                let mut head = node.header;
+                edit(&mut head, node.data_len());
+                let new = EncodedNode::new(&head, data);
+                if new.attached.is_some() || entry.attached.is_some() {
+                    moved = Some(new);
+                    return None;
+                }
+                let (old_len, new) = (entry.value.len(), new.value);
+                Some(ValuePatch { old_len, new })
+            });
+            if let Some(EncodedNode { value, attached }) = moved {
+                map.remove(key);
+                map.insert(key, &value, attached);
             }
-            let (old_len, new) = (entry.value.len(), new.value);
-            Some(ValuePatch { old_len, new })
         });
-        if let Some(EncodedNode { value, attached }) = moved {
-            map.remove(key);
-            map.insert(key, &value, attached);
-        }
     }
 
     /// Removes a znode, which must have no children; returns false if it does not exist. The caller updates the
     /// parent's child count.
     pub(super) fn remove(&mut self, path: &str) -> bool {
         self.child_lists.invalidate(path);
-        self.map_of(path).is_some_and(|(map, key)| map.remove(key))
+        self.modify_level(path, PagedMap::remove)
     }
 
     /// Removes znodes of one parent, given in byte order, and passes each to `removed`. Stops at the first path that is
@@ -233,32 +274,42 @@ impl Tree {
             return 0;
         };
         self.child_lists.invalidate(first);
-        let Some((map, _)) = self.map_of(first) else {
-            return 0;
-        };
-        let mut count = 0;
-        while let Some(rest @ [next, ..]) = paths.get(count..) {
-            let mut adjacent = 0;
-            for (path, entry) in rest.iter().zip(map.iter_from(next.as_bytes())) {
-                let (node, _) = Node::decode(&entry);
-                if !entry.has_key(path.as_bytes()) || node.header.children > 0 {
+        self.modify_level(first, |map, _| {
+            let mut count = 0;
+            while let Some(rest @ [next, ..]) = paths.get(count..) {
+                let mut adjacent = 0;
+                for (path, entry) in rest.iter().zip(map.iter_from(next.as_bytes())) {
+                    let (node, _) = Node::decode(&entry);
+                    if !entry.has_key(path.as_bytes()) || node.header.children > 0 {
+                        break;
+                    }
+                    removed(&node);
+                    adjacent += 1;
+                }
+                if adjacent == 0 {
                     break;
                 }
-                removed(&node);
-                adjacent += 1;
+                map.remove_run(next.as_bytes(), adjacent);
+                count += adjacent;
             }
-            if adjacent == 0 {
-                break;
-            }
-            map.remove_run(next.as_bytes(), adjacent);
-            count += adjacent;
-        }
-        count
+            count
+        })
     }
 
-    fn map_of<'a>(&mut self, path: &'a str) -> Option<(&mut PagedMap, &'a [u8])> {
-        let (level, key) = level_and_key(path)?;
-        Some((self.levels.get_mut(level)?, key.as_bytes()))
+    /// Runs `change` with the level and key of `path`, if that level exists. Drops the deepest level once it is empty.
+    fn modify_level<T: Default>(
+        &mut self,
+        path: &str,
+        change: impl FnOnce(&mut PagedMap, &[u8]) -> T,
+    ) -> T {
+        let result = level_and_key(path).and_then(|(level, key)| {
+            let map = self.levels.get_mut(level)?;
+            Some(self.totals.track(map, |map| change(map, key.as_bytes())))
+        });
+        if let Some(empty) = self.levels.pop_if(|map| map.len() == 0) {
+            self.totals.bytes -= empty.memory();
+        }
+        result.unwrap_or_default()
     }
 
     /// Computes the child count of every node after a bulk load.
@@ -416,10 +467,10 @@ impl Tree {
     pub(super) fn release_before(&mut self, level: usize, path: &[u8]) {
         let above = self.levels.iter_mut().take(level);
         for map in above.filter(|map| map.len() > 0) {
-            *map = PagedMap::default();
+            self.totals.track(map, std::mem::take);
         }
         if let Some(map) = self.levels.get_mut(level) {
-            map.release_before(path);
+            self.totals.track(map, |map| map.release_before(path));
         }
     }
 

@@ -247,9 +247,7 @@ impl Local {
     ) -> Result<(), Refusal> {
         self.admit_lineage(offer, out)?;
         let custody = &self.custody;
-        // A leader has all transactions of its own epoch, so another leader has used that epoch too.
-        let reuses_epoch = offer.epoch == self.reported_zxid().epoch()
-            && custody.presence(offer, self.last_logged, None) == Presence::Absent;
+        let reuses_epoch = self.reuses_epoch(offer);
         let lacks_committed = match custody.presence(offer, custody.committed, end) {
             Presence::Absent => true,
             Presence::SameZxid | Presence::Unknown => {
@@ -272,6 +270,22 @@ impl Local {
         }
         self.mark_outvoted(out);
         Err(Refusal("a forced recovery has abandoned its history"))
+    }
+
+    /// Whether another leader has used the offered epoch too. A leader has all transactions of its own epoch.
+    fn reuses_epoch(&self, offer: Offer<'_>) -> bool {
+        offer.epoch == self.reported_zxid().epoch()
+            && self.custody.presence(offer, self.last_logged, None) == Presence::Absent
+    }
+
+    /// Returns false only if [`Local::admit_snapshot`] will admit the snapshot `zxid`, whatever it contains.
+    pub(super) fn may_refuse_snapshot(&self, offer: Offer<'_>, zxid: Zxid) -> bool {
+        let custody = &self.custody;
+        custody.needs_proof && !self.shares_lineage(offer)
+            || custody.is_foreign(offer.lineage())
+            || custody.presence(offer, custody.committed, Some(zxid)) == Presence::Absent
+            || self.reuses_epoch(offer)
+            || self.may_be_unrelated(offer)
     }
 
     fn shares_lineage(&self, offer: Offer<'_>) -> bool {
@@ -312,6 +326,12 @@ impl Local {
             return Err(self.refuse_leader(offer.leader, out));
         }
         self.admit_diff(offer, to, out)?;
+        if self.is_tree_large() {
+            self.integrity.wants_snapshot = true;
+            return Err(Refusal(
+                "it lacks the memory for TRUNC, and asks for a snapshot",
+            ));
+        }
         let keeps_tail = !self.custody.has_served
             || self.custody.presence(offer, self.last_logged, None) != Presence::Proven;
         self.submit_to_disk(DiskOp::Truncate { to, keeps_tail }, None, out);
@@ -339,7 +359,10 @@ impl Local {
             _ if self.restored.is_some() => snapshot.digest() == self.db.digest(),
             Presence::Proven => true,
             Presence::SameZxid => is_related,
-            Presence::Unknown | Presence::Absent => false,
+            Presence::Unknown => {
+                offer.history.is_none() && is_related && has_write_since(snapshot, zxid)
+            }
+            Presence::Absent => false,
         };
         let after = self.custody.committed;
         let (last, timeline) = (self.last_logged, &self.custody.timeline);
@@ -371,6 +394,22 @@ fn top_level_nodes(db: &Database) -> impl Iterator<Item = String> {
     db.children("/")
         .filter(|name| name != "zookeeper")
         .map(|name| format!("/{name}"))
+}
+
+/// Whether a node was written at or after `zxid` in the same epoch, which shows that the history includes that zxid.
+fn has_write_since(db: &Database, zxid: Zxid) -> bool {
+    let is_since = |written: Zxid| written.epoch() == zxid.epoch() && written >= zxid;
+    // The servers write `/zookeeper/config` outside of the history.
+    let mut nodes = db
+        .descendants("/")
+        .filter(|(path, _)| !path.starts_with("/zookeeper"));
+    nodes.any(|(_, node)| {
+        let stat = node.stat();
+        [stat.czxid, stat.mzxid, stat.pzxid]
+            .map(Zxid::from_wire)
+            .into_iter()
+            .any(is_since)
+    })
 }
 
 /// Whether two states share a session or a top-level node. Session ids and creation times come from clocks, so

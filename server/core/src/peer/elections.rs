@@ -27,7 +27,7 @@ impl Peer {
     /// Leaves `Role::Draining` once the disk is idle: starts an election, or goes straight to the leader that a
     /// transfer or reconfiguration chose.
     pub(super) fn elect_when_drained(&mut self, now: Now, out: &mut Outputs) {
-        let is_paused = self.local.duplicate.stays_out();
+        let is_paused = self.local.duplicate.stays_out() || self.local.is_unloaded;
         if !matches!(self.role, Role::Draining) || !self.local.disk.is_idle() || is_paused {
             return;
         }

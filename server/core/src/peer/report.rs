@@ -129,7 +129,19 @@ impl Peer {
         self.local.integrity.digests.iter().copied()
     }
 
-    /// The server's database, for tests and tools that compare members.
+    /// Whether the tree was dropped to make room for a leader's snapshot, which has not been installed.
+    #[must_use]
+    pub fn is_unloaded(&self) -> bool {
+        self.local.is_unloaded
+    }
+
+    /// Whether the shell must restart this server, because the snapshot for which it dropped its tree has failed.
+    #[must_use]
+    pub fn needs_restart(&self) -> bool {
+        self.local.is_unloaded && matches!(self.role, Role::Draining)
+    }
+
+    /// The server's database, for tests and tools that compare members. Incomplete while [`Peer::is_unloaded`].
     #[must_use]
     pub fn database(&self) -> &crate::db::Database {
         &self.local.db

@@ -425,7 +425,7 @@ impl Learner {
         {
             self.buffered_bytes += txn.len() as u64;
         }
-        if self.buffered_bytes <= local.cfg.limits.disk_backlog_bytes {
+        if self.buffered_bytes <= local.disk_backlog_max() {
             return Ok(());
         }
         let state = self.state();

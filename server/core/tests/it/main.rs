@@ -29,6 +29,7 @@ mod learner;
 mod leases;
 mod limits;
 mod lost_data;
+mod memory;
 mod observer_links;
 mod observer_masters;
 mod overload;

@@ -3,19 +3,27 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use crate::memory::pressure::{self, SnapshotGuard};
+
 /// Maximum pause between two items, so that a long disk stall is not followed by an equally long sleep.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// An iterator adapter with a 50% duty cycle: after each item, it sleeps for as long as producing and consuming the
-/// item took. This leaves the disk to the log and the CPU to clients while a snapshot is written.
+/// item took. This leaves the disk to the log and the CPU to clients while a snapshot is written. There is no pause while
+/// writes wait for the snapshot.
 pub(super) struct Throttled<I> {
     items: I,
     since: Option<Instant>,
+    _guard: SnapshotGuard,
 }
 
 impl<I> Throttled<I> {
     pub(super) fn new(items: I) -> Self {
-        Self { items, since: None }
+        Self {
+            items,
+            since: None,
+            _guard: SnapshotGuard::begin(),
+        }
     }
 }
 
@@ -23,7 +31,9 @@ impl<I: Iterator> Iterator for Throttled<I> {
     type Item = I::Item;
 
     fn next(&mut self) -> Option<I::Item> {
-        if let Some(since) = self.since {
+        if let Some(since) = self.since
+            && !pressure::paces_writes()
+        {
             sleep(since.elapsed().min(PAUSE_MAX));
         }
         self.since = Some(Instant::now());

@@ -12,9 +12,11 @@ use zk_wire::election::ServerState;
 use super::pending_flush::PendingFlush;
 use super::router::Router;
 use crate::core_handle::Query;
+use crate::memory::pressure::MemoryMonitor;
 use crate::net::client_port::ClientMessage;
 use crate::net::messages::PeerMessage;
 use crate::net::nonce;
+use crate::observability::capacity::RefusalLog;
 use crate::observability::published::PublishedStatus;
 
 /// Interval at which the core's status is published while the core is handling inputs.
@@ -36,6 +38,9 @@ pub(super) struct Core {
     peer: Peer,
     router: Router,
     out: Outputs,
+    /// `None` if the capacity is not enforced.
+    memory: Option<MemoryMonitor>,
+    is_restarting: bool,
     role: (ServerState, Mono),
     served_at_ms: Option<u64>,
     published_at: Mono,
@@ -44,6 +49,7 @@ pub(super) struct Core {
     stale: bool,
     /// Whether the current disk stall has already been logged.
     is_stall_logged: bool,
+    refusal_log: RefusalLog,
     /// The deadline to which the driver's timer is currently set.
     alarm: Mono,
 }
@@ -53,6 +59,8 @@ impl Core {
         let now = router.context.clock.now().mono;
         Self {
             role: (peer.status().state, now),
+            memory: MemoryMonitor::open().filter(|_| router.context.settings.enforce_capacity),
+            is_restarting: false,
             peer,
             router,
             out: Outputs::new(),
@@ -61,6 +69,7 @@ impl Core {
             quotas_at: now,
             stale: true,
             is_stall_logged: false,
+            refusal_log: RefusalLog::default(),
             alarm: now,
         }
     }
@@ -129,6 +138,7 @@ impl Core {
         inputs(self);
         self.router.recorder.read_clock();
         let now = self.router.recorder.time.now.mono;
+        self.manage_memory(now);
         if self.peer.deadline().is_some_and(|at| at <= now) {
             self.handle(Input::Tick);
         }
@@ -143,6 +153,26 @@ impl Core {
         self.router.context.metrics.core_busy_ns.add(took_ns);
         self.router.links.keepalive.mark_turn();
         self.router.end_turn()
+    }
+
+    /// Reports the free memory to the core, and restarts a server that has to load its tree again.
+    fn manage_memory(&mut self, now: Mono) {
+        let data_bytes = self.peer.database().memory_bytes();
+        if let Some(inputs) = self
+            .memory
+            .as_mut()
+            .and_then(|memory| memory.poll(now, data_bytes))
+        {
+            for input in inputs {
+                self.handle(input);
+            }
+        }
+        if self.peer.needs_restart() && !std::mem::replace(&mut self.is_restarting, true) {
+            warn!(
+                "restarting to load the data from disk: it was dropped from memory for a snapshot that did not arrive"
+            );
+            self.router.subscribers.restart.request();
+        }
     }
 
     /// Returns a new deadline for the driver's timer, or `None` to leave it unchanged. The timer is reset only if it
@@ -217,7 +247,10 @@ impl Core {
                     | Input::Credentials(_)
                     | Input::Zone(_)
                     | Input::MemoryCapacity(_)
+                    | Input::MemoryPressure(_)
                     | Input::DiskCapacity { .. }
+                    | Input::SnapshotWanted
+                    | Input::CheckpointWanted { .. }
                     | Input::AcceptLoss
                     | Input::ClientConnect { .. }
                     | Input::ClientFrame { .. }
@@ -297,6 +330,8 @@ impl Core {
     fn publish(&mut self, now: Mono) {
         self.router.context.metrics.collect_reads();
         let status = self.peer.status();
+        self.refusal_log
+            .observe(status.capacity.exhausted, now.as_ms());
         if now.since(self.quotas_at).as_millis() >= u128::from(PUBLISH_IDLE_MS) {
             let quotas = self.peer.quota_report();
             self.router.context.metrics.namespaces.set_quotas(quotas);

@@ -121,6 +121,7 @@ async fn serve(
         s.data_dir.clone(),
         s.data_log_dir.clone(),
     ));
+    tokio::spawn(crate::memory::watch_limit());
     let outcome = run_components(&context, storage, pod, runtime).await;
     context.telemetry.shutdown(outcome.is_ok()).await;
     outcome

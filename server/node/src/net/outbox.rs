@@ -16,6 +16,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant, timeout};
 
+use crate::memory::pressure;
 use chunks::{Chunk, Chunks};
 pub use direct::{DirectWriter, PlainWriter};
 
@@ -56,13 +57,18 @@ impl QueuedBytes {
     /// Whether the total of queued bytes exceeds its limit.
     #[must_use]
     pub fn is_over_limit(&self) -> bool {
-        self.bytes.load(Relaxed) > self.bytes_max
+        self.bytes.load(Relaxed) > self.limit()
     }
 
     /// Whether the total of queued bytes is at most 15/16 of its limit, the level at which closing slow clients stops.
     #[must_use]
     pub fn is_below_low_watermark(&self) -> bool {
-        self.bytes.load(Relaxed) <= self.bytes_max - self.bytes_max / 16
+        let limit = self.limit();
+        self.bytes.load(Relaxed) <= limit - limit / 16
+    }
+
+    fn limit(&self) -> u64 {
+        self.bytes_max.min(pressure::queue_bytes())
     }
 
     fn change(&self, from: usize, to: usize) {
@@ -151,6 +157,14 @@ impl Outbox {
         }
     }
 
+    /// The current limit in bytes. Memory pressure lowers the shared total if there is one, and otherwise this limit.
+    fn limit(&self) -> usize {
+        match (&self.total, usize::try_from(pressure::queue_bytes())) {
+            (None, Ok(bytes)) => self.limit_bytes.min(bytes),
+            _ => self.limit_bytes,
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         // Poisoning can be ignored: no update of the outbox state can panic halfway.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
@@ -188,7 +202,7 @@ impl Outbox {
         let len: usize = parts.iter().map(Bytes::len).sum();
         let prefix = i32::try_from(len).map_err(|_| Overflow)?;
         let mut state = self.lock();
-        if state.reserve(4 + len, self.limit_bytes)? {
+        if state.reserve(4 + len, self.limit())? {
             state.copy(&prefix.to_be_bytes());
             parts.iter().for_each(|part| state.append(part));
             self.update_total(&mut state);
@@ -202,7 +216,7 @@ impl Outbox {
     /// Fails with [`Overflow`], and queues nothing, if the outbox would exceed its limit.
     pub fn push(&self, raw: Bytes) -> Result<Pushed, Overflow> {
         let mut state = self.lock();
-        if state.reserve(raw.len(), self.limit_bytes)? {
+        if state.reserve(raw.len(), self.limit())? {
             state.append(&raw);
             self.update_total(&mut state);
         }
@@ -219,7 +233,7 @@ impl Outbox {
             return self.push(std::mem::take(buffer).into());
         }
         let mut state = self.lock();
-        let has_room = state.reserve(buffer.len(), self.limit_bytes);
+        let has_room = state.reserve(buffer.len(), self.limit());
         if has_room == Ok(true) {
             state.copy(buffer);
             self.update_total(&mut state);

@@ -93,6 +93,11 @@ impl<'a> LinkFlowControl<'a> {
         if self.unhandled_bytes < UNHANDLED_MAX_BYTES {
             return Ok(());
         }
+        self.drain().await
+    }
+
+    /// Waits until the core has handled all packets of this link.
+    async fn drain(&mut self) -> Result<(), String> {
         self.unhandled_bytes = 0;
         let (checkpoint, reached) = oneshot::channel();
         let is_sent = self

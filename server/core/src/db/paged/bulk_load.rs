@@ -73,6 +73,13 @@ impl BulkLoader {
         }
     }
 
+    /// Packs the buffered entries and frees the buffer.
+    pub(crate) fn release_buffer(&mut self) {
+        self.pack();
+        self.buffer = EntryBuffer::default();
+        self.runs.iter_mut().for_each(Vec::shrink_to_fit);
+    }
+
     /// Sorts the buffered entries and packs them into leaves, which extend the last run or start a new one.
     fn pack(&mut self) {
         let waiting = &mut self.buffer;
@@ -127,10 +134,7 @@ impl BulkLoader {
             let before = std::mem::replace(&mut bound, next.unwrap_or_default());
             parts.push((before, part));
         }
-        Ok(PagedMap {
-            root: build_inner_pages(parts),
-            len: self.len,
-        })
+        Ok(PagedMap::with_root(build_inner_pages(parts), self.len))
     }
 }
 

@@ -18,6 +18,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
+use super::super::heap::block_len;
 use super::super::varint;
 
 /// A page is split when an insertion takes its entries beyond this many bytes.
@@ -43,6 +44,8 @@ pub(super) struct Page {
     entries: Vec<u8>,
     /// The attachments (buffers stored outside the page) of those entries that have one, in entry order.
     attached: Vec<Bytes>,
+    /// Invariant: the sum of [`attachment_bytes`] over `attached`.
+    attached_bytes: usize,
     /// Index of the last insertion. `run` counts the insertions at consecutive positions that led up to it.
     added_at: u32,
     run: u32,
@@ -158,10 +161,19 @@ impl Page {
         self.entries.len()
     }
 
-    /// Allocated bytes, without attachments.
-    #[cfg(test)]
+    /// Allocated bytes, including attachments.
     pub(super) fn memory(&self) -> usize {
-        self.prefix.len() + self.entries.capacity() + self.slots.capacity() * size_of::<Slot>()
+        self.prefix.len()
+            + block_len(self.entries.capacity())
+            + block_len(self.slots.capacity() * size_of::<Slot>())
+            + self.attached.capacity() * size_of::<Bytes>()
+            + self.attached_bytes
+    }
+
+    /// Whether the account of the attachments equals their sum.
+    #[cfg(test)]
+    pub(super) fn is_accounted(&self) -> bool {
+        self.attached_bytes == self.attached.iter().map(attachment_bytes).sum::<usize>()
     }
 
     /// Whether the page is less than a quarter full, and so should be merged with a neighbor that has room.
@@ -269,6 +281,7 @@ impl Page {
         }
         if let Some(attached) = attached {
             let before = self.attached_before(at);
+            self.attached_bytes += attachment_bytes(&attached);
             self.attached.insert(before, attached);
         }
         if self.slots.len() == self.slots.capacity() {
@@ -299,6 +312,7 @@ impl Page {
             }
         } else if head.len() < old_len {
             self.entries.drain(new_end..old_end);
+            trim(&mut self.entries);
             for later in &mut self.slots[at + 1..] {
                 later.start -= to_u32(old_end - new_end);
             }
@@ -311,16 +325,18 @@ impl Page {
         let (start, end) = (self.start(at), self.start(at + count));
         if !self.attached.is_empty() {
             let attached = self.attached_before(at)..self.attached_before(at + count);
-            self.attached.drain(attached);
+            for removed in self.attached.drain(attached) {
+                self.attached_bytes -= attachment_bytes(&removed);
+            }
+            trim(&mut self.attached);
         }
         self.entries.drain(start..end);
         self.slots.drain(at..at + count);
         for later in &mut self.slots[at..] {
             later.start -= to_u32(end - start);
         }
-        if self.entries.capacity() > 2 * self.entries.len() + 64 {
-            self.entries.shrink_to(self.entries.len() + 64);
-        }
+        trim(&mut self.entries);
+        trim(&mut self.slots);
         self.run = 0;
     }
 
@@ -412,6 +428,7 @@ impl Page {
                 hint: key_hint(&self.entries[key_at..]),
             });
             self.entries.extend_from_slice(entry.value);
+            self.attached_bytes += entry.attached.map_or(0, attachment_bytes);
             self.attached.extend(entry.attached.cloned());
         }
     }
@@ -479,9 +496,24 @@ pub(super) fn to_u32(offset: usize) -> u32 {
 fn reserve(bytes: &mut Vec<u8>, more: usize) {
     let needed = bytes.len() + more;
     if needed > bytes.capacity() {
-        let step = (needed.next_power_of_two() / 8).max(16);
-        bytes.reserve_exact(needed.next_multiple_of(step) - bytes.len());
+        bytes.reserve_exact(block_len(needed) - bytes.len());
     }
+}
+
+/// Moves `items` to a smaller block if that still leaves some slack. `shrink_to` would keep a block that is half used.
+fn trim<T>(items: &mut Vec<T>) {
+    const SLACK_BYTES: usize = 256;
+    let capacity = block_len(size_of_val(items.as_slice()) + SLACK_BYTES) / size_of::<T>();
+    if capacity < items.capacity() {
+        let mut smaller = Vec::with_capacity(capacity);
+        smaller.append(items);
+        *items = smaller;
+    }
+}
+
+/// The memory of an attachment, with the reference count that `Bytes` allocates at the first clone.
+fn attachment_bytes(attached: &Bytes) -> usize {
+    block_len(attached.len()) + 32
 }
 
 /// Opens a gap of `len` bytes at offset `at` by shifting the following bytes to the right.

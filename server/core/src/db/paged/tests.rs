@@ -41,7 +41,16 @@ impl Generator {
     }
 }
 
+fn is_accounted(tree: &Subtree) -> bool {
+    match tree {
+        Subtree::Leaf(page) => page.is_accounted(),
+        Subtree::Inner(inner) => inner.children.iter().all(|part| is_accounted(&part.tree)),
+    }
+}
+
 fn assert_same(map: &PagedMap, model: &Model) {
+    assert_eq!(map.memory(), map.root.total_bytes());
+    assert!(is_accounted(&map.root));
     assert_eq!(map.len(), model.len() as u64);
     let mut key = Vec::new();
     let mut entries = map.iter();

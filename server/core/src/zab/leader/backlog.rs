@@ -12,13 +12,13 @@ use zk_wire::client::Request;
 use super::broadcast::SyncWaiter;
 use super::write_request::WriteRequest;
 use super::{Leading, RoleOver, Stage};
-use crate::io::{LinkId, Outputs};
+use crate::io::{LinkId, MemoryPressure, Outputs};
 use crate::local::Local;
 use crate::request::clients::WINDOW_EXPENSIVE;
 use crate::request::cost::{CHANGE, Estimator, INPUT_BUDGET};
 use crate::request::prep::Write;
 use crate::session::Owner;
-use crate::time::Now;
+use crate::time::{Mono, Now};
 
 /// Maximum total estimated CPU cost of one learner's queued requests. It is several times the write window (the cap on
 /// one server's writes in flight), because a learner may also forward the requests of observers.
@@ -50,11 +50,17 @@ pub(super) struct Backlog {
     /// The total estimated CPU cost of each learner link's queued requests. Invariant: links without queued requests
     /// have no entry.
     shares: BTreeMap<LinkId, u64>,
+    /// The earliest time for the next proposal while writes are paced.
+    paced_until: Option<Mono>,
 }
 
 impl Backlog {
     pub(super) fn len(&self) -> usize {
         self.queue.len()
+    }
+
+    fn pace(&mut self, now: Now) {
+        self.paced_until = Some(now.mono.plus(MemoryPressure::PACE_MS));
     }
 
     fn pop(&mut self) -> Option<(Queued, u64)> {
@@ -71,7 +77,7 @@ impl Backlog {
 /// The leader stops proposing at half of the limit on bytes that wait for the disk, so that a learner that keeps pace
 /// with it stays below its own limit.
 fn pending_bytes_max(local: &Local) -> u64 {
-    local.cfg.limits.disk_backlog_bytes / 2
+    local.disk_backlog_max() / 2
 }
 
 fn cost_of(ask: &WriteRequest, local: &Local) -> u64 {
@@ -99,6 +105,7 @@ impl Leading {
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         if self.backlog.queue.is_empty() && self.may_propose(local) {
+            self.backlog.pace(now);
             return self.propose_now(request, local, now, out);
         }
         // Register a new session while its createSession is still queued, so that its next request finds it.
@@ -145,6 +152,7 @@ impl Leading {
 
     fn may_propose(&self, local: &Local) -> bool {
         self.transfer.is_none()
+            && !(local.pressure.paces_writes && Some(local.awake.now()) < self.backlog.paced_until)
             && !Self::is_disk_backlog_full(local)
             && self
                 .stage
@@ -179,7 +187,10 @@ impl Leading {
                 Queued::Write(ask)
                     if matches!(&ask.write, Write::DeleteContainer { path }
                         if !self.may_clean_up(path, local, now)) => {}
-                Queued::Write(ask) => self.propose_now(*ask, local, now, out)?,
+                Queued::Write(ask) => {
+                    self.backlog.pace(now);
+                    self.propose_now(*ask, local, now, out)?;
+                }
                 Queued::Sync(who) => self.sync_now(who, local, now, out),
             }
         }

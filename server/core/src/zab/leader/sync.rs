@@ -53,6 +53,8 @@ impl Leading {
             link.state = LinkState::AwaitLog { last_zxid };
             let op = DiskOp::ReadLog {
                 after: last_zxid,
+                // The transactions will be in memory as read, decoded, and encoded as packets.
+                bytes_max: local.pressure.queue_bytes / 6,
                 link: id,
             };
             local.submit_to_disk(op, None, out);

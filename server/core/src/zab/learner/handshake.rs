@@ -166,7 +166,7 @@ impl Learner {
         Local::report_phase(self.state(), Phase::Synchronization, Some(self.leader), out);
     }
 
-    /// Handles DIFF or TRUNC, the first packet of synchronization. SNAP arrives through `snapshot` instead.
+    /// Handles DIFF, TRUNC or SNAP, the first packet of synchronization. The state after SNAP arrives through `snapshot`.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "unknown and misplaced packets are alike"
@@ -184,6 +184,10 @@ impl Learner {
         // reconnects at all.
         local.moves = MoveTable::default();
         match packet {
+            other if local.is_unloaded => {
+                return Err(RoleOver(format!("{other:?} instead of a snapshot")));
+            }
+            Packet::Snap(zxid) => local.make_room_for_snapshot(self.offer(epoch), zxid, out),
             Packet::Sessions(SessionPacket::LeaseLinkOffer { token }) => {
                 self.renewals.token = Some(token)
             }

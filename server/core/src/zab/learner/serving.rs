@@ -144,7 +144,7 @@ impl Learner {
     /// rejoins once its disk has caught up.
     fn check_disk(&self, local: &Local, out: &mut Outputs) -> Result<(), RoleOver> {
         let is_committed = |zxid| zxid <= local.db.last_applied();
-        if local.disk.backlog_bytes() <= local.cfg.limits.disk_backlog_bytes
+        if local.disk.backlog_bytes() <= local.disk_backlog_max()
             || !local.disk.oldest_append().is_some_and(is_committed)
         {
             return Ok(());

@@ -88,7 +88,7 @@ impl Disk {
                     recovery: Box::new(self.recover(true)),
                 };
             }
-            DiskOp::ReadLog { after, link } => {
+            DiskOp::ReadLog { after, link, .. } => {
                 let entry = |raw: &Bytes| LogEntry {
                     txn: Txn::decode(raw.clone()).unwrap(),
                     raw: raw.clone(),
@@ -126,6 +126,7 @@ impl Disk {
             }
             DiskOp::MarkOutvoted => self.distrusted = true,
             DiskOp::Config(configs) => self.configs = Some(*configs),
+            DiskOp::Checkpoint(_) => {}
             DiskOp::Initialize => self.initialize = true,
         }
         Input::DiskDone { through: seq }

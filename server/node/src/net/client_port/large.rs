@@ -13,6 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use zk_wire::client::OpCode;
 
 use crate::config::LargeRequests;
+use crate::memory::pressure;
 use crate::observability::metrics::{LabelledCounter, Limit};
 
 /// Estimated ratio of decoded size to wire size for requests that contain lists, where five bytes can become a
@@ -69,8 +70,11 @@ impl RequestMemoryBudget {
         if is_short(weight) {
             return None;
         }
-        let units = u32::try_from(weight.div_ceil(UNIT_BYTES)).unwrap_or(u32::MAX);
-        let units = units.min(self.units_max);
+        // Under memory pressure a request takes more units, which has the effect of a smaller budget.
+        let factor = (u64::from(self.units_max) * UNIT_BYTES as u64)
+            .div_ceil(pressure::queue_bytes().max(1));
+        let units = (weight.div_ceil(UNIT_BYTES) as u64).saturating_mul(factor);
+        let units = u32::try_from(units).unwrap_or(u32::MAX).min(self.units_max);
         if let Ok(room) = self.units.clone().try_acquire_many_owned(units) {
             return Some(MemoryPermit { units: room });
         }

@@ -9,6 +9,8 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
+use crate::memory::pressure;
+
 /// Maximum number of pieces of a streamed payload that are produced ahead of the socket.
 const PIECES_AHEAD: usize = 4;
 
@@ -65,7 +67,10 @@ impl Chunks {
     ) -> io::Result<usize> {
         let is_stream = |chunk: &mut Chunk| matches!(chunk, Chunk::Stream(_));
         if let Some(Chunk::Stream(pieces)) = self.queue.pop_front_if(is_stream) {
-            return write_stream(pieces, socket).await.map(|()| 0);
+            return tokio::select! {
+                written = write_stream(pieces, socket) => written.map(|()| 0),
+                () = pressure::exhaustion() => Err(io::Error::other("too little memory is free to finish the snapshot")),
+            };
         }
         let mut slices = [IoSlice::new(&[]); SLICES_MAX];
         let (mut count, mut skip) = (0, self.sent);

@@ -16,6 +16,7 @@ use zk_wire::quorum::{Packet, PacketSource};
 use super::{
     LinkFlowControl, ProgressReporter, close_gracefully, next_link_packet, run_link, snapshot,
 };
+use crate::memory::pressure;
 use crate::net::connect;
 use crate::net::messages::PeerMessage;
 use crate::net::nonce;
@@ -184,7 +185,13 @@ impl LearnerSide {
                 self.field_len_max,
             );
             let packet = next.await?;
+            if matches!(packet, Packet::Proposal { .. } | Packet::Inform { .. }) {
+                pressure::pace().await;
+            }
             let input = if let Packet::Snap(zxid) = packet {
+                // Let the core drop a large tree before the next one is built.
+                self.send(Input::LeaderPacket { link, packet }).await?;
+                flow.drain().await?;
                 let activity = ProgressReporter::new(link, self.to_core.clone());
                 let database =
                     snapshot::receive(reader, &mut buf, zxid, self.field_len_max, activity).await?;

@@ -14,6 +14,7 @@ use zk_wire::recovery::RecoverySink;
 use zk_wire::snapshot::{BodyParser, Progress, SNAP_SIGNATURE};
 
 use super::{PROGRESS_INTERVAL, read_more};
+use crate::memory::pressure;
 use crate::net::messages::PeerMessage;
 
 /// Periodically reports to the core that a snapshot transfer is making progress on a link.
@@ -71,6 +72,8 @@ pub(super) async fn receive<R: AsyncRead + Unpin>(
             .map_err(|e| format!("snapshot stream: {e}"))?
         {
             Progress::NeedMore => {
+                // This server's own snapshot may still hold the old tree.
+                pressure::pace().await;
                 read_more(reader, buf).await?;
                 activity.report();
             }
