@@ -27,7 +27,7 @@ const TRANSFER_MARGIN: Duration = Duration::from_secs(5);
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Name of the server's container, in which `PRINT_TOKEN` runs to print the admin token.
-const CONTAINER: &str = "quorate";
+pub(crate) const CONTAINER: &str = "quorate";
 const PRINT_TOKEN: [&str; 3] = ["/quorate", "admin-token", "/data"];
 
 /// Maximum size of an HTTP response body, in bytes.

@@ -5,10 +5,14 @@ use quorate_crd::recovery_request::parse_zxid;
 use quorate_crd::{SiteRole, SiteServerState, condition_type};
 
 use crate::operators;
+use crate::text::sanitize;
 use crate::view::{Member, Role, Site, View, set_role_command};
 
 /// Maximum number of down members that get their own advice. If more are down, they probably share one cause.
 const MEMBERS_MAX: usize = 3;
+
+/// The use of a capacity from which advice is given. It is the default threshold of the alert `ZkCapacityLow`.
+const NEARLY_FULL_PERCENT: u64 = 80;
 
 /// Returns suggested actions for the user, most urgent first. Empty if the ensemble is healthy.
 #[must_use]
@@ -33,6 +37,7 @@ pub fn next_steps(view: &View) -> Vec<String> {
             set_role_command(name, namespace, SiteRole::Standby)
         ));
     }
+    steps.extend(capacity_advice(view));
     let away = view.members.iter().filter(|member| needs_attention(member));
     steps.extend(
         away.take(MEMBERS_MAX)
@@ -63,6 +68,28 @@ pub fn next_steps(view: &View) -> Vec<String> {
         ));
     }
     steps
+}
+
+/// Returns the advice for an ensemble that refuses growth, or has a server that is nearly full.
+fn capacity_advice(view: &View) -> Option<String> {
+    let refusal = view.capacities().find_map(|(_, capacity)| {
+        let resource = sanitize(capacity.exhausted.as_ref()?);
+        Some(format!(
+            "writes that grow the data are refused for lack of {resource} capacity"
+        ))
+    });
+    let warning = view.capacities().find_map(|(pod, capacity)| {
+        let mut resources = capacity.resources().into_iter();
+        let (resource, _) =
+            resources.find(|(_, usage)| usage.percent() >= Some(NEARLY_FULL_PERCENT))?;
+        Some(format!("{pod} is short of {resource} capacity"))
+    });
+    Some(format!(
+        "{}; add some, or delete znodes: kubectl quorate subtrees {} -n {}",
+        refusal.or(warning)?,
+        view.name,
+        view.namespace
+    ))
 }
 
 /// Whether the condition of type `kind` has status `False` with the given `reason`.

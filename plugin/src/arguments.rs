@@ -40,6 +40,8 @@ pub struct ConnectionOptions {
 pub enum Command {
     /// Show the leader, members, zones, lag and problems of ensembles, with suggested next steps
     Status(Status),
+    /// Show the largest subtrees
+    Subtrees(Subtrees),
     /// Transfer the leadership to another voter
     Transfer(Transfer),
     /// Restart all servers, one at a time, the leader last
@@ -71,6 +73,19 @@ pub struct Status {
     /// Show the ensembles of all namespaces
     #[arg(short = 'A', long, conflicts_with_all = ["name", "namespace"])]
     pub all_namespaces: bool,
+    /// Machine-readable output format
+    #[arg(short, long, value_enum)]
+    pub output: Option<OutputFormat>,
+}
+
+/// Arguments of `kubectl quorate subtrees`.
+#[derive(Debug, Args)]
+pub struct Subtrees {
+    /// Name of the ensemble
+    pub name: String,
+    /// Search below this znode
+    #[arg(default_value = "/")]
+    pub path: String,
     /// Machine-readable output format
     #[arg(short, long, value_enum)]
     pub output: Option<OutputFormat>,

@@ -33,6 +33,7 @@ pub mod restart;
 pub mod restore;
 pub mod site;
 pub mod status;
+pub mod subtrees;
 pub mod text;
 pub mod transfer;
 pub mod tree;

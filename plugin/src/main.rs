@@ -7,7 +7,8 @@ use quorate_plugin::arguments::{Arguments, Command};
 use quorate_plugin::cluster::Cluster;
 use quorate_plugin::failure::Failure;
 use quorate_plugin::{
-    backup, bug_report, events, migrate, recover, restart, restore, site, status, transfer, zk,
+    backup, bug_report, events, migrate, recover, restart, restore, site, status, subtrees,
+    transfer, zk,
 };
 
 /// Exit code of a failed command.
@@ -33,6 +34,7 @@ fn run(arguments: &Arguments) -> Result<u8, Failure> {
     let cluster = runtime.block_on(Cluster::connect(&arguments.connection))?;
     match &arguments.command {
         Command::Status(asked) => runtime.block_on(status::run(&cluster, asked)),
+        Command::Subtrees(asked) => runtime.block_on(subtrees::run(&cluster, asked)),
         Command::Transfer(asked) => runtime.block_on(transfer::run(&cluster, asked)),
         Command::Backup(asked) => runtime.block_on(backup::run(&cluster, asked)),
         Command::Restore(asked) => runtime.block_on(restore::run(&cluster, asked)),

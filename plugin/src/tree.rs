@@ -1,6 +1,7 @@
 //! Renders a `View` as text: a tree of zones and members, the conditions, the current operation and the next steps.
 //! Does no I/O.
 
+mod capacity;
 mod sites;
 mod table;
 #[cfg(test)]
@@ -41,6 +42,7 @@ pub fn draw(view: &View, width: Option<usize>) -> String {
     }
     conditions(&mut out, view, width);
     out.line("");
+    section(&mut out, "Capacity", &capacity::lines(view), width);
     let backup = view.backup.as_ref().map(backup);
     section(&mut out, "Backup", backup.as_slice(), width);
     section(&mut out, "Doing", &[current_activity(view)], width);

@@ -6,6 +6,7 @@ mod assemble;
 pub(crate) mod fixtures;
 mod site;
 
+use quorate_admin::capacity::CapacityPage;
 use quorate_admin::status::BlockerPage;
 use serde::Serialize;
 
@@ -139,6 +140,9 @@ pub struct Member {
     /// The reason for which the server stays out of service to protect data, if any. Its texts are not sanitized.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blocker: Option<BlockerPage>,
+    /// The size of the server's data beside its limits, if it reports them. The text is not sanitized.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub capacity: Option<CapacityPage>,
 }
 
 /// A server's current role in the ensemble.
@@ -202,6 +206,12 @@ impl View {
         self.conditions
             .iter()
             .find(|condition| condition.kind == kind)
+    }
+
+    /// Iterates over the reported capacities, each with the name of its pod.
+    pub fn capacities(&self) -> impl Iterator<Item = (&str, &CapacityPage)> {
+        let members = self.members.iter();
+        members.filter_map(|member| Some((member.pod.as_str(), member.capacity.as_ref()?)))
     }
 
     /// Returns the pod of server `id`, or else its id and site.

@@ -1,6 +1,7 @@
 //! Golden tests that render fake ensembles as trees and compare them with the files in `tree/golden/`.
 //! `QUORATE_BLESS=1` regenerates the files; review them before committing.
 
+use quorate_admin::capacity::{CapacityPage, Usage};
 use serde_json::json;
 
 use super::draw;
@@ -31,6 +32,35 @@ fn check(name: &str, made: &EnsembleFixture, width: Option<usize>) {
 #[test]
 fn all_is_well() {
     check("healthy", &healthy(), None);
+}
+
+#[test]
+fn the_fullest_server_and_a_refusal_are_shown() {
+    let usage = |limit_mib: Option<u64>| Usage {
+        used_bytes: 61 << 19,
+        limit_bytes: limit_mib.map(|mib| mib << 20),
+    };
+    let large = CapacityPage {
+        memory: usage(Some(2048)),
+        disk: usage(None),
+        ..CapacityPage::default()
+    };
+    let small = CapacityPage {
+        memory: usage(Some(32)),
+        log_full: true,
+        set_aside_bytes: 900,
+        ..large.clone()
+    };
+    let made = healthy()
+        .with_report(1, |said| said.capacity = Some(small.clone()))
+        .with_report(2, |said| said.capacity = Some(large.clone()));
+    check("capacity", &made, None);
+    let refusing = CapacityPage {
+        exhausted: Some("disk".into()),
+        ..large
+    };
+    let full = made.with_report(2, |said| said.capacity = Some(refusing.clone()));
+    assert!(draw(&full.view(), None).contains("are refused for lack of disk capacity"));
 }
 
 #[test]

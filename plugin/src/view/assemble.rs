@@ -220,6 +220,7 @@ fn member_without_pod(noted: &OnRecord, votes: &[u8]) -> Member {
         version: None,
         trouble: Some("it has no pod".to_owned()),
         blocker: None,
+        capacity: None,
     }
 }
 
@@ -275,6 +276,7 @@ fn member(
             .or_else(|| reported.and_then(data_problem))
             .or(silence),
         blocker: reported.and_then(|report| report.blocker.clone()),
+        capacity: reported.and_then(|report| report.capacity.clone()),
         pod: name,
     }
 }

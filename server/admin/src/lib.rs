@@ -2,6 +2,7 @@
 //! dependency.
 
 mod backup;
+pub mod capacity;
 pub mod http;
 pub mod site;
 pub mod status;

@@ -5,6 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::capacity::CapacityPage;
+
 /// Response body of `GET /v1/status`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -62,6 +64,8 @@ pub struct StatusPage<Id = i64> {
     pub watches: u64,
     /// Number of client requests in progress on this server.
     pub outstanding: u64,
+    /// The size of the data beside its limits; `None` from releases without such limits.
+    pub capacity: Option<CapacityPage>,
     /// The ensemble membership as this server knows it.
     pub config: ConfigPage<Id>,
     /// State of the runtime-reloadable settings; `None` if `quorate.settings.revision` is not set.

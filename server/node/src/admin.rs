@@ -24,6 +24,7 @@ mod routes;
 mod site;
 mod state;
 mod status;
+mod subtrees;
 pub mod token;
 mod transfer;
 

@@ -18,7 +18,7 @@
 //! 5. `migration`, `restore`, `site`: operations that write through an in-process client session, and the contact with
 //!    other sites.
 //! 6. `driver`, `admin`: the task that runs the core, and the HTTP port.
-//! 7. `lifecycle` and the other subcommands: `status`, `accept_loss`, `backup`, `container`, `inspect`.
+//! 7. `lifecycle` and the other subcommands: `status`, `subtrees`, `accept_loss`, `backup`, `container`, `inspect`.
 
 pub mod accept_loss;
 pub mod admin;
@@ -40,5 +40,6 @@ mod restore;
 pub mod shutdown;
 pub mod site;
 pub mod status;
+pub mod subtrees;
 
 pub(crate) use zk_wire::text_file;

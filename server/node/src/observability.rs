@@ -2,6 +2,7 @@
 
 pub mod audit;
 pub mod calendar;
+pub(crate) mod capacity;
 pub(crate) mod custody;
 pub(crate) mod election;
 pub mod events;

@@ -126,6 +126,31 @@ fn names_and_data_are_text_whatever_they_are() -> Result<()> {
 }
 
 #[test]
+fn only_an_administrator_sees_the_largest_subtrees() -> Result<()> {
+    let (_ensemble, mut client, admin) = alone_with(&["quorate.admin.trustLoopback=false"])?;
+    let path = "/<img src=x onerror=alert(1)>";
+    client.create(path, &[0; 10_240], PERSISTENT)?;
+    let browser = Browser::start()?;
+    open(&browser, admin)?;
+    browser.shows("#capacity-facts", "KiB of ")?;
+    log_in(&browser, "super", "pw")?;
+    browser.shows("#children", "zookeeper")?;
+    browser.click("#measure")?;
+    browser.shows("#subtrees tbody tr:nth-child(2)", path)?;
+    browser.shows("#subtrees tbody tr:nth-child(2)", "10.0 KiB")?;
+    check_width(&browser)?;
+    check_quiet(&browser)?;
+
+    browser.click("#log-out")?;
+    log_in(&browser, "somebody", "x")?;
+    browser.shows("#children", "zookeeper")?;
+    ensure!(browser.text("#subtrees")?.is_empty());
+    browser.click("#measure")?;
+    browser.shows("#znode-error", "Not authorized")?;
+    Ok(())
+}
+
+#[test]
 fn a_keyboard_is_enough() -> Result<()> {
     let (_ensemble, mut client, admin) = alone_with(&[])?;
     client.create("/a", b"found without a mouse", PERSISTENT)?;

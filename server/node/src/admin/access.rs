@@ -103,7 +103,7 @@ impl AccessPolicy {
         ..Self::all(Grant::Never)
     };
 
-    /// Policy for leadership transfer, which changes the leader but no data or configuration.
+    /// Policy for administrative routes that change no data or configuration.
     pub(super) const LOCAL_OR_ROOT_ADMIN: Self = Self {
         root_admin: Grant::Always,
         ..Self::all(Grant::LocalOnly)

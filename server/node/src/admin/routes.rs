@@ -10,7 +10,8 @@ use super::access::AccessPolicy;
 use super::cross_site::HostPolicy;
 use super::route::AdminRoute;
 use super::{
-    bootstrap, log_level, migration, page, probes, reconfig, restore, site, status, transfer,
+    bootstrap, log_level, migration, page, probes, reconfig, restore, site, status, subtrees,
+    transfer,
 };
 use crate::site::PEER_PATH;
 
@@ -162,6 +163,12 @@ pub static ROUTES: &[AdminRoute] = &[
         AccessPolicy::READ_ZNODES,
         "a znode, as far as its ACL lets the user read it",
         |s| get(page::znodes).with_state(s.page.clone()),
+    ),
+    AdminRoute::get(
+        "/v1/subtrees",
+        AccessPolicy::LOCAL_OR_ROOT_ADMIN,
+        "paths and sizes of the largest subtrees, regardless of ACLs",
+        |s| get(subtrees::get).with_state(s.admin.clone()),
     ),
     AdminRoute::command("", &["/"], AccessPolicy::ANYONE, "names of the commands"),
     AdminRoute::command(

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use tokio::sync::Semaphore;
+
 use crate::context::ServerContext;
 use crate::core_handle::CoreHandle;
 use crate::disk::StagedRestore;
@@ -29,6 +31,8 @@ pub struct AdminContext {
     pub(super) staged_restore: Arc<StagedRestore>,
     pub(super) peer_failures: Arc<PeerFailures>,
     pub(super) restart: RestartSignal,
+    /// Admits one scan for the largest subtrees at a time.
+    pub(super) subtree_scans: Arc<Semaphore>,
 }
 
 impl AdminContext {
@@ -51,6 +55,7 @@ impl AdminContext {
             staged_restore,
             peer_failures,
             restart,
+            subtree_scans: Arc::new(Semaphore::new(1)),
         }
     }
 }

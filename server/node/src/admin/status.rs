@@ -12,6 +12,7 @@ use zk_wire::membership::Membership;
 
 use super::state::AdminContext;
 use crate::context::ActiveSettings;
+use crate::observability::capacity::capacity_page;
 use crate::observability::custody::{blocker_page, fork_page, lineage_page};
 use crate::observability::election::{election_page, synchronization_page};
 
@@ -64,6 +65,7 @@ pub(super) fn status_page(admin: &AdminContext) -> StatusPage {
     let leads = s.state == ServerState::Leading && !s.standalone;
     let now = admin.context.clock.now().mono;
     let data_dir = &admin.context.settings.data_dir;
+    let set_aside_bytes = admin.context.metrics.set_aside_bytes.value();
     let learner = |l: &zk_core::status::LearnerStatus| LearnerPage {
         server_id: l.sid.0,
         voter: l.voter,
@@ -99,6 +101,7 @@ pub(super) fn status_page(admin: &AdminContext) -> StatusPage {
         connections: admin.port.clients.count(),
         watches: s.watches,
         outstanding: s.outstanding,
+        capacity: Some(capacity_page(&s.capacity, set_aside_bytes)),
         config,
         settings: settings_page(&admin.context.active_settings()),
         learners: if leads {

@@ -38,6 +38,14 @@ pub fn read(data_dir: &Path) -> io::Result<String> {
     })
 }
 
+/// Like [`read`], but returns `None` if the server has written no token.
+pub(crate) fn read_if_present(data_dir: &Path) -> io::Result<Option<String>> {
+    match read(data_dir) {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some),
+    }
+}
+
 /// Whether the request presents `token` as its bearer token.
 pub(super) fn is_presented(headers: &HeaderMap, token: &str) -> bool {
     let shown = headers

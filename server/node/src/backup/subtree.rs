@@ -37,10 +37,7 @@ pub(super) async fn restore(
         .put(&state.only_subtree(path), &request)
         .map_err(failed)?;
     drop(state);
-    let token = match token::read(data_dir) {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => None,
-        read => Some(read?),
-    };
+    let token = token::read_if_present(data_dir)?;
     let answer = status::request(
         admin,
         Method::POST,

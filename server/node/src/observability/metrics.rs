@@ -252,6 +252,8 @@ pub struct Metrics {
     pub data_space: DiskSpace,
     /// Free and total space of the file system that holds `dataLogDir`.
     pub log_space: DiskSpace,
+    /// Size of the files that were set aside in both directories, in bytes.
+    pub set_aside_bytes: Gauge,
     /// Time at which the last snapshot became durable, in seconds since the Unix epoch; 0 if there is none.
     pub snapshot_at: Gauge,
     /// Metrics per namespace, which is the first component of a znode path.

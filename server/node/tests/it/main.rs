@@ -44,6 +44,7 @@ mod sidecars;
 mod sites;
 mod standalone;
 mod startup_errors;
+mod subtrees;
 mod tls;
 mod traces;
 mod version;

@@ -51,6 +51,11 @@ export function table(caption, heads, rows) {
 
 export const number = (n) => n.toLocaleString('en');
 
+export function bytes(n) {
+  const power = Math.min(Math.floor(Math.log2(Math.max(n, 1)) / 10), 4);
+  return power === 0 ? `${n} B` : `${(n / 1024 ** power).toFixed(1)} ${'KMGT'[power - 1]}iB`;
+}
+
 export function milliseconds(ms) {
   if (ms < 1) return '< 1 ms';
   return ms < 10000 ? `${number(Math.round(ms))} ms` : duration(ms);

@@ -1,6 +1,6 @@
 // Shows an overview. Nothing in it can be focused, so that it may be drawn anew each second.
 
-import { byId, el, fill, facts, table, number, milliseconds, duration, moment } from './dom.js';
+import { byId, el, fill, facts, table, number, bytes, milliseconds, duration, moment } from './dom.js';
 import * as charts from './charts.js';
 
 const ELECTIONS_SHOWN = 12;
@@ -72,6 +72,7 @@ function ensemble(o) {
     ['Applied zxid', s.zxidApplied],
     ['History state', s.history === 'whole' ? null : `${s.history}: this server does not vote while a voter is absent`, 'bad'],
     ['Blocked', s.blocker?.message ?? null, 'bad'],
+    ['Full', s.capacity.exhausted && `${s.capacity.exhausted}: writes that grow the data are refused`, 'bad'],
     ['Znodes', number(s.nodes)],
     ['Sessions', number(s.sessions)],
     ['Connections here', number(s.connections)],
@@ -189,7 +190,20 @@ function clients(o) {
   fill(byId('client-table'), table(caption, heads, rows));
 }
 
+function usage(term, u) {
+  if (u === null || u.limitBytes === null) return [term, u && bytes(u.usedBytes)];
+  return [term, `${bytes(u.usedBytes)} of ${bytes(u.limitBytes)}`, u.usedBytes > 0.95 * u.limitBytes ? 'bad' : ''];
+}
+
 function limits(o) {
+  const c = o.status.capacity;
+  fill(byId('capacity-facts'), ...facts([
+    usage('Data in memory', c.memory),
+    usage('Data on disk', c.disk),
+    usage('Process memory', c.process),
+    ['Transaction log', c.logFull ? 'full' : null, 'bad'],
+    ['Files set aside', c.setAsideBytes > 0 ? bytes(c.setAsideBytes) : null],
+  ]));
   const rows = o.limits.map((l) => [
     el('span', {}, `${l.what} `, el('code', { text: l.key })),
     l.used === null ? null : number(l.used),
@@ -206,5 +220,5 @@ export function forget() {
   byId('announcement').textContent = '';
   document.title = 'Quorate';
   for (const id of ['facts', 'zones', 'votes', 'election-chart', 'election-table', 'fsync-facts', 'fsync-chart', 'fsync-table',
-    'client-table', 'limit-table']) fill(byId(id));
+    'client-table', 'capacity-facts', 'limit-table']) fill(byId(id));
 }

@@ -1,6 +1,6 @@
 // The znode browser: read only, and as whoever is logged in.
 
-import { byId, el, fill, facts, table, number, moment } from './dom.js';
+import { byId, el, fill, facts, table, number, bytes, moment } from './dom.js';
 import { headersOf, refusal } from './live.js';
 
 // Paths that are asked for later make earlier answers void.
@@ -10,6 +10,7 @@ let credentialOf = () => null;
 // Begins; `credential` gives the login of the moment.
 export function begin(credential) {
   credentialOf = credential;
+  byId('measure').addEventListener('click', () => measure(byId('path').value.trim() || '/'));
   byId('go').addEventListener('submit', (event) => {
     event.preventDefault();
     open(byId('path').value.trim() || '/');
@@ -21,7 +22,7 @@ export function close() {
   turn += 1;
   byId('znode').hidden = true;
   byId('znode-error').textContent = '';
-  for (const id of ['crumbs', 'znode-name', 'znode-data', 'znode-acl', 'znode-stat', 'children']) fill(byId(id));
+  for (const id of ['crumbs', 'znode-name', 'znode-data', 'znode-acl', 'znode-stat', 'children', 'subtrees']) fill(byId(id));
   byId('path').value = '/';
 }
 
@@ -29,7 +30,7 @@ export function close() {
 export async function open(path, focused = true) {
   turn += 1;
   const own = turn;
-  const znode = await ask(path, null);
+  const znode = await ask('znodes', path);
   if (own !== turn || !znode) return;
   byId('path').value = path;
   byId('znode').hidden = false;
@@ -42,12 +43,24 @@ export async function open(path, focused = true) {
   if (focused) byId('znode-name').focus();
 }
 
-async function ask(path, after) {
+// Lists the largest subtrees below a path. The server answers only an administrator.
+async function measure(path) {
+  const own = turn;
+  fill(byId('subtrees'), el('p', { class: 'muted', text: 'Measuring…' }));
+  const found = await ask('subtrees', path);
+  fill(byId('subtrees'));
+  if (own !== turn || !found) return;
+  const rows = [found.total, ...found.largest].map((s) => [link(s.path, s.path), bytes(s.bytes), number(s.nodes),
+    number(s.ephemerals), bytes(s.dataBytes), bytes(s.pathBytes), bytes(s.aclBytes)]);
+  fill(byId('subtrees'), table('The largest subtrees', ['Subtree', 'Size', 'Znodes', 'Ephemeral', 'Data', 'Paths', 'ACLs'], rows));
+}
+
+async function ask(route, path, after = null) {
   const query = new URLSearchParams({ path });
   if (after !== null) query.set('after', after);
   const own = turn;
   try {
-    const response = await fetch(`v1/znodes?${query}`, { headers: headersOf(credentialOf()), cache: 'no-store' });
+    const response = await fetch(`v1/${route}?${query}`, { headers: headersOf(credentialOf()), cache: 'no-store' });
     const answer = response.ok ? await response.json() : null;
     const why = answer ? '' : `${path}: ${await refusal(response)}`;
     if (own === turn) byId('znode-error').textContent = why;
@@ -127,7 +140,7 @@ function children(path, part) {
     more.onclick = async () => {
       const own = turn;
       more.disabled = true;
-      const next = await ask(path, names[names.length - 1]);
+      const next = await ask('znodes', path, names[names.length - 1]);
       more.disabled = false;
       if (own !== turn || !next || next.children.hidden) return;
       add(next.children);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_admin::capacity::{CapacityPage, Usage};
 use quorate_admin::status::BlockerPage;
 use zk_core::status::LearnerStatus;
 use zk_core::{Mono, Status};
@@ -12,6 +13,7 @@ use super::family::{Sample, Series, gauge};
 use super::values::format_millionths;
 use super::{CertificateValidity, DiskSpace, Metrics, Scrape};
 use crate::clock::ms;
+use crate::observability::capacity::capacity_page;
 use crate::observability::custody::blocker_reason;
 use crate::observability::published::{PublishedStatus, role_name};
 
@@ -53,6 +55,10 @@ pub(super) fn member_samples(scrape: &Scrape<'_>) -> Vec<Sample<'static>> {
         ),
     ];
     out.extend(disks(m));
+    out.extend(capacity(&capacity_page(
+        &s.capacity,
+        m.set_aside_bytes.value(),
+    )));
     out.extend(certificates(m));
     let snapshot_at = Some(m.snapshot_at.value()).filter(|at| *at != 0);
     let snapshot_at = snapshot_at.map(|at| Series::new(&[], at));
@@ -126,6 +132,45 @@ fn disks(m: &Metrics) -> [Sample<'static>; 2] {
     [
         Sample::Gauges("zk_disk_free_bytes", series(|space| space.free.value())),
         Sample::Gauges("zk_disk_size_bytes", series(|space| space.size.value())),
+    ]
+}
+
+fn capacity(page: &CapacityPage) -> [Sample<'static>; 7] {
+    let by_resource = |name, value: &dyn Fn(&str, Usage) -> Option<u64>| {
+        let series = page
+            .resources()
+            .into_iter()
+            .filter_map(|(resource, usage)| {
+                Some(Series::new(
+                    &[("resource", resource)],
+                    value(resource, usage)?,
+                ))
+            });
+        Sample::Gauges(name, series.collect())
+    };
+    let optional = |name, value: Option<u64>| {
+        Sample::Gauges(
+            name,
+            Vec::from_iter(value.map(|value| Series::new(&[], value))),
+        )
+    };
+    let exhausted = page.exhausted.as_deref();
+    [
+        by_resource("zk_capacity_used_bytes", &|_, usage| Some(usage.used_bytes)),
+        by_resource("zk_capacity_limit_bytes", &|_, usage| usage.limit_bytes),
+        by_resource("zk_capacity_exhausted", &|resource, _| {
+            Some(u64::from(exhausted == Some(resource)))
+        }),
+        gauge("zk_capacity_log_full", u64::from(page.log_full)),
+        optional(
+            "zk_memory_resident_bytes",
+            page.process.map(|usage| usage.used_bytes),
+        ),
+        optional(
+            "zk_memory_limit_bytes",
+            page.process.and_then(|usage| usage.limit_bytes),
+        ),
+        gauge("zk_set_aside_bytes", page.set_aside_bytes),
     ]
 }
 
