@@ -264,6 +264,7 @@ pub(crate) fn voter(
             server_id: id,
             peer_failure: None,
             duplicate_id: None,
+            capacity: None,
             blocker: None,
             instance_id: "first".to_owned(),
             role: if id == leader {

@@ -43,9 +43,9 @@ pub const OWNED_PREFIXES: [&str; 9] = [
     "ssl.quorum.trustStore.",
 ];
 
-/// Exceptions to [`OWNED_PREFIXES`] that users may set: logging, auditing, tracing, admin port access and client
+/// Exceptions to [`OWNED_PREFIXES`] that users may set: logging, auditing, tracing, admin port access and
 /// resource limits.
-pub const ALLOWED_PREFIXES: [&str; 8] = [
+pub const ALLOWED_PREFIXES: [&str; 9] = [
     "quorate.log.",
     "quorate.audit.",
     "quorate.traces.",
@@ -54,6 +54,7 @@ pub const ALLOWED_PREFIXES: [&str; 8] = [
     "quorate.replies.",
     "quorate.watches.",
     "quorate.sessions.",
+    "quorate.enforceCapacity",
 ];
 
 /// Optional key prefix, from Apache's Java system properties. `zookeeper.KEY` and `KEY` name the same setting.

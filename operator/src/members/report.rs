@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use quorate_admin::capacity::CapacityPage;
 use quorate_admin::status::{BlockerPage, LearnerPage, MigrationPage, SettingsPage, StatusPage};
 use quorate_crd::MemberRole;
 use serde::Deserialize;
@@ -74,6 +75,8 @@ pub struct MemberReport {
     pub peer_failure: Option<String>,
     /// A server id for which this server recently rejected a second running server.
     pub duplicate_id: Option<i64>,
+    /// The size of the data beside its limits, if the server reports them.
+    pub capacity: Option<CapacityPage>,
 }
 
 impl TryFrom<StatusPage<u8>> for MemberReport {
@@ -102,6 +105,7 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
                 false => failures.into_iter().next(),
             },
             duplicate_id: page.duplicate_ids.into_iter().flatten().next(),
+            capacity: page.capacity,
             migration: page.migration,
             config: ReportedConfig {
                 version,

@@ -183,6 +183,7 @@ impl Servers {
             server_id: id,
             peer_failure: None,
             duplicate_id: None,
+            capacity: None,
             blocker: None,
             instance_id: self
                 .processes

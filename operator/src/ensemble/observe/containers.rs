@@ -25,6 +25,8 @@ pub enum Fault {
     ContainerCreation,
     /// A container exited on its own.
     Exited,
+    /// The server exited because a volume is full.
+    DiskFull,
     /// The init container that restores a backup failed.
     Restore,
     /// A container exceeded its memory limit.
@@ -139,7 +141,7 @@ fn container_problem(container: &ContainerStatus) -> Option<ContainerProblem> {
     if let Some(end) = end.filter(|_| refused.is_none()) {
         let reason = reason.map_or_else(String::new, |reason| format!("{reason}: "));
         return Some(ContainerProblem {
-            fault: Some(cause_of(end)),
+            fault: Some(cause_of(&container.name, end)),
             message: shorten(&format!("{reason}{}", describe_termination(end))),
         });
     }
@@ -176,11 +178,14 @@ pub(super) fn last_termination(container: &ContainerStatus) -> Option<&Container
     container.last_state.as_ref()?.terminated.as_ref()
 }
 
-/// Classifies a container's termination as an OOM kill, another kill, or an exit.
-fn cause_of(end: &ContainerStateTerminated) -> Fault {
+/// Classifies the termination of the container `name`.
+fn cause_of(name: &str, end: &ContainerStateTerminated) -> Fault {
+    let last = end.message.as_deref().and_then(last_line);
+    let is_full = last.is_some_and(|line| line.contains("No space left on device"));
     match end.reason.as_deref() {
         Some("OOMKilled") => Fault::OutOfMemory,
         _ if end.exit_code == KILLED => Fault::Killed,
+        _ if is_full && name == SERVER_CONTAINER => Fault::DiskFull,
         _ => Fault::Exited,
     }
 }
@@ -316,6 +321,13 @@ mod tests {
             let found = diagnose(&[], std::slice::from_ref(&crashes));
             assert_eq!(found, (Some(fault), words));
         }
+        crashes["lastState"] = json!({ "terminated": {
+            "exitCode": 1, "message": "/data/version-2/log.1: No space left on device (os error 28)",
+        } });
+        assert_eq!(
+            diagnose(&[], std::slice::from_ref(&crashes)).0,
+            Some(Fault::DiskFull)
+        );
         // An image pull error takes precedence over the container's earlier crash.
         crashes["state"] = waits("ImagePullBackOff");
         assert_eq!(diagnose(&[], &[crashes]).0, Some(Fault::ImagePull));

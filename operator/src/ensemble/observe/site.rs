@@ -170,6 +170,7 @@ fn external_report(id: u8, status: &ExternalStatus) -> MemberReport {
         learners: Vec::new(),
         peer_failure: None,
         duplicate_id: None,
+        capacity: None,
         blocker: None,
     }
 }

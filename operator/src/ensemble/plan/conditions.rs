@@ -1,6 +1,7 @@
 //! Computes the status conditions of an ensemble. Reasons are fixed strings; messages say what the operator is waiting
 //! for.
 
+mod capacity;
 mod data_loss;
 mod fault_tolerance;
 mod faults;
@@ -63,6 +64,8 @@ pub(super) fn is_converged(conditions: &[Condition]) -> bool {
         condition_type::SITE_FAULT_TOLERANT | condition_type::VOTES_MOVABLE => true,
         // A failing backup does not affect the health of the servers.
         condition_type::BACKUP_HEALTHY => true,
+        // A full ensemble has finished its rollout, and must not delay those of other ensembles.
+        _ if capacity::is_full(condition) => true,
         _ => condition.status == False,
     })
 }
@@ -385,7 +388,8 @@ impl ConditionInputs<'_> {
         }
         let small = (self.remote_outage())
             .or_else(|| self.settings(condition_type::DEGRADED))
-            .or_else(|| self.volumes(condition_type::DEGRADED));
+            .or_else(|| self.volumes(condition_type::DEGRADED))
+            .or_else(|| self.capacity());
         small.unwrap_or_else(|| condition(False, "AsExpected", "nothing is wrong".to_owned()))
     }
 

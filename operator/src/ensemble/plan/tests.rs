@@ -368,6 +368,7 @@ fn a_server_that_was_killed_has_no_wrong_setting() {
     let three = valid(3);
     for (fault, remedy) in [
         (Fault::Exited, "correct the setting"),
+        (Fault::DiskFull, "raise voters.storage.size"),
         (Fault::OutOfMemory, "raise voters.resources.limits.memory"),
         (
             Fault::Killed,

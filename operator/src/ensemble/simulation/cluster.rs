@@ -359,6 +359,7 @@ impl Cluster {
             server_id: id,
             peer_failure: None,
             duplicate_id: None,
+            capacity: None,
             blocker: None,
             instance_id: String::new(),
             role: if lead.is_some() {

@@ -119,7 +119,9 @@ impl ConditionInputs<'_> {
         let reason = match fault {
             Fault::ImagePull => "ImageNotPulled",
             Fault::ContainerCreation => "ContainerNotCreated",
-            Fault::Exited | Fault::OutOfMemory | Fault::Killed => "ContainerCrashing",
+            Fault::Exited | Fault::DiskFull | Fault::OutOfMemory | Fault::Killed => {
+                "ContainerCrashing"
+            }
             Fault::Restore => "RestoreFailed",
             Fault::Unschedulable => "NoNodeFits",
         };
@@ -150,6 +152,7 @@ impl ConditionInputs<'_> {
                 "correct the image, or set {group}.template.imagePullSecrets to the Secret for its registry"
             ),
             Fault::ContainerCreation => "create the missing object, or revert the spec".to_owned(),
+            Fault::DiskFull => self.disk_remedy(votes).to_owned(),
             Fault::Exited if server.crashing => format!(
                 "correct the setting in this message, or revert the spec; for the log: kubectl logs {pod} -n \
                  {namespace} -c {SERVER_CONTAINER} --previous"

@@ -1,6 +1,7 @@
 //! Tests the reasons and messages of status conditions for failing pods, and that expected states are not reported as
 //! faults.
 
+use quorate_admin::capacity::{CapacityPage, Usage};
 use quorate_crd::condition_type::{DEGRADED, QUORUM_AVAILABLE, READY};
 
 use crate::ensemble::observe::foreign_ensemble_id;
@@ -90,6 +91,55 @@ fn a_volume_of_an_earlier_ensemble_is_named_with_the_way_to_use_it() {
 fn planned(change: impl FnOnce(Observed) -> Observed) -> Plan {
     let three = valid(3);
     plan(&three, &change(healthy(&three, 1)), now())
+}
+
+#[test]
+fn a_lack_of_capacity_is_named_with_its_remedy_and_delays_nothing() {
+    let refusing = |resource: &str| CapacityPage {
+        exhausted: Some(resource.into()),
+        ..CapacityPage::default()
+    };
+    let using = |used_bytes| CapacityPage {
+        memory: Usage {
+            used_bytes,
+            limit_bytes: Some(100),
+        },
+        ..CapacityPage::default()
+    };
+    for (id, capacity, reason, words) in [
+        (
+            1,
+            refusing("memory"),
+            "MemoryFull",
+            "no quorum has memory capacity left; raise voters.resources.limits.memory",
+        ),
+        (
+            1,
+            refusing("disk"),
+            "DiskFull",
+            "raise voters.storage.size, or delete",
+        ),
+        (3, using(100), "MemoryFull", "demo-voter-2 may fail"),
+        (
+            3,
+            CapacityPage {
+                log_full: true,
+                ..using(1)
+            },
+            "DiskFull",
+            "demo-voter-2 may fail",
+        ),
+        (3, using(99), "AsExpected", "nothing is wrong"),
+    ] {
+        let plan = planned(|mut observed| {
+            observed.voter_mut(id).report.as_mut().unwrap().capacity = Some(capacity);
+            observed
+        });
+        let degraded = condition(&plan, DEGRADED);
+        assert_eq!(degraded.reason, reason);
+        assert!(degraded.message.contains(words), "{}", degraded.message);
+        assert!(plan.is_converged);
+    }
 }
 
 #[test]

@@ -206,6 +206,7 @@ fn server(id: u8, base: u8, pod: &Pod, leader: Option<u8>, broken: &[u32]) -> Se
             server_id: id,
             peer_failure: None,
             duplicate_id: None,
+            capacity: None,
             blocker: None,
             instance_id: String::new(),
             role: ReportedRole::Observer,
