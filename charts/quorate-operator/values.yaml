@@ -160,6 +160,10 @@ monitoring:
       sessionExpiryBurst: {ratio: 0.2, sessions: 20, for: 1m}
       # Fraction of the disk that is free, if the disk would be full in four days at the rate of the last six hours.
       diskWillFill: {ratio: 0.15, for: 1h, criticalRatio: 0.03, criticalFor: 1m}
+      # Fraction of a server's memory or disk capacity that the data takes, or predicted seconds until it takes all.
+      # Predictions count only above predictFromRatio.
+      capacityLow: {ratio: 0.8, seconds: 86400, for: 30m, criticalRatio: 0.95, criticalSeconds: 900, predictFromRatio: 0.25}
+      dataSetAside: {for: 1h}
       # Transactions since the last snapshot. Use a multiple of snapCount.
       snapshotStale: {transactions: 400000, for: 15m}
       # Fraction of a certificate's lifetime that is left. Certificates are renewed when a third is left.

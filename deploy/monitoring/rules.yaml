@@ -47,6 +47,74 @@ groups:
     for: 15m
     labels:
       severity: warning
+- name: quorate.capacity
+  rules:
+  - expr: |
+      max by (namespace, ensemble, pod, resource) (
+        (
+          label_replace(zk_capacity_log_full == 1, "resource", "disk", "", "")
+          or zk_capacity_used_bytes / clamp_min(zk_capacity_limit_bytes, 1)
+        )
+        and ignoring (resource) zk_serving == 1
+      )
+    record: pod:zk_capacity_used:ratio
+  - alert: ZkCapacityLow
+    annotations:
+      description: The data of {{ $labels.namespace }}/{{ $labels.ensemble }} takes
+        {{ $value | humanizePercentage }} of the {{ $labels.resource }} capacity of
+        {{ $labels.pod }}. Without room on a quorum, writes that grow the data are
+        refused.
+      runbook_url: docs/runbooks/ZkCapacityLow.md
+      summary: '{{ $labels.pod }} is running out of {{ $labels.resource }} capacity.'
+    expr: |
+      pod:zk_capacity_used:ratio > 0.8
+      or (
+        pod:zk_capacity_used:ratio > 0.25
+        and predict_linear(pod:zk_capacity_used:ratio[6h], 86400) > 1
+        and predict_linear(pod:zk_capacity_used:ratio[30m], 86400) > 1
+      )
+    for: 30m
+    labels:
+      severity: warning
+  - alert: ZkCapacityLow
+    annotations:
+      description: The data of {{ $labels.namespace }}/{{ $labels.ensemble }} takes
+        {{ $value | humanizePercentage }} of the {{ $labels.resource }} capacity of
+        {{ $labels.pod }}. Without room on a quorum, writes that grow the data are
+        refused.
+      runbook_url: docs/runbooks/ZkCapacityLow.md
+      summary: '{{ $labels.pod }} is about to run out of {{ $labels.resource }} capacity.'
+    expr: |
+      pod:zk_capacity_used:ratio > 0.95
+      or (
+        pod:zk_capacity_used:ratio > 0.25
+        and predict_linear(pod:zk_capacity_used:ratio[5m], 900) > 1
+      )
+    labels:
+      severity: critical
+  - alert: ZkWritesRefused
+    annotations:
+      description: No quorum has {{ $labels.resource }} capacity left. Reads, deletes
+        and sessions still work.
+      runbook_url: docs/runbooks/ZkWritesRefused.md
+      summary: '{{ $labels.namespace }}/{{ $labels.ensemble }} is full and refuses
+        writes that grow the data.'
+    expr: |
+      max by (namespace, ensemble, resource) (zk_capacity_exhausted) == 1
+    labels:
+      severity: critical
+  - alert: ZkDataSetAside
+    annotations:
+      description: '{{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.ensemble
+        }} keeps {{ $value | humanize1024 }}B of replaced snapshots and logs. They
+        may hold writes that the ensemble has lost.'
+      runbook_url: docs/runbooks/ZkDataSetAside.md
+      summary: '{{ $labels.pod }} keeps files that it has set aside.'
+    expr: |
+      max by (namespace, ensemble, pod) (zk_set_aside_bytes) > 0
+    for: 1h
+    labels:
+      severity: info
 - name: quorate.certificates
   rules:
   - alert: ZkCertificateExpiring
@@ -678,7 +746,7 @@ groups:
     annotations:
       description: '{{ $value | humanizePercentage }} of the {{ $labels.dir }} disk
         of {{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.ensemble }} is
-        free. A server whose disk is full stops.'
+        free. A server whose disk is full stalls.'
       runbook_url: docs/runbooks/ZkDiskWillFill.md
       summary: The {{ $labels.dir }} disk of {{ $labels.pod }} will be full within
         four days.
@@ -693,7 +761,7 @@ groups:
     annotations:
       description: '{{ $value | humanizePercentage }} of the {{ $labels.dir }} disk
         of {{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.ensemble }} is
-        free. A server whose disk is full stops.'
+        free. A server whose disk is full stalls.'
       runbook_url: docs/runbooks/ZkDiskWillFill.md
       summary: The {{ $labels.dir }} disk of {{ $labels.pod }} is almost full.
     expr: |

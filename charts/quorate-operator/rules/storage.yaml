@@ -55,7 +55,7 @@ groups:
           summary: The {{ $labels.dir }} disk of {{ $labels.pod }} will be full within four days.
           description: >-
             {{ $value | humanizePercentage }} of the {{ $labels.dir }} disk of {{ $labels.pod }} of
-            {{ $labels.namespace }}/{{ $labels.ensemble }} is free. A server whose disk is full stops.
+            {{ $labels.namespace }}/{{ $labels.ensemble }} is free. A server whose disk is full stalls.
 
       - alert: ZkDiskWillFill
         expr: |
@@ -68,7 +68,7 @@ groups:
           summary: The {{ $labels.dir }} disk of {{ $labels.pod }} is almost full.
           description: >-
             {{ $value | humanizePercentage }} of the {{ $labels.dir }} disk of {{ $labels.pod }} of
-            {{ $labels.namespace }}/{{ $labels.ensemble }} is free. A server whose disk is full stops.
+            {{ $labels.namespace }}/{{ $labels.ensemble }} is free. A server whose disk is full stalls.
 
       - alert: ZkSnapshotStale
         # Counts transactions, not time, because an ensemble without writes needs no snapshot.

@@ -95,8 +95,12 @@ are disabled, and each alert with the address of its page.
 {{- end -}}
 {{- end -}}
 {{- /* `helm upgrade --reuse-values` from an older chart lacks these thresholds. */ -}}
-{{- range $alert, $for := dict "siteUnreachable" "10m" "siteLagging" "10m" "siteFenced" "5m" "siteLeaseStuck" "15m" -}}
-{{- $text = replace (printf "$(%s.for)" $alert) $for $text -}}
+{{- range $name, $value := dict
+  "siteUnreachable.for" "10m" "siteLagging.for" "10m" "siteFenced.for" "5m" "siteLeaseStuck.for" "15m"
+  "memberBlocked.for" "1m" "dataSetAside.for" "1h"
+  "capacityLow.ratio" "0.8" "capacityLow.seconds" "86400" "capacityLow.for" "30m" "capacityLow.criticalRatio" "0.95"
+  "capacityLow.criticalSeconds" "900" "capacityLow.predictFromRatio" "0.25" -}}
+{{- $text = replace (printf "$(%s)" $name) $value $text -}}
 {{- end -}}
 {{- range $group := (fromYaml $text).groups -}}
 {{- $kept := list -}}

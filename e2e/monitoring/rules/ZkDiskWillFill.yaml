@@ -16,7 +16,7 @@ tests:
           - exp_labels: {severity: warning, namespace: shop, ensemble: orders, pod: orders-voter-0, dir: data}
             exp_annotations:
               summary: The data disk of orders-voter-0 will be full within four days.
-              description: 11.6% of the data disk of orders-voter-0 of shop/orders is free. A server whose disk is full stops.
+              description: 11.6% of the data disk of orders-voter-0 of shop/orders is free. A server whose disk is full stalls.
               runbook_url: docs/runbooks/ZkDiskWillFill.md
       - eval_time: 7h
         alertname: ZkDiskWillFill
@@ -24,12 +24,12 @@ tests:
           - exp_labels: {severity: warning, namespace: shop, ensemble: orders, pod: orders-voter-0, dir: data}
             exp_annotations:
               summary: The data disk of orders-voter-0 will be full within four days.
-              description: 2% of the data disk of orders-voter-0 of shop/orders is free. A server whose disk is full stops.
+              description: 2% of the data disk of orders-voter-0 of shop/orders is free. A server whose disk is full stalls.
               runbook_url: docs/runbooks/ZkDiskWillFill.md
           - exp_labels: {severity: critical, namespace: shop, ensemble: orders, pod: orders-voter-0, dir: data}
             exp_annotations:
               summary: The data disk of orders-voter-0 is almost full.
-              description: 2% of the data disk of orders-voter-0 of shop/orders is free. A server whose disk is full stops.
+              description: 2% of the data disk of orders-voter-0 of shop/orders is free. A server whose disk is full stalls.
               runbook_url: docs/runbooks/ZkDiskWillFill.md
   - name: logs are purged every two hours on a disk that is rather full
     interval: 2m

@@ -1,4 +1,4 @@
-//! Locates the host directory of a volume in the harness's cluster, and mounts a small tmpfs that tests can fill.
+//! Locates the host directory of a volume in the harness's cluster, and mounts a small file system that tests can fill.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use rustix::fs::statvfs;
+use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use serde_json::Value;
 
 use super::zke::Zke;
@@ -47,7 +47,7 @@ pub(super) fn volume_of(layout: &Layout, zke: &Zke<'_>, claim: &str) -> Result<P
     Ok(path)
 }
 
-/// A small tmpfs mounted over a directory until dropped.
+/// A small file system mounted over a directory until dropped.
 pub(super) struct SmallDisk(PathBuf);
 
 impl SmallDisk {
@@ -65,7 +65,38 @@ impl SmallDisk {
         Ok(Self(place.to_owned()))
     }
 
-    /// Gives back the room that [`Self::fill`] took.
+    /// Mounts an ext4 file system of `size` bytes, with ballast that leaves `free` bytes. Unlike those of a tmpfs, its
+    /// files do not count towards the memory limit of a pod.
+    pub(super) fn on_loop_device(place: &Path, size: u64, free: u64) -> Result<Self> {
+        let of = fs::metadata(place)?;
+        // The loop device keeps the unlinked image until it is unmounted.
+        let image = tempfile::NamedTempFile::new()?;
+        image.as_file().set_len(size)?;
+        shell::run(
+            Command::new("mkfs.ext4")
+                .args(["-q", "-F", "-m", "0"])
+                .arg(image.path()),
+        )?;
+        shell::run(
+            Command::new("mount")
+                .args(["-t", "ext4", "-o", "loop"])
+                .args([image.path(), place]),
+        )?;
+        let disk = Self(place.to_owned());
+        std::os::unix::fs::chown(place, Some(of.uid()), Some(of.gid()))?;
+        fs::set_permissions(place, of.permissions())?;
+        let space = statvfs(place)?;
+        let ballast = (space.f_bavail * space.f_frsize).saturating_sub(free);
+        fallocate(
+            File::create(place.join(BALLAST))?,
+            FallocateFlags::empty(),
+            0,
+            ballast,
+        )?;
+        Ok(disk)
+    }
+
+    /// Deletes the ballast.
     pub(super) fn free(&self) -> Result<()> {
         Ok(fs::remove_file(self.0.join(BALLAST))?)
     }

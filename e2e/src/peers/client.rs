@@ -38,6 +38,8 @@ pub mod flags {
     pub const PERSISTENT: i32 = 0;
     /// A znode that is deleted when its session ends.
     pub const EPHEMERAL: i32 = 1;
+    /// A persistent node whose name gets a sequence number.
+    pub const PERSISTENT_SEQUENTIAL: i32 = 2;
     /// An ephemeral znode with a sequence number appended to its name.
     pub const EPHEMERAL_SEQUENTIAL: i32 = 3;
 }

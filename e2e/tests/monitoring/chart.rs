@@ -47,8 +47,16 @@ fn values_of_an_older_release_are_enough() {
         )
         .unwrap()
     };
-    let newer = ["Unreachable", "Lagging", "Fenced", "LeaseStuck"];
-    let newer = newer.map(|alert| format!("monitoring.rules.thresholds.site{alert}=null"));
+    let newer = [
+        "siteUnreachable",
+        "siteLagging",
+        "siteFenced",
+        "siteLeaseStuck",
+        "memberBlocked",
+        "capacityLow",
+        "dataSetAside",
+    ];
+    let newer = newer.map(|alert| format!("monitoring.rules.thresholds.{alert}=null"));
     assert!(rules(&newer.join(",")) == rules("monitoring.rules.enabled=true"));
 }
 

@@ -1,6 +1,8 @@
 //! Tests the shipped alerting rules with a real Prometheus and real faults. Each alert must fire in time, carry the
 //! labels of the affected pod or zone, and resolve when the fault ends.
 
+/// The alerts for an ensemble that a client fills.
+pub(super) mod capacity;
 /// The alert for an expiring certificate.
 pub(super) mod certificate;
 /// The alert for repeated leader failures.

@@ -96,6 +96,7 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long alerts::certificate::certificate_expires "alerts about a certificate";
     Long alerts::lag::networks_are_slow "alerts about slow networks";
     Long alerts::disk::disk_fills "alerts about a full disk";
+    Long alerts::capacity::ensemble_fills "alerts about a full ensemble";
     Long alerts::maintenance::planned_work_is_quiet "no alerts in half an hour of work";
     Long alerts::store::stores_fail "alerts about the store of a backup";
     Long disaster_recovery::large_tree_in_s3 "a large backup in S3 is restored";

@@ -64,7 +64,7 @@ pub(in crate::kube::checks) fn disk_fills(bench: &CheckContext<'_>) -> Result<St
 }
 
 /// Deletes a pod, and waits for the one in its place.
-fn replace(bench: &CheckContext<'_>, name: &str) -> Result<()> {
+pub(super) fn replace(bench: &CheckContext<'_>, name: &str) -> Result<()> {
     let before = super::pod(bench, name)?;
     bench
         .zke
