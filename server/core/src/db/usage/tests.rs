@@ -110,6 +110,8 @@ fn a_chain_of_equal_nodes_is_listed_near_its_top() {
 fn a_scan_continues_after_its_position_was_deleted() {
     let before = tree(&["/a", "/a/b", "/a/b/c", "/a/b/d", "/e"]);
     let mut scan = SubtreeScan::new(&before, "/").unwrap();
-    assert_eq!(scan.step(&before, 3), None);
+    for _ in 0..3 {
+        assert_eq!(scan.step(&before, 1), None);
+    }
     assert_eq!(scan.step(&tree(&["/e"]), 100).unwrap().total.data_bytes, 4);
 }
