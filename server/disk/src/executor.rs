@@ -7,6 +7,8 @@ use zk_core::db::LogEntry;
 use zk_core::{Configs, Database, DiskOp, DiskSeq, Input, LinkId};
 use zk_storage::{Fs, Storage, StorageError, TruncOutcome};
 use zk_wire::Zxid;
+use zk_wire::recovery::SetAside;
+use zk_wire::timeline::Timeline;
 
 use crate::startup::{RecoveryPolicy, recover};
 
@@ -134,16 +136,7 @@ impl<F: Fs> Executor<F> {
                 state,
                 timeline,
                 keep,
-            } => {
-                let (zxid, body) = (state.last_applied(), state.snapshot());
-                self.storage.install_snapshot(
-                    zxid,
-                    body,
-                    (zxid, state.digest()),
-                    &timeline,
-                    keep,
-                )?;
-            }
+            } => self.install(&state, &timeline, keep)?,
             DiskOp::SaveSnapshot(state) => self.save_snapshot(&state, host)?,
         }
         self.unreported = Some(seq);
@@ -198,9 +191,30 @@ impl<F: Fs> Executor<F> {
         Ok(())
     }
 
+    fn install(
+        &mut self,
+        state: &Database,
+        timeline: &Timeline,
+        keep: SetAside,
+    ) -> Result<(), StorageError> {
+        let keep = match std::mem::take(&mut self.room.lacks_tail_room) {
+            true => SetAside::State,
+            false => keep,
+        };
+        let (zxid, body) = (state.last_applied(), state.snapshot());
+        self.storage
+            .install_snapshot(zxid, body, (zxid, state.digest()), timeline, keep)
+    }
+
     fn truncate(&mut self, to: Zxid, keeps_tail: bool) -> Result<Input, StorageError> {
         let seq = self.last;
-        match self.storage.truncate_log(to, keeps_tail)? {
+        let outcome = match std::mem::take(&mut self.room.lacks_tail_room) {
+            true => TruncOutcome::NeedSnapshot {
+                reason: "there is no room for a copy of the tail".to_owned(),
+            },
+            false => self.storage.truncate_log(to, keeps_tail)?,
+        };
+        match outcome {
             TruncOutcome::Truncated { last_zxid } => {
                 info!("truncated the log to {last_zxid}, as the leader asked");
                 let recovery = Box::new(recover(

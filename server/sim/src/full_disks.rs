@@ -2,7 +2,7 @@
 //!
 //! Three oracles apply. `storage`: no write fails for lack of space. `acknowledged writes`: purges and checkpoints lose
 //! nothing. `liveness`: once the foreign files and the large znodes are deleted, writes succeed and all servers agree,
-//! on volumes of the same size.
+//! with no volume enlarged unless its log was full.
 
 use zk_core::Input;
 use zk_storage::Fs;
@@ -33,9 +33,14 @@ impl World {
 
     /// Changes a foreign file or the memory limit of one server, and schedules the next change.
     pub(crate) fn squeeze(&mut self) -> CheckResult {
+        if !self.cx.faults_enabled {
+            self.cx.q.after(500_000, Event::Squeeze);
+            self.relieve_volumes();
+            return Ok(());
+        }
         let (sids, cx, dice) = (self.sids(), &mut self.cx, &mut self.operation_dice);
         let server = dice.pick(&sids).and_then(|sid| self.servers.get_mut(&sid));
-        let Some(server) = server.filter(|_| cx.faults_enabled) else {
+        let Some(server) = server else {
             return Ok(());
         };
         cx.q.after(dice.between(100_000, 1_500_000), Event::Squeeze);
@@ -54,16 +59,17 @@ impl World {
     }
 
     /// Does the part that only a person can: removes foreign files and those that were set aside, and enlarges the
-    /// volumes if purging is off.
-    pub(crate) fn relieve_volumes(&self) {
+    /// volumes of a server whose log was full or is never purged.
+    fn relieve_volumes(&self) {
         let storage = &self.cx.params.storage;
-        for fs in self.servers.values().map(|server| &server.fs) {
+        for server in self.servers.values() {
+            let fs = &server.fs;
             for root in storage.roots() {
                 fs.leave_free(root, u64::MAX);
                 for dir in fs.subdirs(&root.join("version-2")) {
                     assert!(fs.remove_tree(&dir).is_ok(), "a healed disk fails");
                 }
-                if storage.config.snap_retain == usize::MAX {
+                if server.had_full_log || storage.config.snap_retain == usize::MAX {
                     fs.mount(root, 1 << 30);
                 }
             }

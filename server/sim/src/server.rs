@@ -56,6 +56,8 @@ pub(crate) struct Server {
     /// Incremented at each process start, so that events addressed to an earlier process can be dropped.
     pub incarnation: u64,
     pub paused: bool,
+    /// Whether the log has ever been full, so that it may have taken the room of the next snapshot.
+    pub had_full_log: bool,
     /// The end of the last pause.
     resumed_at: Us,
     /// Whether the machine was shut down on purpose, as in a migration, and must not restart.
@@ -76,6 +78,7 @@ impl Server {
             process: None,
             incarnation: 0,
             paused: false,
+            had_full_log: false,
             resumed_at: 0,
             is_stopped: false,
             deferred: VecDeque::new(),

@@ -215,7 +215,7 @@ impl World {
     fn recover(&mut self) -> CheckResult {
         self.heal();
         if self.cx.params.operation == Operation::Exhaustion {
-            self.relieve_volumes();
+            self.cx.q.after(0, Event::Squeeze);
         }
         if self.cx.checks.may_fork {
             return self.outlast_disasters();

@@ -21,6 +21,9 @@ use super::{Executor, Host};
 /// The files are measured at least at every this many polls. Without purging there may be thousands.
 const POLLS_PER_SURVEY: u64 = 10;
 
+/// The room for the log that a server without space asks a person for.
+const RESUME_LOG_BYTES: u64 = 1 << 20;
+
 /// The executor's knowledge of its space, and its open requests to the core.
 #[derive(Debug, Default)]
 pub(super) struct RoomState {
@@ -39,6 +42,8 @@ pub(super) struct RoomState {
     awaits_checkpoint: Option<Zxid>,
     /// The zxid of the last checkpoint. Appends up to it are durable without being written.
     pub(super) checkpoint: Zxid,
+    /// Whether the next operation has no room to copy its tail. Whole files are then set aside, which takes none.
+    pub(super) lacks_tail_room: bool,
     /// Whether the last measurement found no volume to manage.
     is_unlimited: bool,
     /// These two keep a lasting shortage from being logged repeatedly.
@@ -141,8 +146,14 @@ impl<F: Fs> Executor<F> {
                 demand.log = self.storage.tail_len(after)?;
             }
         }
-        let space = self.purge_for(demand, host)?;
-        Ok(space.is_none_or(|space| self.claim(&space, demand)))
+        let Some(space) = self.purge_for(demand, host)? else {
+            return Ok(true);
+        };
+        self.room.lacks_tail_room = demand.log > 0 && !space.is_saving && !space.fits(demand);
+        if self.room.lacks_tail_room {
+            demand.log = 0;
+        }
+        Ok(self.claim(&space, demand))
     }
 
     /// Returns whether a background snapshot of `state` may start, and if so frees its room.
@@ -274,7 +285,12 @@ impl<F: Fs> Executor<F> {
             return true;
         }
         if !space.is_saving && !std::mem::replace(&mut self.room.is_out_of_space, true) {
-            let (missing, (data_dir, log_dir)) = (space.missing(demand), self.storage.dirs());
+            // Ask for enough to write a snapshot too, or the next operation would wait again.
+            let enough = Demand {
+                data: demand.data.max(Demand::snapshot(space.data_len).data),
+                log: demand.log + RESUME_LOG_BYTES,
+            };
+            let (missing, (data_dir, log_dir)) = (space.missing(enough), self.storage.dirs());
             let (bytes, dir) = (missing.data, data_dir).max((missing.log, log_dir));
             let purging = if space.may_purge {
                 ""

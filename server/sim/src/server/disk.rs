@@ -293,6 +293,13 @@ impl Server {
         } else if let Input::Truncated { recovery, .. } = &input {
             cx.on_recovered(sid, recovery)?;
         } else if let Input::DiskCapacity { .. } | Input::CheckpointWanted { .. } = &input {
+            self.had_full_log |= matches!(
+                input,
+                Input::DiskCapacity {
+                    is_log_full: true,
+                    ..
+                }
+            );
             cx.checks.counts.checkpoints +=
                 u64::from(matches!(input, Input::CheckpointWanted { .. }));
             cx.trace

@@ -46,15 +46,18 @@ fn a_start_on_a_full_volume_purges_unless_that_is_off() {
     for (snap_retain, keeps) in [(3, false), (usize::MAX, true)] {
         let fs = volume();
         fill(&fs);
-        let (_, _, history) = start(
+        let started = start(
             &fs,
             StorageConfig {
                 snap_retain,
                 ..config()
             },
-        )
-        .unwrap();
-        assert_eq!((history.len(), has_first_snapshot(&fs)), (6, keeps));
+        );
+        let recovered = started
+            .map(|(_, _, history)| history.len())
+            .map_err(|error| error.is_no_space());
+        assert_eq!(recovered, if keeps { Err(true) } else { Ok(6) });
+        assert_eq!(has_first_snapshot(&fs), keeps);
     }
 }
 
