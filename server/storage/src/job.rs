@@ -42,6 +42,11 @@ impl Generation {
         (read == zxid).then_some(is_readable)
     }
 
+    pub(crate) fn forget_readable(&self) {
+        let mut verdict = self.verdict.lock().unwrap_or_else(PoisonError::into_inner);
+        verdict.take_if(|(_, is_readable)| *is_readable);
+    }
+
     pub(crate) fn set_verdict(&self, verdict: Option<(Zxid, bool)>) {
         *self.verdict.lock().unwrap_or_else(PoisonError::into_inner) = verdict;
     }

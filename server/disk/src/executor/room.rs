@@ -96,6 +96,7 @@ impl<F: Fs> Executor<F> {
         } else if is_survey_due {
             self.room.set_aside_bytes = self.storage.measure_files()?.set_aside;
         }
+        self.storage.expire_verification();
         Ok(())
     }
 
@@ -295,7 +296,7 @@ impl<F: Fs> Executor<F> {
             let purging = if space.may_purge {
                 ""
             } else {
-                ", or set autopurge.purgeInterval=1"
+                ", and set autopurge.purgeInterval=1"
             };
             error!(
                 "No space left on device: {} needs {bytes} more bytes, and this server waits for them; free some disk \

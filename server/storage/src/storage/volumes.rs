@@ -168,6 +168,11 @@ impl<F: Fs> Storage<F> {
         Ok(is_readable && retention::purge_now(fs, dirs, kept.zxid)? > 0)
     }
 
+    /// Makes the next [`Storage::purge_oldest`] read the newest snapshot again. Call this often, because files decay.
+    pub fn expire_verification(&self) {
+        self.generation.forget_readable();
+    }
+
     /// On a full volume, makes room for the writes of a recovery. `scan` has verified the files that remain.
     pub(super) fn purge_if_full(&self, scan: &Scan) -> Result<(), StorageError> {
         let space = self.measure_volumes();

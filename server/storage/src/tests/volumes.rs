@@ -104,3 +104,18 @@ fn a_power_loss_in_a_checkpoint_leaves_the_old_history_or_the_new() {
     }
     assert!(completed > 0);
 }
+
+#[test]
+fn an_early_purge_notices_damage_after_the_snapshot_was_verified() {
+    let fs = volume();
+    let (mut storage, _, history) = start(&fs, config()).unwrap();
+    storage.verify_snapshots(true);
+    let job = storage
+        .snapshot_job(z(1, 6), [body(&history)], (z(1, 6), 5))
+        .unwrap();
+    let path = job.path();
+    job.run().unwrap();
+    storage.expire_verification();
+    fs.flip(&path, 60, 1).unwrap();
+    assert!(!storage.purge_oldest().unwrap());
+}
