@@ -168,6 +168,7 @@ fn full_disks_stop_no_server_and_lose_no_write() {
     for seed in 1..=8 {
         counts.add(&check(&RunConfig {
             operation: Some(Operation::Exhaustion),
+            steps: 15_000,
             ..config(seed, 3)
         }));
     }
