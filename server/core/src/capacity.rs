@@ -106,6 +106,8 @@ pub(crate) enum ReserveShare {
 pub(crate) struct Growth {
     pub(crate) added: i64,
     pub(crate) freed: i64,
+    /// The size of a multi in the log, which also has its checks and, if it fails, its discarded values.
+    pub(crate) logged: i64,
     pub(crate) share: ReserveShare,
 }
 
@@ -126,6 +128,8 @@ pub(crate) struct GrowthLedger {
     borrowed: Option<i64>,
     /// The growth of the last refused write, until there is room for it.
     refused_bytes: i64,
+    /// The last proposal that was credited with the removal of an ACL.
+    pub(crate) acl_freed_by: Zxid,
 }
 
 impl GrowthLedger {
@@ -148,7 +152,8 @@ impl GrowthLedger {
         let borrowed = self.borrowed.unwrap_or(reserve / 2).min((-left).max(0));
         let may_borrow =
             net <= SMALL_WRITE_BYTES && borrowed + net <= reserve * growth.share as i64 / 4;
-        if !room.has_log_space && growth.added > SMALL_WRITE_BYTES {
+        if !room.has_log_space && growth.added.max(growth.logged - growth.freed) > SMALL_WRITE_BYTES
+        {
             return Err(Resource::Disk);
         }
         if net > left.max(0) && !may_borrow {

@@ -434,6 +434,7 @@ impl Prep<'_> {
                 }
             }
         }
+        self.count_logged(&bodies);
         if failed.is_none()
             && let Err(code) = self.admit_growth()
         {
@@ -449,6 +450,7 @@ impl Prep<'_> {
             });
             let rest = ErrorCode::RuntimeInconsistency.to_wire();
             bodies.resize(ops.len(), TxnBody::Error { code: rest });
+            self.count_logged(&bodies);
         } else {
             self.outstanding.release_savepoint();
         }

@@ -122,6 +122,28 @@ fn the_superuser_can_still_write_the_registry_of_sites() {
 }
 
 #[test]
+fn an_acl_that_moves_to_another_node_makes_no_room() {
+    let set_acl = |path: &str, perms| Request::SetAcl {
+        path: path.into(),
+        acl: Some(vec![Acl::world(perms)]),
+        version: -1,
+    };
+    for order in [[("/a", 17), ("/b", 18)], [("/b", 18), ("/a", 17)]] {
+        let (mut c, conn) = with_data();
+        for request in [create("/b", 0), create("/c", 0), set_acl("/b", 17)] {
+            assert_eq!(code(&mut c, conn, request), 0);
+        }
+        limit(&mut c, &[1, 2, 3], 0);
+        c.send_all(
+            1,
+            conn,
+            (2..).zip(order.map(|(path, perms)| set_acl(path, perms))),
+        );
+        assert_eq!(c.headers(conn), [(2, 0), (3, REFUSED)]);
+    }
+}
+
+#[test]
 fn a_multi_counts_with_its_net_growth() {
     let (mut c, conn) = with_data();
     limit(&mut c, &[1, 2, 3], 0);
@@ -192,6 +214,18 @@ fn a_full_log_also_refuses_large_rewrites() {
     assert_eq!(c.status(3).capacity.exhausted, Some(Resource::Disk));
     assert_eq!(code(&mut c, conn, set("/a", 20_000)), REFUSED);
     assert_eq!(code(&mut c, conn, create("/b", 0)), REFUSED);
+    let failing = vec![
+        MultiOp::SetData {
+            path: "/a".into(),
+            data: Some(vec![0; 20_000].into()),
+            version: -1,
+        },
+        MultiOp::Delete {
+            path: "/missing".into(),
+            version: -1,
+        },
+    ];
+    assert_eq!(code(&mut c, conn, Request::Multi(failing)), REFUSED);
     for request in [set("/a", 0), create("/lock", EPHEMERAL), delete("/a")] {
         assert_eq!(code(&mut c, conn, request), 0);
     }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use zk_wire::Acl;
 use zk_wire::client::ErrorCode;
+use zk_wire::txn::TxnBody;
 
 use super::Prep;
 use crate::capacity::{FEW_EPHEMERALS, ReserveShare, signed};
@@ -28,10 +29,22 @@ impl Prep<'_> {
             .is_ample(self.context.room, self.context.cfg.limits.txn_bytes)
     }
 
-    /// The memory of `acl` if exactly `nodes` nodes have it, and otherwise 0. Equal ACLs are stored once.
+    /// The memory of `acl` if at most `nodes` nodes have it, and otherwise 0. Equal ACLs are stored once.
     fn size_of_acl(&self, acl: Option<&[Acl]>, nodes: i64) -> i64 {
-        acl.filter(|acl| self.db.nodes_with_acl(acl) == nodes)
+        acl.filter(|acl| self.db.nodes_with_acl(acl) <= nodes)
             .map_or(0, |acl| signed(acl_bytes(acl)))
+    }
+
+    /// The memory of `acl`, unless it is stored already and no outstanding write was credited with its removal.
+    fn size_if_new(&self, acl: Option<&[Acl]>) -> i64 {
+        let may_be_freed = self.outstanding.ledger.acl_freed_by > self.db.last_applied();
+        self.size_of_acl(acl, may_be_freed.into())
+    }
+
+    pub(super) fn count_logged(&mut self, bodies: &[TxnBody]) {
+        if self.is_near_limit() {
+            self.growth.logged = bodies.iter().map(|body| signed(body.encoded_len())).sum();
+        }
     }
 
     /// Whether the superuser is changing the ensemble's own nodes. Enlarging a site needs a write to the sites' registry.
@@ -43,7 +56,7 @@ impl Prep<'_> {
         if self.is_exempt(path) {
             return;
         }
-        self.growth.added += size_of_node(path, node) + self.size_of_acl(node.acl.as_deref(), 0);
+        self.growth.added += size_of_node(path, node) + self.size_if_new(node.acl.as_deref());
         let share = if node.is_ephemeral && self.is_near_limit() {
             match self
                 .outstanding
@@ -73,9 +86,14 @@ impl Prep<'_> {
     }
 
     pub(super) fn count_acl(&mut self, old: Option<&[Acl]>, new: Option<&[Acl]>) {
-        if old != new {
+        if old == new {
+            return;
+        }
+        self.growth.added += self.size_if_new(new);
+        // An outstanding write may give the old ACL to another node.
+        if self.outstanding.len() == 0 {
             self.growth.freed += self.size_of_acl(old, 1);
-            self.growth.added += self.size_of_acl(new, 0);
+            self.outstanding.ledger.acl_freed_by = self.context.zxid;
         }
     }
 
