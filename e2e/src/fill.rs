@@ -134,6 +134,18 @@ impl Fill {
         batches.try_for_each(|batch| until_accepted(&mut client, batch, set))
     }
 
+    /// Shrinks scattered values of [`Shape::Data`] twice, which leaves gaps in the heap that the new values cannot use.
+    pub(crate) fn fragment(&self, address: SocketAddr) -> Result<()> {
+        let mut client = Client::resume(address, TIMEOUT, &self.session)?;
+        for round in 1..=2 {
+            let data = vec![b'z'; NODE_LEN - round * 4096];
+            for n in self.created.iter().filter(|n| *n % 4 >= round) {
+                client.set(&self.shape.path(*n), &data)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Deletes the nodes, and waits until the data can grow again.
     ///
     /// # Errors

@@ -82,6 +82,8 @@ impl LimitedEnsemble {
         self.check(progress, "watches and rewrites")?;
         drop(watchers);
         self.replace_servers(progress, &fill)?;
+        fill.fragment(self.leader()?)?;
+        self.check(progress, "fragmentation")?;
 
         let mut client = Client::connect(self.leader()?, TIMEOUT)?;
         let mut grow = || {

@@ -192,7 +192,7 @@ pub enum Input {
 pub struct MemoryPressure {
     /// The most bytes that any one queue may hold.
     pub queue_bytes: u64,
-    /// Whether writes must slow down, because they copy the pages that a snapshot in progress holds.
+    /// Whether writes must slow down, until a snapshot or the defragmentation has released memory.
     pub paces_writes: bool,
 }
 

@@ -115,6 +115,11 @@ impl Peer {
             || self.role.leading().is_some_and(|l| l.has_work(local))
     }
 
+    /// Moves the next part of the tree to new allocations, which changes no data. Returns the bytes that it has covered.
+    pub fn defragment(&mut self) -> u64 {
+        self.local.db.defragment()
+    }
+
     /// Handles one input and appends the resulting outputs to `out`.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outputs) {
         self.local.awake.advance(now.mono);

@@ -21,6 +21,11 @@ impl Database {
         (self.tree.memory() + self.acls.memory() + self.session_table.memory() + indexes) as u64
     }
 
+    /// Does about a millisecond of defragmentation, and returns the bytes that it has covered.
+    pub(crate) fn defragment(&mut self) -> u64 {
+        self.tree.defragment(2 << 20) as u64
+    }
+
     /// Number of nodes that have the ACL `list`.
     pub(crate) fn nodes_with_acl(&self, list: &[Acl]) -> i64 {
         self.acls.ref_count(list)

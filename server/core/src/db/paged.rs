@@ -26,6 +26,7 @@
 mod bulk_load;
 mod iter;
 mod page;
+mod relocate;
 
 use std::fmt;
 use std::sync::Arc;

@@ -66,6 +66,8 @@ const LINEAR_COUNT_MAX: u32 = 32;
 pub(crate) struct Tree {
     levels: Vec<PagedMap>,
     totals: Totals,
+    /// The level and entry number at which defragmentation continues.
+    relocate_at: (usize, u64),
     child_lists: ChildListCache,
 }
 
@@ -177,6 +179,26 @@ impl Tree {
     /// The memory of the znodes, in bytes.
     pub(super) fn memory(&self) -> usize {
         self.totals.bytes + size_of_val(self.levels.as_slice())
+    }
+
+    /// Moves the next leaves to new allocations, up to about `bytes_max` or the end of the tree. Returns the memory of
+    /// these leaves.
+    pub(super) fn defragment(&mut self, bytes_max: usize) -> usize {
+        let mut moved = 0;
+        while moved < bytes_max {
+            let (level, rank) = std::mem::take(&mut self.relocate_at);
+            let Some(map) = self.levels.get_mut(level) else {
+                break;
+            };
+            self.relocate_at = match self.totals.track(map, |map| map.relocate_leaf(rank)) {
+                Some((bytes, entries)) => {
+                    moved += bytes;
+                    (level, rank + entries)
+                }
+                None => (level + 1, 0),
+            };
+        }
+        moved
     }
 
     /// Whether the totals equal a recount.

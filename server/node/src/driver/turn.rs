@@ -157,11 +157,10 @@ impl Core {
 
     /// Reports the free memory to the core, and restarts a server that has to load its tree again.
     fn manage_memory(&mut self, now: Mono) {
-        let data_bytes = self.peer.database().memory_bytes();
         if let Some(inputs) = self
             .memory
             .as_mut()
-            .and_then(|memory| memory.poll(now, data_bytes))
+            .and_then(|memory| memory.poll(now, &mut self.peer))
         {
             for input in inputs {
                 self.handle(input);

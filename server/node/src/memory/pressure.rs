@@ -7,17 +7,18 @@
 //! | free steps | effect |
 //! |---|---|
 //! | any | no queue may hold more than the free memory beyond three steps |
+//! | under 5 | the tree is defragmented if the memory beside the data has grown by a step since the last time |
 //! | under 4 | writes are paced if the process has grown during the snapshot that it is writing |
-//! | under 3 | the capacity falls below the size of the data. This catches fragmentation, which no account shows |
-//! | under 2 | a snapshot for a learner is abandoned if the process has grown during it |
+//! | under 3 | the capacity falls below the size of the data. Writes are paced during defragmentation |
+//! | under 2 | a snapshot for a learner or a download is abandoned if the process has grown during it |
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use zk_core::{Input, MemoryPressure, Mono};
+use zk_core::{Input, MemoryPressure, Mono, Peer};
 
 use super::limit_bytes;
 
@@ -38,6 +39,9 @@ static QUEUE_BYTES: AtomicU64 = AtomicU64::new(u64::MAX);
 
 /// The value of `RESIDENT` when the snapshot that is being written began; `u64::MAX` without one.
 static BEFORE_SNAPSHOT: AtomicU64 = AtomicU64::new(u64::MAX);
+
+/// Whether the tree is being defragmented.
+static IS_DEFRAGMENTING: AtomicBool = AtomicBool::new(false);
 
 /// The memory of the process, in bytes.
 #[derive(Debug, Clone, Copy)]
@@ -93,9 +97,11 @@ pub(crate) fn queue_bytes() -> u64 {
     QUEUE_BYTES.load(Relaxed)
 }
 
-/// Whether writes must slow down until the snapshot that is being written has released its pages.
+/// Whether writes must slow down until a snapshot or the defragmentation has released memory.
 pub(crate) fn paces_writes() -> bool {
-    Sample::last().has_grown_into(4, BEFORE_SNAPSHOT.load(Relaxed))
+    let sample = Sample::last();
+    sample.has_grown_into(4, BEFORE_SNAPSHOT.load(Relaxed))
+        || IS_DEFRAGMENTING.load(Relaxed) && sample.spare(3) == 0
 }
 
 /// Delays one write from the leader while writes are paced.
@@ -108,10 +114,16 @@ pub(crate) async fn pace() {
     }
 }
 
+/// Returns a test of whether the process has grown so much since this call that a clone of the tree must be dropped.
+pub(crate) fn exhaustion_test() -> impl Fn() -> bool {
+    let before = RESIDENT.load(Relaxed);
+    move || Sample::last().has_grown_into(2, before)
+}
+
 /// Resolves once the process has grown so much that a snapshot for a learner must be abandoned.
 pub(crate) async fn exhaustion() {
-    let before = RESIDENT.load(Relaxed);
-    while !Sample::last().has_grown_into(2, before) {
+    let is_exhausted = exhaustion_test();
+    while !is_exhausted() {
         sleep(SAMPLE_INTERVAL).await;
     }
 }
@@ -140,6 +152,10 @@ pub(crate) struct MemoryMonitor {
     sampled_at: Option<Mono>,
     /// The capacity and pressure that the core knows.
     reported: Option<(u64, MemoryPressure)>,
+    /// The bytes that the current defragmentation has yet to cover.
+    fragmented_bytes: u64,
+    /// The least resident memory beside the data since the last defragmentation.
+    overhead_min: u64,
 }
 
 impl MemoryMonitor {
@@ -150,11 +166,13 @@ impl MemoryMonitor {
             status,
             sampled_at: None,
             reported: None,
+            fragmented_bytes: 0,
+            overhead_min: 0,
         })
     }
 
-    /// Takes a sample if one is due, and returns the inputs for a core whose data takes `data_bytes`.
-    pub(crate) fn poll(&mut self, now: Mono, data_bytes: u64) -> Option<[Input; 2]> {
+    /// Takes a sample if one is due, defragments if necessary, and returns the inputs for the core.
+    pub(crate) fn poll(&mut self, now: Mono, peer: &mut Peer) -> Option<[Input; 2]> {
         if self
             .sampled_at
             .is_some_and(|at| now.since(at) < SAMPLE_INTERVAL)
@@ -164,17 +182,40 @@ impl MemoryMonitor {
         self.sampled_at = Some(now);
         RESIDENT.store(self.read_resident().unwrap_or(0), Relaxed);
         let sample = Sample::last();
-        let capacity = sample.capacity(data_bytes);
+        let is_defragmenting = self.defragment(sample, peer);
+        IS_DEFRAGMENTING.store(is_defragmenting, Relaxed);
+        let capacity = sample.capacity(peer.database().memory_bytes());
         let pressure = MemoryPressure {
             queue_bytes: sample.queue_bytes(),
             paces_writes: paces_writes(),
         };
         QUEUE_BYTES.store(pressure.queue_bytes, Relaxed);
         let has_changed = self.reported.replace((capacity, pressure)) != Some((capacity, pressure));
-        (has_changed || pressure.paces_writes).then_some([
+        // An input also makes an idle driver take its next turn soon.
+        (has_changed || is_defragmenting || pressure.paces_writes).then_some([
             Input::MemoryCapacity(capacity),
             Input::MemoryPressure(pressure),
         ])
+    }
+
+    /// Starts or continues a pass over the tree. Returns whether one is in progress.
+    fn defragment(&mut self, sample: Sample, peer: &mut Peer) -> bool {
+        let data = peer.database().memory_bytes();
+        let overhead = sample.resident.saturating_sub(data);
+        self.overhead_min = self.overhead_min.min(overhead);
+        // The pages that a snapshot shares cannot move.
+        if BEFORE_SNAPSHOT.load(Relaxed) != u64::MAX {
+            return false;
+        }
+        if self.fragmented_bytes > 0 {
+            self.fragmented_bytes = self
+                .fragmented_bytes
+                .saturating_sub(peer.defragment().max(1 << 20));
+            self.overhead_min = overhead;
+        } else if sample.spare(5) == 0 && overhead > self.overhead_min + sample.step() {
+            self.fragmented_bytes = data;
+        }
+        self.fragmented_bytes > 0
     }
 
     /// Reads the resident memory without mapped files, which the kernel can reclaim.

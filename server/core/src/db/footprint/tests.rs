@@ -89,6 +89,9 @@ fn the_accounts_equal_a_recount_and_fall_with_deletes() {
             for _ in 0..300 {
                 apply(&mut db, random_write(&mut random, &mut paths));
             }
+            let before: Vec<_> = db.snapshot().collect();
+            assert!(db.defragment() + db.defragment() > 0);
+            assert!(db.snapshot().eq(before));
             assert_accounted(&db);
             assert_accounted(&clone);
         }

@@ -378,6 +378,20 @@ impl Page {
         self.with_prefix_len(len, range)
     }
 
+    /// Moves the buffers, and the attachments that no other page or reply shares, to new allocations.
+    pub(super) fn relocate(&mut self) {
+        /// The allocator gives a larger block memory of its own, which it releases as a whole.
+        const POOLED_LEN_MAX: usize = 512 << 10;
+        *self = self.clone();
+        for attached in self
+            .attached
+            .iter_mut()
+            .filter(|attached| attached.len() <= POOLED_LEN_MAX && attached.is_unique())
+        {
+            *attached = Bytes::copy_from_slice(attached);
+        }
+    }
+
     /// Merges two pages into a new one. All keys of `later` must be greater than those of `self`.
     pub(super) fn join(&self, later: &Self) -> Self {
         let len = common_prefix_len(&self.prefix, &later.prefix);

@@ -2,7 +2,7 @@
 //!
 //! The snapshot is spooled to an unlinked temporary file, which disappears at the latest when the process exits. A slow
 //! or stalled client therefore holds no memory. If the disk is short of space, the snapshot is spooled in memory
-//! instead.
+//! instead, if it fits.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -17,10 +17,11 @@ use futures::stream;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 use zk_core::Database;
 
 use crate::context::ServerContext;
+use crate::memory::pressure;
 
 /// Size of each chunk of the response body, in bytes.
 const CHUNK_LEN: usize = 256 * 1024;
@@ -54,7 +55,15 @@ impl SpooledSnapshot {
                 Err(e) => debug!("cannot write the snapshot to a temporary file: {e}"),
             }
         }
-        let mut content = Vec::new();
+        // Two downloads may run at once.
+        if len > pressure::queue_bytes() / 2 {
+            warn!(
+                "a snapshot of {len} bytes cannot be downloaded: too little disk space or memory is free; copy a snapshot file instead"
+            );
+            return Err(io::ErrorKind::OutOfMemory.into());
+        }
+        let mut content =
+            Vec::with_capacity(usize::try_from(len).map_err(io::Error::other)? + CHUNK_LEN);
         let len = write(state, &mut content)?;
         Ok((len, Self::InMemory(content.into())))
     }
@@ -79,7 +88,15 @@ impl SpooledSnapshot {
 /// Writes `state` in the snapshot file format and returns the number of bytes written.
 fn write(state: &Database, to: &mut impl Write) -> io::Result<usize> {
     let (zxid, digest) = (state.last_applied(), state.digest());
-    let len = zk_storage::snapshot_file(to, state.snapshot(), zxid, digest)?;
+    let (is_exhausted, mut is_complete) = (pressure::exhaustion_test(), true);
+    let body = state.snapshot().take_while(|_| {
+        is_complete &= !is_exhausted();
+        is_complete
+    });
+    let len = zk_storage::snapshot_file(to, body, zxid, digest)?;
+    if !is_complete {
+        return Err(io::ErrorKind::OutOfMemory.into());
+    }
     usize::try_from(len).map_err(io::Error::other)
 }
 
