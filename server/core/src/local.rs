@@ -529,6 +529,7 @@ impl Local {
             true => self.continue_history(self.timeline_under(offer), out),
             false => self.persist_database(self.timeline_under(offer), keep, out),
         }
+        self.custody.knows_tail = true;
         self.snapshots.reset();
         Ok(())
     }

@@ -39,9 +39,9 @@ pub(crate) struct Custody {
     /// True after a refusal. An unrelated leader's zxids eventually overtake the local ones, so from then on a
     /// history that cannot be compared is refused as well.
     needs_proof: bool,
-    /// Whether this process has served. Until then, another program may have appended to the log within the last term,
-    /// so the timeline proves nothing about the transactions after `committed`.
-    has_served: bool,
+    /// Whether this process has served or installed a leader's snapshot. Until then, another program may have appended to
+    /// the log within the last term, so the timeline proves nothing about the transactions after `committed`.
+    pub(super) knows_tail: bool,
 }
 
 /// A leader that offers to synchronize this server.
@@ -72,7 +72,7 @@ impl Custody {
             committed,
             refused: None,
             needs_proof: false,
-            has_served: false,
+            knows_tail: false,
         }
     }
 
@@ -133,7 +133,7 @@ impl Custody {
             self.committed
         );
         (self.committed, self.refused, self.needs_proof) = (last, None, false);
-        self.has_served = true;
+        self.knows_tail = true;
     }
 
     /// Whether the leader has the local transaction `zxid`. Without a timeline, `end` is the end of its history.
@@ -332,7 +332,7 @@ impl Local {
                 "it lacks the memory for TRUNC, and asks for a snapshot",
             ));
         }
-        let keeps_tail = !self.custody.has_served
+        let keeps_tail = !self.custody.knows_tail
             || self.custody.presence(offer, self.last_logged, None) != Presence::Proven;
         self.submit_to_disk(DiskOp::Truncate { to, keeps_tail }, None, out);
         Ok(())
@@ -367,7 +367,7 @@ impl Local {
         let after = self.custody.committed;
         let (last, timeline) = (self.last_logged, &self.custody.timeline);
         let is_accounted_for =
-            self.custody.has_served || self.restored.is_some() || timeline.last_txn(last) <= after;
+            self.custody.knows_tail || self.restored.is_some() || timeline.last_txn(last) <= after;
         // Without a mark, a whole epoch is not known to be committed. That is too much to let expire.
         let is_short_tail =
             after > Zxid::ZERO && (after.epoch() == last.epoch() || !timeline.terms.is_empty());
