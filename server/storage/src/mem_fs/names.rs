@@ -42,6 +42,11 @@ impl NameChange {
         }
     }
 
+    fn target(&self) -> &Path {
+        let (Self::Link(path, _) | Self::Unlink(path) | Self::Rename(_, path)) = self;
+        path
+    }
+
     /// The directory whose sync makes this change durable.
     fn dir(&self) -> Option<&Path> {
         let (Self::Link(path, _) | Self::Unlink(path) | Self::Rename(path, _)) = self;
@@ -77,6 +82,14 @@ impl Names {
     pub(super) fn change_durably(&mut self, change: &NameChange) {
         change.apply(&mut self.cached);
         change.apply(&mut self.durable);
+        // An earlier change of the same name must not undo this one when it is synced.
+        if self
+            .unsynced
+            .iter()
+            .any(|earlier| earlier.target() == change.target())
+        {
+            self.unsynced.push(change.clone());
+        }
     }
 
     pub(super) fn sync(&mut self, dir: &Path) {

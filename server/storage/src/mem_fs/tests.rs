@@ -75,3 +75,13 @@ fn lengths_beyond_the_bytes_read_as_zeros() {
     file.set_len(1024).unwrap();
     assert_eq!(read(&fs, "/f").unwrap(), vec![0; 1024]);
 }
+
+#[test]
+fn a_planted_file_replaces_one_whose_name_is_not_synced() {
+    let fs = MemFs::default();
+    fs.create(Path::new("/f")).unwrap();
+    fs.put("/f", b"planted");
+    fs.sync_dir(Path::new("/")).unwrap();
+    fs.lose_power_keeping(|_| true);
+    assert_eq!(read(&fs, "/f").unwrap(), b"planted");
+}
