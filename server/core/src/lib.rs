@@ -21,6 +21,7 @@
 //! "Zab: High-performance broadcast for primary-backup systems" (DSN 2011); and the behaviour of Apache ZooKeeper 3.9.
 
 pub mod audit;
+pub mod capacity;
 pub mod config;
 pub mod db;
 mod dialect;
@@ -51,7 +52,7 @@ pub use dialect::Dialect;
 pub use ensemble::Configs;
 pub use io::{
     ClientFrame, CloseCause, ConnId, Discarded, DiskOp, DiskSeq, Input, LargeRead, LargeReply,
-    LinkId, Output, Outputs, SharedRead,
+    LinkId, MemoryPressure, Output, Outputs, SharedRead,
 };
 pub use peer::Peer;
 pub use reply_frame::ReplyFrame;

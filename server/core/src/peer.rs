@@ -115,6 +115,11 @@ impl Peer {
             || self.role.leading().is_some_and(|l| l.has_work(local))
     }
 
+    /// Moves the next part of the tree to new allocations, which changes no data. Returns the bytes that it has covered.
+    pub fn defragment(&mut self) -> u64 {
+        self.local.db.defragment()
+    }
+
     /// Handles one input and appends the resulting outputs to `out`.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outputs) {
         self.local.awake.advance(now.mono);
@@ -123,7 +128,11 @@ impl Peer {
             self.end_role(&why, true, now, out);
         }
         self.advance_role_change(now, out);
+        self.local.supply_snapshots(out);
         self.update_keeper_writes(out);
+        if let Role::Learner(learner) = &mut self.role {
+            learner.report_capacity(&self.local, out);
+        }
         self.resume_clients(now, out);
         self.handle_released(now, out);
         self.renew_leases(now, out);
@@ -265,6 +274,30 @@ impl Peer {
             }
             Input::Zone(zone) => {
                 self.local.clients.set_zone(zone);
+                Ok(())
+            }
+            Input::MemoryCapacity(bytes) => {
+                self.local.capacity.memory_bytes = bytes;
+                Ok(())
+            }
+            Input::MemoryPressure(pressure) => {
+                self.local.pressure = pressure;
+                Ok(())
+            }
+            Input::DiskCapacity {
+                snapshot_bytes,
+                is_log_full,
+            } => {
+                let capacity = &mut self.local.capacity;
+                (capacity.snapshot_bytes, capacity.is_log_full) = (snapshot_bytes, is_log_full);
+                Ok(())
+            }
+            Input::SnapshotWanted => {
+                self.local.snapshots.is_wanted = true;
+                Ok(())
+            }
+            Input::CheckpointWanted { through } => {
+                self.local.snapshots.checkpoint_through = Some(through);
                 Ok(())
             }
             Input::ClientClosed { conn } => {

@@ -1,10 +1,14 @@
 //! Executes the core's disk operations in order, with group commit.
 
+mod room;
+
 use tracing::{info, warn};
 use zk_core::db::LogEntry;
 use zk_core::{Configs, Database, DiskOp, DiskSeq, Input, LinkId};
 use zk_storage::{Fs, Storage, StorageError, TruncOutcome};
 use zk_wire::Zxid;
+use zk_wire::recovery::SetAside;
+use zk_wire::timeline::Timeline;
 
 use crate::startup::{RecoveryPolicy, recover};
 
@@ -19,7 +23,7 @@ pub trait Host<F: Fs> {
     /// Fails if the server must stop.
     fn write_configs(&mut self, configs: &Configs) -> Result<(), StorageError>;
 
-    /// Runs a [`Storage::snapshot_job`] for `state` in the background, or skips it. The log is durable and rolled.
+    /// Runs a [`Storage::snapshot_job`] for `state` in the background. The log is durable and rolled, and no job runs.
     ///
     /// # Errors
     /// Fails if the server must stop.
@@ -38,11 +42,12 @@ pub trait Host<F: Fs> {
     }
 }
 
-/// Executes batches of disk operations: [`Executor::execute`] for each, then [`Executor::end_batch`]. After an error,
-/// the server must stop, because it could acknowledge writes that are not durable.
+/// Executes batches of disk operations: [`Executor::make_room`] and [`Executor::execute`] for each, then
+/// [`Executor::end_batch`]. After an error, the server must stop, because it could acknowledge writes that are not durable.
 pub struct Executor<F: Fs> {
     storage: Storage<F>,
     policy: RecoveryPolicy,
+    room: room::RoomState,
     has_unflushed: bool,
     has_unsynced_timeline: bool,
     /// The last operation that was executed.
@@ -57,6 +62,7 @@ impl<F: Fs> Executor<F> {
         Self {
             storage,
             policy,
+            room: room::RoomState::default(),
             has_unflushed: false,
             has_unsynced_timeline: false,
             last: DiskSeq::default(),
@@ -89,7 +95,18 @@ impl<F: Fs> Executor<F> {
         if !matches!(op, DiskOp::AcceptedEpoch(..) | DiskOp::Append { .. }) {
             self.storage.sync_deferred()?;
         }
+        if matches!(
+            op,
+            DiskOp::Truncate { .. }
+                | DiskOp::InstallSnapshot { .. }
+                | DiskOp::MarkOutvoted
+                | DiskOp::AbandonHistory
+        ) {
+            self.room.history_replaced();
+        }
         match op {
+            DiskOp::Checkpoint(_) => {}
+            DiskOp::Append { zxid, .. } if zxid <= self.room.checkpoint => {}
             DiskOp::Append { zxid, raw } => {
                 self.storage.append(zxid, &raw)?;
                 self.has_unflushed = true;
@@ -108,23 +125,18 @@ impl<F: Fs> Executor<F> {
             DiskOp::Truncate { to, keeps_tail } => {
                 return self.reply(host, |this| this.truncate(to, keeps_tail));
             }
-            DiskOp::ReadLog { after, link } => {
-                return self.reply(host, |this| this.read_log(after, link));
+            DiskOp::ReadLog {
+                after,
+                bytes_max,
+                link,
+            } => {
+                return self.reply(host, |this| this.read_log(after, bytes_max, link));
             }
             DiskOp::InstallSnapshot {
                 state,
                 timeline,
                 keep,
-            } => {
-                let (zxid, body) = (state.last_applied(), state.snapshot());
-                self.storage.install_snapshot(
-                    zxid,
-                    body,
-                    (zxid, state.digest()),
-                    &timeline,
-                    keep,
-                )?;
-            }
+            } => self.install(&state, &timeline, keep)?,
             DiskOp::SaveSnapshot(state) => self.save_snapshot(&state, host)?,
         }
         self.unreported = Some(seq);
@@ -140,7 +152,7 @@ impl<F: Fs> Executor<F> {
         Ok(self.unreported.take())
     }
 
-    /// Rolls the log, and starts a snapshot of `state` in the background.
+    /// Rolls the log, and starts a snapshot of `state` in the background, unless another one runs or there is no room.
     ///
     /// # Errors
     /// Fails on an I/O error.
@@ -149,6 +161,9 @@ impl<F: Fs> Executor<F> {
         state: &Database,
         host: &mut impl Host<F>,
     ) -> Result<(), StorageError> {
+        if !self.admit_snapshot(state, host)? {
+            return Ok(());
+        }
         self.storage.roll()?;
         host.start_snapshot(&self.storage, state)
     }
@@ -176,9 +191,30 @@ impl<F: Fs> Executor<F> {
         Ok(())
     }
 
+    fn install(
+        &mut self,
+        state: &Database,
+        timeline: &Timeline,
+        keep: SetAside,
+    ) -> Result<(), StorageError> {
+        let keep = match std::mem::take(&mut self.room.lacks_tail_room) {
+            true => SetAside::State,
+            false => keep,
+        };
+        let (zxid, body) = (state.last_applied(), state.snapshot());
+        self.storage
+            .install_snapshot(zxid, body, (zxid, state.digest()), timeline, keep)
+    }
+
     fn truncate(&mut self, to: Zxid, keeps_tail: bool) -> Result<Input, StorageError> {
         let seq = self.last;
-        match self.storage.truncate_log(to, keeps_tail)? {
+        let outcome = match std::mem::take(&mut self.room.lacks_tail_room) {
+            true => TruncOutcome::NeedSnapshot {
+                reason: "there is no room for a copy of the tail".to_owned(),
+            },
+            false => self.storage.truncate_log(to, keeps_tail)?,
+        };
+        match outcome {
             TruncOutcome::Truncated { last_zxid } => {
                 info!("truncated the log to {last_zxid}, as the leader asked");
                 let recovery = Box::new(recover(
@@ -197,9 +233,14 @@ impl<F: Fs> Executor<F> {
         }
     }
 
-    fn read_log(&mut self, after: Zxid, link: LinkId) -> Result<Input, StorageError> {
+    fn read_log(
+        &mut self,
+        after: Zxid,
+        bytes_max: u64,
+        link: LinkId,
+    ) -> Result<Input, StorageError> {
         let entry = |(txn, raw)| LogEntry { txn, raw };
-        let found = self.storage.log_after(after)?;
+        let found = self.storage.log_after(after, bytes_max)?;
         let found = found.map(|(common, rest)| (common, rest.into_iter().map(entry).collect()));
         Ok(Input::LogRead {
             seq: self.last,

@@ -56,6 +56,8 @@ pub(crate) struct Server {
     /// Incremented at each process start, so that events addressed to an earlier process can be dropped.
     pub incarnation: u64,
     pub paused: bool,
+    /// Whether the log has ever been full, so that it may have taken the room of the next snapshot.
+    pub had_full_log: bool,
     /// The end of the last pause.
     resumed_at: Us,
     /// Whether the machine was shut down on purpose, as in a migration, and must not restart.
@@ -76,6 +78,7 @@ impl Server {
             process: None,
             incarnation: 0,
             paused: false,
+            had_full_log: false,
             resumed_at: 0,
             is_stopped: false,
             deferred: VecDeque::new(),
@@ -114,6 +117,7 @@ impl Server {
             || policy.vote_after_data_loss
             || cx.checks.may_fork
             || cx.checks.leadership.newest().is_none();
+        self.free_room_to_start(cx);
         maybe_set_crash_point(cx, &self.fs, 24, cx.params.crash_per_mille);
         let mut storage = Storage::open(self.fs.clone(), settings::storage_config(cx, &config))
             .map_err(|error| interrupt(cx, self.sid, &self.fs, &error))?;
@@ -161,6 +165,7 @@ impl Server {
         }
         self.schedule_mark_sync(cx);
         self.run(cx, |peer, now, out| peer.start(now, out))?;
+        self.poll_space(cx)?;
         // Like the operator, bootstrap the voters until the ensemble has had a leader.
         if !policy.db_autocreate && cx.checks.counts.elections == 0 && self.sid <= cx.params.servers
         {
@@ -304,7 +309,10 @@ impl Server {
             }
             Event::DiskStep { .. } => self.disk_step(cx)?,
             Event::SnapshotJob { .. } => self.snapshot_job(cx)?,
-            Event::SyncMark { .. } => self.sync_mark(cx)?,
+            Event::SyncMark { .. } => {
+                self.sync_mark(cx)?;
+                self.poll_space(cx)?;
+            }
             Event::Stop { .. } => {
                 self.drain_disk(cx)?;
                 return Err(Interrupt::Crash(Crash::Process));
@@ -329,6 +337,7 @@ impl Server {
             | Event::Resume { .. }
             | Event::Fault
             | Event::Attend
+            | Event::Squeeze
             | Event::DiskFault
             | Event::DiskFaultOf { .. }
             | Event::Kill { .. }

@@ -39,9 +39,9 @@ pub(crate) struct Custody {
     /// True after a refusal. An unrelated leader's zxids eventually overtake the local ones, so from then on a
     /// history that cannot be compared is refused as well.
     needs_proof: bool,
-    /// Whether this process has served. Until then, another program may have appended to the log within the last term,
-    /// so the timeline proves nothing about the transactions after `committed`.
-    has_served: bool,
+    /// Whether this process has served or installed a leader's snapshot. Until then, another program may have appended to
+    /// the log within the last term, so the timeline proves nothing about the transactions after `committed`.
+    pub(super) knows_tail: bool,
 }
 
 /// A leader that offers to synchronize this server.
@@ -72,7 +72,7 @@ impl Custody {
             committed,
             refused: None,
             needs_proof: false,
-            has_served: false,
+            knows_tail: false,
         }
     }
 
@@ -133,7 +133,7 @@ impl Custody {
             self.committed
         );
         (self.committed, self.refused, self.needs_proof) = (last, None, false);
-        self.has_served = true;
+        self.knows_tail = true;
     }
 
     /// Whether the leader has the local transaction `zxid`. Without a timeline, `end` is the end of its history.
@@ -247,9 +247,7 @@ impl Local {
     ) -> Result<(), Refusal> {
         self.admit_lineage(offer, out)?;
         let custody = &self.custody;
-        // A leader has all transactions of its own epoch, so another leader has used that epoch too.
-        let reuses_epoch = offer.epoch == self.reported_zxid().epoch()
-            && custody.presence(offer, self.last_logged, None) == Presence::Absent;
+        let reuses_epoch = self.reuses_epoch(offer);
         let lacks_committed = match custody.presence(offer, custody.committed, end) {
             Presence::Absent => true,
             Presence::SameZxid | Presence::Unknown => {
@@ -272,6 +270,22 @@ impl Local {
         }
         self.mark_outvoted(out);
         Err(Refusal("a forced recovery has abandoned its history"))
+    }
+
+    /// Whether another leader has used the offered epoch too. A leader has all transactions of its own epoch.
+    fn reuses_epoch(&self, offer: Offer<'_>) -> bool {
+        offer.epoch == self.reported_zxid().epoch()
+            && self.custody.presence(offer, self.last_logged, None) == Presence::Absent
+    }
+
+    /// Returns false only if [`Local::admit_snapshot`] will admit the snapshot `zxid`, whatever it contains.
+    pub(super) fn may_refuse_snapshot(&self, offer: Offer<'_>, zxid: Zxid) -> bool {
+        let custody = &self.custody;
+        custody.needs_proof && !self.shares_lineage(offer)
+            || custody.is_foreign(offer.lineage())
+            || custody.presence(offer, custody.committed, Some(zxid)) == Presence::Absent
+            || self.reuses_epoch(offer)
+            || self.may_be_unrelated(offer)
     }
 
     fn shares_lineage(&self, offer: Offer<'_>) -> bool {
@@ -312,7 +326,13 @@ impl Local {
             return Err(self.refuse_leader(offer.leader, out));
         }
         self.admit_diff(offer, to, out)?;
-        let keeps_tail = !self.custody.has_served
+        if self.is_tree_large() {
+            self.integrity.wants_snapshot = true;
+            return Err(Refusal(
+                "it lacks the memory for TRUNC, and asks for a snapshot",
+            ));
+        }
+        let keeps_tail = !self.custody.knows_tail
             || self.custody.presence(offer, self.last_logged, None) != Presence::Proven;
         self.submit_to_disk(DiskOp::Truncate { to, keeps_tail }, None, out);
         Ok(())
@@ -339,12 +359,15 @@ impl Local {
             _ if self.restored.is_some() => snapshot.digest() == self.db.digest(),
             Presence::Proven => true,
             Presence::SameZxid => is_related,
-            Presence::Unknown | Presence::Absent => false,
+            Presence::Unknown => {
+                offer.history.is_none() && is_related && has_write_since(snapshot, zxid)
+            }
+            Presence::Absent => false,
         };
         let after = self.custody.committed;
         let (last, timeline) = (self.last_logged, &self.custody.timeline);
         let is_accounted_for =
-            self.custody.has_served || self.restored.is_some() || timeline.last_txn(last) <= after;
+            self.custody.knows_tail || self.restored.is_some() || timeline.last_txn(last) <= after;
         // Without a mark, a whole epoch is not known to be committed. That is too much to let expire.
         let is_short_tail =
             after > Zxid::ZERO && (after.epoch() == last.epoch() || !timeline.terms.is_empty());
@@ -371,6 +394,22 @@ fn top_level_nodes(db: &Database) -> impl Iterator<Item = String> {
     db.children("/")
         .filter(|name| name != "zookeeper")
         .map(|name| format!("/{name}"))
+}
+
+/// Whether a node was written at or after `zxid` in the same epoch, which shows that the history includes that zxid.
+fn has_write_since(db: &Database, zxid: Zxid) -> bool {
+    let is_since = |written: Zxid| written.epoch() == zxid.epoch() && written >= zxid;
+    // The servers write `/zookeeper/config` outside of the history.
+    let mut nodes = db
+        .descendants("/")
+        .filter(|(path, _)| !path.starts_with("/zookeeper"));
+    nodes.any(|(_, node)| {
+        let stat = node.stat();
+        [stat.czxid, stat.mzxid, stat.pzxid]
+            .map(Zxid::from_wire)
+            .into_iter()
+            .any(is_since)
+    })
 }
 
 /// Whether two states share a session or a top-level node. Session ids and creation times come from clocks, so

@@ -2,6 +2,7 @@
 
 use zk_wire::{SessionId, Zxid};
 
+use crate::capacity::CapacityStatus;
 use crate::config::PeerConfig;
 use crate::db::HistoryState;
 use crate::io::DiskSeq;
@@ -48,6 +49,12 @@ impl Peer {
             digest: local.db.digest(),
             nodes: local.db.node_count(),
             approximate_data_bytes: local.db.approximate_data_bytes(),
+            capacity: CapacityStatus {
+                memory_bytes: local.db.memory_bytes(),
+                snapshot_bytes: local.db.snapshot_len(),
+                limits: local.capacity,
+                exhausted: leading.and_then(|l| l.exhausted(local)),
+            },
             ephemerals: local.db.ephemeral_count(),
             sessions: local.db.session_count(),
             local_sessions: local.local_sessions.len(),
@@ -122,7 +129,19 @@ impl Peer {
         self.local.integrity.digests.iter().copied()
     }
 
-    /// The server's database, for tests and tools that compare members.
+    /// Whether the tree was dropped to make room for a leader's snapshot, which has not been installed.
+    #[must_use]
+    pub fn is_unloaded(&self) -> bool {
+        self.local.is_unloaded
+    }
+
+    /// Whether the shell must restart this server, because the snapshot for which it dropped its tree has failed.
+    #[must_use]
+    pub fn needs_restart(&self) -> bool {
+        self.local.is_unloaded && matches!(self.role, Role::Draining)
+    }
+
+    /// The server's database, for tests and tools that compare members. Incomplete while [`Peer::is_unloaded`].
     #[must_use]
     pub fn database(&self) -> &crate::db::Database {
         &self.local.db

@@ -5,6 +5,7 @@
 #![expect(clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod bootstrap;
+mod capacity;
 mod client_stats;
 mod cluster;
 mod containers;
@@ -28,6 +29,7 @@ mod learner;
 mod leases;
 mod limits;
 mod lost_data;
+mod memory;
 mod observer_links;
 mod observer_masters;
 mod overload;
