@@ -30,7 +30,8 @@ use crate::observability::metrics::Summary;
 const ATTEMPTS: u32 = 10;
 
 /// Initial delay between connection attempts. Doubles after each, up to `leaderConnectDelayDuringRetryMs`.
-const PAUSE_MIN: Duration = Duration::from_millis(2);
+/// The first attempt often precedes the end of the leader's own election by a fraction of a millisecond.
+const PAUSE_MIN: Duration = Duration::from_micros(125);
 
 /// Minimum time to keep retrying a leader that is unreachable, because its DNS name may still resolve to an old
 /// address. Kept short because its host may be down, which only a new election resolves.
