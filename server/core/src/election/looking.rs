@@ -556,9 +556,11 @@ impl Looking {
             // Discovery decides whether a server that already follows counts towards the quorum.
             is_witness: true,
         };
+        // Followers that have not noticed a restart of this server still report the vote of its earlier leadership.
+        let is_current = vote.zxid >= self.own.zxid;
         let accepted = |tally: &Tally, me: Sid, round: Round| {
             if leader == me {
-                return round == n.round && tally.has_quorum(ensemble, cast);
+                return is_current && round == n.round && tally.has_quorum(ensemble, cast);
             }
             // Require only a quorum of the committed config. If the leader never logged the reconfiguration that is
             // pending on this server, no quorum of the proposed config will ever follow that leader. If the leader did

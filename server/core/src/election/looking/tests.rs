@@ -317,3 +317,13 @@ fn a_candidate_that_follows_a_leader_is_not_elected() {
     let later = Mono::from_ms(10 + FINALIZE_MS);
     assert_eq!(b.looking.tick(&b.ensemble, later, &mut b.out), None);
 }
+
+#[test]
+fn a_restarted_leader_is_not_elected_by_the_votes_of_its_earlier_leadership() {
+    for (zxid, leader) in [(2, None), (5, Some(1))] {
+        let mut b = Fixture::new(3, vote(1, 5, 1));
+        b.hear(2, ServerState::Following, vote(1, zxid, 1), 1);
+        let elected = b.hear(3, ServerState::Following, vote(1, zxid, 1), 1);
+        assert_eq!(Fixture::leader(elected), leader);
+    }
+}
