@@ -23,9 +23,9 @@ pub struct CapacityPage {
 }
 
 impl CapacityPage {
-    /// The name of memory as a resource.
+    /// The resource name for memory in the status and in metric labels.
     pub const MEMORY: &str = "memory";
-    /// The name of the volumes as a resource.
+    /// The resource name for disk space in the status and in metric labels.
     pub const DISK: &str = "disk";
 
     /// Returns each resource that limits the data, with its name.
@@ -34,7 +34,7 @@ impl CapacityPage {
         [(Self::MEMORY, self.memory), (Self::DISK, self.disk)]
     }
 
-    /// Returns a resource of which this server has none left, whether or not a quorum has.
+    /// Returns the name of a resource that is exhausted on this server. A quorum of other servers may still have room.
     #[must_use]
     pub fn lacking(&self) -> Option<&'static str> {
         let mut resources = self.resources().into_iter();

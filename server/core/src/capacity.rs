@@ -1,8 +1,8 @@
 //! Admission control for writes that grow the data.
 //!
 //! All voters hold the same data, so they would run out of memory or disk together. Each follower therefore reports
-//! its [`Capacity`], and the leader refuses a write unless a quorum has room for it. The decision uses accounted bytes
-//! and not resident memory, so a delete takes effect at once.
+//! its [`Capacity`], and the leader refuses a write unless a quorum has room for it. The data is measured in accounted
+//! bytes, so a delete takes effect at once. A server whose resident memory is almost at its limit reports less capacity.
 //!
 //! A write that does not grow the data is admitted. Small ephemeral and container nodes may also borrow from a reserve
 //! above the limit, so that locks, elections and registrations keep working. The last part of the reserve is for

@@ -114,7 +114,8 @@ pub(crate) async fn pace() {
     }
 }
 
-/// Returns a test of whether the process has grown so much since this call that a clone of the tree must be dropped.
+/// Returns a predicate that is true once resident memory has grown since this call and is almost at the limit. The
+/// caller must then drop its copy-on-write clone of the tree.
 pub(crate) fn exhaustion_test() -> impl Fn() -> bool {
     let before = RESIDENT.load(Relaxed);
     move || Sample::last().has_grown_into(2, before)
@@ -150,7 +151,7 @@ impl Drop for SnapshotGuard {
 pub(crate) struct MemoryMonitor {
     status: File,
     sampled_at: Option<Mono>,
-    /// The capacity and pressure that the core knows.
+    /// The memory capacity in bytes and the backpressure that were last sent to the core.
     reported: Option<(u64, MemoryPressure)>,
     /// The bytes that the current defragmentation has yet to cover.
     fragmented_bytes: u64,

@@ -116,7 +116,8 @@ impl<F: Fs> Storage<F> {
         let trusted = !empty || self.has_initialize_file;
         self.purge_if_full(&scan)?;
         self.round = repair::repair(&self.fs, &self.dirs, &scan)?;
-        // Any other write of the recovery must follow the fsyncs. The only voter serves without asking anybody.
+        // Defer the fsyncs only if recovery writes nothing else, because such a write must follow them. A sole voter
+        // never defers them: it may serve the recovered data before its first disk operation.
         if evidence.is_settled(scan.last)
             && !(empty || self.has_initialize_file || self.config.sole_voter)
             && log_dir::is_recorded(&self.fs, &self.dirs)?
