@@ -2,6 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use quorate_config::keys::PROPERTY_PREFIX;
+pub use quorate_config::keys::unprefixed as normalize_key;
+use quorate_config::kubernetes::owned_keys;
+pub use quorate_config::kubernetes::{ALLOWED_PREFIXES, OWNED_PREFIXES, is_owned};
 use schemars::{Schema, SchemaGenerator, json_schema};
 
 /// The `zoo.cfg` keys that the operator sets, and that `spec.config` therefore may not set.
@@ -30,48 +34,6 @@ pub const OWNED_KEYS: [&str; 22] = [
     "ssl.quorum.hostnameVerification",
 ];
 
-/// Prefixes of the `zoo.cfg` keys that are reserved for the operator.
-pub const OWNED_PREFIXES: [&str; 9] = [
-    "server.",
-    "group.",
-    "weight.",
-    "admin.",
-    "quorate.",
-    "ssl.keyStore.",
-    "ssl.trustStore.",
-    "ssl.quorum.keyStore.",
-    "ssl.quorum.trustStore.",
-];
-
-/// Exceptions to [`OWNED_PREFIXES`] that users may set: logging, auditing, tracing, admin port access and
-/// resource limits.
-pub const ALLOWED_PREFIXES: [&str; 9] = [
-    "quorate.log.",
-    "quorate.audit.",
-    "quorate.traces.",
-    "quorate.page.",
-    "quorate.admin.",
-    "quorate.replies.",
-    "quorate.watches.",
-    "quorate.sessions.",
-    "quorate.enforceCapacity",
-];
-
-/// Optional key prefix, from Apache's Java system properties. `zookeeper.KEY` and `KEY` name the same setting.
-const PROPERTY_PREFIX: &str = "zookeeper.";
-
-/// Strips the optional `zookeeper.` prefix from a key.
-pub fn normalize_key(key: &str) -> &str {
-    key.strip_prefix(PROPERTY_PREFIX).unwrap_or(key)
-}
-
-/// Whether a key, with or without the `zookeeper.` prefix, is reserved for the operator.
-pub fn is_owned(key: &str) -> bool {
-    let key = normalize_key(key);
-    let starts = |prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
-    (OWNED_KEYS.contains(&key) || starts(&OWNED_PREFIXES)) && !starts(&ALLOWED_PREFIXES)
-}
-
 /// Looks up a setting in `spec.config`. As on the server, the plain key takes precedence over the one with the
 /// `zookeeper.` prefix.
 pub fn setting<'a>(config: &'a BTreeMap<String, String>, name: &str) -> Option<&'a str> {
@@ -97,7 +59,10 @@ pub(super) fn config_schema(_: &mut SchemaGenerator) -> Schema {
             " || ",
         )
     };
-    let keys = words(&OWNED_KEYS, |key| format!("'{key}'"), ", ");
+    // Sorted, so that reordering the catalog does not change the CRD.
+    let mut names: Vec<&str> = owned_keys().collect();
+    names.sort_unstable();
+    let keys = words(&names, |key| format!("'{key}'"), ", ");
     let (owned, given) = (starts(&OWNED_PREFIXES), starts(&ALLOWED_PREFIXES));
     json_schema!({
         "type": "object",
@@ -109,7 +74,7 @@ pub(super) fn config_schema(_: &mut SchemaGenerator) -> Schema {
                 "message": format!(
                     "config cannot set a key that the operator sets: remove {} from it, also with the prefix \
                      {PROPERTY_PREFIX}; use the other fields of the spec for volumes, ports and servers",
-                    OWNED_KEYS.join(", ")
+                    names.join(", ")
                 ),
             },
             {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_config::kubernetes::default_integer;
 use quorate_crd::setting;
 
 use crate::Installation;
@@ -9,20 +10,16 @@ use crate::Installation;
 /// The Java property that names the JAAS file and thereby enables SASL authentication.
 pub(crate) const JAAS: &str = "java.security.auth.login.config";
 
-/// The default `tickTime` of a `ZkEnsemble`.
-const TICK_MS: i64 = 2000;
-
 /// Maximum length of a setting value that is copied to the new ensemble.
 const VALUE_LEN_MAX: usize = 256;
 
-/// The constraint on a setting's value after the migration, relative to its value on the old servers. A variant's
-/// number is the setting's default in a `ZkEnsemble`.
+/// The constraint on a setting's value after the migration, relative to its value on the old servers.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Rule {
-    Equal(i64),
-    AtLeast(i64),
+    Equal,
+    AtLeast,
     /// The new value must be at least the old one, where 0 means unlimited.
-    Limit(i64),
+    Limit,
     /// The new value must be at least the old one. The default is given as a multiple of `tickTime`.
     AtLeastTicks(i64),
     AtMostTicks(i64),
@@ -38,9 +35,9 @@ enum Rule {
 }
 
 const RULES: [(&str, Rule); 31] = [
-    ("tickTime", Rule::Equal(TICK_MS)),
-    ("jute.maxbuffer", Rule::AtLeast(0xf_ffff)),
-    ("maxClientCnxns", Rule::Limit(60)),
+    ("tickTime", Rule::Equal),
+    ("jute.maxbuffer", Rule::AtLeast),
+    ("maxClientCnxns", Rule::Limit),
     ("maxSessionTimeout", Rule::AtLeastTicks(20)),
     ("minSessionTimeout", Rule::AtMostTicks(2)),
     ("enforce.auth.enabled", Rule::Switch),
@@ -150,23 +147,22 @@ impl Settings {
     pub(crate) fn differences(&self, config: &BTreeMap<String, String>) -> Vec<String> {
         let tick = setting(config, "tickTime")
             .and_then(number)
-            .unwrap_or(TICK_MS);
+            .unwrap_or_else(|| default_integer("tickTime"));
         let difference = |(key, rule, old): (&str, Rule, &str)| {
             let new = setting(config, key);
             let compare = |default: i64, holds: fn(i64, i64) -> bool| {
                 let new = new.and_then(number).unwrap_or(default);
                 number(old).is_none_or(|old| holds(old, new))
             };
+            let default = || default_integer(key);
             let is_kept = match rule {
                 Rule::Tuning | Rule::Informational => true,
                 Rule::Auth => is_off(old) || new.is_some(),
                 _ if !is_literal(old) => new.is_some(),
                 Rule::Switch => is_off(old) || new.is_some_and(|new| !is_off(new)),
-                Rule::Equal(default) => compare(default, |old, new| new == old),
-                Rule::AtLeast(default) => compare(default, |old, new| new >= old),
-                Rule::Limit(default) => {
-                    compare(default, |old, new| new == 0 || (old > 0 && new >= old))
-                }
+                Rule::Equal => compare(default(), |old, new| new == old),
+                Rule::AtLeast => compare(default(), |old, new| new >= old),
+                Rule::Limit => compare(default(), |old, new| new == 0 || (old > 0 && new >= old)),
                 Rule::AtLeastTicks(ticks) => {
                     compare(tick.saturating_mul(ticks), |old, new| new >= old)
                 }
@@ -184,5 +180,25 @@ impl Settings {
             })
         };
         self.with_rules().filter_map(difference).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_config::keys::{self, Kind, Support};
+    use quorate_config::kubernetes::is_owned;
+
+    use super::*;
+
+    #[test]
+    fn rules_fit_the_declarations_of_their_keys() {
+        for (name, rule) in RULES {
+            let key = keys::find(name).unwrap();
+            assert_eq!(key.support, Support::Supported, "{name}");
+            assert_eq!(is_owned(name), rule == Rule::Informational, "{name}");
+            if matches!(rule, Rule::Equal | Rule::AtLeast | Rule::Limit) {
+                assert!(matches!(key.kind, Kind::Integer(_)), "{name}");
+            }
+        }
     }
 }

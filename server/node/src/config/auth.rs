@@ -3,19 +3,22 @@
 //! Mirrors `ProviderRegistry`, `DigestAuthenticationProvider`, `SASLAuthenticationProvider`,
 //! `X509AuthenticationProvider` and `AuthenticationHelper` of Apache ZooKeeper 3.9.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use quorate_config::parser::auth::{
+    DigestHash, JAAS_KEY, LEARNER_SASL_KEY, PEER_SASL_KEY, PeerSasl, USERS_DIR_KEY, digest_hash,
+    enforced_schemes, missing_jaas_file, peer_sasl, schemes,
+};
+use quorate_config::parser::{ConfigError, Reader};
 use zk_core::{AuthSettings, Credentials, DigestAlgorithm, Secret};
 
-use super::error::ConfigError;
 use super::jaas::{self, JaasError, Section};
 use super::kerberos::{self, ClientKerberos, LearnerKerberos, ServiceKerberos};
-use super::login_files::{JAAS_KEY, LoginFiles, USERS_DIR_KEY};
-use super::reader::{Reader, comma_list};
+use super::login_files::LoginFiles;
 
 /// Prefixes of the keys that determine which SASL credentials are loaded and how they are used.
 const SASL_USER_KEY_PREFIXES: [&str; 5] = [
@@ -34,18 +37,6 @@ pub fn affects_sasl_users(key: &str) -> bool {
         .any(|start| key.starts_with(start))
 }
 
-/// Maps each provider class that `authProvider.N` accepts to its authentication scheme.
-const PROVIDERS: [(&str, &str); 5] = [
-    ("SASLAuthenticationProvider", "sasl"),
-    ("X509AuthenticationProvider", "x509"),
-    ("DigestAuthenticationProvider", "digest"),
-    ("IPAuthenticationProvider", "ip"),
-    ("EnsembleAuthenticationProvider", "ensemble"),
-];
-
-/// The Java package of Apache's authentication providers.
-const PROVIDER_PACKAGE: &str = "org.apache.zookeeper.server.auth.";
-
 /// Reads the client authentication settings. A secure client port implicitly enables the `x509` scheme.
 pub(super) fn read(
     r: &Reader,
@@ -54,10 +45,10 @@ pub(super) fn read(
 ) -> Result<AuthSettings, ConfigError> {
     let text = |key| r.text(key).map(str::to_owned);
     let schemes = schemes(r, has_secure_port)?;
-    let skip_acl = match r.text("skipACL") {
-        None | Some("no" | "false") => false,
-        Some("yes") => true,
-        Some(other) => {
+    let skip_acl = match r.text_or_default("skipACL") {
+        "no" | "false" => false,
+        "yes" => true,
+        other => {
             r.warn(format!(
                 "skipACL={other}: ACLs are checked; only skipACL=yes turns them off"
             ));
@@ -76,13 +67,13 @@ pub(super) fn read(
             sasl_users: sasl_users(r, logins)?,
         },
         digest_algorithm: digest_algorithm(r)?,
-        allow_sasl_failed: r.boolean("allowSaslFailedClients", false)?,
+        allow_sasl_failed: r.boolean("allowSaslFailedClients")?,
         super_users: super_users.collect(),
         any_sasl_user: text("letAnySaslUserDoX"),
         x509_super_user: text("X509AuthenticationProvider.superUser"),
         ensemble_name: text("ensembleAuthName"),
         skip_acl,
-        eager_acl_check: r.boolean("enableEagerACLCheck", false)?,
+        eager_acl_check: r.boolean("enableEagerACLCheck")?,
     })
 }
 
@@ -117,79 +108,13 @@ fn super_digests(r: &Reader, logins: &LoginFiles) -> Result<Vec<Secret>, ConfigE
     Ok(digests)
 }
 
-fn schemes(r: &Reader, has_secure_port: bool) -> Result<BTreeSet<String>, ConfigError> {
-    let mut schemes = BTreeSet::from(["ip".to_owned()]);
-    if r.boolean("DigestAuthenticationProvider.enabled", true)? {
-        schemes.insert("digest".into());
-    }
-    for (name, value) in r.with_prefix("authProvider.") {
-        let class = value.value.strip_prefix(PROVIDER_PACKAGE);
-        let known = PROVIDERS.iter().find(|(known, _)| Some(*known) == class);
-        match known {
-            Some((_, scheme)) => {
-                schemes.insert((*scheme).to_owned());
-            }
-            None => r.warn(format!(
-                "authProvider.{name}={}: this provider does not exist and is ignored; available are Apache's \
-                 providers for sasl, x509, digest, ip and ensemble",
-                value.value
-            )),
-        }
-    }
-    if r.text(USERS_DIR_KEY).is_some() {
-        schemes.insert("sasl".into());
-    }
-    if has_secure_port {
-        schemes.insert("x509".into());
-    }
-    if let Some(scheme) = r.text("ssl.authProvider").filter(|s| *s != "x509") {
-        let why = format!("{scheme} cannot check certificates, only x509 can; remove the line");
-        return Err(r.invalid("ssl.authProvider", why));
-    }
-    Ok(schemes)
-}
-
-fn enforced_schemes(
-    r: &Reader,
-    schemes: &BTreeSet<String>,
-) -> Result<BTreeSet<String>, ConfigError> {
-    let sasl_required = r.boolean("sessionRequireClientSASLAuth", false)?;
-    let enabled = r.boolean("enforce.auth.enabled", false)?;
-    let listed = r.text("enforce.auth.schemes").unwrap_or_default();
-    let (out, blamed) = if sasl_required {
-        let sasl = BTreeSet::from(["sasl".to_owned()]);
-        (sasl, "sessionRequireClientSASLAuth")
-    } else if enabled {
-        let names = comma_list(listed);
-        (names.map(str::to_owned).collect(), "enforce.auth.schemes")
-    } else {
-        return Ok(BTreeSet::new());
-    };
-    if out.is_empty() {
-        let why = "no scheme is enforced; add for example enforce.auth.schemes=sasl";
-        return Err(r.invalid("enforce.auth.enabled", why));
-    }
-    match out.iter().find(|s| !schemes.contains(*s)) {
-        None => Ok(out),
-        Some(unknown) => {
-            let why = format!(
-                "no provider for {unknown} is registered; add for example \
-                 authProvider.sasl={PROVIDER_PACKAGE}SASLAuthenticationProvider"
-            );
-            Err(r.invalid(blamed, why))
-        }
-    }
-}
-
 fn digest_algorithm(r: &Reader) -> Result<DigestAlgorithm, ConfigError> {
-    let key = "DigestAuthenticationProvider.digestAlg";
-    match r.text(key).map(str::to_ascii_uppercase).as_deref() {
-        None | Some("SHA1" | "SHA-1" | "SHA") => Ok(DigestAlgorithm::Sha1),
-        Some("SHA-256") => Ok(DigestAlgorithm::Sha256),
-        Some("SHA-384") => Ok(DigestAlgorithm::Sha384),
-        Some("SHA-512") => Ok(DigestAlgorithm::Sha512),
-        Some(_) => Err(r.invalid(key, "write SHA1, SHA-256, SHA-384 or SHA-512")),
-    }
+    Ok(match digest_hash(r)? {
+        DigestHash::Sha1 => DigestAlgorithm::Sha1,
+        DigestHash::Sha256 => DigestAlgorithm::Sha256,
+        DigestHash::Sha384 => DigestAlgorithm::Sha384,
+        DigestHash::Sha512 => DigestAlgorithm::Sha512,
+    })
 }
 
 /// SASL authentication between servers (`quorum.auth.*`).
@@ -226,33 +151,16 @@ pub(super) fn read_peers(
     r: &Reader,
     logins: &LoginFiles,
 ) -> Result<Option<PeerAuthSettings>, ConfigError> {
-    const ENABLE: &str = "quorum.auth.enableSasl";
-    const LEARNER: &str = "quorum.auth.learnerRequireSasl";
-    const SERVER: &str = "quorum.auth.serverRequireSasl";
-    let enabled = r.boolean(ENABLE, false)?;
-    let (learner, server) = (r.boolean(LEARNER, false)?, r.boolean(SERVER, false)?);
-    if server && !learner {
-        return Err(r.invalid(
-            SERVER,
-            "add quorum.auth.learnerRequireSasl=true, which it needs",
-        ));
-    }
-    if learner && !enabled {
-        return Err(r.invalid(LEARNER, "add quorum.auth.enableSasl=true, which it needs"));
-    }
-    if !enabled {
+    let Some(PeerSasl { learner, server }) = peer_sasl(r)? else {
         return Ok(None);
-    }
-    let Some((path, text)) = logins.jaas_file() else {
-        let why = "no users are configured; add java.security.auth.login.config=<JAAS file>";
-        return Err(r.invalid(ENABLE, why));
     };
+    let (path, text) = logins.jaas_file().ok_or_else(|| missing_jaas_file(r))?;
     let wrong = |e: JaasError| e.into_config_error(path);
     let key = "quorum.auth.server.saslLoginContext";
-    let section = r.text(key).unwrap_or("QuorumServer");
+    let section = r.text_or_default(key);
     let Some(found) = jaas::section(text, section).map_err(wrong)? else {
         let why = format!("{} has no section {section}", path.display());
-        return Err(r.invalid(ENABLE, why));
+        return Err(r.invalid(PEER_SASL_KEY, why));
     };
     let inbound = match &found.kerberos {
         Some(options) => {
@@ -262,7 +170,7 @@ pub(super) fn read_peers(
         None => InboundPeerAuth::DigestMd5(found.users),
     };
     let key = "quorum.auth.learner.saslLoginContext";
-    let section = r.text(key).unwrap_or("QuorumLearner");
+    let section = r.text_or_default(key);
     let found = jaas::section(text, section).map_err(wrong)?;
     let found = found.unwrap_or_default();
     let outbound = match (&found.kerberos, found.login) {
@@ -278,7 +186,7 @@ pub(super) fn read_peers(
             "section {section} of {} has no username and password",
             path.display()
         );
-        return Err(r.invalid(LEARNER, why));
+        return Err(r.invalid(LEARNER_SASL_KEY, why));
     }
     Ok(Some(PeerAuthSettings {
         outbound: outbound.filter(|_| learner),
@@ -296,7 +204,7 @@ fn client_login_section<'a>(
     let Some((path, text)) = logins.jaas_file() else {
         return Ok(None);
     };
-    let name = r.text("sasl.serverconfig").unwrap_or("Server");
+    let name = r.text_or_default("sasl.serverconfig");
     let section = jaas::section(text, name).map_err(|e| e.into_config_error(path))?;
     Ok(Some((path, section)))
 }
@@ -319,7 +227,7 @@ fn sasl_users(
         }
         (_, true) => BTreeMap::new(),
         (Some((path, None)), false) => {
-            let name = r.text("sasl.serverconfig").unwrap_or("Server");
+            let name = r.text_or_default("sasl.serverconfig");
             r.warn(format!(
                 "{} has no section {name}: clients cannot log in with SASL",
                 path.display()

@@ -6,18 +6,6 @@ use std::path::{Path, PathBuf};
 
 use zk_storage::{StdFs, StorageError};
 
-use super::error::ConfigError;
-use crate::text_file::decode_text;
-
-/// Reads a configuration file and decodes it to text.
-///
-/// # Errors
-/// Fails if the file cannot be read.
-pub fn read_text(path: &Path) -> Result<String, ConfigError> {
-    let raw = fs::read(path).map_err(ConfigError::io(path, "read"))?;
-    Ok(decode_text(&raw))
-}
-
 /// Reads at most the first `len_max` bytes of a file.
 pub(crate) fn read_at_most(path: &Path, len_max: u64) -> io::Result<Vec<u8>> {
     let mut raw = Vec::new();

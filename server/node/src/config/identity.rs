@@ -6,9 +6,9 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
+use quorate_config::parser::ConfigError;
 use zk_wire::Sid;
 
-use super::error::ConfigError;
 use super::files::write_atomically;
 use crate::text_file::decode_text;
 

@@ -20,9 +20,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use quorate_config::parser::ConfigError;
 use zk_core::Secret;
-
-use super::error::ConfigError;
 
 const DIGEST_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule";
 

@@ -7,10 +7,8 @@
 
 use std::net::Ipv6Addr;
 
+use quorate_config::parser::{ConfigError, Reader};
 use zk_wire::membership::{HostPort, Membership, Role, ServerSpec};
-
-use super::error::ConfigError;
-use super::reader::Reader;
 
 /// The default quorum and election ports, used if the members do not all have the same ports.
 const PEER_PORTS: (u16, u16) = (2888, 3888);

@@ -6,13 +6,12 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use quorate_config::parser::{ConfigError, Reader, to_usize};
 use zk_kerberos::{KEYTAB_LEN_MAX, Keytab, NameRules, Principal};
 use zk_wire::membership::HostPort;
 
-use super::error::ConfigError;
 use super::jaas::{JaasError, Krb5Options};
 use super::krb5_conf::Krb5Conf;
-use super::reader::{Reader, to_usize};
 
 /// A Kerberos principal of this server and the keytab that holds its keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -118,8 +117,8 @@ pub(super) fn clients(
     let conf = Krb5Conf::read(r).unwrap_or_default();
     let service_realm = &service.principal.realm;
     let realm = conf.default_realm.as_ref().unwrap_or(service_realm);
-    let without_host = r.boolean("kerberos.removeHostFromPrincipal", false)?;
-    let without_realm = r.boolean("kerberos.removeRealmFromPrincipal", false)?;
+    let without_host = r.boolean("kerberos.removeHostFromPrincipal")?;
+    let without_realm = r.boolean("kerberos.removeRealmFromPrincipal")?;
     // Warn if `default_realm` differs from this server's realm: Linux distributions ship a `krb5.conf` with a
     // placeholder value.
     if realm != service_realm && (without_host || without_realm) {
@@ -129,7 +128,7 @@ pub(super) fn clients(
             conf.path.display()
         ));
     }
-    let rules = r.text(RULES).unwrap_or("DEFAULT");
+    let rules = r.text_or_default(RULES);
     let names = NameRules::read(rules, realm, !without_host, !without_realm);
     let names = names.map_err(|e| r.invalid(RULES, e.to_string()))?;
     Ok(ClientKerberos { service, names })
@@ -149,10 +148,10 @@ pub(super) fn learner(r: &Reader, options: &Krb5Options) -> Result<LearnerKerber
             conf.path.display()
         )));
     }
-    let peers = r.text("quorum.auth.kerberos.servicePrincipal");
+    let peers = r.text_or_default("quorum.auth.kerberos.servicePrincipal");
     Ok(LearnerKerberos {
         own,
-        peer_principal: peers.unwrap_or("zkquorum/localhost").to_owned(),
+        peer_principal: peers.to_owned(),
         kdcs,
         krb5_conf_path: conf.path,
     })
@@ -161,9 +160,9 @@ pub(super) fn learner(r: &Reader, options: &Krb5Options) -> Result<LearnerKerber
 #[cfg(test)]
 mod tests {
     use super::super::auth;
-    use super::super::flags::JvmFlags;
     use super::super::login_files::LoginFiles;
     use super::*;
+    use crate::config::JvmFlags;
 
     /// A keytab with one key for the principal `zookeeper/h@R`.
     const KEYTAB: &[u8] =

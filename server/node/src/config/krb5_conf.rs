@@ -14,14 +14,12 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use quorate_config::keys;
+use quorate_config::parser::Reader;
 use zk_wire::membership::HostPort;
 
 use super::files::read_at_most;
-use super::reader::Reader;
 use crate::text_file::decode_text;
-
-/// The default location of `krb5.conf`.
-const PATH: &str = "/etc/krb5.conf";
 
 /// The key that sets the path of `krb5.conf`, named after Java's system property.
 const KEY: &str = "java.security.krb5.conf";
@@ -53,7 +51,8 @@ impl Krb5Conf {
     pub(super) fn read(r: &Reader) -> Result<Self, String> {
         let named = r.text(KEY).map(PathBuf::from);
         let by_environment = || std::env::var_os("KRB5_CONFIG").map(PathBuf::from);
-        let path = named.or_else(by_environment).unwrap_or(PATH.into());
+        let path = named.or_else(by_environment);
+        let path = path.unwrap_or_else(|| keys::default_text(KEY).into());
         let mut found = Self {
             path: path.clone(),
             ..Self::default()

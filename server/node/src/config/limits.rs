@@ -4,18 +4,15 @@
 
 use std::time::Duration;
 
+use quorate_config::keys;
+use quorate_config::parser::{ConfigError, Reader, ms, to_usize};
 use zk_core::config::MultiReadLimits;
 
-use super::error::ConfigError;
 use super::mode::Mode;
-use super::reader::{Fallback, Reader, ms, to_usize};
 
 /// Upper limit of `jute.maxbuffer` in bytes, because a frame length must fit a positive `i32`. Users set larger values
 /// to mean "unlimited", so those are clamped silently.
 const MAXBUFFER_MAX: i64 = 0x7fff_0000;
-
-/// Minimum of `jute.maxbuffer.extrasize` in bytes.
-const EXTRA_MIN: i64 = 1024;
 
 /// A `jute.maxbuffer` below this many bytes causes a warning, because ordinary client requests may not fit.
 const MAXBUFFER_WARN_BELOW: i64 = 1024;
@@ -122,33 +119,28 @@ pub struct SessionWeights {
 impl Limits {
     pub(super) fn read(r: &Reader, mode: &Mode) -> Result<Self, ConfigError> {
         let maxbuffer = maxbuffer(r)?;
-        let extra = r.int_or_fallback(
-            "jute.maxbuffer.extrasize",
-            maxbuffer.max(EXTRA_MIN),
-            EXTRA_MIN..=i64::from(i32::MAX),
-            Fallback::Minimum,
-        )?;
+        let extra = extra_size(r, maxbuffer)?;
         Ok(Self {
             outstanding_max: outstanding(r, mode)?,
             jute_maxbuffer: to_usize(maxbuffer.unsigned_abs()),
             jute_extra: to_usize(extra.min(MAXBUFFER_MAX).unsigned_abs()),
             requests: requests(r)?,
             multi_read: MultiReadLimits {
-                ops: r.count_or_off("multiRead.maxOps", 0, "1000")?,
-                bytes: r.count_or_off("multiRead.maxResponseBytes", 0, "67108864")?,
+                ops: r.count_or_off("multiRead.maxOps")?,
+                bytes: r.count_or_off("multiRead.maxResponseBytes")?,
             },
             large_requests: LargeRequests {
-                threshold: r.count_or_off("largeRequestThreshold", -1, "-1")?,
-                max_bytes: r.at_least("largeRequestMaxBytes", 100 << 20, 1, Fallback::Default)?,
+                threshold: r.count_or_off("largeRequestThreshold")?,
+                max_bytes: r.count("largeRequestMaxBytes")?,
             },
             connections: connections(r)?,
             handshakes_max: r
-                .count_or_off("netty.server.outstandingHandshake.limit", -1, "250")?
+                .count_or_off("netty.server.outstandingHandshake.limit")?
                 .map(to_usize),
             memory: MemoryLimits {
-                replies_bytes: r.count_or_off("quorate.replies.bytesMax", 0, "268435456")?,
-                watches_bytes: r.count_or_off("quorate.watches.bytesMax", 0, "268435456")?,
-                sessions: r.count_or_off("quorate.sessions.max", 0, "1000000")?,
+                replies_bytes: r.count_or_off("quorate.replies.bytesMax")?,
+                watches_bytes: r.count_or_off("quorate.watches.bytesMax")?,
+                sessions: r.count_or_off("quorate.sessions.max")?,
             },
         })
     }
@@ -156,8 +148,7 @@ impl Limits {
 
 fn maxbuffer(r: &Reader) -> Result<i64, ConfigError> {
     const KEY: &str = "jute.maxbuffer";
-    let range = 1..=i64::from(i32::MAX);
-    let len = r.int_or_fallback(KEY, 0xf_ffff, range, Fallback::Default)?;
+    let len = r.int(KEY)?;
     if len < MAXBUFFER_WARN_BELOW {
         r.warn(format!(
             "{KEY}={len}: very low, in bytes; the server disconnects clients that send longer requests"
@@ -166,44 +157,49 @@ fn maxbuffer(r: &Reader) -> Result<i64, ConfigError> {
     Ok(len.min(MAXBUFFER_MAX))
 }
 
+fn extra_size(r: &Reader, maxbuffer: i64) -> Result<i64, ConfigError> {
+    const KEY: &str = "jute.maxbuffer.extrasize";
+    r.int_or(KEY, maxbuffer.max(keys::integer(KEY).min))
+}
+
 fn requests(r: &Reader) -> Result<RequestThrottle, ConfigError> {
-    let wait = r.count_or_off("throttled_op_wait_time", 0, "0")?;
+    let wait = r.count_or_off("throttled_op_wait_time")?;
     Ok(RequestThrottle {
         max: r
-            .count_or_off("request_throttle_max_requests", 0, "0")?
+            .count_or_off("request_throttle_max_requests")?
             .map(to_usize),
-        drop_stale: r.boolean("request_throttle_drop_stale", true)?,
-        stale_by_latency: r.boolean("request_stale_latency_check", false)?,
-        stale_by_connection: r.boolean("request_stale_connection_check", true)?,
+        drop_stale: r.boolean("request_throttle_drop_stale")?,
+        stale_by_latency: r.boolean("request_stale_latency_check")?,
+        stale_by_connection: r.boolean("request_stale_connection_check")?,
         throttled_op_wait: wait.map(ms),
     })
 }
 
 fn connections(r: &Reader) -> Result<ConnectionThrottle, ConfigError> {
     // Local sessions are the cheapest kind, so their weight is the minimum for the global and renew weights.
-    let local = weight(r, "local", 1, 1)?;
+    let local = weight(r, "local", 1)?;
     let weights = SessionWeights {
-        global: weight(r, "global", 3, local)?,
+        global: weight(r, "global", local)?,
         local,
-        renew: weight(r, "renew", 2, local)?,
+        renew: weight(r, "renew", local)?,
     };
-    let weighted = r.boolean("connection_throttle_weight_enabled", false)?;
+    let weighted = r.boolean("connection_throttle_weight_enabled")?;
     Ok(ConnectionThrottle {
-        tokens: r.count_or_off("connection_throttle_tokens", 0, "0")?,
-        fill_time_ms: r.at_least("connection_throttle_fill_time", 1, 1, Fallback::Minimum)?,
-        fill_count: r.at_least("connection_throttle_fill_count", 1, 1, Fallback::Minimum)?,
-        freeze_time_ms: r.count_or_off("connection_throttle_freeze_time", -1, "-1")?,
-        drop_increase: r.ratio("connection_throttle_drop_increase", 0.02)?,
-        drop_decrease: r.ratio("connection_throttle_drop_decrease", 0.002)?,
-        decrease_ratio: r.ratio("connection_throttle_decrease_ratio", 0.0)?,
+        tokens: r.count_or_off("connection_throttle_tokens")?,
+        fill_time_ms: r.count("connection_throttle_fill_time")?,
+        fill_count: r.count("connection_throttle_fill_count")?,
+        freeze_time_ms: r.count_or_off("connection_throttle_freeze_time")?,
+        drop_increase: r.ratio("connection_throttle_drop_increase")?,
+        drop_decrease: r.ratio("connection_throttle_drop_decrease")?,
+        decrease_ratio: r.ratio("connection_throttle_decrease_ratio")?,
         weights: weighted.then_some(weights),
     })
 }
 
 /// Reads the token cost of a session type, and raises it to `local` (the cost of a local session) if it is lower.
-fn weight(r: &Reader, kind: &str, default: u64, local: u64) -> Result<u64, ConfigError> {
+fn weight(r: &Reader, kind: &str, local: u64) -> Result<u64, ConfigError> {
     let key = format!("connection_throttle_{kind}_session_weight");
-    let value = r.at_least(&key, default, 1, Fallback::Default)?;
+    let value = r.count(&key)?;
     if value < local {
         r.warn(format!(
             "{key}={value}: lower than the weight of a local session; {local} is used"
@@ -215,7 +211,7 @@ fn weight(r: &Reader, kind: &str, default: u64, local: u64) -> Result<u64, Confi
 /// Computes this server's share of `globalOutstandingLimit` by dividing it among the followers. Every member uses the
 /// same formula. Compare Apache's `ZooKeeperServer.getInflight` and its callers.
 fn outstanding(r: &Reader, mode: &Mode) -> Result<usize, ConfigError> {
-    let limit = to_usize(r.at_least("globalOutstandingLimit", 1000, 1, Fallback::Minimum)?);
+    let limit = to_usize(r.count("globalOutstandingLimit")?);
     let voters = match mode {
         Mode::Standalone => 1,
         Mode::Ensemble { membership, .. } => membership.voters().count(),

@@ -1,58 +1,14 @@
-//! The bind addresses of listeners. Determines the address of the client port, without silently overriding a setting
-//! that restricts the address.
+//! Determines the bind address of the client port, without silently overriding a setting that restricts the address.
 //!
 //! Mirrors `QuorumPeerConfig.setupClientPort` of Apache ZooKeeper 3.9. Apache rejects `clientPortAddress` if the
 //! server's own `server.N` line has the wildcard address; Quorate uses the more specific address.
 
 use std::net::IpAddr;
 
+use quorate_config::parser::{BindAddress, ConfigError, Reader, address, bind};
 use zk_wire::membership::{HostPort, ServerSpec};
 
-use super::error::ConfigError;
 use super::mode::Mode;
-use super::reader::Reader;
-
-/// The address on which a listener binds.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum BindAddress {
-    /// The given port on all local addresses, both IPv4 and IPv6 where available.
-    All(u16),
-    /// A specific host and port. The host name is resolved before each bind attempt.
-    Host(HostPort),
-}
-
-impl std::fmt::Display for BindAddress {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::All(port) => write!(f, "*:{port}"),
-            Self::Host(host) => host.fmt(f),
-        }
-    }
-}
-
-/// Builds a bind address. An empty host and the IPv4 and IPv6 wildcards all mean every local address.
-#[must_use]
-pub fn bind(host: &str, port: u16) -> BindAddress {
-    match host {
-        "0.0.0.0" | "::" | "" => BindAddress::All(port),
-        host => BindAddress::Host(HostPort {
-            host: host.to_owned(),
-            port,
-        }),
-    }
-}
-
-/// Reads the bind address in `key`; `None` means all addresses. Warns about an empty value, which an unset template
-/// variable can leave behind.
-pub(super) fn address<'a>(r: &'a Reader, key: &str) -> Option<&'a str> {
-    if r.raw(key).is_some_and(str::is_empty) {
-        r.warn(format!(
-            "{key}: the value is empty, so the port listens on all addresses; write one address, or remove \
-             the line"
-        ));
-    }
-    r.text(key)
-}
 
 fn is_wildcard(host: &str) -> bool {
     host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())

@@ -4,28 +4,15 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quorate_config::parser::auth::{JAAS_KEY, SUPER_PASSWORD_KEY, USERS_DIR_KEY};
+use quorate_config::parser::passwords::{
+    FILE_LEN_MAX, PasswordError, USERS_MAX, is_user, parse_password,
+};
+use quorate_config::parser::{ConfigError, JvmFlags, Reader};
 use zk_core::Secret;
 
-use super::error::ConfigError;
 use super::files::read_at_most;
-use super::flags::JvmFlags;
-use super::reader::Reader;
 use crate::text_file::decode_text;
-
-/// The configuration key for the path of the JAAS file, which defines the SASL users.
-pub const JAAS_KEY: &str = "java.security.auth.login.config";
-
-/// The key for a directory that holds one password file per SASL user, named after the user.
-pub const USERS_DIR_KEY: &str = "quorate.sasl.usersDir";
-
-/// The key for a file that holds the password of the digest user `super`.
-pub const SUPER_PASSWORD_KEY: &str = "quorate.superPasswordFile";
-
-/// Maximum number of entries in the users directory. Kept low because all files are re-read every second.
-const USERS_MAX: usize = 1000;
-
-/// Maximum size of a password file in bytes.
-const FILE_LEN_MAX: u64 = 4096;
 
 /// Maximum number of bytes read from the JAAS file.
 const JAAS_LEN_MAX: u64 = 1024 * 1024;
@@ -76,8 +63,7 @@ fn jaas_text(path: &Path) -> Result<Secret, ConfigError> {
     Ok(Secret(decode_text(&raw)))
 }
 
-/// Reads the users and passwords in the [`USERS_DIR_KEY`] directory. Skips hidden entries, such as the kubelet's
-/// `..data`.
+/// Reads the users and passwords in the [`USERS_DIR_KEY`] directory.
 fn users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, ConfigError> {
     let Some(dir) = r.absolute_path(USERS_DIR_KEY, "/etc/zookeeper/users")? else {
         return Ok(None);
@@ -92,7 +78,7 @@ fn users(r: &Reader) -> Result<Option<BTreeMap<String, Secret>>, ConfigError> {
         }
         let entry = entry.map_err(failed)?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        if !name.starts_with('.') {
+        if is_user(&name) {
             users.insert(name, password(r, USERS_DIR_KEY, &entry.path())?);
         }
     }
@@ -106,23 +92,17 @@ fn super_password(r: &Reader) -> Result<Option<Secret>, ConfigError> {
         .transpose()
 }
 
-/// Reads a single-line password file. Strips trailing line breaks, which editors and `echo` add.
+/// Reads a single-line password file.
 fn password(r: &Reader, key: &str, file: &Path) -> Result<Secret, ConfigError> {
-    let refused = |why: &str| r.invalid(key, format!("{} {why}", file.display()));
+    let refused = |why: PasswordError| r.invalid(key, format!("{} {why}", file.display()));
     let failed = |error: io::Error| unreadable(r, key, file, &error);
     // Check the file type first, because opening a named pipe would block.
     let metadata = std::fs::metadata(file).map_err(failed)?;
     if !metadata.is_file() || metadata.len() > FILE_LEN_MAX {
-        let why =
-            format!("is not a file of at most {FILE_LEN_MAX} bytes; it must hold one password");
-        return Err(refused(&why));
+        return Err(refused(PasswordError::NotASmallFile));
     }
     let raw = read_at_most(file, FILE_LEN_MAX).map_err(failed)?;
-    match decode_text(&raw).trim_end_matches('\n') {
-        "" => Err(refused("is empty; write a password into it")),
-        text if text.contains('\n') => Err(refused("has several lines; write only the password")),
-        text => Ok(Secret(text.to_owned())),
-    }
+    parse_password(&raw).map(Secret).map_err(refused)
 }
 
 fn unreadable(r: &Reader, key: &str, path: &Path, error: &io::Error) -> ConfigError {

@@ -4,14 +4,13 @@
 
 use std::path::Path;
 
+use quorate_config::keys::{self, Support};
+use quorate_config::parser::{ConfigError, Reader};
 use zk_wire::Sid;
 use zk_wire::membership::{Membership, Role, ServerSpec};
 
-use super::error::ConfigError;
 use super::identity::{PodIdentity, my_id};
-use super::keys::{self, Support};
 use super::mode::{MembershipSource, Mode};
-use super::reader::Reader;
 use super::site::SiteSettings;
 use super::{joining, members_file, migration};
 
@@ -169,7 +168,7 @@ pub(super) fn mode(
     };
     let joining = joining(r, &membership, data_dir, pod)?;
     let joining = joining.map(|line| site.map_or(line, |site| site.own.clone()));
-    let standalone_enabled = r.boolean("standaloneEnabled", from.file().is_none())?;
+    let standalone_enabled = r.boolean_or("standaloneEnabled", from.file().is_none())?;
     let voters = membership.voters().count();
     let others = membership.servers.len() - voters;
     if voters == 0 && others == 0 {

@@ -12,13 +12,12 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quorate_config::parser::{ConfigError, Reader};
 use tracing::info;
 use zk_wire::membership::Membership;
 
-use super::error::ConfigError;
 use super::files::{read_at_most, replace, replace_or_remove, with_suffix};
 use super::mode::MembershipSource;
-use super::reader::Reader;
 use crate::text_file::decode_text;
 
 /// The key for the path of the members file.
@@ -48,22 +47,20 @@ pub(super) fn path(r: &Reader) -> Result<Option<PathBuf>, ConfigError> {
         let why = "dynamicConfigFile also has the members; remove one of the two keys";
         return Err(r.invalid(FILE_KEY, why));
     }
-    if r.boolean("standaloneEnabled", false)? {
+    if r.boolean_or("standaloneEnabled", false)? {
         let why = "a server with a file of members is always part of an ensemble; remove the line";
         return Err(r.invalid("standaloneEnabled", why));
     }
-    if !r.boolean("reconfigEnabled", true)? {
+    if !r.boolean_or("reconfigEnabled", true)? {
         let why = format!("the members could not be changed; remove the line, or {FILE_KEY}");
         return Err(r.invalid("reconfigEnabled", why));
     }
     Ok(Some(file))
 }
 
-/// Reads the config version of the server lines in `zoo.cfg`. The default is 0.
+/// Reads the config version of the server lines in `zoo.cfg`.
 fn listed_version(r: &Reader) -> Result<i64, ConfigError> {
-    let Some(text) = r.text(VERSION_KEY) else {
-        return Ok(0);
-    };
+    let text = r.text_or_default(VERSION_KEY);
     let version = i64::from_str_radix(text, 16).ok();
     let version = version.filter(|version| *version >= 0 && !text.starts_with('+'));
     let why = "this is not a version; write the hexadecimal config version that /v1/status shows";

@@ -9,16 +9,15 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quorate_config::parser::{ConfigError, Reader};
 use zk_core::Configs;
 use zk_wire::Sid;
 use zk_wire::membership::{Membership, PeerAddress, Role, ServerSpec};
 
-use super::error::ConfigError;
 use super::files::{remove, replace};
 use super::identity::{PodIdentity, my_id};
 use super::members_file::FILE_KEY;
 use super::mode::Mode;
-use super::reader::Reader;
 
 const FROM: &str = "quorate.migration.from.";
 const TO: &str = "quorate.migration.to.";

@@ -6,9 +6,7 @@
 
 use std::path::PathBuf;
 
-use super::error::ConfigError;
-use super::reader::Reader;
-use super::typos::typo_hint;
+use quorate_config::parser::{ConfigError, Reader, typo_hint};
 
 /// Returns a hint if the path contains syntax that `zoo.cfg` takes literally, such as quotes, `~`, variables or a drive
 /// letter.

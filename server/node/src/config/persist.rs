@@ -4,10 +4,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quorate_config::parser::ConfigError;
 use zk_core::Configs;
 use zk_wire::Sid;
 
-use super::error::ConfigError;
 use super::files::write_atomically;
 use super::mode::{MembershipSource, Mode};
 use super::settings::Settings;

@@ -1,10 +1,9 @@
 //! Validates `electionAlg`, and checks `peerType` against the role in this server's `server.N` line.
 
+use quorate_config::parser::{ConfigError, Reader};
 use zk_wire::membership::{Role, ServerSpec};
 
-use super::error::ConfigError;
 use super::mode::Mode;
-use super::reader::Reader;
 
 const PEER_TYPE: &str = "peerType";
 const ELECTION: &str = "electionAlg";
@@ -16,7 +15,7 @@ pub(super) fn check(
     mode: &Mode,
     joining: Option<&ServerSpec>,
 ) -> Result<(), ConfigError> {
-    if r.int(ELECTION, 3, 0..=3, "3")? != 3 {
+    if r.int(ELECTION)? != 3 {
         return Err(r.invalid(
             ELECTION,
             "only election algorithm 3 is supported; remove the line",

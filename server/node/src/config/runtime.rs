@@ -6,20 +6,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_admin::RUNTIME_KEYS;
-use quorate_telemetry::{Levels, ParseLevelsError};
+use quorate_config::parser::{ConfigError, JvmFlags, Reader, Zones, monitoring, ms, to_usize};
+use quorate_telemetry::Levels;
 use zk_core::Credentials;
 
 use super::auth::{self, PeerAuthSettings};
-use super::error::ConfigError;
-use super::flags::JvmFlags;
 use super::kerberos::ClientKerberos;
-use super::keys;
 use super::login_files::LoginFiles;
-use super::monitoring;
-use super::reader::{Fallback, Reader, ms, to_usize};
 use super::site::{self, Seed};
-use super::zones::Zones;
 
 /// The key whose value labels the current revision of the settings in `zoo.cfg`.
 const REVISION: &str = "quorate.settings.revision";
@@ -76,18 +70,17 @@ impl RuntimeSettings {
         credentials: Credentials,
         peer_auth: Option<PeerAuthSettings>,
     ) -> Result<Self, ConfigError> {
-        let limit = |key, default| -> Result<Option<usize>, ConfigError> {
-            Ok(r.count_or_off(key, default, "60")?.map(to_usize))
-        };
+        let limit =
+            |key| -> Result<Option<usize>, ConfigError> { Ok(r.count_or_off(key)?.map(to_usize)) };
         Ok(Self {
             revision: revision(r)?,
-            connections_per_ip_max: limit("maxClientCnxns", 60)?,
-            connections_max: limit("maxCnxns", 0)?,
-            sessionless_timeout: ms(r.count("nio.sessionlessCnxnTimeout", 10_000, 1, "10000")?),
-            tcp_keep_alive: r.boolean("clientTcpKeepAlive", false)?,
+            connections_per_ip_max: limit("maxClientCnxns")?,
+            connections_max: limit("maxCnxns")?,
+            sessionless_timeout: ms(r.count("nio.sessionlessCnxnTimeout")?),
+            tcp_keep_alive: r.boolean("clientTcpKeepAlive")?,
             four_letter_words: monitoring::whitelist(r, read_only_mode, keeper_extensions),
-            fsync_warning: fsync_warning(r)?,
-            log_levels: log_levels(r)?,
+            fsync_warning: ms(r.count("fsync.warningthresholdms")?),
+            log_levels: monitoring::log_levels(r)?,
             zones: Zones::read(r)?,
             site_seeds: site::seeds(r)?,
             credentials,
@@ -121,25 +114,6 @@ impl RuntimeSettings {
 
 /// Whether `key` (without the `zookeeper.` prefix) can be changed without a restart.
 #[must_use]
-pub fn is_runtime(key: &str) -> bool {
-    keys::find(key).is_some_and(|known| RUNTIME_KEYS.contains(&known.name))
-}
-
-fn fsync_warning(r: &Reader) -> Result<Duration, ConfigError> {
-    let threshold = r.int_or_fallback(
-        "fsync.warningthresholdms",
-        1000,
-        0..=i64::MAX,
-        Fallback::Minimum,
-    )?;
-    Ok(ms(threshold.unsigned_abs()))
-}
-
-fn log_levels(r: &Reader) -> Result<Option<Levels>, ConfigError> {
-    const KEY: &str = "quorate.log.level";
-    let levels = r.text(KEY).map(str::parse).transpose();
-    levels.map_err(|e: ParseLevelsError| r.invalid(KEY, e.to_string()))
-}
 
 fn revision(r: &Reader) -> Result<Option<String>, ConfigError> {
     let Some(text) = r.text(REVISION) else {
@@ -185,7 +159,6 @@ pub fn changed_keys(path: &Path, flags: &JvmFlags, before: &str, after: &str) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::keys::Support;
 
     #[test]
     fn only_changed_values_count_and_no_members() {
@@ -208,48 +181,5 @@ mod tests {
         for bad in ["a b".to_owned(), "x".repeat(65)] {
             assert!(read(&bad).is_err_and(|why| why.contains(REVISION)), "{bad}");
         }
-    }
-
-    #[test]
-    fn a_level_that_is_none_is_named() {
-        let read = |text: &str| {
-            let text = format!("quorate.log.level={text}");
-            let reader = Reader::new(Path::new("zoo.cfg"), &text, &JvmFlags::default());
-            log_levels(&reader).map_err(|e| e.to_string())
-        };
-        let levels = read("warn,zk_core=debug").unwrap().unwrap();
-        assert_eq!(levels.to_string(), "warn,zk_core=debug");
-        assert_eq!(read(""), Ok(None));
-        let why = read("warn,zk_core=debgu").unwrap_err();
-        for expected in [
-            "quorate.log.level",
-            "\"zk_core=debgu\"",
-            "write for example",
-        ] {
-            assert!(why.contains(expected), "{why}");
-        }
-    }
-
-    #[test]
-    fn keys_of_a_family_count_like_the_family() {
-        let taken = ["maxCnxns", "quorate.zone", "quorate.zone.3"].map(is_runtime);
-        assert_eq!(taken, [true; 3]);
-        let others = ["tickTime", "server.3", "quorate.zones", "fooBar"].map(is_runtime);
-        assert_eq!(others, [false; 4]);
-    }
-
-    #[test]
-    fn runtime_keys_are_obeyed_and_on_the_page() {
-        let page = include_str!("../../../../docs/configuration.md");
-        let (_, section) = page
-            .split_once("\n## Settings that need no restart\n")
-            .unwrap();
-        let (section, _) = section.split_once("\n## ").unwrap();
-        for key in RUNTIME_KEYS {
-            let found = keys::find(key).map(|key| key.support);
-            assert_eq!(found, Some(Support::Supported), "{key}");
-            assert!(section.contains(&format!("`{key}`")), "{key}");
-        }
-        assert!(keys::find(REVISION).is_some());
     }
 }

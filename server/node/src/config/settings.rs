@@ -4,30 +4,28 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quorate_config::keys::HAND_OVER_KEY;
+use quorate_config::parser::audit::{self, AuditSettings};
+use quorate_config::parser::monitoring::{self, AdminSettings, MetricsProvider};
+use quorate_config::parser::tls::{self, PeerTlsSettings, TlsSettings};
+use quorate_config::parser::traces::{self, TraceSettings};
+use quorate_config::parser::{
+    BindAddress, ConfigError, JvmFlags, MultiAddress, Reader, ms, read_text, timeouts, to_usize,
+};
 use zk_core::{AuthSettings, HoldSettings, NodeSettings, ReconfigSettings};
 use zk_wire::Sid;
 use zk_wire::membership::{Membership, ServerSpec};
 
-use super::audit::{self, AuditSettings};
-use super::error::ConfigError;
-use super::files::read_text;
-use super::flags::JvmFlags;
 use super::identity::PodIdentity;
-use super::keys::HAND_OVER_KEY;
 use super::limits::Limits;
-use super::listeners::{BindAddress, client_address};
+use super::listeners::client_address;
 use super::login_files::LoginFiles;
 use super::members::{dynamic_config_error, mode, read_membership};
 use super::migration::Migration;
 use super::mode::{MembershipSource, Mode};
-use super::monitoring::{self, AdminSettings, MetricsProvider};
-use super::multi_address::MultiAddress;
-use super::reader::{Fallback, Reader, ms};
 use super::runtime::RuntimeSettings;
 use super::sessions::{self, SessionSettings};
 use super::site::SiteSettings;
-use super::tls::{self, PeerTlsSettings, TlsSettings};
-use super::traces::{self, TraceSettings};
 use super::{auth, dynamic, members_file, paths, role, storage};
 
 /// The complete, validated configuration of a server.
@@ -215,7 +213,7 @@ impl Settings {
         let remedy = "write for example dataDir=/data";
         let data_dir = paths::directory(r, "dataDir")?;
         let data_dir = data_dir.ok_or_else(|| r.missing("dataDir", remedy))?;
-        let tick_ms = r.count("tickTime", 3000, 1, "2000")?;
+        let tick_ms = r.count("tickTime")?;
         let sessions = sessions::sessions(r, tick_ms)?;
         let site = SiteSettings::read(r, &data_dir, pod)?;
         let (members, membership_source) = read_membership(r, dynamic, site.is_some())?;
@@ -238,9 +236,10 @@ impl Settings {
             )?,
         };
         role::check(r, &mode, joining.as_ref())?;
+        let in_ensemble = matches!(mode, Mode::Ensemble { .. });
         let (init_limit, sync_limit) = (
-            tick_limit(r, &mode, "initLimit")?,
-            tick_limit(r, &mode, "syncLimit")?,
+            timeouts::tick_limit(r, in_ensemble, "initLimit")?,
+            timeouts::tick_limit(r, in_ensemble, "syncLimit")?,
         );
         let own_line = migration.as_ref().map(|m| &m.own).or(joining.as_ref());
         let client = client_address(r, &mode, own_line)?;
@@ -251,7 +250,7 @@ impl Settings {
         let auth = auth::read(r, &logins, has_secure_port)?;
         let (read_only_mode, credentials) =
             (sessions.kinds.read_only_mode, auth.credentials.clone());
-        let keeper_extensions = r.boolean("quorate.keeperExtensions", false)?;
+        let keeper_extensions = r.boolean("quorate.keeperExtensions")?;
         Ok(Self {
             path: r.path().to_owned(),
             reconfig: reconfig(
@@ -285,26 +284,26 @@ impl Settings {
             tick_ms,
             init_limit,
             sync_limit,
-            heartbeat_timeout_ms: sessions::heartbeat_timeout_ms(r)?,
-            snap_count: r.at_least("snapCount", 100_000, 2, Fallback::Minimum)?,
+            heartbeat_timeout_ms: timeouts::heartbeat_timeout_ms(r)?,
+            snap_count: r.count("snapCount")?,
             snap_bytes: storage::snap_bytes(r)?,
             history_len: storage::history_len(r)?,
-            concurrent_snapshots: storage::concurrent_snapshots(r)?,
+            concurrent_snapshots: to_usize(r.count("leader.maxConcurrentSnapSyncs")?),
             preallocate_bytes: storage::preallocate_bytes(r)?,
-            create_data_dir: r.boolean("datadir.autocreate", true)?,
-            create_database: r.boolean("db.autocreate", true)? && !awaits_members,
-            enforce_capacity: r.boolean("quorate.enforceCapacity", true)?,
-            vote_after_data_loss: r.boolean("quorate.voteAfterDataLoss", false)?,
-            trust_log_alone: r.boolean("snapshot.trust.empty", false)?,
+            create_data_dir: r.boolean("datadir.autocreate")?,
+            create_database: r.boolean("db.autocreate")? && !awaits_members,
+            enforce_capacity: r.boolean("quorate.enforceCapacity")?,
+            vote_after_data_loss: r.boolean("quorate.voteAfterDataLoss")?,
+            trust_log_alone: r.boolean("snapshot.trust.empty")?,
             diff_factor: storage::diff_factor(r),
             retain: storage::retention(r)?,
-            quorum_listen_all: r.boolean("quorumListenOnAllIPs", false)?,
+            quorum_listen_all: r.boolean("quorumListenOnAllIPs")?,
             multi_address,
-            observer_master_port: observer_master_port(r)?,
-            election_connect_timeout: ms(r.at_least("cnxTimeout", 5000, 1, Fallback::Default)?),
+            observer_master_port: r.port("observerMasterPort")?,
+            election_connect_timeout: ms(r.count("cnxTimeout")?),
             election_handshake_timeout: handshake_timeout(r, tick_ms, sync_limit)?,
             election_bind_attempts: election_bind_attempts(r)?,
-            leader_connect_delay: leader_connect_delay(r)?,
+            leader_connect_delay: ms(r.count("leaderConnectDelayDuringRetryMs")?),
             runtime: RuntimeSettings::read(
                 r,
                 &logins,
@@ -374,9 +373,10 @@ fn reconfig(
     // The initial config keeps version 0 unless `reconfigEnabled=true` is set explicitly and no migration is in
     // progress. Version 0 lets Apache servers without `reconfigEnabled` be members and become leader.
     Ok(ReconfigSettings {
-        enabled: r.boolean("reconfigEnabled", members)?,
-        versions_initial_config: r.boolean("reconfigEnabled", false)? && !migrates,
-        standalone_enabled: r.boolean("standaloneEnabled", membership_source.file().is_none())?,
+        enabled: r.boolean_or("reconfigEnabled", members)?,
+        versions_initial_config: r.boolean("reconfigEnabled")? && !migrates,
+        standalone_enabled: r
+            .boolean_or("standaloneEnabled", membership_source.file().is_none())?,
         multi_address: multi_address.enabled,
     })
 }
@@ -385,7 +385,7 @@ fn reconfig(
 /// closing it needs no reconfiguration.
 fn plain_client_port(r: &Reader, has_secure_port: bool) -> Result<bool, ConfigError> {
     const KEY: &str = "quorate.plainClientPort";
-    let open = r.boolean(KEY, true)?;
+    let open = r.boolean(KEY)?;
     if !open && !has_secure_port {
         let why = "no client could connect; add secureClientPort=2281, or remove the line";
         return Err(r.invalid(KEY, why));
@@ -396,8 +396,8 @@ fn plain_client_port(r: &Reader, has_secure_port: bool) -> Result<bool, ConfigEr
 /// Reads `quorate.leadershipTransfer` or its alias. If both are set, they must agree.
 fn leadership_transfer(r: &Reader) -> Result<bool, ConfigError> {
     const KEY: &str = "quorate.leadershipTransfer";
-    let alias = r.boolean(HAND_OVER_KEY, true)?;
-    let enabled = r.boolean(KEY, alias)?;
+    let alias = r.boolean(HAND_OVER_KEY)?;
+    let enabled = r.boolean_or(KEY, alias)?;
     if enabled != alias && r.text(HAND_OVER_KEY).is_some() {
         let why = format!(
             "this contradicts {HAND_OVER_KEY}={alias}, the former name of the same setting; remove {HAND_OVER_KEY}"
@@ -407,43 +407,20 @@ fn leadership_transfer(r: &Reader) -> Result<bool, ConfigError> {
     Ok(enabled)
 }
 
-/// Reads `initLimit` or `syncLimit`, in ticks. Both are required in ensemble mode.
-fn tick_limit(r: &Reader, mode: &Mode, key: &'static str) -> Result<u64, ConfigError> {
-    let ticks = r.count(key, 0, 0, "10")?;
-    if matches!(mode, Mode::Ensemble { .. }) && ticks == 0 {
-        let remedy =
-            "an ensemble needs it; write for example initLimit=10 and syncLimit=5, in ticks";
-        return Err(r.missing(key, remedy));
-    }
-    Ok(ticks)
-}
-
 fn election_bind_attempts(r: &Reader) -> Result<Option<u32>, ConfigError> {
-    let attempts = r.at_least("electionPortBindRetry", 3, 0, Fallback::Default)?;
+    let attempts = r.count("electionPortBindRetry")?;
     Ok(u32::try_from(attempts).ok().filter(|n| *n != 0))
 }
 
-fn leader_connect_delay(r: &Reader) -> Result<Duration, ConfigError> {
-    const KEY: &str = "leaderConnectDelayDuringRetryMs";
-    r.at_least(KEY, 100, 1, Fallback::Minimum).map(ms)
-}
-
-/// Reads `observerMasterPort`. Values below 1 disable the port.
-fn observer_master_port(r: &Reader) -> Result<Option<u16>, ConfigError> {
-    const KEY: &str = "observerMasterPort";
-    let port = r.int(KEY, 0, i64::from(i32::MIN)..=65_535, "2191")?;
-    Ok(u16::try_from(port).ok().filter(|port| *port != 0))
-}
-
 fn handshake_timeout(r: &Reader, tick_ms: u64, sync_limit: u64) -> Result<Duration, ConfigError> {
-    let own = r.count_or_off("quorumCnxnTimeoutMs", -1, "10000")?;
+    let own = r.count_or_off("quorumCnxnTimeoutMs")?;
     let default = tick_ms.saturating_mul(sync_limit).max(1);
     Ok(ms(own.unwrap_or(default)))
 }
 
 fn backlog(r: &Reader) -> Result<u32, ConfigError> {
     // As in Java, a backlog below 1 selects the default.
-    let value = r.count_or_off("clientPortListenBacklog", -1, "128")?;
+    let value = r.count_or_off("clientPortListenBacklog")?;
     Ok(value.map_or(DEFAULT_BACKLOG, |n| u32::try_from(n).unwrap_or(u32::MAX)))
 }
 

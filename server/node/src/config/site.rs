@@ -6,15 +6,15 @@ use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
 use quorate_admin::ADMIN_PORT;
+use quorate_config::parser::passwords::{FILE_LEN_MAX, parse_site_secret};
+use quorate_config::parser::{ConfigError, Reader, comma_list};
 use zk_wire::Sid;
 use zk_wire::membership::{HostPort, Membership, Role, ServerSpec};
 
-use super::error::ConfigError;
 use super::files::{read_at_most, replace};
 use super::identity::PodIdentity;
 use super::joining::{self, CLIENT_PORT, check_host};
 use super::members_file;
-use super::reader::{Reader, comma_list};
 
 const SECRET_KEY: &str = "quorate.site.secretFile";
 const SEEDS_KEY: &str = "quorate.site.seeds";
@@ -23,9 +23,6 @@ const ADMIN_PORT_PREFIX: &str = "quorate.site.adminPort.";
 
 /// Maximum number of seeds, all of which are queried concurrently.
 const SEEDS_MAX: usize = 64;
-
-/// Maximum size of the shared secret, in bytes.
-const SECRET_LEN_MAX: u64 = 4096;
 
 /// The marker file in the data directory that keeps a fenced server from starting. It contains the reason.
 const HALTED_FILE: &str = "quorate.halted";
@@ -92,13 +89,12 @@ impl SiteSettings {
     /// # Errors
     /// Fails with a message if the file is unreadable, empty or too long.
     pub fn read_secret(&self) -> Result<Vec<u8>, String> {
-        let problem = match read_at_most(&self.secret_file, SECRET_LEN_MAX + 1) {
+        let problem = match read_at_most(&self.secret_file, FILE_LEN_MAX + 1) {
             Err(e) => e.to_string(),
-            Ok(raw) if raw.len() as u64 > SECRET_LEN_MAX => {
-                format!("it has more than {SECRET_LEN_MAX} bytes")
-            }
-            Ok(raw) if raw.trim_ascii_end().is_empty() => "it is empty".to_owned(),
-            Ok(raw) => return Ok(raw.trim_ascii_end().to_vec()),
+            Ok(raw) => match parse_site_secret(&raw) {
+                Ok(secret) => return Ok(secret.to_vec()),
+                Err(e) => e.to_string(),
+            },
         };
         Err(format!(
             "this server's site secret is missing: {}: {problem}; give all sites the same secret",

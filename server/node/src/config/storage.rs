@@ -3,17 +3,12 @@
 //! Mirrors `ZKDatabase`, `FilePadding` and `PurgeTxnLog` of Apache ZooKeeper 3.9, including their handling of
 //! out-of-range values.
 
-use zk_core::config::COMMITTED_LOG_LEN;
-
-use super::error::ConfigError;
-use super::reader::{Fallback, Reader, to_usize};
-
-/// The minimum number of snapshots that purging keeps.
-const RETAIN_MIN: i64 = 3;
+use quorate_config::keys;
+use quorate_config::parser::{ConfigError, Reader, to_usize};
 
 /// Reads `snapSizeLimitInKb` and converts it to bytes. Returns [`u64::MAX`] if the limit is disabled.
 pub(super) fn snap_bytes(r: &Reader) -> Result<u64, ConfigError> {
-    let kb = r.count_or_off("snapSizeLimitInKb", 4_194_304, "4194304")?;
+    let kb = r.count_or_off("snapSizeLimitInKb")?;
     Ok(kb.map_or(u64::MAX, |n| n.saturating_mul(1024)))
 }
 
@@ -23,32 +18,22 @@ pub(super) fn history_len(r: &Reader) -> Result<usize, ConfigError> {
     if r.text("commitLogCount").is_none() {
         return Ok(usize::MAX);
     }
-    let low = u32::try_from(COMMITTED_LOG_LEN).unwrap_or(u32::MAX);
-    let len = r.at_least("commitLogCount", low.into(), low, Fallback::Minimum)?;
+    let len = r.count("commitLogCount")?;
     Ok(to_usize(len))
-}
-
-/// Reads `leader.maxConcurrentSnapSyncs`, the number of snapshots in progress at which observers wait for theirs.
-pub(super) fn concurrent_snapshots(r: &Reader) -> Result<usize, ConfigError> {
-    let default = zk_core::HistoryLimits::default().concurrent_snapshots as u64;
-    let key = "leader.maxConcurrentSnapSyncs";
-    Ok(to_usize(r.at_least(key, default, 1, Fallback::Minimum)?))
 }
 
 /// Reads `preAllocSize` and converts it from KiB to bytes.
 pub(super) fn preallocate_bytes(r: &Reader) -> Result<u64, ConfigError> {
-    let kb = r.int_or_fallback("preAllocSize", 65_536, 0..=i64::MAX, Fallback::Minimum)?;
-    Ok(kb.unsigned_abs().saturating_mul(1024))
+    let kb = r.count("preAllocSize")?;
+    Ok(kb.saturating_mul(1024))
 }
 
 /// Reads `snapshotSizeFactor`. Returns `None` for a negative value, which disables synchronizing learners from the
 /// on-disk log.
 pub(super) fn diff_factor(r: &Reader) -> Option<f64> {
     const KEY: &str = "snapshotSizeFactor";
-    let default = zk_storage::DIFF_FACTOR;
-    let Some(text) = r.text(KEY) else {
-        return Some(default);
-    };
+    let default = keys::default_text(KEY);
+    let text = r.text_or_default(KEY);
     match text.parse::<f64>() {
         Ok(factor) if factor < 0.0 => None,
         Ok(factor) if factor <= 1.0 => Some(factor),
@@ -56,17 +41,16 @@ pub(super) fn diff_factor(r: &Reader) -> Option<f64> {
             r.warn(format!(
                 "{KEY}={text}: this is not a number up to 1; using {default}"
             ));
-            Some(default)
+            default.parse().ok()
         }
     }
 }
 
 /// Reads `autopurge.snapRetainCount`. Returns `None` if `autopurge.purgeInterval` disables purging.
 pub(super) fn retention(r: &Reader) -> Result<Option<usize>, ConfigError> {
-    let interval = r.count_or_off("autopurge.purgeInterval", 0, "1")?;
-    let all = RETAIN_MIN..=i64::MAX;
-    let retain = r.int_or_fallback("autopurge.snapRetainCount", 3, all, Fallback::Minimum)?;
-    Ok(interval.map(|_| to_usize(retain.unsigned_abs())))
+    let interval = r.count_or_off("autopurge.purgeInterval")?;
+    let retain = r.count("autopurge.snapRetainCount")?;
+    Ok(interval.map(|_| to_usize(retain)))
 }
 
 #[cfg(test)]

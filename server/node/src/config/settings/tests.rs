@@ -52,6 +52,14 @@ fn defaults_are_those_of_apache() {
     );
     assert_eq!(s.data_dir, s.data_log_dir);
     // The simulator starts from these defaults.
+    assert_eq!(s.suspension_limits, HoldSettings::default());
+    assert_eq!(s.node_settings, NodeSettings::default());
+    assert_eq!(
+        s.heartbeat_timeout_ms,
+        zk_core::config::HEARTBEAT_TIMEOUT_MS
+    );
+    let history = zk_core::HistoryLimits::default();
+    assert_eq!(s.concurrent_snapshots, history.concurrent_snapshots);
     let policy = zk_disk::RecoveryPolicy::default();
     assert_eq!(s.create_database, policy.db_autocreate);
     assert_eq!(s.vote_after_data_loss, policy.vote_after_data_loss);

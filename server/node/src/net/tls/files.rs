@@ -182,7 +182,7 @@ impl Store {
             false => file.path.clone(),
         };
         let password = match &file.password {
-            Some(StorePassword::Given(password)) => Some(password.clone()),
+            Some(StorePassword::Given(password)) => Some(Secret(password.clone())),
             Some(StorePassword::File(path)) => {
                 let file = read_file(path.clone(), PASSWORD_LEN_MAX)?;
                 let text = decode_text(&file.raw);

@@ -18,7 +18,7 @@ fn file(family: &'static str, path: PathBuf, password: &str) -> StoreFile {
         setting_prefix: family,
         path,
         kind: None,
-        password: Some(StorePassword::Given(Secret(password.into()))),
+        password: Some(StorePassword::Given(password.into())),
     }
 }
 

@@ -6,10 +6,9 @@
 
 use std::path::{Path, PathBuf};
 
-use zk_core::Secret;
-
 use super::super::error::ConfigError;
 use super::super::reader::Reader;
+use super::super::secrets::HIDDEN;
 
 /// The format of a key or trust store, as declared by its `type` key or file extension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,12 +20,22 @@ pub enum StoreKind {
 }
 
 /// The source of the password of a key or trust store.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub enum StorePassword {
     /// The password given directly in the `password` key.
-    Given(Secret),
+    Given(String),
     /// The file named by `passwordPath`. It is read whenever the store is, so both can be rotated together.
     File(PathBuf),
+}
+
+/// Hides the password, to keep it out of logs.
+impl std::fmt::Debug for StorePassword {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Given(_) => write!(f, "Given({HIDDEN})"),
+            Self::File(path) => write!(f, "File({path:?})"),
+        }
+    }
 }
 
 /// The location, format and password of a key store or trust store.
@@ -69,12 +78,14 @@ pub(super) fn store(
         Some(path) => {
             // Read the password file now, so that an unreadable file is reported before the server starts or modifies
             // anything.
-            std::fs::read(&path).map_err(ConfigError::io(&path, "read the password"))?;
+            r.files
+                .check_readable(&path)
+                .map_err(ConfigError::io(&path, "read the password"))?;
             Some(StorePassword::File(path))
         }
         None => {
             let given = r.text(&key("password")).map(str::to_owned);
-            given.map(|text| StorePassword::Given(Secret(text)))
+            given.map(StorePassword::Given)
         }
     };
     Ok(Some(StoreFile {
@@ -86,7 +97,7 @@ pub(super) fn store(
 }
 
 /// Returns the error message for an unsupported BCFKS (Bouncy Castle) store, including the command to convert it.
-pub(crate) fn bcfks_unsupported_message(path: &Path) -> String {
+pub fn bcfks_unsupported_message(path: &Path) -> String {
     let path = path.display();
     format!(
         "BCFKS stores are not supported; convert it to PKCS#12: keytool -importkeystore -srckeystore {path} \
@@ -146,7 +157,8 @@ mod tests {
     fn the_file_of_a_password_wins_and_must_be_there() {
         let lines = "ssl.keyStore.location=a.jks\nssl.keyStore.password=one\n";
         let given = read(lines).unwrap().unwrap().password;
-        assert_eq!(given, Some(StorePassword::Given(Secret("one".into()))));
+        assert_eq!(given, Some(StorePassword::Given("one".into())));
+        assert_eq!(format!("{given:?}"), "Some(Given((hidden)))");
         let file = tempfile::NamedTempFile::new().unwrap();
         let path = |at: &Path| format!("{lines}ssl.keyStore.passwordPath={}\n", at.display());
         let found = read(&path(file.path())).unwrap().unwrap().password;

@@ -13,7 +13,7 @@ pub(super) fn quotes_hint(value: &str) -> Option<&'static str> {
 }
 
 /// Returns a hint if `value` has surrounding quotes, a trailing semicolon, a trailing comment or unusual white space.
-pub(super) fn typo_hint(value: &str) -> Option<&'static str> {
+pub fn typo_hint(value: &str) -> Option<&'static str> {
     if let Some(quotes) = quotes_hint(value) {
         return Some(quotes);
     }

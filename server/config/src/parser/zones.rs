@@ -28,7 +28,7 @@ impl Zones {
     ///
     /// # Errors
     /// Fails if a zone name or server id is invalid.
-    pub(super) fn read(r: &Reader) -> Result<Self, ConfigError> {
+    pub fn read(r: &Reader) -> Result<Self, ConfigError> {
         let own = r
             .text(OWN_ZONE_KEY)
             .map(|name| validate_name(r, OWN_ZONE_KEY, name))
@@ -71,7 +71,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::JvmFlags;
+    use crate::parser::JvmFlags;
 
     fn zones(text: &str) -> Result<Zones, ConfigError> {
         Zones::read(&Reader::new(

@@ -10,8 +10,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::{Reader, scope};
-use crate::config::error::ConfigError;
-use crate::config::keys::Scope;
+use crate::keys::{self, Integer, OutOfRange, Scope};
+use crate::parser::error::ConfigError;
 
 /// The prefix of Quorate-specific keys.
 const QUORATE_PREFIX: &str = "quorate.";
@@ -28,18 +28,47 @@ const SECURITY_SWITCH_PREFIXES: [&str; 7] = [
     "ssl.",
 ];
 
-/// The replacement for a number that is below its allowed range.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::config) enum Fallback {
-    /// Use the minimum of the allowed range.
-    Minimum,
-    /// Use the key's default value.
-    Default,
-}
-
 impl Reader {
+    /// Reads an integer, with the default and the range that `key` declares.
+    ///
+    /// # Errors
+    /// Fails if the value is malformed or out of range, unless Apache tolerates that for this key.
+    pub fn int(&self, key: &str) -> Result<i64, ConfigError> {
+        self.int_or(key, keys::integer(key).default)
+    }
+
+    /// Like [`Self::int`], for a default that depends on other keys.
+    ///
+    /// # Errors
+    /// As for [`Self::int`].
+    pub fn int_or(&self, key: &str, default: i64) -> Result<i64, ConfigError> {
+        let Integer {
+            min,
+            max,
+            out_of_range,
+            ..
+        } = keys::integer(key);
+        let if_low = match out_of_range {
+            OutOfRange::Refuse(example) => {
+                return self.strict_int(key, default, min..=max, example);
+            }
+            OutOfRange::Raise => min,
+            OutOfRange::Reset => default,
+        };
+        let value = self.number(key, default, &default.to_string())?;
+        let (fault, used) = if value > max {
+            ("too high", default)
+        } else if value < min {
+            ("too low", if_low)
+        } else {
+            return Ok(value);
+        };
+        self.warn(format!("{key}={value}: {fault}; using {used}"));
+        Ok(used)
+    }
+
     /// Reads an integer, and fails if it is outside `range`.
-    pub(in crate::config) fn int(
+    fn strict_int(
         &self,
         key: &str,
         default: i64,
@@ -66,70 +95,29 @@ impl Reader {
         Err(self.invalid(key, why))
     }
 
-    /// Reads an integer, and replaces an out-of-range value as Apache does, with a warning. A value below `range` is
-    /// replaced according to `fallback`. A value above `range` overflows the Java type and yields the default.
-    pub(in crate::config) fn int_or_fallback(
-        &self,
-        key: &str,
-        default: i64,
-        range: RangeInclusive<i64>,
-        fallback: Fallback,
-    ) -> Result<i64, ConfigError> {
-        let value = self.number(key, default, &default.to_string())?;
-        if range.contains(&value) {
-            return Ok(value);
-        }
-        let (fault, used) = if value > *range.end() {
-            ("too high", default)
-        } else if fallback == Fallback::Minimum {
-            ("too low", *range.start())
-        } else {
-            ("too low", default)
-        };
-        self.warn(format!("{key}={value}: {fault}; using {used}"));
-        Ok(used)
-    }
-
-    /// Like `int_or_fallback`, for the range from `low` to `i32::MAX`.
-    pub(in crate::config) fn at_least(
-        &self,
-        key: &str,
-        default: u64,
-        low: u32,
-        fallback: Fallback,
-    ) -> Result<u64, ConfigError> {
-        let default = i64::try_from(default).unwrap_or(i64::MAX);
-        let range = i64::from(low)..=i64::from(i32::MAX);
-        let value = self.int_or_fallback(key, default, range, fallback)?;
-        Ok(value.unsigned_abs())
-    }
-
-    /// Reads a non-negative integer, and fails if it is below `min`.
-    pub(in crate::config) fn count(
-        &self,
-        key: &str,
-        default: u64,
-        min: u64,
-        example: &str,
-    ) -> Result<u64, ConfigError> {
-        let signed = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
-        let value = self.int(key, signed(default), signed(min)..=i64::MAX, example)?;
-        Ok(value.unsigned_abs())
+    /// Reads an integer whose declared range has no negative values.
+    ///
+    /// # Errors
+    /// As for [`Self::int`].
+    pub fn count(&self, key: &str) -> Result<u64, ConfigError> {
+        debug_assert!(keys::integer(key).min >= 0, "{key} can be negative");
+        Ok(self.int(key)?.unsigned_abs())
     }
 
     /// Reads an integer. Zero and negative values yield `None`, meaning disabled.
-    pub(in crate::config) fn count_or_off(
-        &self,
-        key: &str,
-        default: i64,
-        example: &str,
-    ) -> Result<Option<u64>, ConfigError> {
-        let value = self.int(key, default, i64::MIN..=i64::MAX, example)?;
-        Ok(u64::try_from(value).ok().filter(|n| *n != 0))
+    ///
+    /// # Errors
+    /// As for [`Self::int`].
+    pub fn count_or_off(&self, key: &str) -> Result<Option<u64>, ConfigError> {
+        Ok(u64::try_from(self.int(key)?).ok().filter(|n| *n != 0))
     }
 
     /// Reads a fraction. A value outside the range 0 to 1 is clamped with a warning.
-    pub(in crate::config) fn ratio(&self, key: &str, default: f64) -> Result<f64, ConfigError> {
+    ///
+    /// # Errors
+    /// Fails if the value is not a number.
+    pub fn ratio(&self, key: &str) -> Result<f64, ConfigError> {
+        let default = keys::default_fraction(key);
         let Some(text) = self.text(key) else {
             return Ok(default);
         };
@@ -149,15 +137,28 @@ impl Reader {
         Ok(used)
     }
 
-    /// Reads a TCP port. Returns `None` if the key is unset or 0.
-    pub(in crate::config) fn port(&self, key: &str) -> Result<Option<u16>, ConfigError> {
-        let value = self.int(key, 0, 0..=65535, "2181")?;
+    /// Reads a TCP port. Returns `None` for a value below 1.
+    ///
+    /// # Errors
+    /// As for [`Self::int`].
+    pub fn port(&self, key: &str) -> Result<Option<u16>, ConfigError> {
+        let value = self.int(key)?;
         Ok(u16::try_from(value).ok().filter(|p| *p != 0))
     }
 
-    /// Reads a case-insensitive boolean. An invalid value is an error, except in Apache's non-security system
-    /// properties, where it means `false` as in Java.
-    pub(in crate::config) fn boolean(&self, key: &str, default: bool) -> Result<bool, ConfigError> {
+    /// Reads a case-insensitive boolean.
+    ///
+    /// # Errors
+    /// Fails on an invalid value, except in Apache's non-security system properties, where it means `false` as in Java.
+    pub fn boolean(&self, key: &str) -> Result<bool, ConfigError> {
+        self.boolean_or(key, keys::default_boolean(key))
+    }
+
+    /// Like [`Self::boolean`], for a default that depends on other keys.
+    ///
+    /// # Errors
+    /// As for [`Self::boolean`].
+    pub fn boolean_or(&self, key: &str, default: bool) -> Result<bool, ConfigError> {
         let Some(text) = self.non_empty_text(key, "true or false") else {
             return Ok(default);
         };
@@ -219,12 +220,13 @@ impl Reader {
     }
 }
 
-pub(in crate::config) fn ms(n: u64) -> Duration {
+/// Converts milliseconds to a duration.
+pub fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
 /// Converts a count to `usize`, saturating.
-pub(in crate::config) fn to_usize(n: u64) -> usize {
+pub fn to_usize(n: u64) -> usize {
     usize::try_from(n).unwrap_or(usize::MAX)
 }
 
@@ -238,7 +240,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::JvmFlags;
+    use crate::parser::JvmFlags;
 
     fn reader(text: &str) -> Reader {
         Reader::new(Path::new("zoo.cfg"), text, &JvmFlags::default())
@@ -246,11 +248,10 @@ mod tests {
 
     /// Asserts that `line` yields `expected`, with a warning exactly if the value was replaced.
     #[track_caller]
-    fn check(line: &str, default: i64, low: i64, instead: Fallback, expected: i64) {
+    fn check(line: &str, expected: i64) {
         let r = reader(line);
         let (key, value) = line.split_once('=').unwrap();
-        let range = low..=i64::from(i32::MAX);
-        let found = r.int_or_fallback(key, default, range, instead).unwrap();
+        let found = r.int(key).unwrap();
         assert_eq!(found, expected, "{line}");
         let warnings = r.check_unread_keys().unwrap();
         if value.parse::<i64>() == Ok(expected) {
@@ -264,18 +265,12 @@ mod tests {
 
     #[test]
     fn numbers_are_corrected_and_named() {
-        check("snapCount=7", 100_000, 2, Fallback::Minimum, 7);
-        check("snapCount=1", 100_000, 2, Fallback::Minimum, 2);
-        check("snapCount=-1", 100_000, 2, Fallback::Default, 100_000);
-        check(
-            "snapCount=9999999999",
-            100_000,
-            2,
-            Fallback::Minimum,
-            100_000,
-        );
-        check("snapCount=ten", 100_000, 2, Fallback::Minimum, 100_000);
-        let hexadecimal = reader("snapCount=0X10").at_least("snapCount", 9, 2, Fallback::Minimum);
+        check("snapCount=7", 7);
+        check("snapCount=1", 2);
+        check("cnxTimeout=-1", 5000);
+        check("snapCount=9999999999", 100_000);
+        check("snapCount=ten", 100_000);
+        let hexadecimal = reader("snapCount=0X10").count("snapCount");
         assert_eq!(hexadecimal.unwrap(), 16);
     }
 
@@ -290,7 +285,7 @@ mod tests {
         ] {
             let r = reader(line);
             let (key, _) = line.split_once('=').unwrap();
-            let said = r.int(key, 1, 1..=i64::MAX, "1").unwrap_err().to_string();
+            let said = r.int(key).unwrap_err().to_string();
             assert!(said.contains(&format!("zoo.cfg:1: {line}: ")), "{said}");
         }
         let quoted = reader("clientPort=\"2181\"").port("clientPort");
@@ -303,7 +298,7 @@ mod tests {
         let flag = |line: &str| {
             let r = reader(line);
             let (key, _) = line.split_once('=').unwrap();
-            let found = r.boolean(key, true).map_err(|e| e.to_string())?;
+            let found = r.boolean_or(key, true).map_err(|e| e.to_string())?;
             Ok::<_, String>((found, r.check_unread_keys().unwrap().join("\n")))
         };
         assert_eq!(flag("enforceQuota=TRUE"), Ok((true, String::new())));
@@ -324,7 +319,7 @@ mod tests {
     fn parts_beyond_the_whole_are_the_whole() {
         let ratio = |value: &str| {
             let r = reader(&format!("connection_throttle_drop_increase={value}"));
-            r.ratio("connection_throttle_drop_increase", 0.02)
+            r.ratio("connection_throttle_drop_increase")
         };
         assert_eq!(ratio("0.5").unwrap().to_string(), "0.5");
         assert_eq!(ratio("5").unwrap().to_string(), "1");

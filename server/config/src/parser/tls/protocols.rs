@@ -83,11 +83,10 @@ fn version(name: &str) -> Option<TlsVersion> {
 
 fn versions(r: &Reader, prefix: &str) -> Result<Vec<TlsVersion>, ConfigError> {
     let protocol = &format!("{prefix}.protocol");
-    let only = match r.text(protocol) {
-        None => "TLSv1.3,TLSv1.2",
-        Some(name) if name.eq_ignore_ascii_case("TLS") => "TLSv1.3,TLSv1.2",
-        Some(name) if version(name).is_some() => name,
-        Some(_) => return Err(r.invalid(protocol, "write TLSv1.3 or TLSv1.2")),
+    let only = match r.text_or_default(protocol) {
+        name if name.eq_ignore_ascii_case("TLS") => "TLSv1.3,TLSv1.2",
+        name if version(name).is_some() => name,
+        _ => return Err(r.invalid(protocol, "write TLSv1.3 or TLSv1.2")),
     };
     let key = &format!("{prefix}.enabledProtocols");
     let (mut out, mut unknown) = (Vec::new(), Vec::new());

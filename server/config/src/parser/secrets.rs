@@ -33,7 +33,7 @@ pub(crate) fn is_secret(key: &str) -> bool {
 }
 
 /// Returns `value` for display: fully hidden if `key` is secret, otherwise with embedded secrets masked.
-pub(crate) fn masked_value(key: &str, value: &str) -> String {
+pub fn masked_value(key: &str, value: &str) -> String {
     if is_secret(key) && !value.is_empty() {
         return HIDDEN.to_owned();
     }
@@ -46,7 +46,7 @@ pub(crate) fn masked(text: &str) -> String {
 }
 
 /// Redacts a properties file line by line. A comment that mentions a secret is hidden entirely.
-pub(crate) fn masked_file(text: &str) -> String {
+pub fn masked_file(text: &str) -> String {
     let spans = properties::parse_with_end_lines(text);
     let mut secrets = spans.iter().filter(|(p, _)| is_secret(&p.key)).peekable();
     let mut out = Vec::new();
@@ -145,7 +145,7 @@ fn mask_url_credentials(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::keys;
+    use crate::keys;
 
     #[test]
     fn of_all_keys_these_are_secrets() {

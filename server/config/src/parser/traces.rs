@@ -19,7 +19,10 @@ pub struct TraceSettings {
 }
 
 /// Reads the tracing settings. Returns `None` if `quorate.traces.endpoint` is not set.
-pub(super) fn read(r: &Reader) -> Result<Option<TraceSettings>, ConfigError> {
+///
+/// # Errors
+/// Fails if a value is invalid, or needs a key that is not set.
+pub fn read(r: &Reader) -> Result<Option<TraceSettings>, ConfigError> {
     let ratio = r.text(RATIO).map(str::parse).transpose();
     let ratio: Option<Ratio> =
         ratio.map_err(|e: ParseRatioError| r.invalid(RATIO, e.to_string()))?;
@@ -48,7 +51,7 @@ mod tests {
     use std::path::{Path, PathBuf};
 
     use super::*;
-    use crate::config::JvmFlags;
+    use crate::parser::JvmFlags;
 
     fn settings(text: &str) -> Result<Option<TraceSettings>, String> {
         let reader = Reader::new(Path::new("zoo.cfg"), text, &JvmFlags::default());
@@ -61,7 +64,7 @@ mod tests {
         let on = settings("quorate.traces.endpoint=http://collector:4318")
             .unwrap()
             .unwrap();
-        assert_eq!(on.ratio, Ratio::HUNDREDTH);
+        assert_eq!(on.ratio, crate::keys::default_text(RATIO).parse().unwrap());
         assert_eq!(
             on.collector.endpoint().uri(),
             "http://collector:4318/v1/traces"

@@ -8,6 +8,7 @@ use zk_wire::membership::Membership;
 
 use super::error::ConfigError;
 use super::reader::Reader;
+use crate::keys;
 
 const ENABLED: &str = "multiAddress.enabled";
 const CHECK: &str = "multiAddress.reachabilityCheckEnabled";
@@ -25,7 +26,10 @@ pub struct MultiAddress {
 
 impl MultiAddress {
     /// Reads the `multiAddress.*` keys.
-    pub(super) fn read(r: &Reader) -> Result<Self, ConfigError> {
+    ///
+    /// # Errors
+    /// Fails if a value is invalid.
+    pub fn read(r: &Reader) -> Result<Self, ConfigError> {
         let values = r.with_prefix("multiAddress.");
         let value = |key: &str| {
             let mut values = values.iter();
@@ -33,26 +37,30 @@ impl MultiAddress {
                 values.find(|(rest, _)| key.strip_prefix("multiAddress.") == Some(*rest))?;
             Some(value.value.as_str()).filter(|value| !value.is_empty())
         };
-        let flag = |key: &str, default: bool| match value(key) {
-            None => Ok(default),
+        let flag = |key: &str| match value(key) {
+            None => Ok(keys::default_boolean(key)),
             Some(text) if text.eq_ignore_ascii_case("true") => Ok(true),
             Some(text) if text.eq_ignore_ascii_case("false") => Ok(false),
             Some(_) => Err(r.invalid(key, "write true or false")),
         };
-        let ms = value(TIMEOUT).unwrap_or("1000").parse::<u32>().ok();
+        let ms = value(TIMEOUT).unwrap_or(keys::default_text(TIMEOUT));
+        let ms = ms.parse::<u32>().ok();
         let ms = ms.filter(|ms| *ms > 0);
         let ms = ms.ok_or_else(|| {
             r.invalid(TIMEOUT, "this is not a time in ms; write for example 1000")
         })?;
-        let (enabled, checks) = (flag(ENABLED, false)?, flag(CHECK, true)?);
+        let (enabled, checks) = (flag(ENABLED)?, flag(CHECK)?);
         Ok(Self {
             enabled,
             reachability_timeout: (enabled && checks).then(|| Duration::from_millis(ms.into())),
         })
     }
 
-    /// Rejects a member with multiple addresses unless `multiAddress.enabled` is set, as Apache does.
-    pub(super) fn check(self, r: &Reader, members: &Membership) -> Result<Self, ConfigError> {
+    /// Checks these settings against the membership.
+    ///
+    /// # Errors
+    /// Fails, as Apache does, if a member has multiple addresses and `multiAddress.enabled` is not set.
+    pub fn check(self, r: &Reader, members: &Membership) -> Result<Self, ConfigError> {
         match members.first_multi_address_server() {
             Some(sid) if !self.enabled => Err(r.contradiction(format!(
                 "server.{sid} has several addresses; add {ENABLED}=true, here and on the other servers"
@@ -67,7 +75,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::JvmFlags;
+    use crate::parser::JvmFlags;
 
     fn read(text: &str, line: &str) -> Result<MultiAddress, String> {
         let r = Reader::new(Path::new("zoo.cfg"), text, &JvmFlags::default());

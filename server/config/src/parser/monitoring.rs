@@ -1,14 +1,17 @@
-//! Settings for the admin port, the four-letter words and the metrics provider.
+//! Settings for the admin port, the four-letter words, the metrics provider and the log levels.
 //!
 //! Mirrors `JettyAdminServer`, `FourLetterCommands` and `MetricsProviderBootstrap` of Apache ZooKeeper 3.9.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use quorate_telemetry::{Levels, ParseLevelsError};
+
+use super::address::{BindAddress, address, bind};
 use super::error::ConfigError;
-use super::listeners::{BindAddress, address, bind};
-use super::reader::{Fallback, Reader, comma_list, ms};
+use super::reader::{Reader, comma_list, ms};
 use super::tls::{self, AdminHttps, TlsSettings};
+use crate::keys;
 
 /// Settings of the HTTP admin port.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,11 +71,7 @@ pub enum MetricsProvider {
 }
 
 /// Reads `4lw.commands.whitelist`. Always adds `srvr`, and adds `isro` if read-only mode is enabled.
-pub(super) fn whitelist(
-    r: &Reader,
-    read_only_mode: bool,
-    keeper_extensions: bool,
-) -> BTreeSet<String> {
+pub fn whitelist(r: &Reader, read_only_mode: bool, keeper_extensions: bool) -> BTreeSet<String> {
     // ClickHouse Keeper answers these two by default.
     let default = if keeper_extensions { "apiv,ftfl" } else { "" };
     let text = r.text("4lw.commands.whitelist").unwrap_or(default);
@@ -85,39 +84,36 @@ pub(super) fn whitelist(
 }
 
 /// Reads the admin port settings. Returns `None` if `admin.enableServer=false`.
-pub(super) fn admin(r: &Reader) -> Result<Option<AdminSettings>, ConfigError> {
-    let port = r.int("admin.serverPort", 8080, 0..=65_535, "8080")?;
-    let host = address(r, "admin.serverAddress").unwrap_or("0.0.0.0");
-    let url = r.text("admin.commandURL").unwrap_or("/commands");
-    let interval = r.at_least(
-        "admin.rateLimiterIntervalInMS",
-        300_000,
-        0,
-        Fallback::Minimum,
-    )?;
+///
+/// # Errors
+/// Fails if a value is invalid, or needs a key that is not set.
+pub fn admin(r: &Reader) -> Result<Option<AdminSettings>, ConfigError> {
+    let bind = listener(r, "admin.serverAddress", "admin.serverPort")?;
+    let url = r.text_or_default("admin.commandURL");
+    let interval = r.count("admin.rateLimiterIntervalInMS")?;
     // As in Apache, only the exact string `false` disables the admin server.
-    let is_off = r.text("admin.enableServer") == Some("false");
+    let is_off = r.text_or_default("admin.enableServer") == "false";
     let https = AdminHttps {
-        port_unification: r.boolean("admin.portUnification", false)?,
-        forced: r.boolean("admin.forceHttps", false)?,
-        client_certificate: r.boolean("admin.needClientAuth", false)?,
+        port_unification: r.boolean("admin.portUnification")?,
+        forced: r.boolean("admin.forceHttps")?,
+        client_certificate: r.boolean("admin.needClientAuth")?,
     };
     let settings = AdminSettings {
-        bind: bind(host, u16::try_from(port).unwrap_or(8080)),
+        bind,
         command_url: command_url(r, url)?,
-        snapshot_enabled: r.boolean("admin.snapshot.enabled", true)?,
+        snapshot_enabled: r.boolean("admin.snapshot.enabled")?,
         snapshot_interval: Duration::from_micros(interval),
-        restore_enabled: r.boolean("admin.restore.enabled", true)?,
+        restore_enabled: r.boolean("admin.restore.enabled")?,
         restore_interval: Duration::from_millis(interval),
         page_login: page_login(r)?,
         // Distrust loopback by default in operator-managed pods, where a sidecar may proxy remote requests through
         // loopback.
-        trusts_loopback: r.boolean(
+        trusts_loopback: r.boolean_or(
             "quorate.admin.trustLoopback",
             r.text_unchecked("quorate.operatorDigest").is_none(),
         )?,
         hosts: hosts(r),
-        idle_timeout: ms(r.at_least("admin.idleTimeout", 30_000, 1, Fallback::Default)?),
+        idle_timeout: ms(r.count("admin.idleTimeout")?),
         https,
         tls: match is_off {
             true => None,
@@ -127,6 +123,13 @@ pub(super) fn admin(r: &Reader) -> Result<Option<AdminSettings>, ConfigError> {
     Ok(Some(settings).filter(|_| !is_off))
 }
 
+/// Reads the address of an HTTP listener. Port 0 lets the operating system choose.
+fn listener(r: &Reader, host_key: &str, port_key: &str) -> Result<BindAddress, ConfigError> {
+    let port = r.port(port_key)?.unwrap_or(0);
+    let host = address(r, host_key).unwrap_or(keys::default_text(host_key));
+    Ok(bind(host, port))
+}
+
 fn hosts(r: &Reader) -> Vec<String> {
     let text = r.text("quorate.admin.hosts").unwrap_or_default();
     comma_list(text).map(str::to_ascii_lowercase).collect()
@@ -134,10 +137,10 @@ fn hosts(r: &Reader) -> Vec<String> {
 
 fn page_login(r: &Reader) -> Result<PageLogin, ConfigError> {
     const KEY: &str = "quorate.page.login";
-    match r.text(KEY) {
-        None | Some("optional") => Ok(PageLogin::Optional),
-        Some("required") => Ok(PageLogin::Required),
-        Some(_) => Err(r.invalid(KEY, "write optional or required")),
+    match r.text_or_default(KEY) {
+        "optional" => Ok(PageLogin::Optional),
+        "required" => Ok(PageLogin::Required),
+        _ => Err(r.invalid(KEY, "write optional or required")),
     }
 }
 
@@ -154,24 +157,62 @@ fn command_url(r: &Reader, url: &str) -> Result<String, ConfigError> {
 }
 
 /// Reads the `metricsProvider.*` keys.
-pub(super) fn metrics(r: &Reader) -> Result<MetricsProvider, ConfigError> {
+///
+/// # Errors
+/// Fails if the port is invalid or the provider is unknown.
+pub fn metrics(r: &Reader) -> Result<MetricsProvider, ConfigError> {
     let key = "metricsProvider.className";
-    let port = r.int("metricsProvider.httpPort", 7000, 0..=65_535, "7000")?;
-    let host = address(r, "metricsProvider.httpHost").unwrap_or("0.0.0.0");
+    let bind = listener(r, "metricsProvider.httpHost", "metricsProvider.httpPort")?;
     match r.text(key) {
         None | Some("org.apache.zookeeper.metrics.impl.DefaultMetricsProvider") => {
             Ok(MetricsProvider::Default)
         }
         Some("org.apache.zookeeper.metrics.impl.NullMetricsProvider") => Ok(MetricsProvider::Null),
         Some("org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider") => {
-            Ok(MetricsProvider::Prometheus {
-                bind: bind(host, u16::try_from(port).unwrap_or(7000)),
-            })
+            Ok(MetricsProvider::Prometheus { bind })
         }
         Some(_) => Err(r.invalid(
             key,
             "write org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider, or remove \
              the line for the default",
         )),
+    }
+}
+
+/// Reads `quorate.log.level`.
+///
+/// # Errors
+/// Fails if the value is not a list of log levels.
+pub fn log_levels(r: &Reader) -> Result<Option<Levels>, ConfigError> {
+    const KEY: &str = "quorate.log.level";
+    let levels = r.text(KEY).map(str::parse).transpose();
+    levels.map_err(|e: ParseLevelsError| r.invalid(KEY, e.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::parser::JvmFlags;
+
+    #[test]
+    fn a_level_that_is_none_is_named() {
+        let read = |text: &str| {
+            let text = format!("quorate.log.level={text}");
+            let reader = Reader::new(Path::new("zoo.cfg"), &text, &JvmFlags::default());
+            log_levels(&reader).map_err(|e| e.to_string())
+        };
+        let levels = read("warn,zk_core=debug").unwrap().unwrap();
+        assert_eq!(levels.to_string(), "warn,zk_core=debug");
+        assert_eq!(read(""), Ok(None));
+        let why = read("warn,zk_core=debgu").unwrap_err();
+        for expected in [
+            "quorate.log.level",
+            "\"zk_core=debgu\"",
+            "write for example",
+        ] {
+            assert!(why.contains(expected), "{why}");
+        }
     }
 }

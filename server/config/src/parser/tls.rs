@@ -9,20 +9,18 @@ mod store;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use super::address::{BindAddress, address, bind};
 use super::error::ConfigError;
-use super::listeners::{BindAddress, address, bind};
 use super::reader::{Reader, ms};
+use crate::keys;
 
 use store::store;
 
 pub use protocols::{TlsProtocols, TlsVersion};
-pub(crate) use store::bcfks_unsupported_message;
+pub use store::bcfks_unsupported_message;
 pub use store::{StoreFile, StoreKind, StorePassword};
 
 const DETECTION_TIMEOUT_KEY: &str = "ssl.quorum.handshakeDetectionTimeoutMillis";
-
-/// Apache's default for [`DETECTION_TIMEOUT_KEY`].
-const DETECTION_TIMEOUT_MS: u64 = 5000;
 
 /// Whether TLS clients must present a certificate (`ssl.clientAuth`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,13 +57,12 @@ pub enum ClientHostVerification {
 }
 
 impl ClientHostVerification {
-    /// Reads the client host verification keys under `prefix` (`ssl` or `ssl.quorum`). `by_default` is Apache's default
-    /// for that prefix.
-    fn read(r: &Reader, prefix: &str, by_default: bool) -> Result<Self, ConfigError> {
-        let flag = |tail: &str, default| r.boolean(&format!("{prefix}.{tail}"), default);
-        let names = flag("hostnameVerification", true)?;
-        let hosts = flag("clientHostnameVerification", by_default)?;
-        Ok(match flag("allowReverseDnsLookup", by_default)? {
+    /// Reads the client host verification keys under `prefix` (`ssl` or `ssl.quorum`).
+    fn read(r: &Reader, prefix: &str) -> Result<Self, ConfigError> {
+        let flag = |tail: &str| r.boolean(&format!("{prefix}.{tail}"));
+        let names = flag("hostnameVerification")?;
+        let hosts = flag("clientHostnameVerification")?;
+        Ok(match flag("allowReverseDnsLookup")? {
             _ if !names || !hosts => Self::Unchecked,
             true => Self::ByName,
             false => Self::ByAddress,
@@ -131,14 +128,17 @@ pub struct AdminHttps {
 }
 
 /// Reads the TLS settings for clients. Returns `None` if no client port accepts TLS.
-pub(super) fn read(r: &Reader) -> Result<Option<TlsSettings>, ConfigError> {
+///
+/// # Errors
+/// Fails if a value is invalid, a store is not configured, or a password file is unreadable.
+pub fn read(r: &Reader) -> Result<Option<TlsSettings>, ConfigError> {
     let port = r.port("secureClientPort")?;
     let host = address(r, "secureClientPortAddress");
     if host.is_some() && port.is_none() {
         let why = "secureClientPort is missing; add secureClientPort=2281";
         return Err(r.invalid("secureClientPortAddress", why));
     }
-    let port_unification = r.boolean("client.portUnification", false)?;
+    let port_unification = r.boolean("client.portUnification")?;
     let secure_client = port.map(|port| bind(host.unwrap_or_default(), port));
     if secure_client.is_none() && !port_unification {
         if !r.with_prefix("ssl.keyStore.").is_empty() {
@@ -169,22 +169,24 @@ pub(super) fn read(r: &Reader) -> Result<Option<TlsSettings>, ConfigError> {
         revocations: revocations(r, "ssl", trust_store.as_ref())?,
         trust_store,
         client_auth,
-        client_host_verification: ClientHostVerification::read(r, "ssl", false)?,
+        client_host_verification: ClientHostVerification::read(r, "ssl")?,
         client_auth_setting: "ssl.clientAuth=need",
         protocols: TlsProtocols::read(r, "ssl")?,
-        reload: r.boolean("client.certReload", true)?,
-        detection_timeout: ms(DETECTION_TIMEOUT_MS),
+        reload: r.boolean("client.certReload")?,
+        detection_timeout: default_detection_timeout(),
         used_for_outbound: false,
     }))
 }
 
 /// Reads the TLS settings for connections between servers. Returns `None` if they use only plaintext.
-pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigError> {
-    let outbound_tls = r.boolean("sslQuorum", false)?;
-    let unification = r.boolean("portUnification", false)?;
+///
+/// # Errors
+/// Fails if a value is invalid, a store is not configured, or a password file is unreadable.
+pub fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigError> {
+    let outbound_tls = r.boolean("sslQuorum")?;
+    let unification = r.boolean("portUnification")?;
     if !outbound_tls && !unification {
-        let admin =
-            r.boolean("admin.portUnification", false)? || r.boolean("admin.forceHttps", false)?;
+        let admin = r.boolean("admin.portUnification")? || r.boolean("admin.forceHttps")?;
         if !admin && !r.with_prefix("ssl.quorum.keyStore.").is_empty() {
             r.warn(
                 "ssl.quorum.*: no effect; it needs sslQuorum, portUnification, or HTTPS on the admin port",
@@ -207,7 +209,7 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigEr
         return Err(r.invalid(cause, why));
     };
     let key = "ssl.quorum.hostnameVerification";
-    let server_host_verification = match (r.boolean(key, true)?, r.boolean("fips-mode", true)?) {
+    let server_host_verification = match (r.boolean(key)?, r.boolean("fips-mode")?) {
         (false, _) => ServerHostVerification::Unchecked,
         (true, true) if r.text(key).is_none() => ServerHostVerification::CheckedByDefault,
         (true, _) => ServerHostVerification::Checked,
@@ -223,16 +225,11 @@ pub(super) fn read_peers(r: &Reader) -> Result<Option<PeerTlsSettings>, ConfigEr
             revocations: revocations(r, "ssl.quorum", Some(&trust_store))?,
             trust_store: Some(trust_store),
             client_auth: client_auth(r, "ssl.quorum.clientAuth")?,
-            client_host_verification: ClientHostVerification::read(r, "ssl.quorum", true)?,
+            client_host_verification: ClientHostVerification::read(r, "ssl.quorum")?,
             client_auth_setting: "ssl.quorum.clientAuth=need",
             protocols: TlsProtocols::read(r, "ssl.quorum")?,
-            reload: r.boolean("sslQuorumReloadCertFiles", true)?,
-            detection_timeout: ms(r.count(
-                DETECTION_TIMEOUT_KEY,
-                DETECTION_TIMEOUT_MS,
-                1,
-                "5000",
-            )?),
+            reload: r.boolean("sslQuorumReloadCertFiles")?,
+            detection_timeout: ms(r.count(DETECTION_TIMEOUT_KEY)?),
             used_for_outbound: true,
         },
     }))
@@ -286,8 +283,8 @@ pub(super) fn read_admin(
         client_host_verification: ClientHostVerification::Unchecked,
         client_auth_setting: "admin.needClientAuth=true",
         protocols: TlsProtocols::read(r, "ssl.quorum")?,
-        reload: r.boolean("sslQuorumReloadCertFiles", true)?,
-        detection_timeout: ms(DETECTION_TIMEOUT_MS),
+        reload: r.boolean("sslQuorumReloadCertFiles")?,
+        detection_timeout: default_detection_timeout(),
         used_for_outbound: false,
     }))
 }
@@ -301,9 +298,9 @@ fn revocations(
 ) -> Result<Option<PathBuf>, ConfigError> {
     let (switch, key) = (format!("{prefix}.crl"), format!("{prefix}.crl.location"));
     let location = r.text(&key).map(PathBuf::from);
-    let pem =
-        trust_store.filter(|store| store.kind != Some(StoreKind::Java) && !store.path.is_dir());
-    match (r.boolean(&switch, location.is_some())?, location) {
+    let pem = trust_store
+        .filter(|store| store.kind != Some(StoreKind::Java) && !r.files.is_directory(&store.path));
+    match (r.boolean_or(&switch, location.is_some())?, location) {
         (false, None) => Ok(None),
         (false, Some(_)) => Err(r.invalid(
             &key,
@@ -320,10 +317,14 @@ fn revocations(
 }
 
 fn client_auth(r: &Reader, key: &str) -> Result<ClientAuth, ConfigError> {
-    match r.text(key).map(str::to_ascii_lowercase).as_deref() {
-        None | Some("need") => Ok(ClientAuth::Need),
-        Some("want") => Ok(ClientAuth::Want),
-        Some("none") => Ok(ClientAuth::None),
-        Some(_) => Err(r.invalid(key, "write need, want or none")),
+    match r.text_or_default(key).to_ascii_lowercase().as_str() {
+        "need" => Ok(ClientAuth::Need),
+        "want" => Ok(ClientAuth::Want),
+        "none" => Ok(ClientAuth::None),
+        _ => Err(r.invalid(key, "write need, want or none")),
     }
+}
+
+fn default_detection_timeout() -> Duration {
+    ms(keys::integer(DETECTION_TIMEOUT_KEY).default.unsigned_abs())
 }

@@ -119,7 +119,7 @@ pub enum ConfigError {
 
 impl ConfigError {
     /// Returns a function that wraps the I/O error of the operation `op` on `path`.
-    pub(super) fn io(path: &Path, op: &'static str) -> impl FnOnce(std::io::Error) -> Self {
+    pub fn io(path: &Path, op: &'static str) -> impl FnOnce(std::io::Error) -> Self {
         let path = path.to_owned();
         move |source| Self::Io { path, op, source }
     }

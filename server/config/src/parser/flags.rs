@@ -8,7 +8,7 @@ use std::path::Path;
 use super::env_file::{Shell, UNKNOWN};
 use super::error::ConfigError;
 use super::files::read_text;
-use super::keys::unprefixed;
+use crate::keys::unprefixed;
 
 /// The scripts in the directory of `zoo.cfg` that Apache's start scripts source, in order.
 const FILES: [&str; 2] = ["zookeeper-env.sh", "java.env"];
@@ -175,7 +175,7 @@ impl JvmFlags {
     ///
     /// # Errors
     /// Fails if a security-related property could not be evaluated and `is_set` finds no other value for its key.
-    pub(super) fn check_ignored(
+    pub fn check_ignored(
         &self,
         config: &Path,
         is_set: impl Fn(&str) -> bool,
@@ -261,7 +261,7 @@ fn unquoted(text: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::reader::Reader;
+    use crate::parser::reader::Reader;
 
     #[track_caller]
     fn check(server: &str, all: &str, expected: &[(&str, &str)]) {

@@ -17,9 +17,12 @@ pub struct AuditSettings {
 }
 
 /// Reads the audit settings. Returns `None` unless `audit.enable=true`.
-pub(super) fn read(r: &Reader) -> Result<Option<AuditSettings>, ConfigError> {
+///
+/// # Errors
+/// Fails if a value is invalid, or needs a key that is not set.
+pub fn read(r: &Reader) -> Result<Option<AuditSettings>, ConfigError> {
     const FILE: &str = "quorate.audit.file";
-    let on = r.boolean("audit.enable", false)?;
+    let on = r.boolean("audit.enable")?;
     let file = r.absolute_path(FILE, "/data/audit.log")?;
     if !on && file.is_some() {
         let why =
@@ -28,8 +31,8 @@ pub(super) fn read(r: &Reader) -> Result<Option<AuditSettings>, ConfigError> {
     }
     let settings = AuditSettings {
         file,
-        file_bytes_max: r.count("quorate.audit.fileBytesMax", 64 << 20, 65_536, "67108864")?,
-        files_max: to_usize(r.count("quorate.audit.filesMax", 10, 1, "10")?.min(1000)),
+        file_bytes_max: r.count("quorate.audit.fileBytesMax")?,
+        files_max: to_usize(r.count("quorate.audit.filesMax")?.min(1000)),
     };
     Ok(on.then_some(settings))
 }
@@ -39,7 +42,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::JvmFlags;
+    use crate::parser::JvmFlags;
 
     fn settings(text: &str) -> Result<Option<AuditSettings>, String> {
         let reader = Reader::new(Path::new("zoo.cfg"), text, &JvmFlags::default());

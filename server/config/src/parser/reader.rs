@@ -14,16 +14,17 @@ use std::path::{Path, PathBuf};
 use zk_wire::properties;
 
 use super::error::ConfigError;
+use super::files::Files;
 use super::flags::JvmFlags;
-use super::keys::{self, Scope, Support, unprefixed};
-use super::secrets;
 use super::typos::{quotes_hint, typo_hint};
+use super::{secrets, spelling};
+use crate::keys::{self, Scope, Support, unprefixed};
 
-pub(super) use numbers::{Fallback, ms, to_usize};
+pub use numbers::{ms, to_usize};
 
 /// The place where a configuration value was defined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Origin {
+enum Origin {
     /// A 1-based line number in the configuration file.
     Line(usize),
     /// A `-D` property in the named environment variable or script.
@@ -32,15 +33,17 @@ pub(super) enum Origin {
 
 /// A configuration value, with its origin and the key as spelled at that origin.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Value {
-    pub(super) origin: Origin,
-    pub(super) key: String,
-    pub(super) value: String,
+pub struct Value {
+    origin: Origin,
+    key: String,
+    /// The text of the value, which may be empty.
+    pub value: String,
 }
 
 /// The merged view of a configuration file and the `-D` properties, indexed by key without the `zookeeper.` prefix.
-pub(super) struct Reader {
+pub struct Reader {
     path: PathBuf,
+    pub(super) files: Files,
     keys: BTreeMap<String, Value>,
     /// For each key, the 1-based number of a line whose value was overridden by a different value.
     overridden: BTreeMap<String, usize>,
@@ -50,7 +53,7 @@ pub(super) struct Reader {
 
 impl Reader {
     /// Parses the file contents `text` and merges in the `-D` properties of `flags` by precedence.
-    pub(super) fn new(path: &Path, text: &str, flags: &JvmFlags) -> Self {
+    pub fn new(path: &Path, text: &str, flags: &JvmFlags) -> Self {
         let mut ranked: BTreeMap<String, (u8, Value)> = BTreeMap::new();
         let mut overridden = BTreeMap::new();
         let mut offer = |name: &str, rank: u8, value: Value| {
@@ -97,18 +100,20 @@ impl Reader {
                 .into_iter()
                 .map(|(name, (_, value))| (name, value))
                 .collect(),
+            files: Files::Local,
             overridden,
             read: RefCell::default(),
             warnings: RefCell::default(),
         }
     }
 
-    pub(super) fn path(&self) -> &Path {
+    /// Returns the path of the configuration file.
+    pub fn path(&self) -> &Path {
         &self.path
     }
 
     /// Resolves a relative path against the directory of the configuration file.
-    pub(super) fn resolve(&self, file: &str) -> PathBuf {
+    pub fn resolve(&self, file: &str) -> PathBuf {
         self.path.parent().unwrap_or(Path::new("")).join(file)
     }
 
@@ -122,7 +127,7 @@ impl Reader {
     }
 
     /// Records a warning for the user, with secrets redacted. Duplicate warnings are dropped.
-    pub(super) fn warn(&self, text: impl Into<String>) {
+    pub fn warn(&self, text: impl Into<String>) {
         let text = secrets::masked(&text.into());
         let mut warnings = self.warnings.borrow_mut();
         if !warnings.contains(&text) {
@@ -131,7 +136,7 @@ impl Reader {
     }
 
     /// Builds an error that points to the definition of `key`, with secrets redacted.
-    pub(super) fn invalid(&self, key: &str, why: impl Into<String>) -> ConfigError {
+    pub fn invalid(&self, key: &str, why: impl Into<String>) -> ConfigError {
         let mut why = secrets::masked(&why.into());
         let found = self.keys.get(key);
         let hint = found.and_then(|found| typo_hint(&found.value));
@@ -165,7 +170,7 @@ impl Reader {
     }
 
     /// Builds an error about the file as a whole, for a conflict that no single line causes.
-    pub(super) fn contradiction(&self, why: impl Into<String>) -> ConfigError {
+    pub fn contradiction(&self, why: impl Into<String>) -> ConfigError {
         ConfigError::Contradiction {
             path: self.path.clone(),
             reason: why.into(),
@@ -174,7 +179,7 @@ impl Reader {
 
     /// Returns the value of `key`, or `None` if it is unset or empty. Warns about likely typos such as surrounding
     /// quotes.
-    pub(super) fn text(&self, key: &str) -> Option<&str> {
+    pub fn text(&self, key: &str) -> Option<&str> {
         let value = self.text_unchecked(key)?;
         // Passwords may contain any character, so check them only for surrounding quotes.
         let hint = if secrets::is_secret(key) {
@@ -188,19 +193,23 @@ impl Reader {
         Some(value)
     }
 
+    /// Like `text`, but returns the declared default if `key` is unset or empty.
+    pub fn text_or_default(&self, key: &str) -> &str {
+        self.text(key).unwrap_or_else(|| keys::default_text(key))
+    }
+
     /// Like `text`, but does not warn about likely typos. For callers that report those themselves.
-    pub(super) fn text_unchecked(&self, key: &str) -> Option<&str> {
+    pub fn text_unchecked(&self, key: &str) -> Option<&str> {
         self.value(key)
             .map(|p| p.value.as_str())
             .filter(|v| !v.is_empty())
     }
 
-    /// Reads a path and rejects it if it is relative, because the server's working directory is arbitrary.
-    pub(super) fn absolute_path(
-        &self,
-        key: &str,
-        example: &str,
-    ) -> Result<Option<PathBuf>, ConfigError> {
+    /// Reads an absolute path.
+    ///
+    /// # Errors
+    /// Fails if the path is relative, because the server's working directory is arbitrary.
+    pub fn absolute_path(&self, key: &str, example: &str) -> Result<Option<PathBuf>, ConfigError> {
         let path = self.text(key).map(PathBuf::from);
         if path.as_ref().is_some_and(|path| path.is_relative()) {
             return Err(self.invalid(
@@ -212,7 +221,7 @@ impl Reader {
     }
 
     /// Returns the suffix and value of each key that starts with `prefix`, and marks those keys as read.
-    pub(super) fn with_prefix(&self, prefix: &str) -> Vec<(&str, &Value)> {
+    pub fn with_prefix(&self, prefix: &str) -> Vec<(&str, &Value)> {
         let mut out = Vec::new();
         for (key, value) in self.keys.range(prefix.to_owned()..) {
             let Some(rest) = key.strip_prefix(prefix) else {
@@ -226,7 +235,7 @@ impl Reader {
 
     /// Returns the settings that Apache would hold as system properties, under their full names and with secrets
     /// redacted.
-    pub(super) fn properties(&self) -> BTreeMap<String, String> {
+    pub fn properties(&self) -> BTreeMap<String, String> {
         let keys = self.keys.iter();
         keys.filter_map(|(name, value)| {
             let shown = || secrets::masked_value(name, &value.value);
@@ -240,18 +249,18 @@ impl Reader {
     }
 
     /// Returns the value of any key, even if it is empty or the key is unknown. Does not mark the key as read.
-    pub(super) fn raw(&self, name: &str) -> Option<&str> {
+    pub fn raw(&self, name: &str) -> Option<&str> {
         self.keys.get(name).map(|value| value.value.as_str())
     }
 
     /// Returns the number of a line that sets the key `name` to a different value and was overridden, if there is one.
-    pub(super) fn overridden_line(&self, name: &str) -> Option<usize> {
+    pub fn overridden_line(&self, name: &str) -> Option<usize> {
         self.overridden.get(name).copied()
     }
 
     /// Builds the error for a missing required key. If the key is present in the wrong letter case, the error points to
     /// that line.
-    pub(super) fn missing(&self, key: &'static str, remedy: &'static str) -> ConfigError {
+    pub fn missing(&self, key: &'static str, remedy: &'static str) -> ConfigError {
         let other = self
             .names()
             .find(|name| name.eq_ignore_ascii_case(key) && *name != key);
@@ -266,7 +275,7 @@ impl Reader {
     }
 
     /// Iterates over the names of all keys that are set, in the file or by `-D`.
-    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+    pub fn names(&self) -> impl Iterator<Item = &str> {
         self.keys.keys().map(String::as_str)
     }
 
@@ -274,19 +283,22 @@ impl Reader {
     ///
     /// # Errors
     /// Fails on the first membership or security key in the wrong case. The message gives the correct spelling.
-    pub(super) fn check_letter_case(&self) -> Result<(), ConfigError> {
+    pub fn check_letter_case(&self) -> Result<(), ConfigError> {
         for (name, Value { origin, key, .. }) in &self.keys {
             let is_zookeeper_key = matches!(origin, Origin::Line(_)) || name != key;
-            if let Some(right) = keys::correct_critical_case(name).filter(|_| is_zookeeper_key) {
+            if let Some(right) = spelling::correct_critical_case(name).filter(|_| is_zookeeper_key)
+            {
                 return Err(self.invalid(name, format!("keys are case-sensitive; write {right}")));
             }
         }
         Ok(())
     }
 
-    /// Checks the keys that were never read, and returns all accumulated warnings. Fails on the first key that is
-    /// unsafe to ignore.
-    pub(super) fn check_unread_keys(&self) -> Result<Vec<String>, ConfigError> {
+    /// Checks the keys that were never read, and returns all accumulated warnings.
+    ///
+    /// # Errors
+    /// Fails on the first key that is unsafe to ignore.
+    pub fn check_unread_keys(&self) -> Result<Vec<String>, ConfigError> {
         let (mut not_applicable, mut unknown) = (Vec::new(), Vec::new());
         for (name, Value { origin, key, value }) in &self.keys {
             if self.read.borrow().contains(name) {
@@ -295,7 +307,7 @@ impl Reader {
             let is_empty_or = |other: &str| value.is_empty() || value.eq_ignore_ascii_case(other);
             match keys::find(name).map(|key| key.support) {
                 Some(Support::Supported) => {}
-                Some(Support::NotApplicable(_)) => not_applicable.push(key.as_str()),
+                Some(Support::NotApplicable) => not_applicable.push(key.as_str()),
                 Some(Support::NotConfigurable(_, fixed)) if is_empty_or(fixed) => {}
                 Some(Support::NotConfigurable(why, _)) => {
                     let value = secrets::masked_value(name, value);
@@ -311,7 +323,7 @@ impl Reader {
                 // Silently ignore unknown `-D` properties without the `zookeeper.` prefix: they are meant for other
                 // Java code.
                 None if matches!(origin, Origin::Flag(_)) && name == key => {}
-                None => match keys::suggest(name) {
+                None => match spelling::suggest(name) {
                     Some(right) => self.warn(format!("{key}: unknown key, ignored; write {right}")),
                     None => unknown.push(key.as_str()),
                 },
@@ -331,7 +343,7 @@ impl Reader {
 }
 
 /// Splits a comma-separated value into its trimmed, non-empty items.
-pub(super) fn comma_list(text: &str) -> impl Iterator<Item = &str> {
+pub fn comma_list(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|s| !s.is_empty())
 }
 
@@ -428,9 +440,9 @@ mod tests {
     #[test]
     fn a_key_has_two_spellings_and_no_other() {
         for key in keys::all() {
-            let name = match key.name.strip_suffix('N') {
-                Some(family) if family.ends_with('.') => format!("{family}1"),
-                _ => key.name.to_owned(),
+            let name = match key.family() {
+                Some(family) => format!("{family}1"),
+                None => key.name.to_owned(),
             };
             for (spelling, counts) in [
                 (name.clone(), true),

@@ -1,0 +1,160 @@
+//! Finds the intended key for a misspelled one.
+
+use crate::keys::{all, find};
+
+/// Headings in Apache's administrator's guide that look like keys, each with the real key. Apache servers also ignore a
+/// heading that is used as a key.
+const HEADINGS: &[(&str, &str)] = &[
+    (
+        "advancedFlowControlEnabled",
+        "netty.advancedFlowControl.enabled",
+    ),
+    (
+        "connectionDecreaseRatio",
+        "connection_throttle_decrease_ratio",
+    ),
+    (
+        "connectionDropDecrease",
+        "connection_throttle_drop_decrease",
+    ),
+    (
+        "connectionDropIncrease",
+        "connection_throttle_drop_increase",
+    ),
+    ("connectionFreezeTime", "connection_throttle_freeze_time"),
+    ("connectionMaxTokens", "connection_throttle_tokens"),
+    ("connectionTokenFillCount", "connection_throttle_fill_count"),
+    ("connectionTokenFillTime", "connection_throttle_fill_time"),
+    ("maxConcurrentDiffSyncs", "leader.maxConcurrentDiffSyncs"),
+    ("maxConcurrentSnapSyncs", "leader.maxConcurrentSnapSyncs"),
+    ("maxTimeToWaitForEpoch", "leader.maxTimeToWaitForEpoch"),
+    (
+        "outstandingHandshake.limit",
+        "netty.server.outstandingHandshake.limit",
+    ),
+    (
+        "requestStaleConnectionCheck",
+        "request_stale_connection_check",
+    ),
+    ("requestStaleLatencyCheck", "request_stale_latency_check"),
+    ("requestThrottleDropStale", "request_throttle_drop_stale"),
+    ("requestThrottleLimit", "request_throttle_max_requests"),
+    ("requestThrottleStallTime", "request_throttle_stall_time"),
+    ("throttledOpWaitTime", "throttled_op_wait_time"),
+];
+
+/// Suggests the intended key for the unknown key `name`, if `name` has the wrong letter case or is the heading under
+/// which Apache's administrator's guide describes a differently named key.
+pub(super) fn suggest(name: &str) -> Option<String> {
+    let heading = HEADINGS.iter().find(|(heading, _)| *heading == name);
+    let below = heading.map(|(_, key)| (*key).to_owned());
+    below.or_else(|| correct_case(name))
+}
+
+/// Prefixes of keys for which the wrong letter case is an error, not a warning. Ignoring such a key could make a member
+/// run standalone or disable a security feature.
+const CRITICAL_KEY_PREFIXES: [&str; 11] = [
+    "server.",
+    "group.",
+    "weight.",
+    "dynamicConfigFile",
+    "quorate.members.",
+    "quorate.migration.",
+    "quorate.site.",
+    "sslQuorum",
+    "quorum.auth.",
+    "sessionRequireClientSASLAuth",
+    "enforce.auth.",
+];
+
+/// Returns the correct spelling if `name` is a membership or security key in the wrong letter case.
+pub(super) fn correct_critical_case(name: &str) -> Option<String> {
+    let begins = |key: &&str| {
+        let start = name.get(..key.len());
+        start.is_some_and(|start| start.eq_ignore_ascii_case(key))
+    };
+    if find(name).is_some() || !CRITICAL_KEY_PREFIXES.iter().any(begins) {
+        return None;
+    }
+    correct_case(name)
+}
+
+fn correct_case(name: &str) -> Option<String> {
+    all().find_map(|key| {
+        let (known, rest) = match key.family() {
+            Some(family) => (family, name.get(family.len()..)?),
+            None => (key.name, ""),
+        };
+        let begins = name.get(..known.len())?.eq_ignore_ascii_case(known);
+        (begins && name.len() == known.len() + rest.len()).then(|| format!("{known}{rest}"))
+    })
+}
+
+/// Returns the known key that is closest to `name`, if it is one or two typing errors away.
+pub(super) fn closest(name: &str) -> Option<&'static str> {
+    // Two edits turn a short name into an unrelated one.
+    let edits_max = if name.len() < 8 { 1 } else { 2 };
+    let candidates = all().filter(|key| key.name.len().abs_diff(name.len()) <= edits_max);
+    let (edits, known) = candidates
+        .map(|key| (edit_distance(name, key.name), key.name))
+        .min()?;
+    (edits <= edits_max).then_some(known)
+}
+
+/// Returns the Levenshtein distance in bytes, ignoring ASCII case.
+fn edit_distance(a: &str, b: &str) -> usize {
+    let mut row: Vec<usize> = (1..=b.len()).collect();
+    for (done, x) in a.bytes().enumerate() {
+        let (mut diagonal, mut left) = (done, done + 1);
+        for (above, y) in row.iter_mut().zip(b.bytes()) {
+            let replaced = diagonal + usize::from(!x.eq_ignore_ascii_case(&y));
+            left = replaced.min(left + 1).min(*above + 1);
+            diagonal = std::mem::replace(above, left);
+        }
+    }
+    row.last().copied().unwrap_or(a.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_key_that_is_meant_is_found() {
+        for (name, right) in [
+            ("datadir", Some("dataDir")),
+            ("ClientPort", Some("clientPort")),
+            ("SERVER.3", Some("server.3")),
+            ("clientPorts", None),
+            ("serverish", None),
+            ("ä", None),
+            (
+                "requestThrottleLimit",
+                Some("request_throttle_max_requests"),
+            ),
+        ] {
+            assert_eq!(suggest(name).as_deref(), right, "{name}");
+        }
+        for (heading, key) in HEADINGS {
+            assert!(find(heading).is_none() && find(key).is_some(), "{heading}");
+        }
+    }
+
+    #[test]
+    fn members_and_protections_in_other_letter_case_are_not_passed_over() {
+        for (name, right) in [
+            ("Server.1", Some("server.1")),
+            ("GROUP.2", Some("group.2")),
+            ("SSLQuorum", Some("sslQuorum")),
+            ("quorum.auth.enablesasl", Some("quorum.auth.enableSasl")),
+            ("server.1", None),
+            ("servers", None),
+            ("ticktime", None),
+        ] {
+            assert_eq!(correct_critical_case(name).as_deref(), right, "{name}");
+        }
+        for key in CRITICAL_KEY_PREFIXES {
+            assert!(all().any(|known| known.name.starts_with(key)), "{key}");
+        }
+    }
+}
