@@ -34,6 +34,7 @@ use tokio::net::TcpListener;
 
 use crate::net::tls::ReloadableTls;
 
+pub(crate) use access::is_direct_loopback;
 pub use access::{AccessPolicy, Grant};
 pub use route::AdminRoute;
 pub use routes::ROUTES;

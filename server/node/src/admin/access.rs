@@ -170,7 +170,7 @@ pub(super) async fn authorize(
 }
 
 /// Whether a request comes from the loopback address and has no header that marks it as forwarded by a proxy.
-fn is_direct_loopback(from: SocketAddr, headers: &HeaderMap) -> bool {
+pub(crate) fn is_direct_loopback(from: SocketAddr, headers: &HeaderMap) -> bool {
     const PROXY_HEADERS: [&str; 4] = ["forwarded", "x-forwarded-for", "x-real-ip", "via"];
     // Not all of 127.0.0.0/8: Istio's sidecar forwards remote requests from 127.0.0.6, without a proxy header.
     const LOCAL: [IpAddr; 2] = [

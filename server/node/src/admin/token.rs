@@ -47,7 +47,7 @@ pub(crate) fn read_if_present(data_dir: &Path) -> io::Result<Option<String>> {
 }
 
 /// Whether the request presents `token` as its bearer token.
-pub(super) fn is_presented(headers: &HeaderMap, token: &str) -> bool {
+pub(crate) fn is_presented(headers: &HeaderMap, token: &str) -> bool {
     let shown = headers
         .get(header::AUTHORIZATION)
         .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));

@@ -18,7 +18,7 @@ use tracing::{info, warn};
 use zk_storage::{Fs, StdFs, StorageError};
 
 use super::server::ServerEndpoint;
-use super::status_api::{self, AgentState, UploadRequest};
+use super::status_api::{self, AgentState, UploadQueues, UploadRequest};
 use super::{BackupCommandError, arguments, keys, open, print, until_interrupted};
 use crate::config::bind;
 use crate::net::listen::listen;
@@ -27,7 +27,7 @@ use crate::shutdown;
 
 /// The listen backlog of the agent's HTTP port.
 const BACKLOG: u32 = 128;
-/// The capacity of the queue of `POST /v1/backup` requests that wait for the next upload pass.
+/// The capacity of each queue of `POST /v1/backup` requests that wait for the next upload pass.
 const REQUESTS_MAX: usize = 16;
 /// The delay before retrying a failed upload pass. It doubles with each failure, up to `--log-every`.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -114,13 +114,19 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), BackupCommandErro
         })?;
     let _lock = lock(&data_dir)?;
     let reported = Arc::new(AgentState::new(store.url()));
-    let (requests, request_receiver) = mpsc::channel(REQUESTS_MAX);
+    let (immediate, starting) = mpsc::channel(REQUESTS_MAX);
+    let (scheduled, joining) = mpsc::channel(REQUESTS_MAX);
+    let requests = UploadQueues {
+        immediate,
+        scheduled,
+    };
     if let Some(at) = arguments.listen {
         let listener = listen(&bind(&at.ip().to_string(), at.port()), BACKLOG).await?;
         tokio::spawn(status_api::serve(
             listener,
             reported.clone(),
             requests.clone(),
+            data_dir.clone(),
         ));
     }
     let host = rustix::system::uname();
@@ -153,7 +159,7 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), BackupCommandErro
     };
     if !arguments.once {
         // Pass the sender too, so that the request channel stays open even without an HTTP listener.
-        return agent.run(request_receiver, requests).await;
+        return agent.run(starting, joining, requests).await;
     }
     let outcome = until_interrupted(agent.once()).await;
     agent.stop(None).await;
@@ -243,7 +249,8 @@ impl Agent {
     async fn run(
         mut self,
         mut requests: mpsc::Receiver<UploadRequest>,
-        _open: mpsc::Sender<UploadRequest>,
+        mut scheduled: mpsc::Receiver<UploadRequest>,
+        _open: UploadQueues,
     ) -> Result<(), BackupCommandError> {
         let mut next = Instant::now();
         let mut stop = pin!(shutdown::wait_for_signal());
@@ -260,7 +267,7 @@ impl Agent {
                 }
             }
             // Collect all queued upload requests, because the next upload pass satisfies them all.
-            while let Ok(request) = requests.try_recv() {
+            while let Ok(request) = requests.try_recv().or_else(|_| scheduled.try_recv()) {
                 waiting.push(request);
             }
             tokio::select! {

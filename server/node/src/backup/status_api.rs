@@ -1,10 +1,12 @@
 //! The backup agent's HTTP port: status, metrics, liveness, and on-demand uploads.
 
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use axum::extract::State;
-use axum::http::{StatusCode, header};
+use axum::extract::{ConnectInfo, State};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
@@ -15,6 +17,8 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tracing::error;
+
+use crate::admin::{is_direct_loopback, token};
 
 /// The agent's status and counters, shared with the HTTP handlers.
 #[derive(Debug)]
@@ -36,6 +40,15 @@ struct AgentStatus {
 /// A request to upload everything that is committed now. The agent signals the channel when that upload has ended, even
 /// if it failed.
 pub(super) type UploadRequest = oneshot::Sender<()>;
+
+/// The queues of the requests that wait for an upload.
+#[derive(Clone)]
+pub(super) struct UploadQueues {
+    /// A request in this queue starts an upload.
+    pub(super) immediate: mpsc::Sender<UploadRequest>,
+    /// A request in this queue waits for the next upload, and so causes no work.
+    pub(super) scheduled: mpsc::Sender<UploadRequest>,
+}
 
 impl AgentState {
     pub(super) fn new(url: &str) -> Self {
@@ -161,14 +174,16 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 #[derive(Clone)]
 struct HandlerState {
     agent: Arc<AgentState>,
-    requests: mpsc::Sender<UploadRequest>,
+    requests: UploadQueues,
+    data_dir: PathBuf,
 }
 
 /// Serves `/livez`, `/metrics` and `/v1/backup` until the process exits.
 pub(super) async fn serve(
     listener: TcpListener,
     reported: Arc<AgentState>,
-    requests: mpsc::Sender<UploadRequest>,
+    requests: UploadQueues,
+    data_dir: PathBuf,
 ) {
     let app = Router::new()
         .route("/livez", get(|| async { "ok" }))
@@ -177,7 +192,9 @@ pub(super) async fn serve(
         .with_state(HandlerState {
             agent: reported,
             requests,
-        });
+            data_dir,
+        })
+        .into_make_service_with_connect_info::<SocketAddr>();
     if let Err(e) = axum::serve(listener, app).await {
         error!("the HTTP port of the agent: {e}");
     }
@@ -192,9 +209,45 @@ async fn show(State(shared): State<HandlerState>) -> Json<BackupPage> {
     Json(shared.agent.page())
 }
 
-async fn upload(State(shared): State<HandlerState>) -> Response {
+/// Chooses the queue for a caller; `None` if the caller is refused.
+async fn authorize<'a>(
+    shared: &'a HandlerState,
+    from: SocketAddr,
+    headers: &HeaderMap,
+) -> std::io::Result<Option<&'a mpsc::Sender<UploadRequest>>> {
+    // The plugin's port-forward arrives on loopback. So can a web page's request, but that has an `Origin`.
+    if is_direct_loopback(from, headers) && !headers.contains_key(header::ORIGIN) {
+        return Ok(Some(&shared.requests.immediate));
+    }
+    let data_dir = shared.data_dir.clone();
+    let read = tokio::task::spawn_blocking(move || token::read_if_present(&data_dir));
+    Ok(match read.await?? {
+        Some(token) => token::is_presented(headers, &token).then_some(&shared.requests.immediate),
+        // The server has no token, so a remote caller has no way to log in.
+        None => Some(&shared.requests.scheduled),
+    })
+}
+
+async fn upload(
+    State(shared): State<HandlerState>,
+    ConnectInfo(from): ConnectInfo<SocketAddr>,
+    headers: HeaderMap,
+) -> Response {
+    let queue = match authorize(&shared, from, &headers).await {
+        Ok(Some(queue)) => queue,
+        Ok(None) => {
+            let why = "connect from loopback, or send `Authorization: Bearer TOKEN` with the token that \
+                       `quorate admin-token DATA_DIR` prints";
+            let challenge = [(header::WWW_AUTHENTICATE, "Bearer")];
+            return (StatusCode::UNAUTHORIZED, challenge, why).into_response();
+        }
+        Err(e) => {
+            let why = format!("the agent cannot read the admin token: {}", e.kind());
+            return (StatusCode::INTERNAL_SERVER_ERROR, why).into_response();
+        }
+    };
     let (done, wait) = oneshot::channel();
-    if shared.requests.send(done).await.is_err() || wait.await.is_err() {
+    if queue.send(done).await.is_err() || wait.await.is_err() {
         return (StatusCode::SERVICE_UNAVAILABLE, "the agent is stopping").into_response();
     }
     Json(shared.agent.page()).into_response()
@@ -203,6 +256,41 @@ async fn upload(State(shared): State<HandlerState>) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn only_local_callers_and_the_token_start_an_upload() {
+        let dir = tempfile::tempdir().unwrap();
+        let [immediate, scheduled] = [(); 2].map(|()| mpsc::channel(1).0);
+        let shared = HandlerState {
+            agent: Arc::new(AgentState::new("file:///b")),
+            requests: UploadQueues {
+                immediate,
+                scheduled,
+            },
+            data_dir: dir.path().to_owned(),
+        };
+        let starts = async |from: &str, (name, value): (&'static str, &str)| {
+            let mut headers = HeaderMap::new();
+            headers.insert(name, value.parse().unwrap());
+            let queue = authorize(&shared, from.parse().unwrap(), &headers).await;
+            queue
+                .unwrap()
+                .map(|queue| queue.same_channel(&shared.requests.immediate))
+        };
+        let (local, remote, plain) = ("127.0.0.1:1", "192.0.2.1:1", ("accept", "*/*"));
+        assert_eq!(starts(remote, plain).await, Some(false));
+        token::write(dir.path(), "right").unwrap();
+        for (from, header, expected) in [
+            (local, plain, Some(true)),
+            (local, ("origin", "http://site.example"), None),
+            (local, ("via", "proxy"), None),
+            (remote, plain, None),
+            (remote, ("authorization", "Bearer wrong"), None),
+            (remote, ("authorization", "Bearer right"), Some(true)),
+        ] {
+            assert_eq!(starts(from, header).await, expected, "{from} {header:?}");
+        }
+    }
 
     #[test]
     fn a_new_agent_reports_no_health_before_its_first_pass() {

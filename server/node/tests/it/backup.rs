@@ -115,6 +115,9 @@ fn a_server_under_writes_comes_back_as_it_was_at_each_point() {
     let (last, _) = points.last().unwrap();
     assert_eq!(page["archivedZxid"], last["zxidCommitted"], "{page}");
     assert_eq!(page["error"], Value::Null, "{page}");
+    // A remote caller waits for a scheduled upload.
+    let page = body(&ask(&at, "POST", "/v1/backup", "Via: proxy"));
+    assert_eq!(page["archivedZxid"], last["zxidCommitted"], "{page}");
     wait_for("a proof", || {
         let page = body(&ask(&at, "GET", "/v1/backup", "Accept: */*"));
         page["provenAt"].is_string().then_some(())
