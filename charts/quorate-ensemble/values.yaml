@@ -8,6 +8,7 @@ annotations: {}
 
 # The complete spec of the ZkEnsemble. `kubectl explain zke.spec` lists the fields, and Helm refuses unknown ones. If an
 # autoscaler manages the observers, omit observers.replicas, so that `helm upgrade` does not reset their number.
+# Voters and observers without `resources` request 100m of CPU and 256Mi of memory; `resources: {}` requests nothing.
 spec:
   voters:
     replicas: 3
@@ -20,4 +21,5 @@ spec:
 test:
   enabled: true
   # Server image that the test pod runs. Defaults to spec.image, or else to the image with this chart's appVersion.
+  # The chart of a checkout knows no registry: if you pushed the images to one, set this to the operator's serverImage.
   image: ""

@@ -26,3 +26,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- $own := ternary "tls-issued" "tls" (not (empty $tls.issuerRef)) -}}
 {{- $tls.secretName | default (printf "%s-%s" (include "quorate-ensemble.name" .) $own) -}}
 {{- end -}}
+
+{{/* Image of the test pod. Looking up the operator's would fail for users who have access to only their namespace. */}}
+{{- define "quorate-ensemble.testImage" -}}
+{{- $released := index (.Chart.Annotations | default dict) "quorate.dev/serverImage" -}}
+{{- coalesce .Values.test.image .Values.spec.image $released (printf "quorate.dev/quorate:%s" .Chart.AppVersion) -}}
+{{- end -}}

@@ -12,5 +12,12 @@ metadata:
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
+{{- /* Not in values.yaml: Helm would merge these requests with a user's limits, which may be lower. */}}
+{{- $spec := deepCopy .Values.spec }}
+{{- range $servers := compact (list $spec.voters $spec.observers) }}
+{{- if not (hasKey $servers "resources") }}
+{{- $_ := set $servers "resources" (dict "requests" (dict "cpu" "100m" "memory" "256Mi")) }}
+{{- end }}
+{{- end }}
 spec:
-  {{- toYaml .Values.spec | nindent 2 }}
+  {{- toYaml $spec | nindent 2 }}

@@ -22,6 +22,9 @@ pub(super) struct Images {
 
 /// Writes both images and loads them on the nodes, unless they are there.
 pub(super) fn load(progress: &Progress, layout: &Layout) -> Result<Images> {
+    // The ensemble chart's test runs the server under its default name.
+    let default = concat!("quorate.dev/quorate:", env!("CARGO_PKG_VERSION"));
+    load_as(progress, layout, &binary("QUORATE_BIN")?, default)?;
     let one = |variable, name| load_one(progress, layout, &binary(variable)?, name);
     Ok(Images {
         server: one("QUORATE_BIN", "quorate.local/quorate")?,
@@ -45,17 +48,21 @@ fn load_one(progress: &Progress, layout: &Layout, binary: &Path, name: &str) -> 
     let content = fs::read(binary).with_context(|| format!("cannot read {}", binary.display()))?;
     let tag = cache::key(&Sha256::digest(&content));
     let reference = format!("{name}:{tag}");
+    load_as(progress, layout, binary, &reference)?;
+    Ok(reference)
+}
+
+fn load_as(progress: &Progress, layout: &Layout, binary: &Path, reference: &str) -> Result<()> {
     // Several clusters may load the same image at once.
     let directory = tempfile::tempdir()?;
-    let file = name.rsplit('/').next().unwrap_or(name);
-    let archive = directory.path().join(format!("{file}-{tag}.tar"));
+    let file = reference.rsplit('/').next().unwrap_or(reference);
+    let archive = directory.path().join(file.replace(':', "-") + ".tar");
     let image = Image {
         binary: binary.to_owned(),
-        reference: reference.clone(),
+        reference: reference.to_owned(),
         entrypoint: Vec::new(),
         sbom: None,
     };
     image::write(&image, &archive)?;
-    image::load(progress, layout, &archive)?;
-    Ok(reference)
+    image::load(progress, layout, &archive)
 }

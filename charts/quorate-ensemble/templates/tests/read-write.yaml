@@ -2,8 +2,7 @@
 {{- $name := include "quorate-ensemble.name" . }}
 {{- $tls := include "quorate-ensemble.needsTls" . }}
 {{- $server := printf "%s-client.%s.svc:%s" $name .Release.Namespace (ternary "2281" "2181" (not (empty $tls))) }}
-{{- $own := index (.Chart.Annotations | default dict) "quorate.dev/serverImage" | default (printf "quorate.dev/quorate:%s" .Chart.AppVersion) }}
-{{- $image := .Values.test.image | default .Values.spec.image | default $own }}
+{{- $image := include "quorate-ensemble.testImage" . }}
 {{- $options := list "cli" "-waitforconnection" "-server" $server }}
 {{- if $tls }}
 {{- $options = concat $options (list "--tls-ca" "/tls/ca.crt") }}

@@ -26,13 +26,6 @@ const GONE_LIMIT: Duration = Duration::from_secs(60);
 pub(super) fn ensemble_by_helm(bench: &CheckContext<'_>) -> Result<String> {
     let kubectl = bench.zke.kubectl;
     kubectl.ensure_namespace(NAMESPACE)?;
-    let pods = bench.zke.pods()?;
-    let image = pods
-        .first()
-        .and_then(|pod| pod.pointer("/spec/containers/0/image"));
-    let image = image
-        .and_then(Value::as_str)
-        .context("a pod with an image")?;
     let chart = repository_file("charts/quorate-ensemble");
     let install = |release: &str, more: &[&str]| {
         helm(kubectl, |command| {
@@ -45,8 +38,7 @@ pub(super) fn ensemble_by_helm(bench: &CheckContext<'_>) -> Result<String> {
                     NAMESPACE,
                     "--set",
                     "spec.voters.replicas=1,spec.voters.storage.size=1Gi",
-                ])
-                .args(["--set-string", &format!("test.image={image}")]);
+                ]);
         })
     };
     let notes = install(RELEASE, &[])?;
@@ -57,6 +49,9 @@ pub(super) fn ensemble_by_helm(bench: &CheckContext<'_>) -> Result<String> {
         name: RELEASE,
     };
     zke.wait_ready(bench.progress, READY_LIMIT)?;
+    let pod = kubectl.get(NAMESPACE, &["pod", &zke.leader_pod()?])?;
+    let class = pod.pointer("/status/qosClass").and_then(Value::as_str);
+    ensure!(class == Some("Burstable"), "the QoS class is {class:?}");
     let tested = helm(kubectl, |command| {
         command.args(["test", RELEASE, "--namespace", NAMESPACE, "--timeout", "3m"]);
     })?;
