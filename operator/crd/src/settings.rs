@@ -8,32 +8,6 @@ use quorate_config::kubernetes::owned_keys;
 pub use quorate_config::kubernetes::{ALLOWED_PREFIXES, OWNED_PREFIXES, is_owned};
 use schemars::{Schema, SchemaGenerator, json_schema};
 
-/// The `zoo.cfg` keys that the operator sets, and that `spec.config` therefore may not set.
-pub const OWNED_KEYS: [&str; 22] = [
-    "dataDir",
-    "dataLogDir",
-    "clientPort",
-    "clientPortAddress",
-    "secureClientPort",
-    "secureClientPortAddress",
-    "dynamicConfigFile",
-    "standaloneEnabled",
-    "reconfigEnabled",
-    "peerType",
-    "electionAlg",
-    "quorumListenOnAllIPs",
-    "electionPortBindRetry",
-    "db.autocreate",
-    "client.certReload",
-    "sslQuorum",
-    "sslQuorumReloadCertFiles",
-    "portUnification",
-    "fips-mode",
-    "ssl.quorum.clientAuth",
-    "ssl.quorum.clientHostnameVerification",
-    "ssl.quorum.hostnameVerification",
-];
-
 /// Looks up a setting in `spec.config`. As on the server, the plain key takes precedence over the one with the
 /// `zookeeper.` prefix.
 pub fn setting<'a>(config: &'a BTreeMap<String, String>, name: &str) -> Option<&'a str> {
