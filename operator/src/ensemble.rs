@@ -3,7 +3,7 @@
 //! 1. `ownership` reads the object and checks that this operator manages it.
 //! 2. `validate` converts the spec into a `ValidatedEnsemble`.
 //! 3. `observe` reads the cluster and queries the servers.
-//! 4. `precheck` stops at name conflicts and at leftovers of an earlier ensemble.
+//! 4. `precheck` stops at name conflicts and at copied volumes, and rebuilds a lost status.
 //! 5. `plan` computes the conditions and at most one disruptive step.
 //! 6. `persist` writes the plan's decisions to the status.
 //! 7. `execute` issues certificates, applies the objects from `build`, and takes the step.
@@ -28,6 +28,7 @@ mod ownership;
 mod persist;
 pub mod plan;
 mod precheck;
+mod record;
 mod rejection;
 pub(crate) mod report;
 mod requeue;
@@ -40,6 +41,7 @@ use kube::runtime::controller::Action;
 
 pub use self::context::{Context, OwnershipTracker, ReconcileCache, RolloutGate};
 use self::ownership::Ownership;
+use self::precheck::Verdict;
 use crate::error::ReconcileError;
 use crate::members::Members;
 
@@ -94,12 +96,26 @@ async fn run_stages<M: Members>(
     let credential = context.defaults.key.credential(&ensemble.owner.uid);
     let survey = observe::site::add_survey(&context.members, &credential, &ensemble, &mut observed);
     Box::pin(survey).await;
-    let ensemble = match precheck::check(&object, ensemble, &observed) {
-        Ok(ensemble) => ensemble,
-        Err(blocked) => return report::blocked(context, &object, blocked).await,
-    };
+    #[cfg(test)]
+    let ensemble = model::tap::after_observation(ensemble, &mut observed);
+    match precheck::check(&object, &ensemble, &observed) {
+        Verdict::Proceed => {}
+        Verdict::Rebuild(status) => {
+            context::write_status(context, object, &status).await?;
+            return Ok(Action::requeue(requeue::CONFLICT));
+        }
+        Verdict::Blocked(blocked) => return report::blocked(context, &object, blocked).await,
+        Verdict::Copied(mut blocked) => {
+            if let Some(why) = execute::stop_copies(context, &ensemble, &observed).await? {
+                blocked.message = format!("{}; {why}", blocked.message);
+            }
+            return report::blocked(context, &object, blocked).await;
+        }
+    }
     let now = (context.clock)();
     let plan = plan::plan(&ensemble, &observed, now);
+    #[cfg(test)]
+    let plan = model::tap::after_plan(&ensemble, &observed, plan);
     let persisted = persist::decisions(context, object, ensemble, &observed, plan, now);
     let persisted = Box::pin(persisted).await?;
     let outcome = Box::pin(execute::execute(context, &persisted)).await?;

@@ -5,6 +5,7 @@ pub(crate) mod sites;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::Timestamp;
 use quorate_admin::BackupPage;
 use quorate_admin::status::SettingsPage;
@@ -125,7 +126,9 @@ pub(crate) fn healthy(ensemble: &ValidatedEnsemble, leader: u8) -> Observed {
             },
             claim_size: Some(ensemble.storage.size.clone()),
             log_claim_size: ensemble.log_storage.as_ref().map(|log| log.size.clone()),
-            settings_hash: Some(build::settings_revision(ensemble)),
+            settings_hash: Some(
+                build::ConfigHashes::default().for_group(ensemble, ServerGroup::Voters),
+            ),
             ..ServerSet::default()
         }),
         voters: voters.collect(),
@@ -183,7 +186,9 @@ fn backed_up(ensemble: &ValidatedEnsemble, leader: u8) -> BackupPod {
             replicas: 1,
             claim_size: Some(ensemble.storage.size.clone()),
             log_claim_size: ensemble.log_storage.as_ref().map(|log| log.size.clone()),
-            settings_hash: Some(build::settings_revision(ensemble)),
+            settings_hash: Some(
+                build::ConfigHashes::default().for_group(ensemble, ServerGroup::Backup),
+            ),
             ..ServerSet::default()
         }),
         pod: Some(pod),
@@ -230,7 +235,7 @@ fn observers(
             replicas: group.replicas,
             identity: SetIdentity::default(),
             claim_size: None,
-            settings_hash: Some(build::settings_revision(ensemble)),
+            settings_hash: Some(build::ConfigHashes::default().for_group(ensemble, servers)),
             ..ServerSet::default()
         }),
         pods: group.desired_ids().map(|id| (id, pod(id))).collect(),
@@ -323,9 +328,19 @@ pub(crate) fn volume(ensemble: &ValidatedEnsemble, id: u8) -> ServerVolume {
         expandable: Some(true),
         resize_pending_since: None,
         resize_error: None,
-        owned: false,
+        uid: format!("uid-of-claim-{id}"),
+        owners: Vec::new(),
+        is_retired: false,
         origin: VolumeOrigin::default(),
         lacks_metadata: false,
+    }
+}
+
+/// The owner that the retention policy of a StatefulSet gives a claim.
+pub(crate) fn set_owner() -> OwnerReference {
+    OwnerReference {
+        kind: "StatefulSet".to_owned(),
+        ..OwnerReference::default()
     }
 }
 

@@ -25,6 +25,8 @@ pub mod failpoints;
 mod fixtures;
 pub mod health;
 pub mod key;
+#[cfg(test)]
+mod label_tests;
 pub mod leadership;
 pub mod log_levels;
 pub mod log_targets;

@@ -21,7 +21,7 @@ use quorate_operator::ensemble::validate::OperatorSettings;
 use quorate_operator::ensemble::validate::issuing::{AllowedHostName, AllowedIssuer, IssuingRules};
 use quorate_operator::ensemble::validate::permission::Permission;
 use quorate_operator::ensemble::validate::pods::PodRules;
-use quorate_operator::ensemble::{Context, controller};
+use quorate_operator::ensemble::{Context, RolloutGate, controller};
 #[cfg(feature = "failpoints")]
 use quorate_operator::failpoints::{FailpointLayer, FailpointMembers, FailpointRule, Failpoints};
 use quorate_operator::health::{self, Readiness};
@@ -335,7 +335,7 @@ async fn run_controller(
         recorder: Recorder::new(client, reporter(arguments)),
         cache: Arc::default(),
         ownership: Arc::default(),
-        rollout_gate: Arc::default(),
+        rollout_gate: Arc::new(RolloutGate::new(scope.clone())),
         traces: traces.clone(),
     };
     let ended = tokio::select! {

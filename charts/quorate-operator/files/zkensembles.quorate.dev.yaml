@@ -392,23 +392,23 @@ spec:
                 maxProperties: 64
                 type: object
                 x-kubernetes-validations:
-                - message: "config cannot set a key that the operator sets: remove dataDir, dataLogDir, clientPort, clientPortAddress, secureClientPort, secureClientPortAddress, dynamicConfigFile, standaloneEnabled, reconfigEnabled, peerType, electionAlg, quorumListenOnAllIPs, electionPortBindRetry, db.autocreate, client.certReload, sslQuorum, sslQuorumReloadCertFiles, portUnification, fips-mode, ssl.quorum.clientAuth, ssl.quorum.clientHostnameVerification, ssl.quorum.hostnameVerification from it, also with the prefix zookeeper.; use the other fields of the spec for volumes, ports and servers"
+                - message: "config cannot set a key that the operator sets: remove client.certReload, clientPort, clientPortAddress, dataDir, dataLogDir, db.autocreate, dynamicConfigFile, electionAlg, electionPortBindRetry, fips-mode, peerType, portUnification, quorumListenOnAllIPs, reconfigEnabled, secureClientPort, secureClientPortAddress, ssl.quorum.clientAuth, ssl.quorum.clientHostnameVerification, ssl.quorum.hostnameVerification, sslQuorum, sslQuorumReloadCertFiles, standaloneEnabled from it, also with the prefix zookeeper.; use the other fields of the spec for volumes, ports and servers"
                   rule: >-
-                    self.all(key, !(key in ['dataDir', 'zookeeper.dataDir', 'dataLogDir',
-                    'zookeeper.dataLogDir', 'clientPort', 'zookeeper.clientPort', 'clientPortAddress',
-                    'zookeeper.clientPortAddress', 'secureClientPort', 'zookeeper.secureClientPort',
-                    'secureClientPortAddress', 'zookeeper.secureClientPortAddress', 'dynamicConfigFile',
-                    'zookeeper.dynamicConfigFile', 'standaloneEnabled', 'zookeeper.standaloneEnabled',
-                    'reconfigEnabled', 'zookeeper.reconfigEnabled', 'peerType', 'zookeeper.peerType',
-                    'electionAlg', 'zookeeper.electionAlg', 'quorumListenOnAllIPs',
-                    'zookeeper.quorumListenOnAllIPs', 'electionPortBindRetry', 'zookeeper.electionPortBindRetry',
-                    'db.autocreate', 'zookeeper.db.autocreate', 'client.certReload',
-                    'zookeeper.client.certReload', 'sslQuorum', 'zookeeper.sslQuorum', 'sslQuorumReloadCertFiles',
-                    'zookeeper.sslQuorumReloadCertFiles', 'portUnification', 'zookeeper.portUnification',
-                    'fips-mode', 'zookeeper.fips-mode', 'ssl.quorum.clientAuth',
+                    self.all(key, !(key in ['client.certReload', 'zookeeper.client.certReload',
+                    'clientPort', 'zookeeper.clientPort', 'clientPortAddress',
+                    'zookeeper.clientPortAddress', 'dataDir', 'zookeeper.dataDir', 'dataLogDir', 'zookeeper.dataLogDir',
+                    'db.autocreate', 'zookeeper.db.autocreate', 'dynamicConfigFile',
+                    'zookeeper.dynamicConfigFile', 'electionAlg', 'zookeeper.electionAlg', 'electionPortBindRetry',
+                    'zookeeper.electionPortBindRetry', 'fips-mode', 'zookeeper.fips-mode', 'peerType',
+                    'zookeeper.peerType', 'portUnification', 'zookeeper.portUnification',
+                    'quorumListenOnAllIPs', 'zookeeper.quorumListenOnAllIPs', 'reconfigEnabled',
+                    'zookeeper.reconfigEnabled', 'secureClientPort', 'zookeeper.secureClientPort',
+                    'secureClientPortAddress', 'zookeeper.secureClientPortAddress', 'ssl.quorum.clientAuth',
                     'zookeeper.ssl.quorum.clientAuth', 'ssl.quorum.clientHostnameVerification',
                     'zookeeper.ssl.quorum.clientHostnameVerification', 'ssl.quorum.hostnameVerification',
-                    'zookeeper.ssl.quorum.hostnameVerification']))
+                    'zookeeper.ssl.quorum.hostnameVerification', 'sslQuorum', 'zookeeper.sslQuorum',
+                    'sslQuorumReloadCertFiles', 'zookeeper.sslQuorumReloadCertFiles', 'standaloneEnabled',
+                    'zookeeper.standaloneEnabled']))
                 - message: "config cannot set keys that start with server., group., weight., admin., quorate., ssl.keyStore., ssl.trustStore., ssl.quorum.keyStore., ssl.quorum.trustStore., also with the prefix zookeeper.: remove them; the operator sets the list of servers, the admin port, the server ids and the certificates. Keys that start with quorate.log., quorate.audit., quorate.traces., quorate.page., quorate.admin., quorate.replies., quorate.watches., quorate.sessions., quorate.enforceCapacity are allowed"
                   rule: >-
                     self.all(key, !(key.startsWith('server.') ||
@@ -3076,7 +3076,9 @@ spec:
                 properties:
                   whenDeleted:
                     default: Retain
-                    description: Whether to retain or delete the volumes when the ensemble is deleted.
+                    description: |-
+                      Whether to retain or delete the volumes when the `ZkEnsemble` is deleted. Deleting or scaling its StatefulSet
+                      never deletes a volume.
                     enum:
                     - Retain
                     - Delete
@@ -3140,7 +3142,7 @@ spec:
                       size:
                         description: |-
                           Size of each voter's volume, e.g. `10Gi`. Can be increased if the StorageClass allows volume expansion; the
-                          volumes are then expanded one at a time.
+                          volumes are then expanded one at a time. Volumes never shrink: a lower value only cancels an expansion.
                         maxLength: 32
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
@@ -3167,10 +3169,6 @@ spec:
                       rule: >-
                         has(self.storageClassName) == has(oldSelf.storageClassName) &&
                         (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
-                    - message: >-
-                        storage.size cannot be lowered, because volumes cannot shrink; set it back to
-                        its old value, or create a new ZkEnsemble with smaller volumes and move the data
-                      rule: quantity(string(self.size)).compareTo(quantity(string(oldSelf.size))) >= 0
                   replaceUnavailableAfter:
                     description: |-
                       Duration, e.g. `15m`, after which the operator starts a replacement for an unavailable voter. The replacement
@@ -3278,7 +3276,7 @@ spec:
                       size:
                         description: |-
                           Size of each voter's volume, e.g. `10Gi`. Can be increased if the StorageClass allows volume expansion; the
-                          volumes are then expanded one at a time.
+                          volumes are then expanded one at a time. Volumes never shrink: a lower value only cancels an expansion.
                         maxLength: 32
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
@@ -3305,10 +3303,6 @@ spec:
                       rule: >-
                         has(self.storageClassName) == has(oldSelf.storageClassName) &&
                         (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
-                    - message: >-
-                        storage.size cannot be lowered, because volumes cannot shrink; set it back to
-                        its old value, or create a new ZkEnsemble with smaller volumes and move the data
-                      rule: quantity(string(self.size)).compareTo(quantity(string(oldSelf.size))) >= 0
                   template:
                     description: Customization of the voter pods.
                     nullable: true

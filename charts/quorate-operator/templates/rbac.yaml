@@ -42,11 +42,12 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [list, create, patch, delete]
-  # Claims are patched: volumes grow where their class lets them, and claims say whose data they have. None is ever deleted.
+  # Claims are patched: volumes grow where their class lets them, and claims say whose data they have. Only a removed
+  # voter's claim is deleted, under volumes.whenScaled: Delete.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [get, list, patch]
-  # The authority and the certificate of each ensemble with TLS, and a certificate that tls.secretName names:
+    verbs: [get, list, patch, delete]
+  # The authority and the certificate of each ensemble with TLS, and the Secrets that its pods mount:
   # their names follow from ensembles, so that no list of names can stand here. Neither list nor watch: the
   # operator finds out nothing about Secrets that no ensemble names. It deletes none.
   - apiGroups: [""]
@@ -57,10 +58,14 @@ rules:
     resources: [certificates]
     verbs: [get, create, patch]
   # Deleting a pod is how a voter is restarted. Creating one is only tried, by a dry run, before that: a pod that could
-  # not come back must not go. Annotating a pod makes the kubelet deliver zoo.cfg at once to a site that waits for it.
+  # not come back must not go. Annotating a pod makes the kubelet deliver zoo.cfg at once to a server that waits for it.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, create, patch, delete]
+  # A dry run names only the first quota that a pod exceeds.
+  - apiGroups: [""]
+    resources: [resourcequotas]
+    verbs: [list]
   # What was done, and why, as events beside the ensemble.
   - apiGroups: [events.k8s.io]
     resources: [events]

@@ -109,9 +109,7 @@ pub use observers::{
 };
 pub use recovery::Recovery;
 pub use reference::api_reference;
-pub use settings::{
-    ALLOWED_PREFIXES, OWNED_KEYS, OWNED_PREFIXES, is_owned, normalize_key, setting,
-};
+pub use settings::{ALLOWED_PREFIXES, OWNED_PREFIXES, is_owned, normalize_key, setting};
 pub use site::{
     EXTERNAL_SITE, ExternalRole, ExternalServers, FOUND_ANNOTATION, PodServiceType, PodServices,
     SITE_ID_COUNT, Site, SiteRole, SiteServer, SiteServerState, SiteStatus, SiteSummary,
@@ -131,3 +129,7 @@ pub const ENSEMBLE_LABEL: &str = "quorate.dev/ensemble";
 
 /// Annotation on a `ZkEnsemble` that triggers a rolling restart of all servers whenever its value changes.
 pub const RESTARTED_AT_ANNOTATION: &str = "quorate.dev/restartedAt";
+
+/// Annotation on a `ZkEnsemble` that makes it an independent clone, if its volumes are copies of those of the ensemble
+/// `NAMESPACE/NAME` in the value.
+pub const CLONE_ANNOTATION: &str = "quorate.dev/clone";

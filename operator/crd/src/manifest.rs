@@ -54,6 +54,30 @@ mod tests {
         }
     }
 
+    /// Client-side `kubectl apply` stores the whole object in an annotation, as JSON in which Go escapes `<`, `>` and
+    /// `&`. All annotations of an object may have 256 KiB.
+    #[test]
+    fn each_crd_fits_client_side_apply() {
+        const LEN_MAX: usize = 256 << 10;
+        /// Room for the labels and annotations that Helm and Argo CD add.
+        const MARGIN: usize = 4 << 10;
+        let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../crds")).unwrap();
+        let files: Vec<_> = folder.map(|entry| entry.unwrap().path()).collect();
+        assert!(!files.is_empty());
+        for file in files {
+            let yaml = std::fs::read_to_string(&file).unwrap();
+            let json = serde_saphyr::from_str::<serde_json::Value>(&yaml)
+                .unwrap()
+                .to_string();
+            let len = json.replace(['<', '>', '&'], r"\u0026").len();
+            assert!(
+                len + MARGIN <= LEN_MAX,
+                "{} has {len} bytes; shorten its descriptions",
+                file.display()
+            );
+        }
+    }
+
     /// `kubectl apply` rejects unknown fields only if the schema does not preserve them.
     #[test]
     fn schema_keeps_no_unknown_fields() {

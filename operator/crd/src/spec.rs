@@ -334,7 +334,8 @@ impl Spread {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Volumes {
-    /// Whether to retain or delete the volumes when the ensemble is deleted.
+    /// Whether to retain or delete the volumes when the `ZkEnsemble` is deleted. Deleting or scaling its StatefulSet
+    /// never deletes a volume.
     #[serde(default)]
     pub when_deleted: Retention,
     /// Whether to retain or delete the volumes of voters that are removed by lowering `voters.replicas`.
@@ -372,15 +373,11 @@ impl Retention {
     ).message(
         "storage.storageClassName cannot be changed, because existing volumes keep their class; set it back \
          to its old value, or create a new ZkEnsemble with the other class and move the data"
-    ),
-    validation = Rule::new("quantity(string(self.size)).compareTo(quantity(string(oldSelf.size))) >= 0").message(
-        "storage.size cannot be lowered, because volumes cannot shrink; set it back to its old value, or \
-         create a new ZkEnsemble with smaller volumes and move the data"
     )
 )]
 pub struct Storage {
     /// Size of each voter's volume, e.g. `10Gi`. Can be increased if the StorageClass allows volume expansion; the
-    /// volumes are then expanded one at a time.
+    /// volumes are then expanded one at a time. Volumes never shrink: a lower value only cancels an expansion.
     #[serde(deserialize_with = "quantities::text")]
     #[schemars(schema_with = "size_schema")]
     pub size: String,

@@ -12,7 +12,9 @@ mod known_settings;
 mod labels;
 mod network_policy;
 pub(super) mod pdb;
+mod pins;
 mod properties;
+mod references;
 mod servers;
 mod services;
 mod statefulset;
@@ -23,14 +25,15 @@ mod zones;
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ConfigMap, Service};
+use k8s_openapi::api::core::v1::{ConfigMap, PodTemplateSpec, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use quorate_crd::Retention;
 
-pub(super) use config_map::lists_members;
+pub(super) use auth::check_passwords;
+pub use config_map::FileSettings;
+pub(super) use config_map::{CONF_VOLUME, lists_members};
 pub use config_map::{revision as settings_revision, server_line};
 pub use exports::ServiceExport;
 pub(super) use known_settings::KNOWN_SETTINGS_ANNOTATION;
@@ -40,8 +43,11 @@ pub use labels::{
     MANAGED_BY_SELECTOR, ensemble_selector, observer_selector, voter_labels, voter_pod_labels,
     voter_selector,
 };
+pub use pins::{Pins, StoredTemplate, Trial};
+pub(super) use references::references;
+pub use references::{Reference, ReferenceKind};
 pub use servers::ServerGroup;
-pub(super) use statefulset::{CONFIG_ANNOTATION, SETTINGS_ANNOTATION};
+pub(super) use statefulset::{CONFIG_ANNOTATION, ConfigFile, SETTINGS_ANNOTATION, config_hash_of};
 pub(super) use tls::{SECURE_CLIENT, client_ports};
 pub(super) use volumes::DATA_DIR;
 pub use zones::Zones;
@@ -91,24 +97,21 @@ pub struct DesiredObjects {
     pub old_services: Vec<EndpointSlice>,
 }
 
-/// The volume sizes and retention policy that go into a StatefulSet.
+/// The volume sizes that go into a StatefulSet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClaimSettings {
     /// Size in the claim template of the data volume. Immutable once the StatefulSet exists.
     pub size: Quantity,
     /// Size in the claim template of the separate transaction log volume, if there is one.
     pub log_size: Option<Quantity>,
-    /// Whether the claims are retained or deleted when the StatefulSet is deleted.
-    pub when_deleted: Retention,
 }
 
 impl ClaimSettings {
-    /// Takes the volume sizes and the retention policy from the spec.
+    /// Takes the volume sizes from the spec.
     pub fn from_spec(ensemble: &ValidatedEnsemble) -> Self {
         Self {
             size: ensemble.storage.size.quantity().clone(),
             log_size: (ensemble.log_storage.as_ref()).map(|log| log.size.quantity().clone()),
-            when_deleted: ensemble.volumes.when_deleted,
         }
     }
 }
@@ -137,7 +140,11 @@ impl From<BTreeMap<String, String>> for ConfigHashes {
 impl ConfigHashes {
     /// Returns the hash of the runtime-reloadable settings for this group's pod template: the one pinned for its
     /// StatefulSet, or else that of the current settings.
-    fn for_group(&self, ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> String {
+    pub(crate) fn for_group(
+        &self,
+        ensemble: &ValidatedEnsemble,
+        servers: ServerGroup<'_>,
+    ) -> String {
         let known = self.config_hashes.get(&servers.set_name(ensemble));
         known
             .cloned()
@@ -199,11 +206,7 @@ pub fn build(
         old_services: Vec::new(),
         backup: ensemble.backup.as_ref().map(|_| {
             let (config_hash, known) = known_of(ServerGroup::Backup);
-            // The backup observer holds only a copy of the data, so its volumes need not be retained.
-            let claims = ClaimSettings {
-                when_deleted: Retention::Delete,
-                ..ClaimSettings::from_spec(ensemble)
-            };
+            let claims = ClaimSettings::from_spec(ensemble);
             statefulset::stateful_set(
                 ensemble,
                 ServerGroup::Backup,
@@ -227,6 +230,24 @@ pub fn template_fingerprint(
 ) -> String {
     let config_hash = config_hashes.for_group(ensemble, servers);
     fingerprint::of_json(&statefulset::pod_template(ensemble, servers, &config_hash))
+}
+
+/// Returns the desired pod templates of the voters and of the first observer zone, which stands for all zones.
+pub(super) fn serving_templates(ensemble: &ValidatedEnsemble) -> Vec<PodTemplateSpec> {
+    let observers = ensemble
+        .observers
+        .groups
+        .first()
+        .map(ServerGroup::Observers);
+    let template = |servers| {
+        let config_hash = ConfigHashes::default().for_group(ensemble, servers);
+        statefulset::pod_template(ensemble, servers, &config_hash)
+    };
+    [ServerGroup::Voters]
+        .into_iter()
+        .chain(observers)
+        .map(template)
+        .collect()
 }
 
 /// Returns the `imagePullPolicy` for `image`. The chart's default images are named `quorate.dev/...`, a host that this

@@ -19,6 +19,7 @@ mod secret_guard;
 mod secrets;
 
 pub use cert_manager::CertManagerState;
+pub(super) use cert_manager::request_resource;
 pub use condition::{condition, usable};
 pub use decide::{CertificateAction, IssueCause};
 pub(super) use names::covers;

@@ -20,7 +20,6 @@ use super::build::MANAGED_BY_SELECTOR;
 use super::{Context, reconcile};
 use crate::error::ReconcileError;
 use crate::members::Members;
-use crate::metrics::Metrics;
 use crate::scope::{Scope, api};
 
 /// Backoff after the first failed reconcile; doubles with each consecutive failure.
@@ -95,7 +94,8 @@ async fn run_in<M: Members + Clone>(
         .graceful_shutdown_on(shutdown)
         .run(run_one, back_off, state)
         .for_each(|result| {
-            handle_result(&result, &gone.context.metrics, &gone.failures);
+            let forget = |namespace: &str, name: &str| gone.context.forget(namespace, name);
+            handle_result(&result, forget, &gone.failures);
             std::future::ready(())
         })
         .await;
@@ -105,7 +105,7 @@ async fn run_in<M: Members + Clone>(
 /// reconciles.
 fn handle_result<T>(
     result: &Result<T, controller::Error<ReconcileError, watcher::Error>>,
-    metrics: &Metrics,
+    forget: impl Fn(&str, &str),
     failures: &Mutex<HashMap<String, u32>>,
 ) {
     match result {
@@ -113,7 +113,7 @@ fn handle_result<T>(
         // The ZkEnsemble was deleted and will not be reconciled again, so drop its state here.
         Err(controller::Error::ObjectNotFound(object)) => {
             let namespace = object.namespace.as_deref().unwrap_or_default();
-            metrics.forget(namespace, &object.name);
+            forget(namespace, &object.name);
             lock(failures).remove(&format!("{namespace}/{}", object.name));
         }
         Err(error) => tracing::debug!(%error, "controller event"),
@@ -209,7 +209,7 @@ mod tests {
     use super::*;
     use crate::ensemble::status::compose_blocked;
     use crate::fixtures::{ensemble, now};
-    use crate::metrics::MetricInputs;
+    use crate::metrics::{MetricInputs, Metrics};
 
     #[test]
     fn nothing_is_remembered_of_an_ensemble_that_was_deleted() {
@@ -222,7 +222,7 @@ mod tests {
         let deleted = |name: &str| {
             let object = ObjectRef::<ZkEnsemble>::new(name).within("default");
             let error = controller::Error::ObjectNotFound(Box::new(object.erase()));
-            handle_result::<()>(&Err(error), &metrics, &failures);
+            handle_result::<()>(&Err(error), |ns, name| metrics.forget(ns, name), &failures);
         };
         deleted("other");
         assert!(shown() && !lock(&failures).is_empty());

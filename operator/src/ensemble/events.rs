@@ -1,5 +1,7 @@
-//! Publishes Kubernetes Events on the `ZkEnsemble`. Repeated Events are merged into a series. A failure to publish is
+//! Publishes Kubernetes Events on the `ZkEnsemble`. Identical Events are merged into a series. A failure to publish is
 //! only logged.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::runtime::events::{Event, EventType, Recorder};
@@ -32,7 +34,7 @@ pub(super) async fn publish_incidents(
     }
 }
 
-/// Publishes a warning Event that explains why the operator leaves the ensemble unchanged.
+/// Publishes a warning Event that explains why the operator does not carry out the spec, or a part of it.
 pub(super) async fn publish_blocked(
     recorder: &Recorder,
     object: &ZkEnsemble,
@@ -83,12 +85,43 @@ pub(super) fn related_object(ensemble: &ZkEnsemble, kind: &str, name: &str) -> O
 }
 
 /// Publishes `event`, with its note truncated to the maximum length.
-pub(super) async fn publish(recorder: &Recorder, object: &ZkEnsemble, mut event: Event) {
-    if let Some(note) = &mut event.note {
-        note.truncate(note.floor_char_boundary(NOTE_LEN_MAX));
-    }
+pub(super) async fn publish(recorder: &Recorder, object: &ZkEnsemble, event: Event) {
+    let event = prepare(event);
     let about: ObjectReference = object.object_ref(&());
     if let Err(error) = recorder.publish(&event, &about).await {
         tracing::warn!(reason = event.reason, %error, "cannot write an event");
+    }
+}
+
+/// Truncates the note, and appends its hash to the action. The recorder merges Events that differ only in their notes,
+/// and the note of a series is immutable.
+fn prepare(mut event: Event) -> Event {
+    if let Some(note) = &mut event.note {
+        note.truncate(note.floor_char_boundary(NOTE_LEN_MAX));
+    }
+    let mut hasher = DefaultHasher::new();
+    event.note.hash(&mut hasher);
+    event.action = format!("{} {:08x}", event.action, hasher.finish() >> 32);
+    event
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_events_with_the_same_note_form_a_series() {
+        let action = |note: &str| {
+            let event = Event {
+                type_: EventType::Normal,
+                reason: "Restarting".to_owned(),
+                note: Some(note.to_owned()),
+                action: "Restart".to_owned(),
+                secondary: None,
+            };
+            prepare(event).action
+        };
+        assert_eq!(action("image changed"), action("image changed"));
+        assert_ne!(action("image changed"), action("tickTime changed"));
     }
 }

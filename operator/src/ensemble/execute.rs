@@ -3,10 +3,12 @@
 //! Objects are written with their observed `resourceVersion` as a precondition. Rejections by the API server are
 //! collected instead of returned as errors, so that the status can report them.
 
+mod adopt;
 mod apply;
 mod certificate;
 mod claims;
 mod config_refresh;
+mod copies;
 mod delete;
 mod drift;
 mod dry_run;
@@ -19,6 +21,7 @@ mod site;
 mod step;
 mod step_guard;
 
+pub(super) use self::copies::stop_copies;
 use self::drift::RevertedChange;
 use super::certificates;
 use super::context::{Context, PermitHolder};
@@ -30,13 +33,15 @@ use crate::members::Members;
 /// The writes that a reconcile made, skipped or had rejected.
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
-    /// Whether a certificate was issued. The observed state is then stale, so the reconcile stops and requeues.
-    pub(super) certificate_issued: bool,
+    /// Whether a new certificate or an adoption has made the observed state stale. The reconcile then stops and requeues.
+    pub(super) is_stale: bool,
     /// Objects that the API server rejected. The cause, such as a full quota, can disappear without a watch event, so
     /// the operator has to poll.
     pub(super) rejections: Vec<Rejection>,
     /// The ensemble whose rollout must finish before this ensemble may restart a pod.
     pub(super) waiting_for: Option<PermitHolder>,
+    /// Whether the first restart of a rollout has to wait, so that the voters' StatefulSet keeps its proven template.
+    pub(super) is_postponed: bool,
     /// Whether the plan's single disruptive step, such as a pod restart, was attempted.
     pub(super) step_attempted: bool,
     /// Error message from a server or the API server, if the plan's step or a write to the sites' registry failed.
@@ -50,7 +55,7 @@ pub(super) struct Outcome {
     /// Whether an object that servers need in order to start was rejected: the ConfigMap, the peer Service or the
     /// NetworkPolicy.
     blocks_servers: bool,
-    /// Whether the API server rejected recording the current membership on a volume claim.
+    /// Whether the API server rejected recording the current decisions on a volume claim.
     claim_annotation_failed: bool,
 }
 
@@ -67,7 +72,7 @@ pub(super) async fn execute<M: Members>(
 ) -> Result<Outcome, ReconcileError> {
     let mut outcome = Outcome::default();
     match write(context, persisted, &mut outcome).await {
-        Ok(()) if outcome.certificate_issued => return Ok(outcome),
+        Ok(()) if outcome.is_stale => return Ok(outcome),
         Ok(()) => {}
         Err(error) if error.allows_status_write() => outcome.error = Some(error),
         Err(error) => return Err(error),
@@ -77,28 +82,40 @@ pub(super) async fn execute<M: Members>(
     Ok(outcome)
 }
 
-/// Issues a due certificate, applies the objects and executes the plan's step, in that order. Results recorded in
-/// `outcome` before an error are kept.
+/// Adopts orphans, issues a due certificate, annotates the claims, applies the objects and executes the plan's step, in
+/// that order. Results recorded in `outcome` before an error are kept.
 async fn write<M: Members>(
     context: &Context<M>,
     persisted: &PersistedPlan<'_>,
     outcome: &mut Outcome,
 ) -> Result<(), ReconcileError> {
     let (ensemble, observed) = (&persisted.ensemble, persisted.observed);
-    certificate::issue_if_due(context, persisted, outcome).await?;
-    if outcome.certificate_issued || ensemble.suspend {
+    if ensemble.suspend {
+        return claims::release(&context.client, persisted, outcome).await;
+    }
+    Box::pin(adopt::orphans(&context.client, ensemble, observed, outcome)).await?;
+    if !outcome.is_stale {
+        certificate::issue_if_due(context, persisted, outcome).await?;
+    }
+    if outcome.is_stale {
         return Ok(());
     }
+    claims::update(&context.client, persisted, outcome).await?;
+    let postponing = step_guard::postponing_pins(context, persisted, outcome).await?;
+    outcome.is_postponed = postponing.is_some();
     // Apply nothing while the TLS Secret is unusable: new pods could not start.
     if certificates::usable(ensemble, observed.certificates.as_ref()) {
-        apply::apply_and_prune(context, persisted, outcome).await?;
+        let pins = postponing.unwrap_or(&persisted.plan.pins);
+        apply::apply_and_prune(context, persisted, pins, outcome).await?;
     }
-    claims::update(&context.client, persisted, outcome).await?;
     if outcome.blocks_servers {
         return Ok(());
     }
     config_refresh::refresh_waiting_pods(&context.client, persisted).await?;
     pod_checks::check_missing(context, persisted, outcome).await?;
+    if outcome.is_postponed {
+        return Ok(());
+    }
     pod_checks::check_new_templates(context, persisted, outcome).await?;
     step_guard::try_step(context, persisted, outcome).await
 }

@@ -9,11 +9,14 @@ mod containers;
 mod exports;
 mod exposure;
 mod fence;
+mod objects;
 mod old;
 mod old_services;
 mod outages;
+mod owners;
 mod pods;
 mod prune;
+mod references;
 mod sets;
 pub(super) mod site;
 mod volumes;
@@ -28,34 +31,39 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::{Api, ListParams};
-use kube::{Client, Resource, ResourceExt};
+use kube::api::Api;
+use kube::{Client, ResourceExt};
 use quorate_admin::BackupPage;
 use quorate_crd::ZkEnsemble;
-use serde::de::DeserializeOwned;
 
 pub use self::containers::Fault;
 #[cfg(test)]
 pub(super) use self::containers::foreign_ensemble_id;
 pub use self::exposure::{ClientPort, Exposure};
+use self::objects::{list, other_objects, server_sets};
 pub use self::old::{OldEnsemble, OldPod, OldSet};
 #[cfg(test)]
 pub(super) use self::old_services::old_services;
 pub use self::old_services::{OLD_SELECTOR_ANNOTATION, OldService, ServiceSelector};
 pub use self::outages::OutageCause;
+use self::owners::{ObjectOwners, is_owned};
 pub use self::pods::ServerPod;
 use self::pods::pods_of;
 pub use self::prune::{Prunable, PrunableKind};
 use self::prune::{needed_voter_ids, to_prune};
+pub use self::references::ReferenceFault;
 pub use self::sets::{ServerSet, SetIdentity};
 pub use self::site::{SiteSurvey, SurveyedMember, SurveyedState};
+pub(super) use self::volumes::is_workload;
 pub use self::volumes::{
-    ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, SITE_ANNOTATION, ServerVolume, VolumeOrigin,
+    ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, RETIRED_ANNOTATION, SITE_ANNOTATION,
+    STATE_ANNOTATION, ServerVolume, VolumeOrigin,
 };
 pub use self::zones::zones_of;
-use super::build::ensemble_selector;
+use super::build::{FileSettings, Reference, StoredTemplate};
 use super::certificates;
 use super::certificates::Certificates;
+use super::record::Record;
 use super::validate::ValidatedEnsemble;
 use super::validate::observers::ObserverGroup;
 use super::validate::tls::CertificateSource;
@@ -79,6 +87,18 @@ pub struct Observed {
     pub log_volumes: BTreeMap<u8, ServerVolume>,
     /// Names of the voters' PersistentVolumeClaims that are being deleted.
     pub terminating_claims: Vec<String>,
+    /// Data volumes whose claims are being deleted, by server id. They last as long as their pods.
+    pub terminating_volumes: BTreeMap<u8, ServerVolume>,
+    /// The settings of each `zoo.cfg` in the ConfigMap, by key.
+    pub config_files: BTreeMap<String, FileSettings>,
+    /// The last pod template on which a voter ran stably, from the ConfigMap.
+    pub proven: Option<StoredTemplate>,
+    /// The Secrets and ConfigMaps with which a pod of a desired, current or proven template cannot start.
+    pub faulty_references: BTreeMap<Reference, ReferenceFault>,
+    /// The `resourceVersion` of each of the ensemble's StatefulSets that has replicas, by name.
+    pub running_sets: BTreeMap<String, String>,
+    /// Objects of the ensemble that lack an owner, keyed by "Kind name".
+    pub orphans: BTreeMap<String, ObjectMeta>,
     /// Observers by zone, for the zones in the spec and the former zones that the status still lists.
     pub observers: BTreeMap<String, ObserverPods>,
     /// The backup server and its upload agent.
@@ -150,7 +170,16 @@ pub async fn cluster<M: Members>(
     members: &M,
     ensemble: &ValidatedEnsemble,
 ) -> Result<Observed, ReconcileError> {
-    let (sets, pods, others, services, budgets, policies, volumes, (of_tls, certificates)) = futures::try_join!(
+    let (
+        sets,
+        pods,
+        (others, config),
+        services,
+        budgets,
+        policies,
+        volumes,
+        (of_tls, certificates),
+    ) = futures::try_join!(
         server_sets(client, ensemble),
         list::<Pod>(client, ensemble, "list the pods"),
         other_objects(client, ensemble),
@@ -164,6 +193,39 @@ pub async fn cluster<M: Members>(
     for (what, metadata) in others.into_iter().chain(of_tls) {
         found.classify(what, metadata, ensemble);
     }
+    let servers = server_groups(ensemble, &sets, &pods, &mut found);
+    let needed = needed_voter_ids(ensemble, servers.voter_set.as_ref(), &servers.voters);
+    let mut to_prune = to_prune(ensemble, &needed, &sets, &services, &budgets, &policies);
+    to_prune.extend(exports::observe(client, ensemble, &needed, &mut found).await?);
+    let old = old_ensemble(client, members, ensemble, &mut found, &mut to_prune).await?;
+    let mut observed = Observed {
+        volumes: volumes.volumes,
+        log_volumes: volumes.logs,
+        terminating_claims: volumes.terminating,
+        terminating_volumes: volumes.terminating_volumes,
+        running_sets: sets::running(ensemble, &sets),
+        old,
+        certificates,
+        services: services.iter().filter_map(Exposure::from_service).collect(),
+        to_prune,
+        versions: found.versions,
+        foreign: found.foreign,
+        owned_by_predecessor: found.owned_by_predecessor,
+        orphans: found.orphans,
+        ..servers
+    };
+    Box::pin(add_files(client, ensemble, config, &mut observed)).await?;
+    add_zones_and_reports(client, members, &mut observed).await?;
+    Ok(observed)
+}
+
+/// Sorts the StatefulSets and pods into voters, observers and the backup server. The other fields stay empty.
+fn server_groups(
+    ensemble: &ValidatedEnsemble,
+    sets: &[StatefulSet],
+    pods: &[Pod],
+    found: &mut ObjectOwners,
+) -> Observed {
     let set_of = |name: &str| sets.iter().find(|set| set.name_any() == name);
     let ours = |found: &mut ObjectOwners, name: &str| {
         let set = set_of(name);
@@ -173,14 +235,14 @@ pub async fn cluster<M: Members>(
         set.filter(|_| ours).cloned().map(ServerSet::from)
     };
     let name = ensemble.voter_set_name();
-    let voter_set = ours(&mut found, &name);
-    let mut voters = pods_of(&pods, (&name, set_of(&name)), 1);
+    let voter_set = ours(found, &name);
+    let mut voters = pods_of(pods, (&name, set_of(&name)), 1);
     voters.retain(|id, _| ensemble.own_ids().contains(id));
     let mut observers = BTreeMap::new();
     for (zone, id_base) in zones(ensemble) {
         let name = ensemble.observer_set_name(&zone);
-        let set = ours(&mut found, &name);
-        let pods = pods_of(&pods, (&name, set_of(&name)), id_base);
+        let set = ours(found, &name);
+        let pods = pods_of(pods, (&name, set_of(&name)), id_base);
         observers.insert(zone, ObserverPods { set, pods });
     }
     let pod = ensemble.backup_pod();
@@ -188,34 +250,37 @@ pub async fn cluster<M: Members>(
     let (name, id) = (ensemble.backup_set_name(), ensemble.backup_id());
     let backup = BackupPod {
         id,
-        set: ours(&mut found, &name),
-        pod: pods_of(&pods, (&name, set_of(&name)), id).remove(&id),
+        set: ours(found, &name),
+        pod: pods_of(pods, (&name, set_of(&name)), id).remove(&id),
         agent_exit: pods.iter().find(is_backup).and_then(containers::agent_exit),
         report: None,
     };
-    let needed = needed_voter_ids(ensemble, voter_set.as_ref(), &voters);
-    let mut to_prune = to_prune(ensemble, &needed, &sets, &services, &budgets, &policies);
-    to_prune.extend(exports::observe(client, ensemble, &needed, &mut found).await?);
-    let old = old_ensemble(client, members, ensemble, &mut found, &mut to_prune).await?;
-    let mut observed = Observed {
+    Observed {
         voter_set,
         voters,
-        volumes: volumes.volumes,
-        log_volumes: volumes.logs,
-        terminating_claims: volumes.terminating,
         observers,
         backup,
-        old,
-        site: SiteSurvey::default(),
-        certificates,
-        services: services.iter().filter_map(Exposure::from_service).collect(),
-        to_prune,
-        versions: found.versions,
-        foreign: found.foreign,
-        owned_by_predecessor: found.owned_by_predecessor,
-    };
-    add_zones_and_reports(client, members, &mut observed).await?;
-    Ok(observed)
+        ..Observed::default()
+    }
+}
+
+/// Adds the contents of the ensemble's ConfigMap to `observed`, and checks the other objects that pods mount.
+async fn add_files(
+    client: &Client,
+    ensemble: &ValidatedEnsemble,
+    config: Option<ConfigMap>,
+    observed: &mut Observed,
+) -> Result<(), ReconcileError> {
+    let config = config.unwrap_or_default();
+    observed.proven = StoredTemplate::proven(ensemble, &config);
+    observed.config_files = FileSettings::of_config_map(&config);
+    let in_use = (observed
+        .serving_sets()
+        .filter_map(|set| set.template.as_ref()))
+    .chain(observed.proven.iter().map(|proven| &proven.template))
+    .collect();
+    observed.faulty_references = references::faults(client, ensemble, in_use).await?;
+    Ok(())
 }
 
 /// Observes the source ensemble of a migration. Adds the EndpointSlices that the operator created for the old Services
@@ -233,7 +298,9 @@ async fn old_ensemble<M: Members>(
     // The label selector also matches slices that Kubernetes manages, because they inherit the labels of the ensemble's
     // Services. Keep only the slices that the ensemble owns.
     let mut slices = list::<EndpointSlice>(client, ensemble, "list the EndpointSlices").await?;
-    slices.retain(|slice| is_owned(&slice.metadata, ensemble));
+    let suffix = ensemble.slice_name("");
+    slices
+        .retain(|slice| is_owned(&slice.metadata, ensemble) && slice.name_any().ends_with(&suffix));
     let old = Box::pin(old::observe(client, members, (ensemble, spec), &slices)).await?;
     let services = old.services.iter();
     let wanted = services.map(|service| ensemble.slice_name(&service.name));
@@ -297,6 +364,28 @@ impl Observed {
         by_spec.flat_map(|(spec, volumes)| volumes.iter().map(move |(id, v)| (*id, v, spec)))
     }
 
+    /// Iterates over the data volumes, including those that are being deleted.
+    pub(super) fn data_volumes(&self) -> impl Iterator<Item = (&u8, &ServerVolume)> {
+        self.volumes.iter().chain(&self.terminating_volumes)
+    }
+
+    /// Returns the latest of the records on the claims.
+    pub(super) fn newest_record(&self) -> Option<Record> {
+        let records = self.data_volumes().filter_map(|(_, v)| v.origin.record());
+        records.max_by_key(|record| record.serial)
+    }
+
+    /// Iterates over the StatefulSets of the voters and the observers.
+    pub(super) fn serving_sets(&self) -> impl Iterator<Item = &ServerSet> {
+        let observers = self.observers.values().filter_map(|zone| zone.set.as_ref());
+        self.voter_set.iter().chain(observers)
+    }
+
+    /// Iterates over the StatefulSets, including that of the backup server.
+    pub(super) fn sets(&self) -> impl Iterator<Item = &ServerSet> {
+        self.serving_sets().chain(&self.backup.set)
+    }
+
     /// Whether neither the voters' StatefulSet nor any voter pod exists.
     pub fn is_new(&self) -> bool {
         self.voter_set.is_none() && self.voters.is_empty()
@@ -355,149 +444,6 @@ fn zones(ensemble: &ValidatedEnsemble) -> BTreeMap<String, u8> {
     let wanted = ensemble.observers.groups.iter();
     let wanted = wanted.map(|group: &ObserverGroup| (group.zone.clone(), group.id_base));
     recorded.chain(wanted).collect()
-}
-
-/// Lists the StatefulSets with the ensemble's labels, plus any other StatefulSet that has a name the ensemble needs.
-async fn server_sets(
-    client: &Client,
-    ensemble: &ValidatedEnsemble,
-) -> Result<Vec<StatefulSet>, ReconcileError> {
-    let api: Api<StatefulSet> = Api::namespaced(client.clone(), &ensemble.namespace);
-    let mut sets = list::<StatefulSet>(client, ensemble, "list the StatefulSets").await?;
-    let groups = ensemble.observers.groups.iter();
-    let groups = groups.map(|group| ensemble.observer_set_name(&group.zone));
-    let names: Vec<String> = groups
-        .chain([ensemble.voter_set_name()])
-        .chain(ensemble.backup.iter().map(|_| ensemble.backup_set_name()))
-        .filter(|name| {
-            sets.iter()
-                .all(|set| set.metadata.name.as_ref() != Some(name))
-        })
-        .collect();
-    let missing = names.iter().map(|name| api.get_opt(name));
-    let others = try_join_all(missing)
-        .await
-        .api_context("get a StatefulSet")?;
-    sets.extend(others.into_iter().flatten());
-    Ok(sets)
-}
-
-/// Lists the objects of kind `K` that carry the ensemble's labels.
-async fn list<K>(
-    client: &Client,
-    ensemble: &ValidatedEnsemble,
-    call: &'static str,
-) -> Result<Vec<K>, ReconcileError>
-where
-    K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>,
-    K: Clone + DeserializeOwned + std::fmt::Debug,
-{
-    let api: Api<K> = Api::namespaced(client.clone(), &ensemble.namespace);
-    let params = ListParams::default().labels(&ensemble_selector(ensemble));
-    Ok(api.list(&params).await.api_context(call)?.items)
-}
-
-fn is_owned(metadata: &ObjectMeta, ensemble: &ValidatedEnsemble) -> bool {
-    let owners = metadata.owner_references.as_deref().unwrap_or_default();
-    owners.iter().any(|owner| owner.uid == ensemble.owner.uid)
-}
-
-/// Whether an object belongs to an ensemble of the same name that was deleted.
-fn is_owned_by_predecessor(metadata: &ObjectMeta, ensemble: &ValidatedEnsemble) -> bool {
-    let owners = metadata.owner_references.as_deref().unwrap_or_default();
-    let ours = &ensemble.owner;
-    owners.iter().any(|owner| {
-        (&owner.kind, &owner.name) == (&ours.kind, &ours.name) && owner.uid != ours.uid
-    })
-}
-
-/// Classifies the objects whose names the ensemble needs by their owner: this ensemble, a deleted ensemble of the same
-/// name, or someone else.
-#[derive(Default)]
-struct ObjectOwners {
-    versions: BTreeMap<String, String>,
-    foreign: Vec<String>,
-    owned_by_predecessor: Vec<String>,
-}
-
-impl ObjectOwners {
-    /// Classifies an object by its owner, and returns true if it exists and the ensemble owns it. Any other owner
-    /// blocks the reconcile, because server-side apply would take over the object.
-    fn classify(
-        &mut self,
-        what: String,
-        metadata: Option<ObjectMeta>,
-        ensemble: &ValidatedEnsemble,
-    ) -> bool {
-        let Some(metadata) = metadata else {
-            return false;
-        };
-        if is_owned_by_predecessor(&metadata, ensemble) {
-            self.owned_by_predecessor.push(what);
-            return false;
-        }
-        if !is_owned(&metadata, ensemble) {
-            self.foreign.push(what);
-            return false;
-        }
-        let version = metadata.resource_version;
-        self.versions.extend(version.map(|version| (what, version)));
-        true
-    }
-}
-
-/// Fetches the metadata of the ensemble's ConfigMap, PodDisruptionBudgets, Services and NetworkPolicy, keyed by "Kind
-/// name".
-async fn other_objects(
-    client: &Client,
-    ensemble: &ValidatedEnsemble,
-) -> Result<Vec<(String, Option<ObjectMeta>)>, ReconcileError> {
-    let mut services = ensemble.service_names();
-    services.extend(ensemble.pod_service_names(ensemble.own_ids()));
-    let budgets = [ensemble.voter_set_name(), ensemble.observer_budget_name()];
-    let config = ensemble.config_name();
-    let policy = ensemble.network_policy_name();
-    let (services, budgets, config, policy) = futures::try_join!(
-        metadata_by_name::<Service>(client, ensemble, &services),
-        metadata_by_name::<PodDisruptionBudget>(client, ensemble, &budgets),
-        metadata_by_name::<ConfigMap>(client, ensemble, std::slice::from_ref(&config)),
-        metadata_by_name::<NetworkPolicy>(client, ensemble, std::slice::from_ref(&policy)),
-    )?;
-    Ok([config, budgets, services, policy].concat())
-}
-
-/// Fetches the metadata of each named object, keyed by "Kind name". A missing object yields `None`.
-async fn metadata_by_name<K>(
-    client: &Client,
-    ensemble: &ValidatedEnsemble,
-    names: &[String],
-) -> Result<Vec<(String, Option<ObjectMeta>)>, ReconcileError>
-where
-    K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>,
-    K: Clone + DeserializeOwned + std::fmt::Debug,
-{
-    let look = async |name: &String| {
-        let found = metadata::<K>(client, ensemble, name).await?;
-        Ok((format!("{} {name}", K::kind(&())), found))
-    };
-    try_join_all(names.iter().map(look)).await
-}
-
-async fn metadata<K>(
-    client: &Client,
-    ensemble: &ValidatedEnsemble,
-    name: &str,
-) -> Result<Option<ObjectMeta>, ReconcileError>
-where
-    K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>,
-    K: Clone + DeserializeOwned + std::fmt::Debug,
-{
-    let api: Api<K> = Api::namespaced(client.clone(), &ensemble.namespace);
-    let found = api
-        .get_metadata_opt(name)
-        .await
-        .api_context("look for an object of the ensemble")?;
-    Ok(found.map(|object| object.metadata))
 }
 
 /// Maps node names to zones, for the nodes of those server pods that have no zone label themselves.

@@ -43,9 +43,9 @@ pub(super) async fn decisions<'a, M: Members>(
 ) -> Result<PersistedPlan<'a>, ReconcileError> {
     let previous = object.status.clone();
     let reported = previous.as_ref().and_then(|s| s.observed_generation);
-    context
-        .rollout_gate
-        .observe(&ensemble, reported, plan.is_converged);
+    let gate = &context.rollout_gate;
+    gate.observe(&ensemble, reported, plan.is_converged);
+    gate.observe_pods(&ensemble, observed, planned_at);
     (ensemble.formation, ensemble.tls.peer_phase) = (plan.formation.clone(), plan.peer_tls);
     let status = status::with_decisions(previous.as_ref(), &ensemble, &plan);
     let object = write_status(context, object, &status).await?;

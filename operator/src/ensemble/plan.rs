@@ -27,6 +27,7 @@
 //!    (`backup.rs`). Healthy voters wait for the observers, which act as canaries.
 //! 6. Add a voter, once no voter pod is outdated (`scale.rs`).
 //! 7. Expand a volume, restart its pod to finish the resize, or recreate the StatefulSet (`volumes.rs`).
+//! 8. Delete the volume of a removed voter (`retention.rs`).
 //!
 //! There is no step while the ensemble is suspended, and only rule 1 applies while TLS lacks a usable certificate.
 //! Paused updates, a closed update window or rejected settings (`settings.rs`) can hold back a restart. A held
@@ -35,6 +36,8 @@
 //!
 //! In a site, the same rules decide about the site's own servers and count the members elsewhere. `site.rs` adds the
 //! steps that concern those members, and lets a disruptive step pass only with the lease that the sites share.
+//!
+//! Every plan then passes `safeguards.rs`, which keeps a bad spec from the servers and checks that they could restart.
 //!
 //! # Invariants
 //!
@@ -53,7 +56,7 @@
 //! - Every step carries a precondition (UID, `resourceVersion`, config version or instance id), so it cannot hit a
 //!   different pod, object version, config or server process than the observed one.
 //!
-//! `random_tests.rs` runs the planner against a simulated cluster with faults and stale observations.
+//! `simulation/walks.rs` runs the planner in a simulated world with faults and stale observations.
 //!
 //! # Left out
 //!
@@ -61,13 +64,14 @@
 //!   dry run shows that a deleted pod could not be recreated.
 //! - Leader election. The servers elect a leader, and a leader that is stopped transfers leadership itself.
 //! - Automatic rollback. A rollout whose new template does not run stalls until the user corrects or reverts the spec.
-//! - Deleting or shrinking volumes, and moving voters between zones. Those are left to the user.
+//! - Shrinking volumes, and moving voters between zones. Those are left to the user.
 //! - Failures between the observation and the step. If another voter fails in that interval, a restart can still cost
 //!   the quorum until one of the two is back.
 
 mod backup;
 mod bootstrap;
 mod conditions;
+mod config_files;
 mod conflicts;
 mod custody;
 mod data_loss;
@@ -80,26 +84,34 @@ mod peer_tls;
 mod quorum;
 mod recovery;
 mod replace;
+mod retention;
 mod rollout;
+mod safeguards;
 mod scale;
 mod settings;
 mod site;
+mod startup;
 mod step;
+mod templates;
 mod volumes;
 mod vote_policy;
 mod wait;
 mod wording;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
-use quorate_crd::{Formation, MemberState, MigrationStatus, Operation, PeerTlsPhase, Recovery};
+use quorate_crd::{
+    Formation, MemberState, MigrationStatus, Operation, PeerTlsPhase, Recovery, condition_type,
+};
 
 pub(crate) use bootstrap::BootstrapState;
 pub(super) use conditions::is_unhealthy;
 pub(super) use custody::protected_sets;
 pub(crate) use observers::ObserverRollout;
 pub use quorum::Quorum;
+pub(super) use retention::claim_owners;
 pub(crate) use rollout::Rollout;
 pub(crate) use scale::Scaling;
 pub(crate) use settings::SettingsState;
@@ -108,7 +120,7 @@ pub use step::{MemberChange, RestartReason, Step, TargetServer};
 pub(crate) use volumes::VolumeExpansion;
 pub(crate) use wait::Wait;
 
-use super::build::{self, ClaimSettings, ConfigHashes, ServerGroup};
+use super::build::{self, ClaimSettings, ConfigHashes, Pins, ServerGroup};
 use super::certificates;
 use super::condition::Condition;
 use super::membership::Membership;
@@ -158,10 +170,17 @@ pub struct Plan {
     pub peer_tls: PeerTlsPhase,
     /// The replica count for the voters' StatefulSet.
     pub voter_replicas: u8,
-    /// The volume sizes and the retention policy for the voters' StatefulSet.
+    /// The volume sizes for the voters' StatefulSet.
     pub claims: ClaimSettings,
     /// The hash of the runtime settings to put in each pod template. Changing a hash restarts the template's pods.
     pub config_hashes: ConfigHashes,
+    /// The pod templates and files that differ from the spec.
+    pub pins: Pins,
+    /// The restart for which the voters' StatefulSet gets an unproven template, and the pins to use instead if the caller
+    /// postpones that restart.
+    pub if_postponed: Option<(Step, Pins)>,
+    /// Names of the claims that are marked for deletion. The caller marks them before it lowers the replica count.
+    pub retired_claims: BTreeSet<String>,
     /// The step to execute in this reconcile, if any.
     pub step: Option<Step>,
     /// The operation in progress, such as a rolling update; `None` if there is none.
@@ -172,25 +191,41 @@ pub struct Plan {
     pub requeue_after: Duration,
 }
 
+impl Plan {
+    fn condition_mut(&mut self, kind: &str) -> Option<&mut Condition> {
+        self.conditions.iter_mut().find(|c| c.kind == kind)
+    }
+
+    /// Drops a restart, and reports `why` in its place.
+    fn withhold_step(&mut self, why: String) {
+        self.step = None;
+        if let Some(operation) = &mut self.operation {
+            operation.step.clone_from(&why);
+        }
+        if let Some(progressing) = self.condition_mut(condition_type::PROGRESSING) {
+            (progressing.reason, progressing.message) = ("RollingOut", why);
+        }
+    }
+}
+
 /// Computes the conditions and the next step from the spec and the observed state.
 pub fn plan(ensemble: &ValidatedEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let ensemble = &bootstrap::with_observed_completion(ensemble, observed);
     if let Some(spec) = ensemble.migrating() {
-        return migration::plan(ensemble, spec, observed, now);
+        let plan = migration::plan(ensemble, spec, observed, now);
+        return safeguards::apply(ensemble, observed, plan, now);
     }
     let ensemble = &*peer_tls::advanced(ensemble, observed);
     let config_hashes = settings::config_hashes(ensemble, observed);
     let template =
         |servers: ServerGroup<'_>| build::template_fingerprint(ensemble, servers, &config_hashes);
     let plan = plan_towards(ensemble, &template, observed, now);
-    migration::keep_stopped(
-        ensemble,
-        observed,
-        Plan {
-            config_hashes,
-            ..plan
-        },
-    )
+    let plan = Plan {
+        config_hashes,
+        ..plan
+    };
+    let plan = migration::keep_stopped(ensemble, observed, plan);
+    safeguards::apply(ensemble, observed, plan, now)
 }
 
 /// Plans a reconcile outside of a migration. `template` returns the fingerprint of the desired pod template for a group
@@ -230,6 +265,7 @@ fn plan_towards(
         scaling: &scale.state,
     };
     let volumes = volumes::plan(ensemble, observed, others, now);
+    let retired_claims = retention::retired_claims(ensemble, observed, scale.voter_replicas);
     let settings = settings::plan(ensemble, observed, now);
     let hold = restart_hold(ensemble, &settings, now);
     let startable = certificates::usable(ensemble, observed.certificates.as_ref());
@@ -249,6 +285,12 @@ fn plan_towards(
         // Volume expansion comes after all other changes, so that it never delays one.
         .chain(volumes.step)
         .chain(of_site.transfer)
+        .chain(retention::deletion(
+            ensemble,
+            observed,
+            &quorum,
+            &retired_claims,
+        ))
         .take_while(|step| startable && !ensemble.suspend && is_allowed(step));
     let (step, site) = match &site {
         Some(site) => {
@@ -294,6 +336,9 @@ fn plan_towards(
         voter_replicas: scale.voter_replicas,
         claims: volumes.claims,
         config_hashes: ConfigHashes::default(),
+        pins: Pins::default(),
+        if_postponed: None,
+        retired_claims,
         is_converged: rests && step.is_none(),
         step,
     }
@@ -323,7 +368,7 @@ fn is_held(step: &Step, settings: &SettingsState, rollouts_held: bool) -> bool {
         return false;
     };
     match why {
-        RestartReason::OutdatedAndAbsent => false,
+        RestartReason::OutdatedAndAbsent | RestartReason::FallingBack => false,
         // The restart after a restore ignores paused updates: the other voters join only afterwards, and until then no
         // client relies on the ensemble.
         RestartReason::Restored
@@ -340,7 +385,9 @@ fn is_held(step: &Step, settings: &SettingsState, rollouts_held: bool) -> bool {
 /// Returns the maximum delay until the next reconcile.
 fn requeue_after(step: Option<&Step>, resting: bool) -> Duration {
     match step {
-        Some(Step::Restart { .. } | Step::GrowVolume { .. }) => REQUEUE_PROGRESSING,
+        Some(Step::Restart { .. } | Step::GrowVolume { .. } | Step::DeleteVolume { .. }) => {
+            REQUEUE_PROGRESSING
+        }
         Some(_) => REQUEUE_AFTER_STEP,
         None if resting => REQUEUE_IDLE,
         None => REQUEUE_PROGRESSING,
@@ -411,8 +458,6 @@ pub fn member_state(voter: Option<&ServerPod>) -> MemberState {
 
 #[cfg(test)]
 mod progress_tests;
-#[cfg(test)]
-mod random_tests;
 #[cfg(test)]
 mod regressions;
 #[cfg(test)]

@@ -1,16 +1,29 @@
-//! Checks the observed state for anything that forbids planning, and lets a new ensemble adopt retained volumes. Does
+//! Checks the observed state for anything that forbids planning, and rebuilds a lost status from the volumes. Does
 //! no I/O.
 
 mod adoption;
+mod copies;
 
 use std::time::Duration;
 
-use quorate_crd::ZkEnsemble;
+use quorate_crd::{ZkEnsemble, ZkEnsembleStatus};
 
 use self::adoption::AdoptionBlocker;
+use super::build::ensemble_selector;
 use super::observe::Observed;
 use super::requeue;
 use super::validate::{InvalidSpec, ValidatedEnsemble};
+
+/// How a reconcile continues after the observation.
+#[derive(Debug)]
+pub(super) enum Verdict {
+    Proceed,
+    /// Write this status and start over, because validation and observation depend on it.
+    Rebuild(Box<ZkEnsembleStatus>),
+    Blocked(Blocked),
+    /// The volumes are copies. Their servers are stopped even in a suspended ensemble, as they endanger another one.
+    Copied(Blocked),
+}
 
 /// The reason why the operator leaves an ensemble unchanged.
 #[derive(Debug)]
@@ -55,35 +68,54 @@ impl From<AdoptionBlocker> for Blocked {
     }
 }
 
-/// Returns the ensemble to plan for: `ensemble`, with the id and membership of its retained volumes if it is new.
+/// Decides whether the ensemble may be planned for.
 pub(super) fn check(
     object: &ZkEnsemble,
-    mut ensemble: ValidatedEnsemble,
+    ensemble: &ValidatedEnsemble,
     observed: &Observed,
-) -> Result<ValidatedEnsemble, Blocked> {
+) -> Verdict {
     if !observed.foreign.is_empty() {
         let message = format!(
-            "{} exists and does not belong to this ensemble; delete it, or give the ensemble another name",
-            observed.foreign.join(", ")
+            "{} exists and has another owner, or lacks the labels {}; give the ensemble another name",
+            observed.foreign.join(", "),
+            ensemble_selector(ensemble)
         );
-        return Err(Blocked::new("NameTaken", message, requeue::INVALID));
+        return Verdict::Blocked(Blocked::new("NameTaken", message, requeue::INVALID));
     }
     if !observed.owned_by_predecessor.is_empty() {
-        return Err(Blocked::by_predecessor(format!(
+        return Verdict::Blocked(Blocked::by_predecessor(format!(
             "waiting until Kubernetes has deleted {}, which belongs to an earlier ensemble of this name",
             observed.owned_by_predecessor.join(", ")
         )));
     }
+    if let Some(original) = copies::original(ensemble, observed) {
+        return match copies::clone_status(object, ensemble, observed, &original) {
+            Ok(status) => Verdict::Rebuild(Box::new(status)),
+            Err(remedy) => {
+                let message = format!(
+                    "the volumes are copies of those of {original}, so no server runs; {remedy}"
+                );
+                Verdict::Copied(Blocked::new("VolumesCopied", message, requeue::REJECTED))
+            }
+        };
+    }
     let status = object.status.as_ref();
     if status.is_none_or(|status| status.ensemble_id.is_none()) {
-        ensemble = adoption::adopt(ensemble, observed)?;
+        match adoption::adopt(object, ensemble, observed) {
+            Ok(None) => {}
+            Ok(Some(status)) => return Verdict::Rebuild(Box::new(status)),
+            Err(blocker) => return Verdict::Blocked(blocker.into()),
+        }
     }
-    match observed.old.discovery_error(&ensemble) {
-        Some(message) => Err(Blocked::new(
+    match observed.old.discovery_error(ensemble) {
+        Some(message) => Verdict::Blocked(Blocked::new(
             "OldEnsembleNotFound",
             message,
             requeue::REJECTED,
         )),
-        None => Ok(ensemble),
+        None => Verdict::Proceed,
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kube::core::Status;
-use quorate_crd::condition_type;
+use quorate_crd::{ZkEnsembleStatus, condition_type};
 
 use super::condition::{Condition, ConditionStatus};
 use crate::api_error::{ApiError, Cause};
@@ -147,6 +147,12 @@ fn reason_and_remedy(cause: &Cause<'_>, field: Option<&str>) -> (&'static str, S
     }
 }
 
+/// Whether `status` reports an object that the API server does not admit as it is.
+pub(super) fn is_reported(status: &ZkEnsembleStatus) -> bool {
+    let mut reasons = status.conditions.iter().map(|c| c.reason.as_str());
+    reasons.any(|reason| matches!(reason, "QuotaExceeded" | "PolicyRefused" | "ObjectInvalid"))
+}
+
 /// Maps `path`, a field of a generated object, to the `ZkEnsemble` spec field that it derives from.
 fn field_of(kind: &str, name: &str, path: &str) -> Option<String> {
     match kind {
@@ -189,8 +195,7 @@ fn api_message(status: &Status) -> String {
     words
 }
 
-/// Reports rejected objects in the `Degraded`, `Ready` and `Progressing` conditions. An existing fault message is kept,
-/// after the rejections.
+/// Reports rejected objects in the conditions. An existing fault message is kept, after the rejections.
 pub(super) fn update_conditions(rejections: &[Rejection], conditions: &mut [Condition]) {
     let Some(first) = rejections.first() else {
         return;
@@ -220,6 +225,11 @@ pub(super) fn update_conditions(rejections: &[Rejection], conditions: &mut [Cond
             }
             // A rejected object blocks all progress, whichever step was planned next.
             condition_type::PROGRESSING if blocked || waits => (ConditionStatus::False, true),
+            condition_type::DISRUPTION_SAFE
+                if blocked && condition.status == ConditionStatus::True =>
+            {
+                (ConditionStatus::False, true)
+            }
             _ => continue,
         };
         let message = match is_good {

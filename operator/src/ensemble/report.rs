@@ -27,7 +27,7 @@ pub(super) async fn outcome<M: Members>(
     persisted: PersistedPlan<'_>,
     outcome: Outcome,
 ) -> Result<Action, ReconcileError> {
-    if outcome.certificate_issued {
+    if outcome.is_stale {
         return Ok(Action::requeue(requeue::CONFLICT));
     }
     let (ensemble, observed) = (&persisted.ensemble, persisted.observed);
@@ -36,6 +36,9 @@ pub(super) async fn outcome<M: Members>(
         add_permit_wait(holder, &mut plan.conditions);
     }
     rejection::update_conditions(&outcome.rejections, &mut plan.conditions);
+    if outcome.is_postponed {
+        plan.requeue_after = requeue::REJECTED;
+    }
     // A step that a site repeats at once would keep the other sites from acquiring the lease.
     if plan.site.is_some() && outcome.step_attempted && outcome.step_failure.is_some() {
         plan.requeue_after = requeue::REJECTED;
@@ -55,6 +58,15 @@ pub(super) async fn outcome<M: Members>(
             .replace_incidents(&ensemble.namespace, &ensemble.name, incidents.clone());
     let incidents = status::new_incidents(&known, incidents);
     events::publish_incidents(&context.recorder, &persisted.object, &incidents).await;
+    if let Some(notice) = new_notice(persisted.previous.as_ref(), &plan) {
+        events::publish_blocked(
+            &context.recorder,
+            &persisted.object,
+            notice.reason,
+            &notice.message,
+        )
+        .await;
+    }
     log_changes(ensemble, persisted.previous.as_ref(), &plan);
     let inputs = metric_inputs(ensemble, observed, outcome.step_attempted);
     let published = publish_status(context, &persisted.object, &status, &inputs).await;
@@ -93,13 +105,24 @@ pub(super) async fn blocked<M: Members>(
     Ok(Action::requeue(blocked.requeue_after))
 }
 
+/// Returns the `Degraded` condition if it is false, but has begun to name a part of the spec that has no effect.
+fn new_notice<'a>(previous: Option<&ZkEnsembleStatus>, plan: &'a Plan) -> Option<&'a Condition> {
+    let degraded = plan
+        .conditions
+        .iter()
+        .find(|c| c.kind == condition_type::DEGRADED)?;
+    let mut before = previous.iter().flat_map(|status| &status.conditions);
+    let is_notice = degraded.status == ConditionStatus::False && degraded.reason != "AsExpected";
+    (is_notice && before.all(|old| old.message != degraded.message)).then_some(degraded)
+}
+
 /// Makes the `Progressing` condition say that another ensemble's rollout goes first.
 fn add_permit_wait(PermitHolder(other): &PermitHolder, conditions: &mut [Condition]) {
     let kind = condition_type::PROGRESSING;
     if let Some(progressing) = conditions.iter_mut().find(|c| c.kind == kind) {
         let message = format!(
             "{}; waiting until {other} is done, because changes by a new version of the operator reach one \
-             ensemble at a time",
+             ensemble at a time; to go ahead now, run kubectl quorate restart",
             progressing.message
         );
         *progressing = Condition::new(kind, ConditionStatus::True, "WaitingForTurn", message);

@@ -14,5 +14,5 @@ pub(super) const REJECTED: Duration = Duration::from_secs(10);
 /// trigger a reconcile.
 pub(super) const DELETING: Duration = Duration::from_secs(3);
 
-/// Requeue interval after the observed state became stale: a write conflict, or a newly issued certificate.
+/// Requeue interval after the observed state became stale: a write conflict, a new certificate or an adoption.
 pub(super) const CONFLICT: Duration = Duration::from_millis(300);

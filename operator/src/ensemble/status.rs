@@ -184,7 +184,20 @@ fn with_step_failure(plan: &Plan, failure: Option<String>) -> Vec<Condition> {
         return planned;
     };
     let is_probe = plan.step.as_ref().is_some_and(Step::is_probe);
+    let grows = matches!(plan.step, Some(Step::GrowVolume { .. }));
     for condition in &mut planned {
+        if grows
+            && condition.kind == condition_type::DEGRADED
+            && condition.status == ConditionStatus::False
+        {
+            let message = format!("{why}; correct the size in the spec, or raise the limit");
+            *condition = Condition::new(
+                condition.kind,
+                ConditionStatus::True,
+                "VolumesCannotGrow",
+                message,
+            );
+        }
         if condition.kind == condition_type::PROGRESSING
             || (is_probe && condition.kind == condition_type::VOTES_MOVABLE)
         {

@@ -30,8 +30,8 @@ use kube::{Resource, ResourceExt};
 use quorate_crd::recovery_request::{RECOVER_ANNOTATION, clip};
 use quorate_crd::{
     Auth, ClientService, ClientTlsMode, Formation, Listener, NetworkAccess, Operation, PeerTlsMode,
-    RESTARTED_AT_ANNOTATION, Recovery, Resources, SITE_ID_COUNT, Spread, Template, Volumes, Voters,
-    ZkEnsemble, ZkEnsembleStatus, is_owned, setting,
+    PeerTlsPhase, RESTARTED_AT_ANNOTATION, Recovery, Resources, SITE_ID_COUNT, Spread, Template,
+    Volumes, Voters, ZkEnsemble, ZkEnsembleStatus, is_owned, setting,
 };
 
 use self::backup::{BackupSpec, RestoreSource};
@@ -47,6 +47,7 @@ use self::volumes::VolumeSpec;
 pub(super) use self::volumes::{DATA_VOLUME, LOG_VOLUME};
 use self::windows::UpdateSchedule;
 use super::membership::{Membership, VOTER_ID_MAX};
+use super::rejection;
 use crate::error::ReconcileError;
 use crate::key::OperatorKey;
 use crate::members::ConfigVersion;
@@ -98,6 +99,10 @@ pub struct ValidatedEnsemble {
     pub image: String,
     /// Digest of the operator's credential, which servers use to authenticate it (`quorate.operatorDigest`).
     pub operator_digest: String,
+    /// The operator's root key, which signs the stored pod template.
+    pub key: OperatorKey,
+    /// Whether the last reconcile reported that the API server does not admit an object.
+    pub was_rejected: bool,
     /// Whether `spec.suspend` forbids the operator to change anything.
     pub suspend: bool,
     /// Value of the `ZkEnsemble`'s restart annotation. Each new value triggers a rolling restart.
@@ -224,7 +229,9 @@ impl ValidatedEnsemble {
 
     /// Whether servers need a CA bundle to verify the certificates of peers or clients.
     pub fn needs_ca_bundle(&self) -> bool {
-        self.tls.peer != PeerTlsMode::Disabled || self.requests_client_certs()
+        self.tls.peer != PeerTlsMode::Disabled
+            || self.tls.peer_phase != PeerTlsPhase::Disabled
+            || self.requests_client_certs()
     }
 }
 
@@ -245,7 +252,7 @@ pub fn validate(
     let name = required(&metadata.name, "name")?;
     let namespace = required(&metadata.namespace, "namespace")?;
     let uid = required(&metadata.uid, "uid")?;
-    let owner_uid = uid.clone();
+    let credential = defaults.key.credential(&uid);
     let owner = object
         .controller_owner_ref(&())
         .ok_or(ReconcileError::Incomplete("uid"))?;
@@ -266,10 +273,9 @@ pub fn validate(
             .image
             .clone()
             .unwrap_or_else(|| defaults.server_image.clone()),
-        operator_digest: defaults
-            .key
-            .credential(&owner_uid)
-            .digest(digest_algorithm(&spec.config)),
+        operator_digest: credential.digest(digest_algorithm(&spec.config)),
+        key: defaults.key.clone(),
+        was_rejected: status.is_some_and(rejection::is_reported),
         suspend: spec.suspend,
         restarted_at: annotation(RESTARTED_AT_ANNOTATION).cloned(),
         replicas: checked.replicas,
@@ -471,6 +477,11 @@ fn is_host_name(text: &str) -> bool {
         && text
             .split('.')
             .all(|label| is_dns_label(label, LABEL_LEN_MAX))
+}
+
+/// Whether a Secret or a ConfigMap can have this name.
+pub(super) fn is_object_name(text: &str) -> bool {
+    text.len() <= HOST_LEN_MAX && text.split('.').all(|part| is_dns_label(part, HOST_LEN_MAX))
 }
 
 fn check_config(config: &BTreeMap<String, String>) -> Result<(), InvalidSpec> {

@@ -1,7 +1,7 @@
 //! Names of the operator's outgoing calls: `VERB-RESOURCE` for the Kubernetes API, plus the requests to servers.
 
 /// Names of all outgoing calls. With failpoints compiled in, an unlisted call fails, which keeps this list complete.
-pub const CALLS: [&str; 66] = [
+pub const CALLS: [&str; 76] = [
     // Calls for leader election and the operator's root key.
     "get-leases",
     "create-leases",
@@ -51,6 +51,7 @@ pub const CALLS: [&str; 66] = [
     "delete-poddisruptionbudgets",
     "delete-networkpolicies",
     "create-pods",
+    "list-resourcequotas",
     "delete-pods",
     "patch-pods",
     "list-serviceexports",
@@ -68,6 +69,15 @@ pub const CALLS: [&str; 66] = [
     "delete-endpointslices",
     "patch-statefulsets",
     "patch-services",
+    "get-persistentvolumeclaims",
+    "delete-persistentvolumeclaims",
+    "patch-configmaps",
+    "patch-secrets",
+    "patch-certificates",
+    "patch-poddisruptionbudgets",
+    "patch-networkpolicies",
+    "patch-endpointslices",
+    "patch-serviceexports",
     "ask-old-server",
     "move-vote",
     "publish-events",

@@ -9,7 +9,7 @@ use kube::core::cel::{validate_cel, validate_cel_update};
 
 use super::*;
 use crate::fixtures::ensemble;
-use crate::{ALLOWED_PREFIXES, OWNED_KEYS, OWNED_PREFIXES};
+use crate::{ALLOWED_PREFIXES, OWNED_PREFIXES};
 
 #[track_caller]
 fn check_create(change: impl FnOnce(&mut ZkEnsemble), expected: Option<&str>) {
@@ -129,7 +129,7 @@ fn settings_of_the_operator_are_refused() {
     check_create(with("4lw.commands.whitelist", "*"), None);
     check_create(with("zookeeper.4lw.commands.whitelist", "*"), None);
     for before in ["", "zookeeper."] {
-        for key in OWNED_KEYS {
+        for key in quorate_config::kubernetes::owned_keys() {
             check_create(with(&format!("{before}{key}"), "x"), Some("remove"));
         }
         for prefix in ALLOWED_PREFIXES {
@@ -178,8 +178,7 @@ fn update_is_refused_with_what_to_do() {
     let size =
         |size: &'static str| move |o: &mut ZkEnsemble| o.spec.voters.storage.size = size.to_owned();
     check_update(size("1024Mi"), None);
-    check_update(size("512Mi"), Some("cannot shrink"));
-    check_update(size("1023Mi"), Some("cannot shrink"));
+    check_update(size("512Mi"), None);
     check_update(size("2Gi"), None);
     check_update(size("1Ti"), None);
     let class = |class: Option<&'static str>| {
@@ -360,14 +359,6 @@ fn quantities_may_be_whole_numbers() {
     check(storage(json!(10_737_418_240_i64), None), None);
     check(storage(json!(0), None), Some("more than zero"));
     check(storage(json!(1_073_741_824), Some(json!("1Gi"))), None);
-    check(
-        storage(json!(1_073_741_823), Some(json!("1Gi"))),
-        Some("cannot shrink"),
-    );
-    check(
-        storage(json!("1023Mi"), Some(json!(1_073_741_824))),
-        Some("cannot shrink"),
-    );
     let resources = |requests: serde_json::Value, limits: serde_json::Value| {
         let both = json!({ "requests": { "cpu": requests }, "limits": { "cpu": limits } });
         let found = validate_cel_schema::<Resources>(&both, None);

@@ -1,6 +1,9 @@
 //! Turns the password Secrets of `spec.auth` and `spec.site` into volumes, mounts and `zoo.cfg` settings.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::core::v1::{Volume, VolumeMount};
+use quorate_config::Refusal;
 
 use super::volumes::{mount, secret_volume};
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -57,4 +60,21 @@ pub(super) fn volumes(ensemble: &ValidatedEnsemble) -> impl Iterator<Item = Volu
 
 pub(super) fn mounts(ensemble: &ValidatedEnsemble) -> impl Iterator<Item = VolumeMount> {
     sources(ensemble).map(|(_, source)| mount(source.volume, source.directory, Some(true)))
+}
+
+/// Checks the data of the Secret in the pod volume `volume` as the server would, if that volume has passwords.
+pub(in crate::ensemble) fn check_passwords(
+    volume: &str,
+    data: &BTreeMap<String, Vec<u8>>,
+) -> Result<(), Refusal> {
+    let password = data.get("password").map(Vec::as_slice).unwrap_or_default();
+    if volume == USERS.volume {
+        quorate_config::check_users(data.iter().map(|(k, v)| (k.as_str(), v.as_slice())))
+    } else if volume == SUPER_USER.volume {
+        quorate_config::check_password("password", password)
+    } else if volume == SITE.volume {
+        quorate_config::check_site_secret("password", password)
+    } else {
+        Ok(())
+    }
 }

@@ -1,25 +1,32 @@
 //! Renders `zoo.cfg` into a ConfigMap: the operator's and the user's settings, the servers' zones, and the versioned
 //! member list.
 //!
-//! All servers read the same file. Each derives its id from its pod name (`--pod-name`, `--id-base`), so the pod needs
+//! Servers share their file. Each derives its id from its pod name (`--pod-name`, `--id-base`), so the pod needs
 //! no start script. A server uses the member list in this file only if it has none or an older one; each server stores
 //! the committed membership on its volume.
+
+mod file_settings;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use quorate_admin::{ADMIN_PORT, RUNTIME_KEYS};
+use quorate_admin::ADMIN_PORT;
+use quorate_config::{keys, kubernetes};
 use quorate_crd::{PeerTlsPhase, normalize_key, setting};
 use sha2::{Digest, Sha256};
 
+pub use self::file_settings::FileSettings;
 use super::fingerprint::is_legacy_hash;
 use super::volumes::{DATA_DIR, LOG_DIR};
 use super::{Zones, auth, labels, properties, tls};
 use crate::ensemble::membership::Membership;
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// The ConfigMap key, and the file name in the mounted directory.
+/// Name of the pod volume with the ConfigMap.
+pub(in crate::ensemble) const CONF_VOLUME: &str = "conf";
+
+/// The file name in the mounted directory, and the ConfigMap key that the pods of earlier releases share.
 pub(super) const FILE_NAME: &str = "zoo.cfg";
 
 /// The file on the data volume in which a server stores its latest known membership.
@@ -40,25 +47,12 @@ const ZONE_KEY_PREFIX: &str = "quorate.zone.";
 /// The key that lists the enabled four-letter words.
 const WORDS_KEY: &str = "4lw.commands.whitelist";
 
-/// Default settings, which `spec.config` may override. The numbers come from Apache's sample configuration.
-pub(super) const DEFAULTS: [(&str, &str); 6] = [
-    (WORDS_KEY, "ruok,srvr,stat,mntr,conf,isro"),
-    ("autopurge.purgeInterval", "1"),
-    ("autopurge.snapRetainCount", "3"),
-    ("initLimit", "10"),
-    ("syncLimit", "5"),
-    ("tickTime", "2000"),
-];
-
 pub(super) fn config_map(
     ensemble: &ValidatedEnsemble,
     members: &Membership,
     zones: &Zones,
 ) -> ConfigMap {
-    let text = render_settings(ensemble)
-        + &seed_list(ensemble)
-        + &zone_list(ensemble, zones)
-        + &server_list(ensemble, members);
+    let text = FileSettings::of(ensemble).text() + &member_section(ensemble, members, zones);
     ConfigMap {
         metadata: labels::metadata(ensemble, ensemble.config_name()),
         data: Some(BTreeMap::from([(FILE_NAME.to_owned(), text)])),
@@ -95,17 +89,16 @@ pub fn revision(ensemble: &ValidatedEnsemble) -> String {
 }
 
 fn is_runtime(key: &str) -> bool {
-    let key = normalize_key(key);
-    RUNTIME_KEYS.contains(&key) || key.starts_with(ZONE_KEY_PREFIX)
+    keys::is_runtime(normalize_key(key))
 }
 
-/// Renders the header and all settings of `zoo.cfg`, including the settings revision (the hash of the
-/// runtime-reloadable settings).
-fn render_settings(ensemble: &ValidatedEnsemble) -> String {
-    let mut settings = settings(ensemble);
-    settings.insert("quorate.settings.revision".to_owned(), revision(ensemble));
-    let head = "# Written by the Quorate operator; changes here are undone.\n";
-    head.to_owned() + &lines(settings.into_iter())
+/// Renders the end of every `zoo.cfg`: the seeds, zones and members.
+pub(super) fn member_section(
+    ensemble: &ValidatedEnsemble,
+    members: &Membership,
+    zones: &Zones,
+) -> String {
+    seed_list(ensemble) + &zone_list(ensemble, zones) + &server_list(ensemble, members)
 }
 
 fn lines(settings: impl Iterator<Item = (String, String)>) -> String {
@@ -119,7 +112,7 @@ fn lines(settings: impl Iterator<Item = (String, String)>) -> String {
 /// Merges the default, the user's and the operator's `zoo.cfg` settings. Excludes `quorate.settings.revision` and the
 /// zone and member lines.
 fn settings(ensemble: &ValidatedEnsemble) -> BTreeMap<String, String> {
-    let mut settings: BTreeMap<&str, &str> = DEFAULTS.into();
+    let mut settings: BTreeMap<&str, &str> = kubernetes::defaults().collect();
     settings.extend(tls::defaults(ensemble));
     // Drop defaults that the user sets with or without the `zookeeper.` prefix; otherwise the default could win.
     settings.retain(|key, _| setting(&ensemble.config, key).is_none());
@@ -262,24 +255,6 @@ mod tests {
     use crate::fixtures::{valid, valid_from_ensemble};
     use quorate_crd::ClientTlsMode;
 
-    /// `RUNTIME_KEYS` must match the table in docs/configuration.md. The server's tests check against the same table.
-    #[test]
-    fn runtime_keys_are_those_of_the_page() {
-        let page = include_str!("../../../../docs/configuration.md");
-        let (_, section) = page
-            .split_once("\n## Settings that need no restart\n")
-            .unwrap();
-        let (section, _) = section.split_once("\n## ").unwrap();
-        let rows = section.lines().filter(|line| line.starts_with("| `"));
-        let cells = rows.filter_map(|row| row.split('|').nth(1));
-        let mut keys: Vec<&str> = cells
-            .flat_map(|cell| cell.split(','))
-            .map(|key| key.trim().trim_matches('`'))
-            .collect();
-        keys.sort_unstable();
-        assert_eq!(keys, RUNTIME_KEYS);
-    }
-
     #[test]
     fn the_client_port_accepts_tls_where_the_old_one_did() {
         for (port, mode, expected) in [
@@ -291,7 +266,9 @@ mod tests {
             let mut ensemble = valid_from_ensemble(3);
             ensemble.migration.as_mut().unwrap().client_port = port;
             ensemble.tls.client = mode;
-            let is_unified = render_settings(&ensemble).contains("client.portUnification=true");
+            let is_unified = FileSettings::of(&ensemble)
+                .text()
+                .contains("client.portUnification=true");
             assert_eq!(is_unified, expected, "{port} {mode:?}");
         }
     }

@@ -105,12 +105,17 @@ pub(super) fn restricted_security_context() -> SecurityContext {
 
 /// Builds an environment variable that the downward API sets to the pod's name.
 pub(super) fn pod_name_env(variable: &str) -> EnvVar {
+    field_env(variable, "metadata.name")
+}
+
+/// Builds an environment variable that the downward API sets to a field of the pod.
+pub(super) fn field_env(variable: &str, path: &str) -> EnvVar {
     EnvVar {
         name: variable.to_owned(),
         value_from: Some(EnvVarSource {
             field_ref: Some(ObjectFieldSelector {
                 api_version: Some("v1".to_owned()),
-                field_path: "metadata.name".to_owned(),
+                field_path: path.to_owned(),
             }),
             ..EnvVarSource::default()
         }),
@@ -221,7 +226,7 @@ mod tests {
             ("/spec/securityContext/runAsUser", json!(1001)),
             ("/spec/securityContext/runAsGroup", json!(65532)),
             (
-                "/spec/containers/0/env/1/valueFrom/fieldRef/fieldPath",
+                "/spec/containers/0/env/2/valueFrom/fieldRef/fieldPath",
                 json!("status.hostIP"),
             ),
             (

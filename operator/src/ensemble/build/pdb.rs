@@ -2,7 +2,7 @@
 //! operator's own restarts are limited by its planner, not by these budgets.
 
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::labels::{self, Role};
@@ -40,6 +40,40 @@ pub(super) fn voters(
     })
 }
 
+/// Takes the pods of replaced voters out of the voters' budget while they are down. They would otherwise use up its one
+/// disruption, although they have no vote. Such a pod is covered again once it is ready, before it regains its vote.
+pub(in crate::ensemble) fn exclude_replaced(
+    budget: &mut PodDisruptionBudget,
+    ensemble: &ValidatedEnsemble,
+    members: &Membership,
+    voter_replicas: u8,
+    is_ready: impl Fn(u8) -> bool,
+) {
+    let desired = ensemble.desired_voter_ids();
+    let spares = members.voters.difference(&desired);
+    let spares = spares.filter(|id| ensemble.manages(**id)).count();
+    let replaced = desired
+        .difference(&members.voters)
+        .filter(|id| !is_ready(**id));
+    let replaced: Vec<String> = replaced
+        .take(spares)
+        .map(|id| ensemble.pod_of(*id))
+        .collect();
+    let Some(spec) = budget.spec.as_mut().filter(|_| !replaced.is_empty()) else {
+        return;
+    };
+    // `maxUnavailable` counts from the replicas of the StatefulSet, regardless of the selector.
+    let covered = i32::from(voter_replicas) - i32::try_from(replaced.len()).unwrap_or(0);
+    spec.max_unavailable = None;
+    spec.min_available = Some(IntOrString::Int(covered - 1));
+    spec.selector.get_or_insert_default().match_expressions =
+        Some(vec![LabelSelectorRequirement {
+            key: labels::POD_NAME_LABEL.to_owned(),
+            operator: "NotIn".to_owned(),
+            values: Some(replaced),
+        }]);
+}
+
 /// Builds one PodDisruptionBudget for the observers of all zones; `None` if no observer zone is configured.
 pub(super) fn observers(ensemble: &ValidatedEnsemble) -> Option<PodDisruptionBudget> {
     (!ensemble.observers.groups.is_empty()).then(|| {
@@ -69,5 +103,37 @@ fn budget(
             ..PodDisruptionBudgetSpec::default()
         }),
         status: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::valid;
+
+    fn spec(voter_ids: &[u8], replicas: u8, down: u8) -> PodDisruptionBudgetSpec {
+        let ensemble = valid(3);
+        let mut members = ensemble.initial_membership();
+        members.voters = voter_ids.iter().copied().collect();
+        let mut budget = voters(&ensemble, &members).unwrap();
+        exclude_replaced(&mut budget, &ensemble, &members, replicas, |id| id != down);
+        budget.spec.unwrap()
+    }
+
+    #[test]
+    fn a_replaced_voter_does_not_use_up_the_budget() {
+        let replaced = spec(&[1, 3, 4], 4, 2);
+        assert_eq!(replaced.max_unavailable, None);
+        assert_eq!(replaced.min_available, Some(IntOrString::Int(2)));
+        let excluded = replaced.selector.unwrap().match_expressions.unwrap();
+        assert_eq!(excluded[0].values, Some(vec!["demo-voter-1".to_owned()]));
+    }
+
+    #[test]
+    fn voters_and_pods_that_are_about_to_vote_stay_covered() {
+        let usual = spec(&[1, 2, 3], 3, 0);
+        assert_eq!(spec(&[1, 2, 3], 4, 2), usual, "not replaced yet");
+        assert_eq!(spec(&[1, 3, 4], 4, 0), usual, "has returned");
+        assert_eq!(spec(&[1, 2], 3, 3), usual, "is joining");
     }
 }

@@ -40,7 +40,7 @@ mod tests {
 
     use zk_wire::properties::parse;
 
-    use super::super::config_map::{DEFAULTS, FILE_NAME, config_map};
+    use super::super::config_map::{FILE_NAME, config_map};
     use super::*;
     use crate::ensemble::build::Zones;
     use crate::ensemble::validate::{ValidatedEnsemble, validate};
@@ -115,7 +115,8 @@ mod tests {
     #[test]
     fn no_setting_of_a_person_changes_one_of_the_operator() {
         let known = read(&valid_with_tls(None));
-        let overridden = DEFAULTS.map(|(key, _)| key);
+        let preset = quorate_config::kubernetes::defaults();
+        let overridden: Vec<&str> = preset.map(|(key, _)| key).collect();
         let ours: Vec<_> = known
             .iter()
             .filter(|(key, _)| {

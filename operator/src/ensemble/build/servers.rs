@@ -11,7 +11,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use quorate_crd::{Spread, Template};
 
 use super::ClaimSettings;
-use super::fingerprint::is_legacy_hash;
 use super::labels;
 use super::labels::Role;
 use crate::ensemble::validate::observers::ObserverGroup;
@@ -26,6 +25,10 @@ const DOMAINS_MIN: i32 = 3;
 /// Suffix of a pod template's settings hash, which marks that the template has `nodeTaintsPolicy: Honor`. Templates
 /// from older operator versions lack it, and are kept until they have to change for another reason.
 const HONORS_TAINTS_SUFFIX: &str = "-taints";
+
+/// Part of a pod template's settings hash, which marks that the template mounts a `zoo.cfg` of its own. Templates from
+/// older operator versions share one file.
+pub(super) const OWN_FILE_MARK: &str = "-file";
 
 /// The well-known node label for the availability zone.
 const NODE_ZONE_LABEL: &str = "topology.kubernetes.io/zone";
@@ -126,9 +129,10 @@ impl ServerGroup<'_> {
         labels
     }
 
-    /// Returns the config hash for a new pod template: `revision` (the hash of the runtime-reloadable settings), plus a
-    /// suffix if the template has `nodeTaintsPolicy: Honor`.
+    /// Returns the config hash for a new pod template: `revision` (the hash of the runtime-reloadable settings), plus
+    /// the marks of the features that older templates lack.
     pub(super) fn config_hash(self, ensemble: &ValidatedEnsemble, revision: String) -> String {
+        let revision = revision + OWN_FILE_MARK;
         match self.spreads_strictly(ensemble) {
             true => revision + HONORS_TAINTS_SUFFIX,
             false => revision,
@@ -144,7 +148,7 @@ impl ServerGroup<'_> {
     ) -> bool {
         let lacks_taints =
             self.spreads_strictly(ensemble) && !config_hash.ends_with(HONORS_TAINTS_SUFFIX);
-        is_legacy_hash(config_hash) || lacks_taints
+        !config_hash.contains(OWN_FILE_MARK) || lacks_taints
     }
 
     /// Whether a pod stays pending rather than violate the spread over zones and nodes.

@@ -11,15 +11,17 @@ use k8s_openapi::api::apps::v1::{
     StatefulSetSpec, StatefulSetUpdateStrategy,
 };
 use k8s_openapi::api::core::v1::{
-    ConfigMapVolumeSource, Container, ContainerPort, PodSpec, PodTemplateSpec, Volume, VolumeMount,
+    ConfigMapVolumeSource, Container, ContainerPort, KeyToPath, PodSpec, PodTemplateSpec, Volume,
+    VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use quorate_admin::ADMIN_PORT;
 use quorate_crd::{RESTARTED_AT_ANNOTATION, Retention};
 
-use super::containers::{non_empty, pod_name_env, probe, restricted_security_context};
+use super::config_map::{CONF_VOLUME, FILE_NAME};
+use super::containers::{field_env, non_empty, pod_name_env, probe, restricted_security_context};
 use super::known_settings::{KNOWN_SETTINGS_ANNOTATION, KnownSettings};
-use super::servers::ServerGroup;
+use super::servers::{OWN_FILE_MARK, ServerGroup};
 use super::volumes::{data_mounts, mount};
 use super::{
     ClaimSettings, TEMPLATE_ANNOTATION, auth, backup, config_map, containers, files, fingerprint,
@@ -29,6 +31,10 @@ use crate::ensemble::validate::{SERVER_CONTAINER, ValidatedEnsemble};
 
 /// Mount path of the ConfigMap with `zoo.cfg`.
 const CONF_DIR: &str = "/conf";
+
+/// Variable with the pod's namespace, which is part of the path of `zoo.cfg`. A pod that is restored into another
+/// namespace finds no such file, so it cannot join the original ensemble before an operator has seen it.
+const NAMESPACE_VARIABLE: &str = "ENSEMBLE_NAMESPACE";
 
 /// Default termination grace period. A server shuts down within 5 s of SIGTERM; the rest allows for a slow disk.
 const GRACE_PERIOD_S: i32 = 30;
@@ -40,6 +46,64 @@ pub(in crate::ensemble) const CONFIG_ANNOTATION: &str = "quorate.dev/config-fing
 /// Pod annotation with the config hash: the hash of the runtime-reloadable settings when the template was first
 /// created. If the servers cannot reload settings, it is updated to the latest hash, which restarts them.
 pub(in crate::ensemble) const SETTINGS_ANNOTATION: &str = "quorate.dev/settings-revision";
+
+/// The `zoo.cfg` that a pod mounts.
+pub(in crate::ensemble) struct ConfigFile {
+    /// The key in the ConfigMap.
+    pub(in crate::ensemble) key: String,
+    /// Fingerprint of the restart-only settings that the pod was created with.
+    pub(in crate::ensemble) fingerprint: String,
+}
+
+impl ConfigFile {
+    pub(in crate::ensemble) fn of(template: &PodTemplateSpec) -> Option<Self> {
+        Some(Self {
+            key: Self::mounted_key(template.spec.as_ref()?)?,
+            fingerprint: annotation(template, CONFIG_ANNOTATION)?,
+        })
+    }
+
+    pub(in crate::ensemble) fn mounted_key(pod: &PodSpec) -> Option<String> {
+        let volume = pod
+            .volumes
+            .iter()
+            .flatten()
+            .find(|v| v.name == CONF_VOLUME)?;
+        let item = volume.config_map.as_ref()?.items.iter().flatten().next();
+        Some(item.map_or(FILE_NAME, |item| &item.key).to_owned())
+    }
+
+    /// Returns the keys that a desired template can mount: the shared one and its own.
+    pub(in crate::ensemble) fn desired_keys(ensemble: &ValidatedEnsemble) -> [String; 2] {
+        [FILE_NAME.to_owned(), own_key(ensemble)]
+    }
+}
+
+/// Returns the key of the file with the desired settings. It includes the namespace, so that a clone never starts with
+/// the original's file from a kubelet's cache.
+fn own_key(ensemble: &ValidatedEnsemble) -> String {
+    let settings = config_map::restart_settings(ensemble, OWN_FILE_MARK);
+    format!(
+        "{}.{}.cfg",
+        fingerprint::of_text(&settings),
+        ensemble.namespace
+    )
+}
+
+/// Returns the value of a template's `SETTINGS_ANNOTATION`.
+pub(in crate::ensemble) fn config_hash_of(template: &PodTemplateSpec) -> Option<String> {
+    annotation(template, SETTINGS_ANNOTATION)
+}
+
+fn annotation(template: &PodTemplateSpec, key: &str) -> Option<String> {
+    template
+        .metadata
+        .as_ref()?
+        .annotations
+        .as_ref()?
+        .get(key)
+        .cloned()
+}
 
 /// Builds the StatefulSet of a server group. `known` holds a hash of each setting of its existing pods, so that a
 /// restart can name the changed settings. `claims` is ignored for groups without persistent volumes.
@@ -72,16 +136,8 @@ pub(super) fn stateful_set(
                 type_: Some("OnDelete".to_owned()),
                 ..StatefulSetUpdateStrategy::default()
             }),
-            persistent_volume_claim_retention_policy: (!templates.is_empty()).then(|| {
-                let when_scaled = match servers {
-                    ServerGroup::Backup => Retention::Delete,
-                    ServerGroup::Voters | ServerGroup::Observers(_) => ensemble.volumes.when_scaled,
-                };
-                StatefulSetPersistentVolumeClaimRetentionPolicy {
-                    when_deleted: Some(claims.when_deleted.as_str().to_owned()),
-                    when_scaled: Some(when_scaled.as_str().to_owned()),
-                }
-            }),
+            persistent_volume_claim_retention_policy: (!templates.is_empty())
+                .then(|| retention_policy(servers)),
             revision_history_limit: Some(5),
             selector: LabelSelector {
                 match_labels: Some(servers.selector_labels(ensemble)),
@@ -92,6 +148,18 @@ pub(super) fn stateful_set(
             ..StatefulSetSpec::default()
         }),
         status: None,
+    }
+}
+
+/// Retains the voters' claims, about which `plan/retention.rs` decides. The backup observer's volume is only a cache.
+fn retention_policy(servers: ServerGroup<'_>) -> StatefulSetPersistentVolumeClaimRetentionPolicy {
+    let retention = match servers {
+        ServerGroup::Backup => Retention::Delete,
+        ServerGroup::Voters | ServerGroup::Observers(_) => Retention::Retain,
+    };
+    StatefulSetPersistentVolumeClaimRetentionPolicy {
+        when_deleted: Some(retention.as_str().to_owned()),
+        when_scaled: Some(retention.as_str().to_owned()),
     }
 }
 
@@ -110,7 +178,7 @@ pub(super) fn pod_template(
         annotations.insert(RESTARTED_AT_ANNOTATION.to_owned(), restarted_at.clone());
     }
     let parts = backup::parts(ensemble, servers);
-    let server = server_container(ensemble, servers);
+    let server = server_container(ensemble, servers, config_hash);
     let mut volumes = volumes(ensemble, servers, config_hash);
     volumes.extend(parts.volumes);
     let of_pod = labels::merge(&parts.labels, servers.labels(ensemble));
@@ -154,11 +222,24 @@ fn volumes(
     servers: ServerGroup<'_>,
     config_hash: &str,
 ) -> Vec<Volume> {
+    let item = |path| KeyToPath {
+        key: own_key(ensemble),
+        path,
+        mode: None,
+    };
+    // Commands that a user runs in the pod read the second path.
+    let paths = [
+        format!("{}/{FILE_NAME}", ensemble.namespace),
+        FILE_NAME.to_owned(),
+    ];
     let conf = Volume {
-        name: "conf".to_owned(),
+        name: CONF_VOLUME.to_owned(),
         config_map: Some(ConfigMapVolumeSource {
             name: ensemble.config_name(),
             default_mode: Some(0o444),
+            items: config_hash
+                .contains(OWN_FILE_MARK)
+                .then(|| paths.map(item).into()),
             ..ConfigMapVolumeSource::default()
         }),
         ..Volume::default()
@@ -171,8 +252,18 @@ fn volumes(
         .collect()
 }
 
-fn server_container(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> Container {
-    let conf_file = format!("{CONF_DIR}/{}", config_map::FILE_NAME);
+fn server_container(
+    ensemble: &ValidatedEnsemble,
+    servers: ServerGroup<'_>,
+    config_hash: &str,
+) -> Container {
+    let mut env = vec![pod_name_env("POD_NAME")];
+    let conf_file = if config_hash.contains(OWN_FILE_MARK) {
+        env.push(field_env(NAMESPACE_VARIABLE, "metadata.namespace"));
+        format!("{CONF_DIR}/$({NAMESPACE_VARIABLE})/{FILE_NAME}")
+    } else {
+        format!("{CONF_DIR}/{FILE_NAME}")
+    };
     // The image's entry point is the server binary; the kubelet, not a shell, expands $(POD_NAME).
     let host = ensemble.host_of("$(POD_NAME)");
     let id_base = servers.id_base(ensemble).to_string();
@@ -189,18 +280,13 @@ fn server_container(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> C
     let observes = servers.is_observer().then_some("--observer");
     let args = args.into_iter().chain(observes).map(str::to_owned);
     let variables = servers.user_template(ensemble).env.iter();
-    let variables = variables.map(containers::variable);
+    env.extend(variables.map(containers::variable));
     Container {
         name: SERVER_CONTAINER.to_owned(),
         image: Some(ensemble.image.clone()),
         image_pull_policy: Some(super::pull_policy(&ensemble.image).to_owned()),
         args: Some(args.collect()),
-        env: Some(
-            [pod_name_env("POD_NAME")]
-                .into_iter()
-                .chain(variables)
-                .collect(),
-        ),
+        env: Some(env),
         ports: Some(container_ports(ensemble, servers)),
         resources: servers.resources(ensemble),
         // Replaying a long transaction log can be slow, so allow 10 minutes for startup.
@@ -234,7 +320,7 @@ fn container_ports(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> Ve
 
 fn mounts(ensemble: &ValidatedEnsemble, servers: ServerGroup<'_>) -> Vec<VolumeMount> {
     let mut mounts = data_mounts(ensemble, servers);
-    mounts.push(mount("conf", CONF_DIR, Some(true)));
+    mounts.push(mount(CONF_VOLUME, CONF_DIR, Some(true)));
     let with_tls = ensemble.tls.is_configured();
     mounts.extend(with_tls.then(|| mount(tls::TLS_VOLUME, tls::TLS_DIR, Some(true))));
     mounts.extend(auth::mounts(ensemble));

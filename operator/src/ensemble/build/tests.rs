@@ -117,7 +117,6 @@ fn members_and_replicas_change_no_template() {
     let claims = ClaimSettings {
         size: Quantity("512Mi".to_owned()),
         log_size: None,
-        when_deleted: Retention::Delete,
     };
     let observed = healthy(&ensemble, 1);
     let zones = zones_of(&ensemble, &ZkEnsembleStatus::default(), &observed);
@@ -135,8 +134,6 @@ fn members_and_replicas_change_no_template() {
     assert_eq!(template(&before), template(&after));
     let claim = "/spec/volumeClaimTemplates/0/spec/resources/requests/storage";
     assert_eq!(at(&after.voters, claim), json!("512Mi"));
-    let when_deleted = "/spec/persistentVolumeClaimRetentionPolicy/whenDeleted";
-    assert_eq!(at(&after.voters, when_deleted), json!("Delete"));
     let mut restarted = valid(3);
     restarted.restarted_at = Some("now".to_owned());
     assert_ne!(template(&before), template(&build_of(&restarted)));
@@ -186,7 +183,7 @@ fn server_learns_its_id_from_the_name_of_its_pod() {
         at(&voters, &format!("{container}/args")),
         json!([
             "serve",
-            "/conf/zoo.cfg",
+            "/conf/$(ENSEMBLE_NAMESPACE)/zoo.cfg",
             "--pod-name",
             "$(POD_NAME)",
             "--id-base",
@@ -346,7 +343,7 @@ fn template_changes_with_settings_that_need_a_restart_and_not_by_itself() {
     let expected = fingerprint(&with("snapCount"), &wanted);
     assert_eq!(noted[TEMPLATE_ANNOTATION], json!(expected));
     // The others are in the file, and the template has what it had.
-    let config_hash = settings_revision(&ensemble);
+    let config_hash = wanted.for_group(&ensemble, ServerGroup::Voters);
     let kept = ConfigHashes::from(BTreeMap::from([("demo-voter".to_owned(), config_hash)]));
     for key in ["maxClientCnxns", "zookeeper.maxCnxns"] {
         assert_eq!(fingerprint(&with(key), &kept), before, "{key}");
@@ -409,7 +406,8 @@ fn nothing_comes_into_pods_but_their_settings_their_certificate_and_their_data()
             );
         }
         let env = pod.pointer("/containers/0/env").unwrap();
-        assert_eq!(env.as_array().unwrap().len(), 1, "{env}");
+        assert_eq!(env.as_array().unwrap().len(), 2, "{env}");
+        assert!(env[1]["valueFrom"]["fieldRef"].is_object(), "{env}");
         assert!(env[0]["valueFrom"]["fieldRef"].is_object(), "{env}");
         for field in [
             "serviceAccountName",
@@ -476,4 +474,36 @@ fn tainted_nodes_are_no_places_where_the_spread_is_required() {
         ConfigHashes::from(BTreeMap::from([("demo-voter".to_owned(), config_hash)]));
     let found = template_fingerprint(&ensemble, ServerGroup::Voters, &config_hashes);
     assert_eq!(found, "bfb5c4260fb49f55");
+}
+
+#[test]
+fn the_voters_stateful_set_retains_its_claims_whatever_the_policy() {
+    let mut ensemble = valid(3);
+    ensemble.volumes.when_deleted = quorate_crd::Retention::Delete;
+    ensemble.volumes.when_scaled = quorate_crd::Retention::Delete;
+    let policy = at(
+        &build_of(&ensemble).voters,
+        "/spec/persistentVolumeClaimRetentionPolicy",
+    );
+    assert_eq!(
+        policy,
+        json!({"whenDeleted": "Retain", "whenScaled": "Retain"})
+    );
+}
+
+#[test]
+fn a_pod_finds_its_file_only_in_its_own_namespace() {
+    let pod = at(&built(3).voters, "/spec/template/spec");
+    assert_eq!(
+        at(&pod, "/containers/0/args/1"),
+        "/conf/$(ENSEMBLE_NAMESPACE)/zoo.cfg"
+    );
+    assert_eq!(
+        at(&pod, "/containers/0/env/1/valueFrom/fieldRef/fieldPath"),
+        "metadata.namespace"
+    );
+    assert_eq!(
+        at(&pod, "/volumes/0/configMap/items/0/path"),
+        "default/zoo.cfg"
+    );
 }

@@ -2,7 +2,7 @@
 //! cert-manager CRDs may not be installed.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::Api;
+use kube::api::{Api, ApiResource};
 use kube::core::Status;
 use kube::{Client, CustomResource, Resource};
 use quorate_crd::IssuerRef;
@@ -38,6 +38,11 @@ pub(super) struct RequestSpec {
     usages: Vec<String>,
     #[serde(default)]
     private_key: PrivateKey,
+}
+
+/// Returns the API resource of cert-manager's `Certificate`.
+pub(in crate::ensemble) fn request_resource() -> ApiResource {
+    ApiResource::erase::<Request>(&())
 }
 
 /// The `privateKey` options of a cert-manager `Certificate`.

@@ -1,33 +1,45 @@
 //! Limits rollouts that no user requested to one ensemble at a time.
 //!
 //! An operator upgrade changes the server image of every ensemble without `spec.image`. A single operator-wide permit
-//! staggers these rollouts, which gives an administrator time to notice a broken image. The permit does not stop a
-//! broken image from spreading: if a rollout stalls, its permit expires after `PERMIT_TIMEOUT_S` and the next ensemble
-//! starts. Rollouts caused by a spec change never wait.
+//! staggers these rollouts. It has no timeout: it is released only when the restarted pods work, so a broken image
+//! stops at the first ensemble. Rollouts caused by a spec change never wait.
+//!
+//! The permit is held in memory. An operator that starts therefore grants it only after it has observed the ensembles
+//! that may be in a rollout, and not while one of them has an updated pod that is down.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use k8s_openapi::jiff::Timestamp;
+use kube::api::ListParams;
+use kube::{Client, ResourceExt};
+use quorate_crd::{ZkEnsemble, ZkEnsembleStatus, operation_type};
 
+use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::plan::{RestartReason, Step};
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::error::{ApiResultExt, ReconcileError};
+use crate::scope::{Scope, api};
 
-/// Seconds after an ensemble's last pod restart at which its rollout permit (the exclusive right to roll out an
-/// operator upgrade) expires. A rollout that stalls, on a closed update window or a failing pod, is reported separately
-/// and must not block other ensembles forever.
-const PERMIT_TIMEOUT_S: i64 = 900;
+/// Seconds for which the last restarted pod must have been ready to release the permit of an unfinished rollout, such
+/// as one whose update window has closed. A rollout that proceeds restarts its next pod much sooner.
+const PROVEN_AFTER_S: i64 = 300;
 
-/// Grants the single rollout permit, which an ensemble needs for a rollout that no user requested. Held in memory only:
-/// after an operator restart, every rollout already in progress needs the permit.
+/// Grants the single rollout permit, which an ensemble needs for a rollout that no user requested.
 #[derive(Debug, Default)]
 pub struct RolloutGate(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
     changes: BTreeMap<String, UserChange>,
-    /// The ensemble that holds the rollout permit, and the time of its last pod restart.
-    holder: Option<(String, Timestamp)>,
+    /// The ensemble that holds the rollout permit, and the pod that it restarted last.
+    holder: Option<(String, String)>,
+    /// The server image of each ensemble whose unrequested rollout has an updated pod that is down.
+    unproven: BTreeMap<String, String>,
+    /// The namespaces to search for the rollouts of a previous operator process; `None` once that is done.
+    unsearched: Option<Scope>,
+    /// The ensembles that this search has found, until they are observed.
+    unobserved: BTreeSet<String>,
 }
 
 /// The `namespace/name` of the ensemble that holds the rollout permit.
@@ -53,6 +65,7 @@ fn needs_permit(step: &Step) -> bool {
         RestartReason::OutdatedAndAbsent
         | RestartReason::OutdatedAndUnready
         | RestartReason::VolumePending
+        | RestartReason::FallingBack
         | RestartReason::Restored
         | RestartReason::Recovering => false,
         RestartReason::OutdatedWithoutVote
@@ -66,7 +79,76 @@ fn key(namespace: &str, name: &str) -> String {
     format!("{namespace}/{name}")
 }
 
+/// Whether the status leaves open that a restarted pod has not come back.
+fn may_be_rolling(status: &ZkEnsembleStatus) -> bool {
+    (status.operation.as_ref()).is_some_and(|op| op.kind == operation_type::ROLLING_UPDATE)
+        || (status.voters.as_ref()).is_some_and(|voters| voters.ready < voters.desired)
+}
+
+/// Whether a rollout is under way, and a pod of the new template is missing or not ready.
+fn has_unproven_pod(ensemble: &ValidatedEnsemble, observed: &Observed) -> bool {
+    let observers = observed
+        .observers
+        .values()
+        .map(|zone| (&zone.set, &zone.pods));
+    // The restart of a single voter leaves no outdated pod behind.
+    let mut is_rolling = ensemble.replicas == 1 && ensemble.formation.complete;
+    let mut is_down = false;
+    for (set, pods) in observers.chain([(&observed.voter_set, &observed.voters)]) {
+        let Some(set) = set else { continue };
+        let is_outdated =
+            |pod: &ServerPod| set.update_revision.is_some() && pod.revision != set.update_revision;
+        is_rolling |= pods.values().any(is_outdated);
+        // A terminating pod that is not ready may be on a dead node, and stay there indefinitely.
+        let is_unproven = |pod: &ServerPod| match pod.ready_since {
+            Some(_) => pod.terminating,
+            None => !pod.terminating && !is_outdated(pod),
+        };
+        is_down |= pods.len() < usize::from(set.replicas) || pods.values().any(is_unproven);
+    }
+    is_rolling && is_down
+}
+
 impl RolloutGate {
+    /// Creates the gate of an operator that manages the ensembles in `scope`.
+    pub fn new(scope: Scope) -> Self {
+        Self(Mutex::new(State {
+            unsearched: Some(scope),
+            ..State::default()
+        }))
+    }
+
+    /// Finds the rollouts that a previous operator process may have left, before the first `step` that needs the permit.
+    pub(in crate::ensemble) async fn find_rollouts(
+        &self,
+        client: &Client,
+        step: &Step,
+    ) -> Result<(), ReconcileError> {
+        let scope = self.lock().unsearched.clone();
+        let Some(scope) = scope.filter(|_| needs_permit(step)) else {
+            return Ok(());
+        };
+        let mut found = BTreeSet::new();
+        for namespace in scope.watch_targets() {
+            let listed = api::<ZkEnsemble>(client, namespace)
+                .list(&ListParams::default())
+                .await;
+            for object in listed.api_context("list the ZkEnsembles")? {
+                let is_deleted = object.metadata.deletion_timestamp.is_some();
+                if !is_deleted && object.status.as_ref().is_some_and(may_be_rolling) {
+                    found.insert(key(
+                        &object.namespace().unwrap_or_default(),
+                        &object.name_any(),
+                    ));
+                }
+            }
+        }
+        let mut state = self.lock();
+        found.retain(|key| !state.changes.contains_key(key));
+        (state.unsearched, state.unobserved) = (None, found);
+        Ok(())
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         // Ignore poisoning: no operation under this lock leaves the state half updated.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -101,25 +183,63 @@ impl RolloutGate {
         }
     }
 
+    /// Records whether the ensemble's updated pods work, and releases the permit of an unfinished rollout if they do.
+    pub(in crate::ensemble) fn observe_pods(
+        &self,
+        ensemble: &ValidatedEnsemble,
+        observed: &Observed,
+        now: Timestamp,
+    ) {
+        let key = key(&ensemble.namespace, &ensemble.name);
+        let mut state = self.lock();
+        state.unobserved.remove(&key);
+        state.unproven.remove(&key);
+        if has_unproven_pod(ensemble, observed) {
+            if state.changes.get(&key).is_none_or(|change| !change.pending) {
+                state.unproven.insert(key, ensemble.image.clone());
+            }
+            return;
+        }
+        let pods = || {
+            observed
+                .servers()
+                .map(|(_, pod)| pod)
+                .chain(&observed.backup.pod)
+        };
+        let is_proven = |name: &String| match pods().find(|pod| pod.pod == *name) {
+            Some(pod) => (pod.ready_since.filter(|_| !pod.terminating))
+                .is_some_and(|since| now.as_second() - since.as_second() >= PROVEN_AFTER_S),
+            None => !ensemble
+                .pod_names(ensemble.desired_voter_ids())
+                .contains(name),
+        };
+        state
+            .holder
+            .take_if(|(who, pod)| *who == key && is_proven(pod));
+    }
+
     /// Acquires or extends the rollout permit if `step` needs it. Fails if another ensemble holds it.
     pub(in crate::ensemble) fn try_acquire(
         &self,
         ensemble: &ValidatedEnsemble,
         step: &Step,
-        now: Timestamp,
     ) -> Result<(), PermitHolder> {
         let key = key(&ensemble.namespace, &ensemble.name);
         let mut state = self.lock();
         if !needs_permit(step) || state.changes.get(&key).is_some_and(|change| change.pending) {
             return Ok(());
         }
-        if let Some((who, since)) = &state.holder
-            && *who != key
-            && now.as_second() - since.as_second() < PERMIT_TIMEOUT_S
-        {
+        let holder = state.holder.iter().map(|(who, _)| who);
+        let unproven = state
+            .unproven
+            .iter()
+            .filter(|(_, image)| **image == ensemble.image);
+        let others = unproven.map(|(who, _)| who).chain(&state.unobserved);
+        let first = holder.chain(others.filter(|who| **who != key)).next();
+        if let Some(who) = first.filter(|who| **who != key) {
             return Err(PermitHolder(who.clone()));
         }
-        state.holder = Some((key, now));
+        state.holder = step.pod().map(|pod| (key, pod.to_owned()));
         Ok(())
     }
 
@@ -134,6 +254,8 @@ impl RolloutGate {
         let key = key(namespace, name);
         let mut state = self.lock();
         state.changes.remove(&key);
+        state.unproven.remove(&key);
+        state.unobserved.remove(&key);
         state.holder.take_if(|(who, _)| *who == key);
     }
 }
@@ -141,7 +263,7 @@ impl RolloutGate {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{now, seconds_ago, valid};
+    use crate::fixtures::{healthy, now, seconds_ago, valid};
 
     fn named(name: &str) -> ValidatedEnsemble {
         ValidatedEnsemble {
@@ -153,7 +275,7 @@ mod tests {
     fn restart(why: RestartReason) -> Step {
         Step::Restart {
             server_id: 1,
-            pod: "pod".to_owned(),
+            pod: "a-voter-0".to_owned(),
             uid: "uid".to_owned(),
             reason: why,
             changes: Vec::new(),
@@ -170,42 +292,62 @@ mod tests {
         for ensemble in [&a, &b, &c] {
             gate.observe(ensemble, ensemble.generation, false);
         }
-        assert_eq!(gate.try_acquire(&a, &follower, now()), Ok(()));
-        assert_eq!(gate.try_acquire(&a, &follower, now()), Ok(()));
+        assert_eq!(gate.try_acquire(&a, &follower), Ok(()));
+        assert_eq!(gate.try_acquire(&a, &follower), Ok(()));
         assert_eq!(
-            gate.try_acquire(&b, &follower, now()),
+            gate.try_acquire(&b, &follower),
             Err(PermitHolder("default/a".to_owned()))
         );
         // Neither the restart of an absent server nor a user's spec change needs the rollout permit.
         let absent = restart(RestartReason::OutdatedAndAbsent);
-        assert_eq!(gate.try_acquire(&b, &absent, now()), Ok(()));
+        assert_eq!(gate.try_acquire(&b, &absent), Ok(()));
         c.generation = Some(2);
         gate.observe(&c, Some(1), false);
-        assert_eq!(gate.try_acquire(&c, &follower, now()), Ok(()));
+        assert_eq!(gate.try_acquire(&c, &follower), Ok(()));
         gate.observe(&c, Some(2), true);
         gate.observe(&c, Some(2), false);
-        assert!(gate.try_acquire(&c, &follower, now()).is_err());
+        assert!(gate.try_acquire(&c, &follower).is_err());
         gate.observe(&a, a.generation, true);
-        assert_eq!(gate.try_acquire(&b, &follower, now()), Ok(()));
+        assert_eq!(gate.try_acquire(&b, &follower), Ok(()));
         gate.forget("default", "b");
-        assert_eq!(gate.try_acquire(&c, &follower, now()), Ok(()));
+        assert_eq!(gate.try_acquire(&c, &follower), Ok(()));
+    }
+
+    /// Whether the ensemble `b` may start its rollout after the gate has observed `a`.
+    fn is_free_after(gate: &RolloutGate, observed: &Observed) -> bool {
+        let [a, b] = ["a", "b"].map(named);
+        gate.observe(&a, a.generation, false);
+        gate.observe_pods(&a, observed, now());
+        gate.try_acquire(&b, &restart(RestartReason::OutdatedFollower))
+            .is_ok()
     }
 
     #[test]
-    fn the_permit_of_a_stalled_rollout_expires() {
-        let (gate, leader) = (
-            RolloutGate::default(),
-            restart(RestartReason::OutdatedLeader),
-        );
-        let [a, b] = ["a", "b"].map(named);
-        for ensemble in [&a, &b] {
-            gate.observe(ensemble, ensemble.generation, false);
+    fn a_stalled_rollout_keeps_the_permit_until_its_pod_works() {
+        let (gate, a) = (RolloutGate::default(), named("a"));
+        gate.try_acquire(&a, &restart(RestartReason::OutdatedFollower))
+            .unwrap();
+        let mut rolling = healthy(&a, 2).outdated(&[2, 3]);
+        assert!(!is_free_after(&gate, &rolling.clone().missing(1)));
+        assert!(!is_free_after(&gate, &rolling.clone().starting(1, 86_400)));
+        assert!(!is_free_after(&gate, &healthy(&a, 2).crashing(1)));
+        for (ready_s, is_free) in [(PROVEN_AFTER_S - 1, false), (PROVEN_AFTER_S, true)] {
+            rolling.voter_mut(1).ready_since = Some(seconds_ago(ready_s));
+            assert_eq!(is_free_after(&gate, &rolling), is_free);
         }
-        assert_eq!(
-            gate.try_acquire(&a, &leader, seconds_ago(PERMIT_TIMEOUT_S)),
-            Ok(())
-        );
-        assert!(gate.try_acquire(&b, &leader, seconds_ago(1)).is_err());
-        assert_eq!(gate.try_acquire(&b, &leader, now()), Ok(()));
+    }
+
+    #[test]
+    fn a_restarted_operator_waits_for_a_stalled_rollout() {
+        let (gate, a) = (RolloutGate::default(), named("a"));
+        gate.lock().unobserved.insert("default/a".to_owned());
+        let step = restart(RestartReason::OutdatedFollower);
+        assert!(gate.try_acquire(&named("b"), &step).is_err());
+        assert!(!is_free_after(
+            &gate,
+            &healthy(&a, 2).outdated(&[2, 3]).crashing(1)
+        ));
+        // A pod that is down outside a rollout says nothing about the image.
+        assert!(is_free_after(&gate, &healthy(&a, 2).crashing(1)));
     }
 }

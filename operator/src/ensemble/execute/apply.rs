@@ -2,6 +2,7 @@
 //!
 //! `DesiredObjects` is destructured without `..`, so that a new kind of object cannot be forgotten.
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 
 use k8s_openapi::NamespaceResourceScope;
@@ -19,7 +20,9 @@ use serde_json::Value;
 use super::delete::{Deletion, delete};
 use super::drift::{RevertedChange, conflicting_fields, removed_fields};
 use super::{Outcome, old_services};
-use crate::ensemble::build::{self, DesiredObjects, FIELD_MANAGER, ServiceExport, fingerprint_of};
+use crate::ensemble::build::{
+    self, DesiredObjects, FIELD_MANAGER, Pins, ServiceExport, fingerprint_of,
+};
 use crate::ensemble::context::{Context, ReconcileCache};
 use crate::ensemble::observe::{Observed, Prunable, PrunableKind, zones_of};
 use crate::ensemble::persist::PersistedPlan;
@@ -32,18 +35,26 @@ use crate::members::Members;
 pub(super) async fn apply_and_prune<M: Members>(
     context: &Context<M>,
     persisted: &PersistedPlan<'_>,
+    pins: &Pins,
     outcome: &mut Outcome,
 ) -> Result<(), ReconcileError> {
     let (ensemble, observed, plan) = (&persisted.ensemble, persisted.observed, &persisted.plan);
     let (client, namespace, cache) = (&context.client, &ensemble.namespace, &context.cache);
+    let zones = zones_of(ensemble, &persisted.status, observed);
     let mut wanted = build::build(
         ensemble,
         &plan.members,
         plan.voter_replicas,
         &plan.claims,
         &plan.config_hashes,
-        &zones_of(ensemble, &persisted.status, observed),
+        &zones,
     );
+    pins.apply_to(&mut wanted, ensemble, &plan.members, &zones);
+    if let Some(budget) = &mut wanted.disruption_budget {
+        let is_ready = |id| (observed.voters.get(&id)).is_some_and(|pod| pod.ready_since.is_some());
+        let (members, replicas) = (&plan.members, plan.voter_replicas);
+        build::pdb::exclude_replaced(budget, ensemble, members, replicas, is_ready);
+    }
     let protected = protected_sets(observed);
     wanted
         .observers
@@ -52,9 +63,15 @@ pub(super) async fn apply_and_prune<M: Members>(
     let rejections = old_services::patch_selectors(client, ensemble, observed, record).await?;
     let rejected: Vec<&str> = rejections.iter().map(|r| r.name.as_str()).collect();
     wanted.old_services = old_services::endpoint_slices(ensemble, observed, record, &rejected);
-    Box::pin(objects(client, namespace, cache, wanted, observed, outcome)).await?;
-    // Record the rejected Service selector patches only after the apply, which would otherwise treat them as a reason
-    // not to start the servers.
+    let to = Applier {
+        client,
+        namespace,
+        cache,
+        seen: observed,
+        withheld: &pins.withheld,
+        outcome,
+    };
+    Box::pin(objects(to, wanted)).await?;
     outcome.rejections.extend(rejections);
     if !outcome.rejections.is_empty() {
         return Ok(());
@@ -79,14 +96,7 @@ pub(super) async fn apply_and_prune<M: Members>(
 ///
 /// Fails if the API server is unavailable or an object changed since it was observed. Earlier writes remain, and the
 /// next reconcile continues from there.
-async fn objects(
-    client: &Client,
-    namespace: &str,
-    cache: &ReconcileCache,
-    wanted: DesiredObjects,
-    seen: &Observed,
-    outcome: &mut Outcome,
-) -> Result<(), ReconcileError> {
+async fn objects(mut to: Applier<'_>, wanted: DesiredObjects) -> Result<(), ReconcileError> {
     let DesiredObjects {
         config,
         peers,
@@ -103,19 +113,16 @@ async fn objects(
         backup,
         old_services,
     } = wanted;
-    let mut to = Applier {
-        client,
-        namespace,
-        cache,
-        seen,
-        outcome,
-    };
-    to.apply(config, "apply the ConfigMap").await?;
+    let (seen, earlier_rejections) = (to.seen, to.outcome.rejections.len());
+    // An empty ConfigMap would take the file from the pods that still have one.
+    if config.data.as_ref().is_some_and(|files| !files.is_empty()) {
+        to.apply(config, "apply the ConfigMap").await?;
+    }
     to.apply(peers, "apply the Service of the servers").await?;
     if let Some(policy) = network_policy {
         to.apply(policy, "apply the NetworkPolicy").await?;
     }
-    to.outcome.blocks_servers = !to.outcome.rejections.is_empty();
+    to.outcome.blocks_servers = to.outcome.rejections.len() > earlier_rejections;
     let blocks_servers = to.outcome.blocks_servers;
     to.apply_all(pod_services, "apply the Service of a pod")
         .await?;
@@ -130,7 +137,7 @@ async fn objects(
     }
     // A terminating StatefulSet is recreated only after its deletion has completed.
     if !blocks_servers && !seen.voter_set.as_ref().is_some_and(|set| set.terminating) {
-        to.apply(voters, "apply the StatefulSet").await?;
+        to.apply_set(voters, "apply the StatefulSet").await?;
     }
     if let Some(budget) = observer_budget {
         let call = "apply the PodDisruptionBudget of the observers";
@@ -140,14 +147,15 @@ async fn objects(
     to.apply_all(listeners, "apply the Service of a listener")
         .await?;
     for set in observers.into_iter().filter(|_| !blocks_servers) {
-        to.apply(set, "apply the StatefulSet of a zone").await?;
+        to.apply_set(set, "apply the StatefulSet of a zone").await?;
     }
     // A backup StatefulSet that is terminating or about to be pruned is recreated only after its deletion.
     let is_pruned = |name: &str| seen.to_prune.iter().any(|object| object.name == name);
     let stays = |set: &StatefulSet| !is_pruned(&set.name_any());
     let is_terminating = seen.backup.set.as_ref().is_some_and(|set| set.terminating);
     if let Some(set) = backup.filter(|set| !blocks_servers && !is_terminating && stays(set)) {
-        to.apply(set, "apply the StatefulSet of the backup").await?;
+        to.apply_set(set, "apply the StatefulSet of the backup")
+            .await?;
     }
     Ok(())
 }
@@ -217,10 +225,23 @@ struct Applier<'a> {
     namespace: &'a str,
     cache: &'a ReconcileCache,
     seen: &'a Observed,
+    /// Names of the StatefulSets that must not be created.
+    withheld: &'a BTreeSet<String>,
     outcome: &'a mut Outcome,
 }
 
 impl Applier<'_> {
+    async fn apply_set(
+        &mut self,
+        set: StatefulSet,
+        call: &'static str,
+    ) -> Result<(), ReconcileError> {
+        if self.withheld.contains(&set.name_any()) {
+            return Ok(());
+        }
+        self.apply(set, call).await
+    }
+
     async fn apply_all(
         &mut self,
         services: Vec<Service>,
@@ -347,8 +368,15 @@ mod tests {
         let client = Client::new(tower::service_fn(without_exports), "default");
         let (cache, seen) = (ReconcileCache::default(), Observed::default());
         let mut outcome = Outcome::default();
-        let applied = objects(&client, "default", &cache, wanted, &seen, &mut outcome);
-        Box::pin(applied).await.unwrap();
+        let to = Applier {
+            client: &client,
+            namespace: "default",
+            cache: &cache,
+            seen: &seen,
+            withheld: &BTreeSet::new(),
+            outcome: &mut outcome,
+        };
+        Box::pin(objects(to, wanted)).await.unwrap();
         let reasons: Vec<&str> = outcome.rejections.iter().map(|r| r.reason).collect();
         assert_eq!(reasons, ["ServiceExportMissing"]);
         assert!(cache.was_applied("StatefulSet default/demo-voter", &voters));

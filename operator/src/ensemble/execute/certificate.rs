@@ -23,7 +23,7 @@ pub(super) async fn issue_if_due<M: Members>(
         return Ok(());
     };
     match issue(context, persisted, due).await {
-        Ok(()) => outcome.certificate_issued = true,
+        Ok(()) => outcome.is_stale = true,
         Err(error) => {
             let (kind, name) = certificate_object(ensemble, due);
             outcome

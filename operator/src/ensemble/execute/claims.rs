@@ -1,23 +1,23 @@
-//! Annotates the volume claims with the ensemble id and membership, so that a recreated `ZkEnsemble` can adopt them
-//! (`precheck/adoption.rs`). Also adds missing labels and annotations from the spec.
-
-use std::collections::BTreeMap;
+//! Writes the metadata of the voters' claims: the annotations from which a lost status is rebuilt
+//! (`precheck/adoption.rs`), the owners and marks of `plan/retention.rs`, and the user's labels and annotations.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::Client;
 use kube::api::Api;
+use quorate_crd::Retention;
+use serde_json::{Value, json};
 
 use super::Outcome;
 use super::merge_patch::merge_patch;
-use crate::ensemble::membership::Membership;
+use crate::ensemble::build::voter_labels;
 use crate::ensemble::observe::{
-    ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, Observed, SITE_ANNOTATION, ServerVolume,
-    VolumeOrigin,
+    ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, Observed, RETIRED_ANNOTATION, SITE_ANNOTATION,
+    STATE_ANNOTATION, ServerVolume, VolumeOrigin,
 };
 use crate::ensemble::persist::PersistedPlan;
-use crate::ensemble::rejection::Rejection;
+use crate::ensemble::plan::{Plan, claim_owners};
+use crate::ensemble::record::Record;
 use crate::ensemble::validate::ValidatedEnsemble;
-use crate::ensemble::validate::volumes::VolumeSpec;
 use crate::error::ReconcileError;
 
 /// Patches the claims whose metadata is outdated, and records rejections in `outcome`.
@@ -26,154 +26,141 @@ pub(super) async fn update(
     persisted: &PersistedPlan<'_>,
     outcome: &mut Outcome,
 ) -> Result<(), ReconcileError> {
-    let (ensemble, observed, plan) = (&persisted.ensemble, persisted.observed, &persisted.plan);
+    let (ensemble, observed) = (&persisted.ensemble, persisted.observed);
     let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &ensemble.namespace);
-    for due in pending_updates(ensemble, observed, &plan.members, plan.formation.complete) {
-        let rejection = annotate(&api, &due).await?;
+    let newest = observed.newest_record().unwrap_or_default();
+    let record = Record::next(&persisted.object, &persisted.status, &newest);
+    for (claim, patch) in patches(ensemble, observed, &persisted.plan, &record) {
+        let rejection = merge_patch(&api, claim, patch, "annotate the claim of a volume").await?;
         outcome.claim_annotation_failed |= rejection.is_some();
         outcome.rejections.extend(rejection);
     }
+    // A StatefulSet's claim template is immutable, so the spec's metadata is patched onto each claim.
     let volumes = observed.all_volumes(ensemble);
     let unlabelled: Vec<_> = volumes.filter(|(_, v, _)| v.lacks_metadata).collect();
     for (_, volume, spec) in unlabelled {
-        outcome
-            .rejections
-            .extend(add_metadata(&api, &volume.claim, spec).await?);
+        let mut labels = spec.labels.clone();
+        labels.extend(voter_labels(ensemble));
+        let patch = json!({"metadata": {"labels": labels, "annotations": spec.annotations}});
+        let rejection =
+            merge_patch(&api, &volume.claim, patch, "label the claim of a volume").await?;
+        outcome.rejections.extend(rejection);
     }
     Ok(())
 }
 
-/// A volume claim whose ensemble id or membership annotation is missing or outdated, with the values to write.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct OriginUpdate {
-    claim: String,
-    version: String,
-    origin: VolumeOrigin,
+/// Makes a change to `whenDeleted: Retain` take effect in a suspended ensemble, whose deletion would otherwise still
+/// delete the volumes.
+pub(super) async fn release(
+    client: &Client,
+    persisted: &PersistedPlan<'_>,
+    outcome: &mut Outcome,
+) -> Result<(), ReconcileError> {
+    let ensemble = &persisted.ensemble;
+    if ensemble.volumes.when_deleted == Retention::Delete {
+        return Ok(());
+    }
+    let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &ensemble.namespace);
+    let volumes: Vec<_> = persisted.observed.all_volumes(ensemble).collect();
+    for (_, volume, _) in volumes {
+        if let Some(patch) = patch(ensemble, volume, &volume.origin, volume.is_retired) {
+            let rejection = merge_patch(&api, &volume.claim, patch, "retain a volume").await?;
+            outcome.rejections.extend(rejection);
+        }
+    }
+    Ok(())
 }
 
-/// Returns the volume claims whose ensemble id or membership annotation needs updating.
+/// Returns the name and the merge patch of each claim whose annotations or owners are outdated.
 ///
-/// A claim qualifies only if it already carries this ensemble's id, or if its server is a member or has responded to
-/// the operator. The disk of such a server cannot belong to another ensemble: it holds either this id or nothing.
-fn pending_updates(
+/// A claim gets the ensemble's id only if it already carries it, or if its server is a member or has responded to the
+/// operator. The disk of such a server cannot belong to another ensemble: it holds either this id or nothing.
+fn patches<'a>(
     ensemble: &ValidatedEnsemble,
-    observed: &Observed,
-    members: &Membership,
-    is_formed: bool,
-) -> Vec<OriginUpdate> {
-    let id = &ensemble.ensemble_id;
-    let record = is_formed.then(|| members.to_record());
-    let members_now = record.and_then(|record| serde_json::to_string(&record).ok());
-    let wanted = |volume: &ServerVolume| VolumeOrigin {
-        ensemble_id: Some(id.clone()),
-        members: members_now
-            .clone()
-            .or_else(|| volume.origin.members.clone()),
-        site: ensemble
-            .site
-            .as_ref()
-            .map(|site| site.name.clone())
-            .or_else(|| volume.origin.site.clone()),
-    };
-    let answered = |server: &u8| {
-        let voter = observed.voters.get(server);
-        voter.is_some_and(|voter| voter.report.is_some())
-    };
-    let is_ours = |server: &u8, volume: &ServerVolume| {
-        let is_member = is_formed && members.voters.contains(server);
-        is_member || answered(server) || volume.origin.ensemble_id.as_ref() == Some(id)
-    };
-    let volumes = observed.volumes.iter();
-    volumes
-        .filter(|(server, volume)| volume.origin != wanted(volume) && is_ours(server, volume))
-        .map(|(_, volume)| OriginUpdate {
-            claim: volume.claim.clone(),
-            version: volume.version.clone(),
-            origin: wanted(volume),
+    observed: &'a Observed,
+    plan: &Plan,
+    record: &Record,
+) -> Vec<(&'a str, Value)> {
+    let members = plan.formation.complete.then_some(&plan.members);
+    let text = members.and_then(|members| serde_json::to_string(&members.to_record()).ok());
+    let origin_of = |id: &u8, found: &VolumeOrigin| {
+        let is_ours = members.is_some_and(|members| members.voters.contains(id))
+            || observed.voters.get(id).is_some_and(|v| v.report.is_some())
+            || found.ensemble_id.as_ref() == Some(&ensemble.ensemble_id);
+        is_ours.then(|| VolumeOrigin {
+            ensemble_id: Some(ensemble.ensemble_id.clone()),
+            members: text.clone().or_else(|| found.members.clone()),
+            site: ensemble.site.as_ref().map(|site| site.name.clone()),
+            state: Some(json!(record).to_string()),
         })
-        .collect()
+    };
+    let data = observed
+        .data_volumes()
+        .map(|(id, v)| (v, origin_of(id, &v.origin)));
+    let logs = observed.log_volumes.values().map(|volume| (volume, None));
+    let due = data.chain(logs).filter_map(|(volume, origin)| {
+        let origin = origin.as_ref().unwrap_or(&volume.origin);
+        let is_retired = plan.retired_claims.contains(&volume.claim);
+        Some((
+            volume.claim.as_str(),
+            patch(ensemble, volume, origin, is_retired)?,
+        ))
+    });
+    due.collect()
 }
 
-/// Writes the ensemble id and membership annotations to a volume claim, with its observed `resourceVersion` as a
-/// precondition. Returns the `Rejection` if the patch is rejected.
-///
-/// # Errors
-///
-/// Fails if the API server is unavailable or the claim has changed.
-async fn annotate(
-    api: &Api<PersistentVolumeClaim>,
-    due: &OriginUpdate,
-) -> Result<Option<Rejection>, ReconcileError> {
-    let OriginUpdate {
-        claim,
-        version,
-        origin,
-    } = due;
-    let notes = [
-        (ENSEMBLE_ID_ANNOTATION, &origin.ensemble_id),
-        (MEMBERS_ANNOTATION, &origin.members),
-        (SITE_ANNOTATION, &origin.site),
-    ];
-    let notes = notes.into_iter();
-    let notes: BTreeMap<&str, &String> = notes
-        .filter_map(|(key, note)| Some((key, note.as_ref()?)))
-        .collect();
-    let patch =
-        serde_json::json!({ "metadata": { "resourceVersion": version, "annotations": notes } });
-    merge_patch(api, claim, patch, "annotate the claim of a volume").await
-}
-
-/// Patches the spec's labels and annotations onto an existing claim, because a StatefulSet's claim template is
-/// immutable.
-///
-/// # Errors
-///
-/// Fails if the API server is unavailable.
-async fn add_metadata(
-    api: &Api<PersistentVolumeClaim>,
-    claim: &str,
-    spec: &VolumeSpec,
-) -> Result<Option<Rejection>, ReconcileError> {
-    let (labels, annotations) = (&spec.labels, &spec.annotations);
-    let patch = serde_json::json!({ "metadata": { "labels": labels, "annotations": annotations } });
-    merge_patch(api, claim, patch, "label the claim of a volume").await
+/// Builds a patch that is conditional on the claim's observed version; `None` if it would change nothing.
+fn patch(
+    ensemble: &ValidatedEnsemble,
+    volume: &ServerVolume,
+    origin: &VolumeOrigin,
+    is_retired: bool,
+) -> Option<Value> {
+    let owners = claim_owners(ensemble, volume);
+    let is_due =
+        (origin, &owners, is_retired) != (&volume.origin, &volume.owners, volume.is_retired);
+    is_due.then(|| {
+        json!({"metadata": {
+            "resourceVersion": volume.version,
+            "ownerReferences": (!owners.is_empty()).then_some(owners),
+            "annotations": {
+                ENSEMBLE_ID_ANNOTATION: origin.ensemble_id,
+                MEMBERS_ANNOTATION: origin.members,
+                SITE_ANNOTATION: origin.site,
+                STATE_ANNOTATION: origin.state,
+                RETIRED_ANNOTATION: is_retired.then_some("true"),
+            },
+        }})
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{healthy, valid, volume};
+    use crate::ensemble::plan::plan;
+    use crate::fixtures::{healthy, now, valid, volume};
 
     #[test]
     fn claims_are_annotated_once_and_only_if_their_server_accepted_the_volume() {
-        let three = valid(3);
-        let claims =
-            |due: Vec<OriginUpdate>| due.into_iter().map(|due| due.claim).collect::<Vec<_>>();
+        let (three, record) = (valid(3), Record::default());
         let mut observed = healthy(&three, 1).silent(2);
-        let members = three.initial_membership();
         observed.volumes.insert(4, volume(&three, 4));
-        let due =
-            |observed: &Observed, is_formed| pending_updates(&three, observed, &members, is_formed);
-        let voters = [
-            "data-demo-voter-0",
-            "data-demo-voter-1",
-            "data-demo-voter-2",
-        ];
-        assert_eq!(claims(due(&observed, true)), voters);
+        let due = |observed: &Observed, is_formed| -> Vec<String> {
+            let mut plan = plan(&three, observed, now());
+            plan.formation.complete = is_formed;
+            let due = patches(&three, observed, &plan, &record).into_iter();
+            due.map(|(claim, _)| claim.to_owned()).collect()
+        };
+        assert_eq!(due(&observed, true), [1, 2, 3].map(|id| three.claim_of(id)));
         // Until bootstrap is complete, the claim of an unresponsive server is skipped: the server may have refused to
         // start because the volume belongs to another ensemble.
-        assert_eq!(claims(due(&observed, false)), [voters[0], voters[2]]);
-        for noted in due(&observed, true) {
-            let mut volumes = observed.volumes.values_mut();
-            let volume = volumes.find(|volume| volume.claim == noted.claim).unwrap();
-            volume.origin = noted.origin;
-        }
-        assert_eq!(due(&observed, true), []);
-        let expected = VolumeOrigin {
+        assert_eq!(due(&observed, false), [1, 3].map(|id| three.claim_of(id)));
+        observed.volumes.get_mut(&1).unwrap().origin = VolumeOrigin {
             ensemble_id: Some("uid-of-demo".to_owned()),
-            members: Some(serde_json::to_string(&members.to_record()).unwrap()),
+            members: serde_json::to_string(&three.initial_membership().to_record()).ok(),
             site: None,
+            state: Some(json!(record).to_string()),
         };
-        assert_eq!(observed.volumes[&1].origin, expected);
+        assert_eq!(due(&observed, true), [2, 3].map(|id| three.claim_of(id)));
     }
 }

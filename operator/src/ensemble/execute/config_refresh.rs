@@ -1,4 +1,4 @@
-//! Makes the kubelet deliver `zoo.cfg` at once to the pods of a site that wait for a member list.
+//! Makes the kubelet deliver `zoo.cfg` at once to the pods that wait for settings or for a member list.
 //!
 //! The kubelet refreshes a mounted ConfigMap when it syncs the pod: about once a minute, and on any change to the pod.
 //! Changing an annotation therefore shortens the wait, and restarts nothing.
@@ -9,7 +9,7 @@ use kube::Client;
 use kube::api::Api;
 
 use super::merge_patch::merge_patch;
-use crate::ensemble::build::{fingerprint_of, lists_members};
+use crate::ensemble::build::{fingerprint_of, lists_members, settings_revision};
 use crate::ensemble::membership::Membership;
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::persist::PersistedPlan;
@@ -19,11 +19,11 @@ use crate::error::ReconcileError;
 /// Pod annotation whose changes make the kubelet sync the pod.
 const REFRESH_ANNOTATION: &str = "quorate.dev/config-refresh";
 
-/// Seconds between refreshes while a member list is undelivered. One is not enough, because the kubelet may learn of the
+/// Seconds between refreshes while a file is undelivered. One is not enough, because the kubelet may learn of the
 /// annotation before it learns of the new ConfigMap.
 const INTERVAL_S: i64 = 5;
 
-/// Annotates the pods that wait for a member list. A rejection is only logged: the file still arrives with the next sync.
+/// Annotates the pods that wait for their file. A rejection is only logged: the file still arrives with the next sync.
 ///
 /// # Errors
 ///
@@ -33,12 +33,16 @@ pub(super) async fn refresh_waiting_pods(
     persisted: &PersistedPlan<'_>,
 ) -> Result<(), ReconcileError> {
     let (ensemble, members) = (&persisted.ensemble, &persisted.plan.members);
-    let Some(value) = annotation_value(ensemble, members, persisted.planned_at) else {
-        return Ok(());
+    let (observed, now) = (persisted.observed, persisted.planned_at);
+    let is_changing = (persisted.plan.conditions.iter()).any(|c| c.reason == "ChangingSettings");
+    let (pods, value) = match annotation_value(ensemble, members, now) {
+        _ if is_changing => (lagging_pods(ensemble, observed), interval_of(now)),
+        Some(value) => (waiting_pods(observed), value),
+        None => return Ok(()),
     };
     let api: Api<Pod> = Api::namespaced(client.clone(), &ensemble.namespace);
     let patch = serde_json::json!({ "metadata": { "annotations": { REFRESH_ANNOTATION: value } } });
-    for pod in waiting_pods(persisted.observed) {
+    for pod in pods {
         if let Some(rejection) = merge_patch(&api, pod, patch.clone(), "annotate a pod").await? {
             let reason = rejection.message;
             tracing::warn!(
@@ -59,9 +63,24 @@ fn annotation_value(
 ) -> Option<String> {
     let site = ensemble.site.as_ref()?;
     Some(match lists_members(ensemble, members) {
-        true => (now.as_second() / INTERVAL_S * INTERVAL_S).to_string(),
+        true => interval_of(now),
         false => fingerprint_of(&site.seeds),
     })
+}
+
+fn interval_of(now: Timestamp) -> String {
+    (now.as_second() / INTERVAL_S * INTERVAL_S).to_string()
+}
+
+/// Returns the names of the pods whose servers report earlier settings. After an adoption, these lack the operator's
+/// new password.
+fn lagging_pods<'a>(ensemble: &ValidatedEnsemble, observed: &'a Observed) -> Vec<&'a str> {
+    let revision = settings_revision(ensemble);
+    let lagging = observed.servers().filter_map(|(_, pod)| {
+        let settings = pod.report.as_ref()?.settings.as_ref()?;
+        (settings.revision != revision).then_some(pod.pod.as_str())
+    });
+    lagging.collect()
 }
 
 /// Returns the names of the pods whose servers report that they have no member list.

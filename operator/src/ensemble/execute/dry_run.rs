@@ -3,24 +3,25 @@
 //! Quotas and pod policies are enforced only when a pod is created, and some API servers validate a template only then.
 //! A working server must not be deleted if its replacement would be rejected.
 
+mod quotas;
+
 use std::sync::Once;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{
-    PersistentVolumeClaimVolumeSource, Pod, ResourceRequirements, Volume,
+    PersistentVolumeClaimVolumeSource, Pod, PodTemplateSpec, ResourceQuota, Volume,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::Client;
 use kube::api::{Api, ListParams, PostParams};
 use kube::core::Status;
 
-use crate::api_error::{ApiError, Cause, QuotaAmounts};
+use crate::api_error::{ApiError, Cause};
 use crate::ensemble::build::FIELD_MANAGER;
 use crate::ensemble::observe::{Observed, ServerSet};
 use crate::ensemble::rejection::Rejection;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::error::{ApiResultExt, ReconcileError};
-use crate::quantity::Size;
 
 /// Ensures that the warning about unavailable dry runs is logged only once.
 static DRY_RUN_WARNING: Once = Once::new();
@@ -133,9 +134,23 @@ pub(super) async fn dry_run_pod(
     wanted: &DryRunTarget,
     replaces_existing: bool,
 ) -> Result<Option<Rejection>, ReconcileError> {
+    dry_run_template(client, namespace, wanted, replaces_existing, None).await
+}
+
+/// Like [`dry_run_pod`], with `template` in place of the StatefulSet's if it is given.
+pub(super) async fn dry_run_template(
+    client: &Client,
+    namespace: &str,
+    wanted: &DryRunTarget,
+    replaces_existing: bool,
+    template: Option<PodTemplateSpec>,
+) -> Result<Option<Rejection>, ReconcileError> {
     let sets: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
     let set = sets.get_opt(&wanted.set).await;
-    let set = set.api_context("get a StatefulSet")?;
+    let mut set = set.api_context("get a StatefulSet")?;
+    if let Some((spec, template)) = set.as_mut().and_then(|set| set.spec.as_mut()).zip(template) {
+        spec.template = template;
+    }
     let Some(pod) = set.and_then(|set| pod_of(&set, &wanted.pod)) else {
         return Ok(None);
     };
@@ -161,13 +176,23 @@ pub(super) async fn dry_run_pod(
     let found = pods.list(&named).await.api_context("list the pods")?.items;
     let mut found = found.into_iter();
     let there = found.find(|pod| pod.metadata.name.as_ref() == Some(&wanted.pod));
-    let is_admissible = match there {
-        Some(there) if replaces_existing => has_room(status, &there).unwrap_or(false),
-        // The missing pod has been created in the meantime.
-        Some(_) => true,
-        None => false,
+    let Some(there) = there else {
+        return Ok(Some(rejection));
     };
-    Ok((!is_admissible).then_some(rejection))
+    if !replaces_existing {
+        // The missing pod has been created in the meantime.
+        return Ok(None);
+    }
+    if quotas::has_room(status, &there) != Some(true) {
+        return Ok(Some(rejection));
+    }
+    // The API server names only the first exceeded quota.
+    let api: Api<ResourceQuota> = Api::namespaced(client.clone(), namespace);
+    let listed = api.list(&ListParams::default()).await;
+    match listed.api_context("list the ResourceQuotas") {
+        Ok(all) => Ok(quotas::first_exceeded(&all.items, &there, &pod)),
+        Err(error) => Rejection::from_error(error, "Pod", &wanted.pod).map(Some),
+    }
 }
 
 /// Whether the dry run itself is unavailable, because RBAC forbids it or a webhook does not support it. Warns once if
@@ -238,60 +263,11 @@ fn pod_of(set: &StatefulSet, name: &str) -> Option<Pod> {
     })
 }
 
-/// Whether the ResourceQuota that caused the error `status` has enough room once the pod `replaced` is deleted.
-/// Returns `None` if `status` is not a quota error.
-fn has_room(status: &Status, replaced: &Pod) -> Option<bool> {
-    let Cause::QuotaExceeded { amounts, .. } = ApiError::parse(status).cause else {
-        return None;
-    };
-    let QuotaAmounts {
-        requested,
-        used,
-        limited,
-    } = amounts?;
-    let fits = |(name, requested): (&&str, &u128)| {
-        let (used, limited) = (used.get(name)?, limited.get(name)?);
-        let stays = used.saturating_sub(quota_usage(replaced, name));
-        Some(stays.saturating_add(*requested) <= *limited)
-    };
-    requested
-        .iter()
-        .map(fits)
-        .try_fold(true, |all, fits| Some(all && fits?))
-}
-
-/// Returns the pod's usage of the quota resource `name`, in billionths of a unit.
-fn quota_usage(pod: &Pod, name: &str) -> u128 {
-    if matches!(name, "pods" | "count/pods") {
-        return 1_000_000_000;
-    }
-    let (of_limits, name) = match name.split_once('.') {
-        Some(("limits", name)) => (true, name),
-        Some(("requests", name)) => (false, name),
-        _ => (false, name),
-    };
-    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
-    let amounts = containers.filter_map(|container| {
-        let resources: &ResourceRequirements = container.resources.as_ref()?;
-        let amounts = match of_limits {
-            true => resources.limits.as_ref()?,
-            false => resources.requests.as_ref()?,
-        };
-        Some(Size::parse(amounts.get(name)?)?.nanos())
-    });
-    amounts.sum()
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
-
-    fn forbidden(message: &str) -> Status {
-        let status = json!({"status": "Failure", "reason": "", "code": 403, "message": message});
-        serde_json::from_value(status).unwrap()
-    }
 
     #[test]
     fn the_pods_of_a_site_are_expected_from_its_first_id() {
@@ -300,37 +276,5 @@ mod tests {
         assert_eq!(missing_pods(&site, &observed), []);
         let missing = missing_pods(&site, &observed.missing(10));
         assert_eq!(missing[0].pod, "demo-voter-9");
-    }
-
-    #[test]
-    fn the_replaced_pod_makes_room_in_a_quota() {
-        let replaced = json!({"spec": {"containers": [{"name": "quorate", "resources": {
-            "requests": {"cpu": "500m", "memory": "1Gi"}, "limits": {"memory": "2Gi"},
-        }}]}});
-        let replaced: Pod = serde_json::from_value(replaced).unwrap();
-        let room = |amounts: &str| {
-            let text = format!("pods \"x\" is forbidden: exceeded quota: small, {amounts}");
-            has_room(&forbidden(&text), &replaced)
-        };
-        for (amounts, fits) in [
-            ("requested: pods=1, used: pods=3, limited: pods=3", true),
-            ("requested: pods=1, used: pods=3, limited: pods=2", false),
-            (
-                "requested: requests.cpu=500m, used: requests.cpu=1500m, limited: requests.cpu=1500m",
-                true,
-            ),
-            ("requested: cpu=2, used: cpu=1500m, limited: cpu=2", false),
-            (
-                "requested: limits.memory=2Gi,requests.memory=1Gi, used: limits.memory=6Gi,requests.memory=3Gi, \
-                 limited: limits.memory=6Gi,requests.memory=2Gi",
-                false,
-            ),
-        ] {
-            assert_eq!(room(amounts), Some(fits), "{amounts}");
-        }
-        assert_eq!(
-            has_room(&forbidden("violates PodSecurity"), &replaced),
-            None
-        );
     }
 }

@@ -59,14 +59,12 @@ pub(super) async fn publish_step(
         reason: step.reason().to_owned(),
         note: Some(note),
         action: action(step),
-        // A series of repeated Events keeps its first note. Naming the pod gives each pod its own series.
         secondary: step.pod().map(|pod| related_object(object, POD, pod)),
     };
     publish(recorder, object, event).await;
 }
 
-/// Returns the Event `action` for a step. A series of repeated Events keeps its first note, so steps with different
-/// notes need different actions.
+/// Returns the Event `action` for a step.
 fn action(step: &Step) -> String {
     let action = match step {
         Step::Bootstrap { .. } => "Form",
@@ -78,6 +76,7 @@ fn action(step: &Step) -> String {
         Step::ChangeMember { server_id, .. } => return format!("Reconfigure {server_id}"),
         Step::TransferLeadership { target, .. } => return format!("Transfer to {target}"),
         Step::GrowVolume { .. } => "Grow",
+        Step::DeleteVolume { .. } => "Delete",
         Step::RecreateSet { .. } => "Recreate",
         Step::ScaleOldSet { ids, .. } => return format!("Scale to {ids:?}"),
         Step::MoveVote { action, .. } => return format!("{action:?}"),
@@ -111,11 +110,7 @@ async fn publish_rejection(recorder: &Recorder, object: &ZkEnsemble, rejection: 
         type_: EventType::Warning,
         reason: rejection.reason.to_owned(),
         note: Some(rejection.message.clone()),
-        // A series of repeated Events keeps its first note. Naming the field gives each field its own series.
-        action: match &rejection.field {
-            Some(field) => format!("Apply {field}"),
-            None => "Apply".to_owned(),
-        },
+        action: "Apply".to_owned(),
         secondary: Some(related_object(object, &rejection.kind, &rejection.name)),
     };
     publish(recorder, object, event).await;

@@ -1,8 +1,11 @@
 //! Finds out with dry runs why a pod is missing, and whether the pods of a new template would be admitted.
 
 use super::Outcome;
-use super::dry_run::{dry_run_pod, missing_claim_rejection, missing_pods, outdated_pods};
+use super::dry_run::{
+    dry_run_pod, dry_run_template, missing_claim_rejection, missing_pods, outdated_pods,
+};
 use super::pod_retry::retry_pods;
+use crate::ensemble::build::serving_templates;
 use crate::ensemble::context::Context;
 use crate::ensemble::persist::PersistedPlan;
 use crate::error::ReconcileError;
@@ -45,7 +48,14 @@ pub(super) async fn check_new_templates<M: Members>(
         if context.cache.has_passed_dry_run(&set, &revision) {
             continue;
         }
-        match dry_run_pod(&context.client, namespace, &wanted, true).await? {
+        // During a trial, the voters' StatefulSet has the previous template.
+        let ensemble = &persisted.ensemble;
+        let is_on_trial =
+            persisted.plan.pins.trial.is_some() && wanted.set == ensemble.voter_set_name();
+        let desired = is_on_trial
+            .then(|| serving_templates(ensemble).into_iter().next())
+            .flatten();
+        match dry_run_template(&context.client, namespace, &wanted, true, desired).await? {
             Some(rejection) => outcome.rejections.push(rejection),
             None => context.cache.record_dry_run(set, revision),
         }

@@ -112,6 +112,11 @@ pub(super) async fn execute_step<M: Members>(
             size,
             ..
         } => grow_volume(&context.client, &ensemble.namespace, (claim, version), size).await?,
+        Step::DeleteVolume {
+            claim,
+            uid,
+            version,
+        } => delete_claim(&context.client, &ensemble.namespace, claim, (uid, version)).await?,
         Step::ScaleOldSet { name, version, ids } => {
             scale(&context.client, &ensemble.namespace, (name, version), ids).await?
         }
@@ -246,7 +251,7 @@ async fn is_as_expected<M: Members>(
     Ok(expected.matches(report.ok().as_ref()))
 }
 
-/// Raises the storage request of a PersistentVolumeClaim, if the claim still has the observed `resourceVersion`.
+/// Sets the storage request of a PersistentVolumeClaim, if the claim still has the observed `resourceVersion`.
 async fn grow_volume(
     client: &Client,
     namespace: &str,
@@ -315,6 +320,24 @@ async fn delete_pod(
     let api: Api<Pod> = Api::namespaced(client.clone(), namespace);
     let deletion = delete(&api, pod, uid, DeleteParams::default()).await;
     Ok(deletion.api_context("delete a pod")?.into())
+}
+
+/// Deletes a claim, if it still has the observed uid and `resourceVersion`.
+async fn delete_claim(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+    (uid, version): (&str, &str),
+) -> Result<StepOutcome, ReconcileError> {
+    let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
+    let params = DeleteParams::default().preconditions(Preconditions {
+        uid: None,
+        resource_version: Some(version.to_owned()),
+    });
+    match delete(&api, name, uid, params).await {
+        Ok(deletion) => Ok(deletion.into()),
+        refused => outcome_of(refused).api_context("delete the claim of a volume"),
+    }
 }
 
 /// Deletes a StatefulSet but keeps its pods, if it still has the observed uid and `resourceVersion`.

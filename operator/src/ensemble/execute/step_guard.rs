@@ -1,11 +1,15 @@
 //! Postpones the plan's step for reasons that the planner cannot see: rejected writes, and other ensembles' rollouts.
 
-use super::dry_run::{DryRunTarget, dry_run_pod};
+use k8s_openapi::api::core::v1::PodTemplateSpec;
+
+use super::dry_run::{DryRunTarget, dry_run_template};
 use super::step::{StepOutcome, execute_step};
 use super::{Outcome, events, site};
+use crate::ensemble::build::{Pins, serving_templates};
 use crate::ensemble::context::Context;
 use crate::ensemble::persist::PersistedPlan;
 use crate::ensemble::plan::Step;
+use crate::ensemble::validate::ValidatedEnsemble;
 use crate::error::ReconcileError;
 use crate::members::Members;
 
@@ -20,23 +24,8 @@ pub(super) async fn try_step<M: Members>(
     let Some(step) = step.filter(|step| !is_blocked_by_rejection(step, outcome)) else {
         return Ok(());
     };
-    let gate = &context.rollout_gate;
-    if let Err(holder) = gate.try_acquire(ensemble, step, (context.clock)()) {
-        outcome.waiting_for = Some(holder);
+    if !is_admitted(context, ensemble, step, None, outcome).await? {
         return Ok(());
-    }
-    if let Step::Restart { pod, .. } = step {
-        let wanted = DryRunTarget {
-            set: set_of(pod).to_owned(),
-            pod: pod.clone(),
-            claim: None,
-        };
-        let rejection = dry_run_pod(&context.client, &ensemble.namespace, &wanted, true).await?;
-        if let Some(rejection) = rejection {
-            gate.release(ensemble);
-            outcome.rejections.push(rejection);
-            return Ok(());
-        }
     }
     if !site::acquire_lease(context, persisted, outcome).await {
         return Ok(());
@@ -58,6 +47,58 @@ pub(super) async fn try_step<M: Members>(
     Ok(())
 }
 
+/// Returns the pins that keep an unproven template from the voters' StatefulSet, if its first restart has to wait.
+pub(super) async fn postponing_pins<'a, M: Members>(
+    context: &Context<M>,
+    persisted: &'a PersistedPlan<'_>,
+    outcome: &mut Outcome,
+) -> Result<Option<&'a Pins>, ReconcileError> {
+    let Some((step, pins)) = &persisted.plan.if_postponed else {
+        return Ok(None);
+    };
+    let desired = serving_templates(&persisted.ensemble).into_iter().next();
+    let goes_ahead = is_admitted(context, &persisted.ensemble, step, desired, outcome).await?;
+    Ok((!goes_ahead).then_some(pins))
+}
+
+/// Acquires the rollout permit and dry-runs the pod of a restart, from `template` or else from its StatefulSet's.
+/// Records a refusal in `outcome`.
+async fn is_admitted<M: Members>(
+    context: &Context<M>,
+    ensemble: &ValidatedEnsemble,
+    step: &Step,
+    template: Option<PodTemplateSpec>,
+    outcome: &mut Outcome,
+) -> Result<bool, ReconcileError> {
+    let gate = &context.rollout_gate;
+    gate.find_rollouts(&context.client, step).await?;
+    if let Err(holder) = gate.try_acquire(ensemble, step) {
+        outcome.waiting_for = Some(holder);
+        return Ok(false);
+    }
+    let Step::Restart { pod, .. } = step else {
+        return Ok(true);
+    };
+    let wanted = DryRunTarget {
+        set: set_of(pod).to_owned(),
+        pod: pod.clone(),
+        claim: None,
+    };
+    let tried = dry_run_template(
+        &context.client,
+        &ensemble.namespace,
+        &wanted,
+        true,
+        template,
+    );
+    let Some(rejection) = Box::pin(tried).await? else {
+        return Ok(true);
+    };
+    gate.release(ensemble);
+    outcome.rejections.push(rejection);
+    Ok(false)
+}
+
 /// Whether `step` restarts a pod of a StatefulSet whose dry-run pod was rejected, or changes the membership while the
 /// annotations of the volume claims do not record the current membership.
 ///
@@ -74,6 +115,8 @@ fn is_blocked_by_rejection(step: &Step, outcome: &Outcome) -> bool {
             | Step::ReplaceVoter { .. }
             | Step::RemoveVoter { .. }
             | Step::ChangeMember { .. }
+            | Step::MoveVote { .. }
+            | Step::FinishMigration { .. }
     );
     changes_members && outcome.claim_annotation_failed
 }

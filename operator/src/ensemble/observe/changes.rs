@@ -11,7 +11,7 @@ use quorate_crd::RESTARTED_AT_ANNOTATION;
 use serde_json::{Value, json};
 
 use crate::ensemble::build::{
-    CONFIG_ANNOTATION, KNOWN_SETTINGS_ANNOTATION, KnownSettings, SETTINGS_ANNOTATION,
+    CONF_VOLUME, CONFIG_ANNOTATION, KNOWN_SETTINGS_ANNOTATION, KnownSettings, SETTINGS_ANNOTATION,
 };
 use crate::ensemble::validate::SERVER_CONTAINER;
 
@@ -49,7 +49,12 @@ pub(super) fn changes(pod: &Pod, set: &StatefulSet) -> Vec<String> {
         changes.push(format!("image {was} changed to {is}"));
     }
     changes.extend(annotations(pod, template, &known_settings(set)));
-    let (was, is) = (json!(pod.spec), json!(template.spec));
+    // The volume with zoo.cfg changes with the settings, which are already listed.
+    let mut wanted = template.spec.clone().unwrap_or_default();
+    if let Some(volumes) = &mut wanted.volumes {
+        volumes.retain(|volume| volume.name != CONF_VOLUME);
+    }
+    let (was, is) = (json!(pod.spec), json!(wanted));
     let of_server = |spec: &Value| {
         let mut containers = spec["containers"].as_array().into_iter().flatten();
         let server = containers.find(|container| container["name"] == SERVER_CONTAINER);

@@ -126,10 +126,14 @@ fn old_service(
     let selected: Vec<EndpointPort> = selected.collect();
     let ports: Vec<EndpointPort> = match template.filter(|template| selects(service, template)) {
         Some(template) => {
-            let port = |port| new_port(ensemble, spec, template, port);
+            let port = |port| new_port(ensemble, spec, Some(template), port);
             all_ports().filter_map(port).collect()
         }
         None if selector.was_changed() => selected.clone(),
+        // The slice was deleted, for example with the `ZkEnsemble`, after the old StatefulSet was retired.
+        None if slice.is_none() && spec.has_taken_over(&name) => all_ports()
+            .filter_map(|port| new_port(ensemble, spec, None, port))
+            .collect(),
         None => slice?.ports.clone().unwrap_or_default(),
     };
     let family = of_service.ip_families.iter().flatten().next();
@@ -151,13 +155,13 @@ fn old_service(
 fn new_port(
     ensemble: &ValidatedEnsemble,
     spec: &MigrationSpec,
-    template: &PodTemplateSpec,
+    template: Option<&PodTemplateSpec>,
     port: &ServicePort,
 ) -> Option<EndpointPort> {
-    let old = match &port.target_port {
-        None => port.port,
-        Some(IntOrString::Int(number)) => *number,
-        Some(IntOrString::String(name)) => {
+    let old = match (&port.target_port, template) {
+        (None, _) | (Some(IntOrString::String(_)), None) => port.port,
+        (Some(IntOrString::Int(number)), _) => *number,
+        (Some(IntOrString::String(name)), Some(template)) => {
             let containers = template.spec.iter().flat_map(|pod| &pod.containers);
             let mut ports = containers.flat_map(|container| container.ports.iter().flatten());
             ports
@@ -201,6 +205,29 @@ mod tests {
     use serde_json::{from_value, json};
 
     use super::*;
+
+    #[test]
+    fn a_recorded_service_is_served_without_its_slice_and_the_old_stateful_set() {
+        let ensemble = crate::fixtures::valid_from_ensemble(3);
+        let mut spec = ensemble.migration.clone().unwrap();
+        let record =
+            json!({"state": "Finished", "peerService": "zk", "moved": [1], "services": ["zk"]});
+        spec.record = from_value(record).unwrap();
+        let services = ["zk", "other"].map(|name| {
+            let ports = json!([{"port": 2181, "targetPort": "tcp-client"}]);
+            from_value(
+                json!({"metadata": {"name": name}, "spec": {"clusterIP": "None", "ports": ports}}),
+            )
+            .unwrap()
+        });
+        let found = old_services(&ensemble, &spec, None, &services, &[]);
+        assert!(
+            found
+                .iter()
+                .map(|s| (&*s.name, s.ports[0].port))
+                .eq([("zk", Some(2181))])
+        );
+    }
 
     #[test]
     fn a_service_may_select_by_a_label_that_only_the_pods_have() {

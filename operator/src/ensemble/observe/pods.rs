@@ -11,7 +11,7 @@ use super::ZONE_LABEL;
 use super::changes::changes;
 use super::containers::{self, ContainerProblem, Fault, is_crashing, pod_problem, server};
 use super::outages::{OutageCause, outage_cause};
-use crate::ensemble::build::CONFIG_ANNOTATION;
+use crate::ensemble::build::{CONFIG_ANNOTATION, ConfigFile};
 use crate::members::MemberReport;
 
 /// The observed state of one server and its pod.
@@ -54,6 +54,8 @@ pub struct ServerPod {
     pub outage_cause: Option<OutageCause>,
     /// Fingerprint of the restart-requiring settings that the pod was created with.
     pub config_fingerprint: Option<String>,
+    /// The ConfigMap key of the `zoo.cfg` that the pod mounts.
+    pub config_key: Option<String>,
     /// Descriptions of how the pod differs from its StatefulSet's current template.
     pub changes: Vec<String>,
     /// The server's status report; `None` if the server did not answer.
@@ -61,6 +63,14 @@ pub struct ServerPod {
 }
 
 impl ServerPod {
+    /// Returns the `zoo.cfg` that the pod mounts.
+    pub(in crate::ensemble) fn config_file(&self) -> Option<ConfigFile> {
+        Some(ConfigFile {
+            key: self.config_key.clone()?,
+            fingerprint: self.config_fingerprint.clone()?,
+        })
+    }
+
     /// Whether the pod is failing to run: it crashes, Kubernetes reports a problem, or it has no IP address.
     pub fn is_stuck(&self) -> bool {
         self.crashing || self.problem.is_some() || self.ip.is_none()
@@ -139,6 +149,7 @@ pub(in crate::ensemble) fn read_pod(pod: &Pod) -> Option<ServerPod> {
         config_fingerprint: annotations
             .and_then(|all| all.get(CONFIG_ANNOTATION))
             .cloned(),
+        config_key: pod.spec.as_ref().and_then(ConfigFile::mounted_key),
         changes: Vec::new(),
         report: None,
     })

@@ -1,11 +1,16 @@
 //! Converts StatefulSets into `ServerSet`, the planner's view of them.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
 
 use super::changes::known_settings;
-use crate::ensemble::build::{KnownSettings, SETTINGS_ANNOTATION, TEMPLATE_ANNOTATION};
-use crate::ensemble::validate::{DATA_VOLUME, LOG_VOLUME};
+use super::owners::is_owned;
+use crate::ensemble::build::{KnownSettings, TEMPLATE_ANNOTATION, Trial, config_hash_of};
+use crate::ensemble::validate::{DATA_VOLUME, LOG_VOLUME, ValidatedEnsemble};
 use crate::quantity::Size;
 
 /// The observed state of the StatefulSet of the voters, of one zone's observers, or of the backup server.
@@ -15,6 +20,10 @@ pub struct ServerSet {
     pub template_fingerprint: Option<String>,
     /// The revision that new pods get; `None` until the StatefulSet controller has observed the latest generation.
     pub update_revision: Option<String>,
+    /// The template from which pods are created now.
+    pub template: Option<PodTemplateSpec>,
+    /// Set while `template` is the proven one. The fingerprint, revision and config hash then describe the desired one.
+    pub trial: Option<Trial>,
     /// Creation time of the StatefulSet.
     pub created: Option<Timestamp>,
     /// The StatefulSet's `spec.replicas`.
@@ -47,16 +56,26 @@ impl From<StatefulSet> for ServerSet {
     fn from(set: StatefulSet) -> Self {
         let log_claim_size = claim_size(&set, LOG_VOLUME);
         let claim_size = claim_size(&set, DATA_VOLUME);
-        let settings_hash = settings_hash(&set);
+        let template = set.spec.as_ref().map(|spec| spec.template.clone());
+        let trial = Trial::of(&set);
         let known_settings = known_settings(&set);
         let status = set.status.unwrap_or_default();
         let current = status.observed_generation >= set.metadata.generation;
+        let (revision, settings_hash) = match trial.clone() {
+            Some(trial) => (Some(trial.revision), trial.settings_hash),
+            None => (
+                status.update_revision,
+                template.as_ref().and_then(config_hash_of),
+            ),
+        };
         Self {
+            template,
+            trial,
             template_fingerprint: set
                 .metadata
                 .annotations
                 .and_then(|mut annotations| annotations.remove(TEMPLATE_ANNOTATION)),
-            update_revision: status.update_revision.filter(|_| current),
+            update_revision: revision.filter(|_| current),
             created: set.metadata.creation_timestamp.map(|time| time.0),
             replicas: set
                 .spec
@@ -75,10 +94,16 @@ impl From<StatefulSet> for ServerSet {
     }
 }
 
-fn settings_hash(set: &StatefulSet) -> Option<String> {
-    let template = set.spec.as_ref()?.template.metadata.as_ref()?;
-    let annotations = template.annotations.as_ref()?;
-    annotations.get(SETTINGS_ANNOTATION).cloned()
+/// Maps the names of the ensemble's StatefulSets that have replicas to their `resourceVersion`.
+pub(super) fn running(
+    ensemble: &ValidatedEnsemble,
+    sets: &[StatefulSet],
+) -> BTreeMap<String, String> {
+    sets.iter()
+        .filter(|set| is_owned(&set.metadata, ensemble))
+        .filter(|set| set.spec.as_ref().and_then(|spec| spec.replicas) != Some(0))
+        .filter_map(|set| Some((set.name_any(), set.resource_version()?)))
+        .collect()
 }
 
 pub(super) fn claim_size(set: &StatefulSet, volume: &str) -> Option<Size> {

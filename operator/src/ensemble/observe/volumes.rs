@@ -5,14 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimCondition};
 use k8s_openapi::api::storage::v1::StorageClass;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
 
 use super::containers::shorten;
-use crate::ensemble::build::voter_selector;
-use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::build::{voter_labels, voter_selector};
+use crate::ensemble::record::Record;
 use crate::ensemble::validate::volumes::VolumeSpec;
+use crate::ensemble::validate::{ValidatedEnsemble, is_object_name};
 use crate::error::{ApiResultExt, ReconcileError};
 use crate::quantity::Size;
 
@@ -25,6 +27,12 @@ pub const MEMBERS_ANNOTATION: &str = "quorate.dev/members";
 /// Claim annotation with the name of the site that the volume belongs to.
 pub const SITE_ANNOTATION: &str = "quorate.dev/site";
 
+/// Claim annotation with the operator's other decisions, as JSON.
+pub const STATE_ANNOTATION: &str = "quorate.dev/state";
+
+/// Claim annotation that marks the volume of a removed voter for deletion.
+pub const RETIRED_ANNOTATION: &str = "quorate.dev/retired";
+
 /// The claim annotations that identify the ensemble whose data is on a volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VolumeOrigin {
@@ -34,10 +42,24 @@ pub struct VolumeOrigin {
     pub members: Option<String>,
     /// The name of the site, if the ensemble was one.
     pub site: Option<String>,
+    /// The operator's other decisions, as JSON.
+    pub state: Option<String>,
 }
 
-/// A claim with an owner reference of this kind is garbage-collected when the owner is deleted.
-const SET_KIND: &str = "StatefulSet";
+impl VolumeOrigin {
+    /// Parses `state`; `None` if it is missing or invalid.
+    pub(in crate::ensemble) fn record(&self) -> Option<Record> {
+        let record: Record = serde_json::from_str(self.state.as_ref()?).ok()?;
+        // The home appears in a command that the user is advised to run.
+        let (namespace, name) = record.home.split_once('/')?;
+        (is_object_name(namespace) && is_object_name(name)).then_some(record)
+    }
+}
+
+/// Whether an owner of a claim stems from the retention policy of a StatefulSet.
+pub(in crate::ensemble) fn is_workload(owner: &OwnerReference) -> bool {
+    matches!(owner.kind.as_str(), "StatefulSet" | "Pod")
+}
 
 /// The observed state of a voter's data or log volume.
 #[derive(Clone, Debug)]
@@ -59,12 +81,23 @@ pub struct ServerVolume {
     pub resize_pending_since: Option<Timestamp>,
     /// The storage driver's error message if the expansion fails.
     pub resize_error: Option<String>,
-    /// Whether a StatefulSet owns the claim, so that deleting the StatefulSet also deletes the claim.
-    pub owned: bool,
+    /// The claim's UID, the precondition for deleting it.
+    pub uid: String,
+    /// The objects with which the claim is garbage-collected.
+    pub owners: Vec<OwnerReference>,
+    /// Whether the claim has `RETIRED_ANNOTATION`.
+    pub is_retired: bool,
     /// The annotations that identify the ensemble whose data is on the volume.
     pub origin: VolumeOrigin,
-    /// Whether the claim lacks a label or an annotation that the spec asks for.
+    /// Whether the claim lacks one of the voters' labels, or a label or an annotation that the spec asks for.
     pub lacks_metadata: bool,
+}
+
+impl ServerVolume {
+    /// Whether deleting a StatefulSet or a pod would delete the claim.
+    pub fn is_owned_by_workload(&self) -> bool {
+        self.owners.iter().any(is_workload)
+    }
 }
 
 /// The volumes of all voters.
@@ -76,6 +109,8 @@ pub(super) struct VoterVolumes {
     pub(super) logs: BTreeMap<u8, ServerVolume>,
     /// Names of the claims that are being deleted.
     pub(super) terminating: Vec<String>,
+    /// Data volumes whose claims are being deleted, by server id.
+    pub(super) terminating_volumes: BTreeMap<u8, ServerVolume>,
 }
 
 /// Lists the voters' claims, and reads the StorageClasses of those that are smaller than the spec.
@@ -83,13 +118,7 @@ pub(super) async fn volumes(
     client: &Client,
     ensemble: &ValidatedEnsemble,
 ) -> Result<VoterVolumes, ReconcileError> {
-    let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &ensemble.namespace);
-    let params = ListParams::default().labels(&voter_selector(ensemble));
-    let claims = api
-        .list(&params)
-        .await
-        .api_context("list the volumes")?
-        .items;
+    let claims = claims(client, ensemble).await?;
     let mut found = VoterVolumes::default();
     let by_spec = [&mut found.volumes, &mut found.logs];
     for (spec, volumes) in ensemble.volume_specs().zip(by_spec) {
@@ -100,8 +129,13 @@ pub(super) async fn volumes(
             };
             if claim.metadata.deletion_timestamp.is_some() {
                 found.terminating.push(name);
+                let data = read(claim).filter(|_| spec.name == ensemble.storage.name);
+                found
+                    .terminating_volumes
+                    .extend(data.map(|volume| (id, volume)));
             } else if let Some(mut volume) = read(claim) {
-                volume.lacks_metadata = lacks_metadata(claim, spec);
+                volume.lacks_metadata =
+                    lacks_metadata(claim, spec) || lacks(claim.labels(), &voter_labels(ensemble));
                 volumes.insert(id, volume);
             }
         }
@@ -118,12 +152,40 @@ pub(super) async fn volumes(
     Ok(found)
 }
 
+/// Lists the claims with the voters' labels, and fetches the other expected ones by name: a StatefulSet uses a claim
+/// that a user has created whatever its labels are.
+async fn claims(
+    client: &Client,
+    ensemble: &ValidatedEnsemble,
+) -> Result<Vec<PersistentVolumeClaim>, ReconcileError> {
+    let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &ensemble.namespace);
+    let params = ListParams::default().labels(&voter_selector(ensemble));
+    let mut claims = api
+        .list(&params)
+        .await
+        .api_context("list the volumes")?
+        .items;
+    let mut names = Vec::new();
+    for id in ensemble.desired_voter_ids() {
+        names.extend(
+            ensemble
+                .volume_specs()
+                .map(|spec| spec.claim_of(&ensemble.pod_of(id))),
+        );
+    }
+    names.retain(|name| claims.iter().all(|claim| claim.name_any() != *name));
+    let others = try_join_all(names.iter().map(|name| api.get_opt(name))).await;
+    claims.extend(others.api_context("get a volume")?.into_iter().flatten());
+    Ok(claims)
+}
+
+fn lacks(found: &BTreeMap<String, String>, wanted: &BTreeMap<String, String>) -> bool {
+    wanted
+        .iter()
+        .any(|(key, value)| found.get(key) != Some(value))
+}
+
 fn lacks_metadata(claim: &PersistentVolumeClaim, spec: &VolumeSpec) -> bool {
-    let lacks = |found: &BTreeMap<String, String>, wanted: &BTreeMap<String, String>| {
-        wanted
-            .iter()
-            .any(|(key, value)| found.get(key) != Some(value))
-    };
     lacks(claim.labels(), &spec.labels) || lacks(claim.annotations(), &spec.annotations)
 }
 
@@ -143,9 +205,6 @@ async fn classes(
 
 fn read(claim: &PersistentVolumeClaim) -> Option<ServerVolume> {
     let metadata = &claim.metadata;
-    if metadata.deletion_timestamp.is_some() {
-        return None;
-    }
     let spec = claim.spec.as_ref()?;
     let requests = spec.resources.as_ref()?.requests.as_ref()?;
     let status = claim.status.as_ref();
@@ -157,7 +216,6 @@ fn read(claim: &PersistentVolumeClaim) -> Option<ServerVolume> {
         condition.filter(|condition| condition.status == "True")
     };
     let pending = holds("FileSystemResizePending");
-    let owners = metadata.owner_references.as_deref().unwrap_or_default();
     let notes = metadata.annotations.as_ref();
     let note = |key: &str| notes.and_then(|notes| notes.get(key)).cloned();
     Some(ServerVolume {
@@ -178,11 +236,14 @@ fn read(claim: &PersistentVolumeClaim) -> Option<ServerVolume> {
             .into_iter()
             .find_map(holds)
             .map(condition_message),
-        owned: owners.iter().any(|owner| owner.kind == SET_KIND),
+        uid: claim.uid().unwrap_or_default(),
+        owners: claim.owner_references().to_vec(),
+        is_retired: note(RETIRED_ANNOTATION).is_some(),
         origin: VolumeOrigin {
             ensemble_id: note(ENSEMBLE_ID_ANNOTATION),
             members: note(MEMBERS_ANNOTATION),
             site: note(SITE_ANNOTATION),
+            state: note(STATE_ANNOTATION),
         },
     })
 }
@@ -217,13 +278,15 @@ mod tests {
     fn claims_are_read_as_drivers_write_them() {
         let plain = claim(|_| {}).unwrap();
         assert_eq!(plain.requested.to_string(), "2Gi");
-        assert_eq!(plain.capacity.unwrap().to_string(), "1Gi");
+        assert_eq!(plain.capacity.as_ref().unwrap().to_string(), "1Gi");
         assert_eq!(
             (plain.class.as_deref(), plain.version.as_str()),
             (Some("fast"), "7")
         );
         assert!(
-            plain.resize_pending_since.is_none() && plain.resize_error.is_none() && !plain.owned
+            plain.resize_pending_since.is_none()
+                && plain.resize_error.is_none()
+                && !plain.is_owned_by_workload()
         );
         let unbound = claim(|c| c["status"] = json!({})).unwrap();
         assert_eq!(unbound.capacity, None);
@@ -233,9 +296,7 @@ mod tests {
             c["metadata"]["ownerReferences"] =
                 json!([{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "s", "uid": "u"}]);
         });
-        assert!(owned.unwrap().owned);
-        let leaving = claim(|c| c["metadata"]["deletionTimestamp"] = json!("2026-11-30T12:00:00Z"));
-        assert!(leaving.is_none());
+        assert!(owned.unwrap().is_owned_by_workload());
     }
 
     #[test]

@@ -64,9 +64,12 @@ pub(super) fn plan(
         site: None,
         voter_replicas: ensemble.formation.voters,
         // Keep the current volume sizes: expansion waits until the migration has finished.
-        claims: volumes::existing_claims(ensemble, observed.voter_set.as_ref()),
+        claims: volumes::claims(ensemble, observed),
         peer_tls: ensemble.tls.peer_phase,
         config_hashes,
+        pins: build::Pins::default(),
+        if_postponed: None,
+        retired_claims: BTreeSet::new(),
         step,
         operation,
         is_converged: false,
@@ -95,8 +98,8 @@ pub(super) fn keep_stopped(
         .set
         .as_ref()
         .is_some_and(|set| set.is_authorized);
-    // The chart's admission policy rejects the old pods of the ids in `status.migration.moved`. A recreated
-    // `ZkEnsemble` has lost that list, so assume all ids.
+    // The chart's admission policy rejects the old pods of the ids in `status.migration.moved`. The claims of
+    // earlier releases lack that list, so a `ZkEnsemble` that is recreated over them assumes all ids.
     let moved = match spec.moved() {
         [] if is_given => ensemble.initial_membership().voters.into_iter().collect(),
         moved => moved.to_vec(),

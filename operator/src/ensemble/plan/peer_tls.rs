@@ -12,7 +12,7 @@ use std::borrow::Cow;
 use quorate_crd::{PeerTlsMode, PeerTlsPhase};
 
 use super::directory::Directory;
-use crate::ensemble::build::settings_revision;
+use crate::ensemble::build::{FileSettings, settings_revision};
 use crate::ensemble::certificates;
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -91,9 +91,14 @@ pub(super) fn lagging_elsewhere(
 /// rollout needs them anyway.
 pub(super) fn lagging(ensemble: &ValidatedEnsemble, observed: &Observed) -> Option<String> {
     let revision = settings_revision(ensemble);
+    let desired = FileSettings::of(ensemble);
     let is_current = |pod: &ServerPod| {
         let settings = pod.report.as_ref().and_then(|r| r.settings.as_ref());
-        settings.is_some_and(|s| s.revision == revision && s.pending.is_empty())
+        // The file of an outdated pod has the current revision too, but keeps its phase.
+        pod.config_fingerprint
+            .iter()
+            .all(|own| desired.has_fingerprint(own))
+            && settings.is_some_and(|s| s.revision == revision && s.pending.is_empty())
     };
     let members = ensemble
         .recorded_membership

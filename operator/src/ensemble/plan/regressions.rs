@@ -185,10 +185,10 @@ fn lost_pods_are_not_taken_for_a_wish() {
     assert_eq!((planned.voter_replicas, planned.step), (5, None));
 }
 
-/// pravega/zookeeper-operator#312, #314: an operator that read stale objects deleted volumes that were in use. The RBAC
-/// rules of Quorate's operator do not allow it to delete volumes at all.
+/// pravega/zookeeper-operator#312, #314: an operator that read stale objects deleted volumes that were in use. Quorate's
+/// operator deletes a claim only over the version that it has marked (`retention.rs`), and never a PersistentVolume.
 #[test]
-fn no_volume_may_be_deleted() {
+fn only_the_listed_kinds_may_be_deleted() {
     let root = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../charts/quorate-operator/templates/rbac.yaml"
@@ -205,6 +205,7 @@ fn no_volume_may_be_deleted() {
     let expected = [
         "[endpointslices]",
         "[networkpolicies]",
+        "[persistentvolumeclaims]",
         "[pods]",
         "[poddisruptionbudgets]",
         "[serviceexports]",

@@ -8,12 +8,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::jiff::Timestamp;
-use quorate_admin::RUNTIME_KEYS;
 use quorate_admin::status::SettingsPage;
+use quorate_config::keys;
 use quorate_crd::{normalize_key, operation_type};
 
 use super::seconds_since;
-use crate::ensemble::build::{ConfigHashes, ServerGroup, settings_revision, template_fingerprint};
+use crate::ensemble::build::{
+    ConfigHashes, ServerGroup, config_hash_of, settings_revision, template_fingerprint,
+};
 use crate::ensemble::observe::{Observed, ServerPod, ServerSet};
 use crate::ensemble::validate::ValidatedEnsemble;
 
@@ -80,7 +82,23 @@ pub(super) fn config_hashes(ensemble: &ValidatedEnsemble, observed: &Observed) -
             .collect();
         keep(ServerGroup::Backup, observed.backup.set.as_ref(), &pods);
     }
+    if let Some(config_hash) = proven_config_hash(ensemble, observed) {
+        config_hashes
+            .config_hashes
+            .insert(ensemble.voter_set_name(), config_hash);
+    }
     config_hashes
+}
+
+/// Returns the config hash of the voters' proven template if the spec still yields that template. Neither a reverted
+/// change nor a recreated StatefulSet then restarts the pods that have it.
+fn proven_config_hash(ensemble: &ValidatedEnsemble, observed: &Observed) -> Option<String> {
+    let proven = observed.proven.as_ref()?;
+    let config_hash = config_hash_of(&proven.template)?;
+    let pinned = BTreeMap::from([(ensemble.voter_set_name(), config_hash.clone())]).into();
+    let is_same =
+        template_fingerprint(ensemble, ServerGroup::Voters, &pinned) == proven.fingerprint;
+    (is_same && observed.voters.values().all(applies_settings_at_runtime)).then_some(config_hash)
 }
 
 /// Returns the config hash in the StatefulSet's pod template if it can be kept, which avoids restarting the pods.
@@ -112,8 +130,10 @@ fn applies_settings_at_runtime(pod: &ServerPod) -> bool {
         return true;
     };
     let waits = |settings: &SettingsPage| {
-        let mut pending = settings.pending.iter();
-        pending.any(|key| RUNTIME_KEYS.contains(&normalize_key(key)))
+        let pending = settings.pending.iter();
+        let mut known = pending.filter_map(|key| keys::find(normalize_key(key)));
+        // The family `quorate.zone.N` is not part of the settings revision.
+        known.any(|key| key.reload.is_some() && key.family().is_none())
     };
     report.settings.as_ref().is_some_and(|s| !waits(s))
 }
@@ -162,9 +182,8 @@ pub(super) fn plan(
     }
     let wanted = settings_revision(ensemble);
     let others = || said.iter().filter(|said| said.settings.revision != wanted);
-    // Ignore rejections from outdated pods, which may lack a file that the settings refer to, such as a certificate.
-    // These pods restart anyway, and settings that are really invalid show up on the first restarted pod.
-    let refused = others().filter(|said| said.current).filter_map(|said| {
+    // A rejection by an outdated pod must not hold back the rollout, which may be its remedy.
+    let refused = said.iter().filter(|said| said.current).filter_map(|said| {
         // Ignore a rejection of an earlier settings revision.
         let refusal = said.settings.refused.as_ref();
         let refusal = refusal.filter(|refusal| refusal.revision.as_ref() == Some(&wanted))?;

@@ -129,7 +129,16 @@ pub enum Step {
         /// The new size to request.
         size: Size,
     },
-    /// Deletes the voters' StatefulSet but orphans its pods, so that it can be recreated with larger claim templates.
+    /// Deletes the claim of a removed voter, under `volumes.whenScaled: Delete`.
+    DeleteVolume {
+        /// Name of the PersistentVolumeClaim.
+        claim: String,
+        /// UID of the claim, so that a newer one with the same name is not deleted.
+        uid: String,
+        /// The claim's `resourceVersion`, which changes before the operator uses the volume again.
+        version: String,
+    },
+    /// Deletes the voters' StatefulSet but orphans its pods, so that it can be recreated with other claim templates.
     RecreateSet {
         /// Name of the StatefulSet.
         name: String,
@@ -192,6 +201,7 @@ impl Step {
             Self::ChangeMember { change, .. } => change.as_str(),
             Self::TransferLeadership { .. } => "TransferringLeadership",
             Self::GrowVolume { .. } => "GrowingVolume",
+            Self::DeleteVolume { .. } => "DeletingVolume",
             Self::RecreateSet { .. } => "RecreatingStatefulSet",
             Self::ScaleOldSet { .. } => "ScalingOldServers",
             Self::MoveVote { .. } => "MovingVote",
@@ -211,6 +221,7 @@ impl Step {
             Self::Bootstrap { .. }
             | Self::ChangeMember { .. }
             | Self::TransferLeadership { .. }
+            | Self::DeleteVolume { .. }
             | Self::RecreateSet { .. }
             | Self::ScaleOldSet { .. }
             | Self::FinishMigration { .. } => None,
@@ -218,7 +229,7 @@ impl Step {
     }
 
     /// Returns the ids of the server that gets a vote by a reconfiguration, and of the server that loses one or leaves.
-    pub(super) fn moved_votes(&self) -> (Option<u8>, Option<u8>) {
+    pub(in crate::ensemble) fn moved_votes(&self) -> (Option<u8>, Option<u8>) {
         match self {
             Self::AddVoter { server_id, .. } => (Some(*server_id), None),
             Self::RemoveVoter { server_id, .. } => (None, Some(*server_id)),
@@ -236,6 +247,7 @@ impl Step {
             | Self::Restart { .. }
             | Self::TransferLeadership { .. }
             | Self::GrowVolume { .. }
+            | Self::DeleteVolume { .. }
             | Self::RecreateSet { .. }
             | Self::ScaleOldSet { .. }
             | Self::MoveVote { .. }
@@ -322,6 +334,7 @@ impl Step {
             Self::FinishMigration { .. } => {
                 "giving the members the addresses of the new servers".to_owned()
             }
+            Self::DeleteVolume { claim, .. } => format!("deleting {claim} of a removed voter"),
             Self::RecreateSet { name, .. } => {
                 format!(
                     "recreating StatefulSet {name} with the new volume size; its pods keep running"
@@ -393,6 +406,8 @@ pub enum RestartReason {
     Recovering,
     /// The pod still has access to the backup that the ensemble was restored from.
     Restored,
+    /// The voter is one of several that fail on a new template, and returns to the previous one.
+    FallingBack,
 }
 
 impl RestartReason {
@@ -405,6 +420,9 @@ impl RestartReason {
             Self::Recovering => format!(
                 "restarting {pod}, so that it continues with the members after the recovery"
             ),
+            Self::FallingBack => {
+                format!("restarting {pod} with the previous spec, because the new one fails")
+            }
             Self::Restored => {
                 format!("restarting {pod} without access to the backup that it has restored")
             }
@@ -432,6 +450,7 @@ impl RestartReason {
             Self::VolumePending => "VolumePending",
             Self::Recovering => "Recovering",
             Self::Restored => "Restored",
+            Self::FallingBack => "FallingBack",
         }
     }
 }

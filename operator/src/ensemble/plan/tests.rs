@@ -26,6 +26,7 @@ fn conclusion(plan: &Plan) -> String {
         Some(Step::GrowVolume { pod, .. }) => format!("{pod} GrowingVolume"),
         Some(
             step @ (Step::RecreateSet { .. }
+            | Step::DeleteVolume { .. }
             | Step::ScaleOldSet { .. }
             | Step::MoveVote { .. }
             | Step::ChangeMember { .. }

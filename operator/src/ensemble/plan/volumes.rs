@@ -1,10 +1,11 @@
 //! Expands the voters' volumes online, one at a time. Afterwards the StatefulSet is recreated without restarting its
 //! pods, because its claim templates are immutable.
 //!
+//! Lowering the size cancels what has not happened yet, so a mistyped size can be corrected. No volume shrinks.
+//!
 //! No state is kept between reconciles: the sizes in the claims and in the StatefulSet show the progress.
 
 use k8s_openapi::jiff::Timestamp;
-use quorate_crd::Retention;
 
 use super::wait::{Wait, split};
 use super::{
@@ -13,6 +14,7 @@ use super::{
 use crate::ensemble::build::ClaimSettings;
 use crate::ensemble::observe::{Observed, ServerSet, ServerVolume};
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::volumes::VolumeSpec;
 use crate::quantity::Size;
 
 /// Seconds that a kubelet may take to resize a mounted file system, before the pod is restarted to finish the resize.
@@ -61,40 +63,58 @@ pub(super) fn plan(
         None => (VolumeExpansion::Done, None),
     };
     VolumePlan {
-        claims: claims(ensemble, set, &state),
+        claims: claims(ensemble, observed),
         state,
         step,
     }
 }
 
-/// Takes the volume sizes from the existing StatefulSet, where they are immutable, and everything else from the spec.
-pub(super) fn existing_claims(
-    ensemble: &ValidatedEnsemble,
-    set: Option<&ServerSet>,
-) -> ClaimSettings {
-    let wanted = ClaimSettings::from_spec(ensemble);
-    let quantity = |size: &Option<Size>| size.as_ref().map(|size| size.quantity().clone());
+/// Returns the sizes for the StatefulSet's claim templates. They are immutable, so they stay until it is recreated.
+pub(super) fn claims(ensemble: &ValidatedEnsemble, observed: &Observed) -> ClaimSettings {
+    let set = observed.voter_set.as_ref();
+    let size = |spec, existing: Option<&Size>| {
+        existing
+            .unwrap_or(new_volume_size(ensemble, observed, spec))
+            .quantity()
+            .clone()
+    };
+    let of_log = set.and_then(|set| set.log_claim_size.as_ref());
     ClaimSettings {
-        size: (set.and_then(|set| quantity(&set.claim_size))).unwrap_or(wanted.size),
-        log_size: (set.and_then(|set| quantity(&set.log_claim_size))).or(wanted.log_size),
-        when_deleted: wanted.when_deleted,
+        size: size(
+            &ensemble.storage,
+            set.and_then(|set| set.claim_size.as_ref()),
+        ),
+        log_size: ensemble.log_storage.as_ref().map(|log| size(log, of_log)),
     }
 }
 
-/// Returns the claim settings for the StatefulSet. The sizes are immutable, so they stay as they are until the
-/// StatefulSet is recreated.
-fn claims(
-    ensemble: &ValidatedEnsemble,
-    set: Option<&ServerSet>,
-    state: &VolumeExpansion,
-) -> ClaimSettings {
-    let mut claims = existing_claims(ensemble, set);
-    if matches!(state, VolumeExpansion::InProgress { left: 0, .. }) {
-        // The StatefulSet is about to be deleted. Retain the claims, so that the garbage collector does not delete them
-        // with it.
-        claims.when_deleted = Retention::Retain;
-    }
-    claims
+/// Returns the size in the spec, or that of the smallest volume in use if it is larger: a new voter needs the same room.
+fn new_volume_size<'a>(
+    ensemble: &'a ValidatedEnsemble,
+    observed: &'a Observed,
+    spec: &'a VolumeSpec,
+) -> &'a Size {
+    let sizes = observed
+        .all_volumes(ensemble)
+        .filter(|(id, _, of)| {
+            of.name == spec.name && ensemble.replicas_up_to(*id) <= ensemble.replicas
+        })
+        .filter_map(|(_, volume, _)| Some(volume.capacity.as_ref()?.min(&volume.requested)));
+    sizes.min().map_or(&spec.size, |size| size.max(&spec.size))
+}
+
+/// Describes volumes that are all larger than the spec.
+pub(super) fn oversize(ensemble: &ValidatedEnsemble, observed: &Observed) -> Option<String> {
+    ensemble.volume_specs().find_map(|spec| {
+        let (name, wanted, size) = (
+            spec.name,
+            &spec.size,
+            new_volume_size(ensemble, observed, spec),
+        );
+        (size > wanted).then(|| {
+            format!("the {name} volumes keep {size}, because they cannot shrink to {wanted}")
+        })
+    })
 }
 
 fn plan_expansion(
@@ -104,12 +124,20 @@ fn plan_expansion(
     others: OtherOperations<'_>,
     now: Timestamp,
 ) -> (VolumeExpansion, Option<Step>) {
+    // A template that is too large may be the reason why voters are missing, so this does not wait for them.
+    if has_excessive_template(ensemble, observed, set) {
+        let state = VolumeExpansion::InProgress {
+            left: 0,
+            wait: None,
+        };
+        return (state, Some(recreation(ensemble, set)));
+    }
     // Skip the volumes of former voters. They are expanded when they are used again.
     let used = observed.all_volumes(ensemble);
-    let (growing, mut small): (Vec<_>, Vec<_>) = used
+    let (growing, small): (Vec<_>, Vec<_>) = used
         .filter(|(id, ..)| ensemble.replicas_up_to(*id) <= set.replicas)
-        .partition(|(_, volume, _)| is_expanding(volume));
-    small.retain(|(_, volume, spec)| volume.requested < spec.size);
+        .filter(|(_, volume, spec)| is_too_small(volume, spec))
+        .partition(|(_, volume, spec)| is_expanding(volume) && !is_excessive(volume, spec));
     let left = growing.len() + small.len();
     let going = |chosen: Result<Step, Wait>| {
         let (wait, step) = split(chosen);
@@ -134,7 +162,7 @@ fn plan_expansion(
             return going(Err(Wait::VolumesProvisioned));
         };
         let pod = ensemble.pod_of(*id);
-        return match refusal(&pod, volume) {
+        return match refusal(&pod, volume).filter(|_| volume.requested < spec.size) {
             Some(why) => (VolumeExpansion::Refused(why), None),
             None => going(Ok(Step::GrowVolume {
                 claim: volume.claim.clone(),
@@ -144,17 +172,54 @@ fn plan_expansion(
             })),
         };
     }
-    let mut templates = (ensemble.volume_specs()).zip([&set.claim_size, &set.log_claim_size]);
-    match templates.any(|(spec, size)| size.as_ref().is_some_and(|size| *size < spec.size)) {
+    match template_sizes(ensemble, set).any(|(spec, size)| *size < spec.size) {
         true => going(recreate(ensemble, observed, set, others, now)),
         false => (VolumeExpansion::Done, None),
     }
+}
+
+fn template_sizes<'a>(
+    ensemble: &'a ValidatedEnsemble,
+    set: &'a ServerSet,
+) -> impl Iterator<Item = (&'a VolumeSpec, &'a Size)> {
+    let sizes = ensemble
+        .volume_specs()
+        .zip([&set.claim_size, &set.log_claim_size]);
+    sizes.filter_map(|(spec, size)| Some((spec, size.as_ref()?)))
+}
+
+/// Whether a claim template is larger than new volumes should be, and the StatefulSet can be deleted safely.
+fn has_excessive_template(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    set: &ServerSet,
+) -> bool {
+    let mut volumes = observed.all_volumes(ensemble);
+    !set.terminating
+        && observed.terminating_claims.is_empty()
+        && !volumes.any(|(_, volume, _)| volume.is_owned_by_workload())
+        && template_sizes(ensemble, set)
+            .any(|(spec, size)| size > new_volume_size(ensemble, observed, spec))
+}
+
+/// Whether the volume or its claim is smaller than the spec.
+fn is_too_small(volume: &ServerVolume, spec: &VolumeSpec) -> bool {
+    volume.requested < spec.size
+        || volume
+            .capacity
+            .as_ref()
+            .is_some_and(|size| *size < spec.size)
 }
 
 /// Whether an expansion is in progress: the volume's capacity is below its claim's request.
 fn is_expanding(volume: &ServerVolume) -> bool {
     let capacity = volume.capacity.as_ref();
     capacity.is_some_and(|capacity| *capacity < volume.requested)
+}
+
+/// Whether the claim requests more than the spec, and the storage driver has not delivered it.
+fn is_excessive(volume: &ServerVolume, spec: &VolumeSpec) -> bool {
+    volume.requested > spec.size && volume.resize_pending_since.is_none()
 }
 
 /// If the volume cannot be expanded, returns the reason and the remedy.
@@ -241,15 +306,20 @@ fn recreate(
     rollout::check_all_stable(ensemble, observed, others.quorum, now)?;
     let mut volumes = observed.all_volumes(ensemble);
     let is_used = |id: u8| ensemble.replicas_up_to(id) <= set.replicas;
-    if let Some((_, owned, _)) = volumes.find(|(id, v, _)| is_used(*id) && v.owned) {
+    if let Some((_, owned, _)) = volumes.find(|(id, v, _)| is_used(*id) && v.is_owned_by_workload())
+    {
         let claim = owned.claim.clone();
         return Err(Wait::ClaimRetained { claim });
     }
-    Ok(Step::RecreateSet {
+    Ok(recreation(ensemble, set))
+}
+
+fn recreation(ensemble: &ValidatedEnsemble, set: &ServerSet) -> Step {
+    Step::RecreateSet {
         name: ensemble.voter_set_name(),
         uid: set.identity.uid.clone(),
         version: set.identity.version.clone(),
-    })
+    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Lets a deleted and recreated `ZkEnsemble` continue with its retained volumes. The operator annotates each volume
-//! claim with the ensemble id and membership (`execute/claims.rs`), and a new object adopts both.
+//! Rebuilds the status of a recreated or restored `ZkEnsemble` from its volumes. The operator annotates each data claim
+//! with the ensemble id, the membership and its other decisions (`execute/claims.rs`).
 //!
 //! The id is needed because servers refuse a volume of another ensemble (`quorate.identity`). The membership is needed
 //! so that an empty volume among the others counts as lost data, and its server starts without a vote. A site
@@ -7,11 +7,15 @@
 
 use std::collections::BTreeSet;
 
-use quorate_crd::Formation;
+use quorate_crd::{
+    Formation, ObserverCounts, ObserverZoneStatus, PeerTlsMode, SiteStatus, ZkEnsemble,
+    ZkEnsembleStatus,
+};
 
 use crate::ensemble::membership::Membership;
 use crate::ensemble::observe::{
-    ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, Observed, SITE_ANNOTATION, ServerVolume,
+    ENSEMBLE_ID_ANNOTATION, MEMBERS_ANNOTATION, Observed, SITE_ANNOTATION, STATE_ANNOTATION,
+    ServerVolume,
 };
 use crate::ensemble::validate::ValidatedEnsemble;
 
@@ -27,44 +31,31 @@ pub(super) enum AdoptionBlocker {
     AmbiguousVolumes(String),
 }
 
-/// Gives a new ensemble the id and membership recorded on retained volume claims, if any. Runs before any object is
-/// created.
+/// Returns the status with which the ensemble continues on its volumes; `None` if it is new.
 pub(super) fn adopt(
-    mut ensemble: ValidatedEnsemble,
+    object: &ZkEnsemble,
+    ensemble: &ValidatedEnsemble,
     observed: &Observed,
-) -> Result<ValidatedEnsemble, AdoptionBlocker> {
-    // Claims owned by a deleted StatefulSet are about to be garbage-collected, so treat them as terminating.
-    let all = (observed.volumes.values()).chain(observed.log_volumes.values());
-    let owned = all.filter(|volume| volume.owned);
-    let owned = owned.filter(|_| observed.voter_set.is_none());
-    let leaving = observed.terminating_claims.iter();
-    let leaving: Vec<&str> = leaving
-        .chain(owned.map(|volume| &volume.claim))
-        .map(String::as_str)
-        .collect();
-    if !leaving.is_empty() {
-        return Err(AdoptionBlocker::Terminating(format!(
-            "waiting until {} is deleted, which an earlier ensemble of this name left",
-            leaving.join(", ")
-        )));
-    }
-    if observed.voter_set.is_none() && !observed.voters.is_empty() {
-        let pods: Vec<&str> = observed.voters.values().map(|v| v.pod.as_str()).collect();
-        return Err(AdoptionBlocker::Terminating(format!(
-            "waiting until {} stops, which an earlier ensemble of this name left; delete the pod if it stays",
-            pods.join(", ")
-        )));
-    }
-    check_site(&ensemble, observed)?;
-    let volumes = || observed.volumes.iter();
-    let known = volumes().filter_map(|(_, volume)| volume.origin.ensemble_id.as_ref());
-    let ids: BTreeSet<&String> = known.collect();
-    let Some(ensemble_id) = ids.first() else {
+) -> Result<Option<ZkEnsembleStatus>, AdoptionBlocker> {
+    check_predecessor_gone(ensemble, observed)?;
+    check_site(ensemble, observed)?;
+    let volumes = || observed.data_volumes();
+    let known = volumes().filter_map(|(_, volume)| volume.origin.ensemble_id.as_deref());
+    let ids: BTreeSet<&str> = known.collect();
+    // Servers that are running have written the id in their zoo.cfg to their volumes.
+    let mut files = observed
+        .config_files
+        .values()
+        .filter(|_| is_configured_here(ensemble, observed));
+    let configured = files.find_map(|file| file.ensemble_id());
+    let Some(ensemble_id) = ids.first().copied().or(configured) else {
         // No annotated volumes: any that exist are from an older operator version. Their servers verify the ensemble id
         // on disk.
-        return Ok(ensemble);
+        return Ok(None);
     };
-    let members = newest_members(&ensemble, observed)?;
+    check_annotations(ensemble, observed)?;
+    let (newest, members) = newest_members(observed, ensemble.site.is_some()).unzip();
+    let home = newest.and_then(|volume| home_of_volume(ensemble, volume));
     // A volume without an ensemble id annotation has an unknown origin, which matters only if its server starts as a
     // voter. Any other server, such as one that was being added, joins like a new voter and refuses another ensemble's
     // data.
@@ -72,28 +63,156 @@ pub(super) fn adopt(
         Some(members) => members.voters.contains(id),
         None => ensemble.desired_voter_ids().contains(id),
     };
-    let unknown = volumes().any(|(id, volume)| volume.origin.ensemble_id.is_none() && votes(id));
-    if ids.len() > 1 || unknown {
+    let unknown = configured != Some(ensemble_id)
+        && volumes().any(|(id, volume)| volume.origin.ensemble_id.is_none() && votes(id));
+    if ids.len() > 1 || unknown || home.is_some_and(|home| home != ensemble.home()) {
         return Err(AdoptionBlocker::AmbiguousVolumes(conflict_message(
-            &ensemble, observed,
+            ensemble, observed,
         )));
     }
-    if let Some(site) = &mut ensemble.site {
-        site.may_found &= members.is_none();
+    Ok(Some(rebuilt_status(
+        object,
+        ensemble,
+        observed,
+        ensemble_id.to_owned(),
+        members,
+    )))
+}
+
+/// Whether the voters' StatefulSet was written for this namespace, and not copied into it.
+fn is_configured_here(ensemble: &ValidatedEnsemble, observed: &Observed) -> bool {
+    let pod = (observed.voter_set.iter()).filter_map(|set| set.template.as_ref()?.spec.as_ref());
+    let mut args = pod
+        .flat_map(|pod| &pod.containers)
+        .filter_map(|c| c.args.as_ref());
+    args.any(|args| args.contains(&ensemble.host_of("$(POD_NAME)")))
+}
+
+/// Builds a status from the id, the membership and the newest record on the claims.
+pub(super) fn rebuilt_status(
+    object: &ZkEnsemble,
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    ensemble_id: String,
+    members: Option<Membership>,
+) -> ZkEnsembleStatus {
+    let newest = observed.newest_record();
+    // Some decisions bind only existing servers. Without any, a recreated ensemble follows its spec.
+    let running = newest.as_ref().filter(|_| !observed.is_new());
+    let has_tls_peers = ensemble.site.is_some() && ensemble.tls.peer == PeerTlsMode::Require;
+    let record = newest.clone().unwrap_or_default();
+    let old_set = ensemble.migration.as_ref().map(|spec| &spec.set);
+    let migration = record.migration.filter(|migration| {
+        let has_begun = !migration.moved.is_empty() || migration.returning.is_some();
+        has_begun && record.old_set.as_ref() == old_set
+    });
+    let initial_voters = record
+        .initial_voters
+        .filter(|_| migration.is_some() || (running.is_some() && members.is_none()));
+    let zones = record
+        .observer_ids
+        .into_iter()
+        .filter(|_| running.is_some());
+    let zones = zones.map(|(name, id_base)| ObserverZoneStatus {
+        name,
+        id_base,
+        ..ObserverZoneStatus::default()
+    });
+    let zones: Vec<ObserverZoneStatus> = zones.collect();
+    let fenced_site = ensemble.site.as_ref().filter(|_| record.site_fenced);
+    ZkEnsembleStatus {
+        ensemble_id: Some(ensemble_id),
+        assigned_ids: running.map_or(ensemble.assigned_ids, |record| record.assigned_ids),
+        peer_tls: (record
+            .peer_tls
+            .filter(|_| running.is_some() || has_tls_peers))
+        .or(Some(ensemble.tls.peer_phase)),
+        formation: Some(Formation {
+            voters: initial_voters.unwrap_or(ensemble.formation.voters),
+            complete: members.is_some(),
+        }),
+        membership: members.as_ref().map(Membership::to_record),
+        recovery: record.recovery,
+        migration,
+        site: fenced_site.map(|site| SiteStatus {
+            name: site.name.clone(),
+            fenced: true,
+            ..SiteStatus::default()
+        }),
+        observers: (!zones.is_empty()).then(|| ObserverCounts {
+            zones,
+            ..ObserverCounts::default()
+        }),
+        ..object.status.clone().unwrap_or_default()
     }
-    let formation = match &members {
-        Some(_) => Formation {
-            voters: ensemble.replicas,
-            complete: true,
-        },
-        None => ensemble.formation,
-    };
-    Ok(ValidatedEnsemble {
-        ensemble_id: (*ensemble_id).clone(),
-        formation,
-        recorded_membership: members,
-        ..ensemble
+}
+
+/// Waits for the claims and pods that Kubernetes is deleting with an earlier ensemble of the same name.
+fn check_predecessor_gone(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+) -> Result<(), AdoptionBlocker> {
+    let lacks_set = observed.voter_set.is_none();
+    let doomed = observed.all_volumes(ensemble).filter(|(_, volume, _)| {
+        let mut owners = volume.owners.iter();
+        (lacks_set && volume.is_owned_by_workload())
+            || owners.any(|owner| ensemble.is_successor_of(owner))
+    });
+    let pods = observed.voters.values().filter(|pod| pod.terminating);
+    let stopping = observed
+        .terminating_claims
+        .iter()
+        .chain(pods.map(|pod| &pod.pod));
+    // Orphaned servers keep running, and their deleted claims with them.
+    let is_orphaned = !lacks_set || !observed.config_files.is_empty();
+    let leaving: Vec<&str> = (stopping.filter(|_| !is_orphaned))
+        .chain(doomed.map(|(_, volume, _)| &volume.claim))
+        .map(String::as_str)
+        .collect();
+    if leaving.is_empty() {
+        return Ok(());
+    }
+    Err(AdoptionBlocker::Terminating(format!(
+        "waiting until {} is deleted, which an earlier ensemble of this name left",
+        leaving.join(", ")
+    )))
+}
+
+/// Returns `NAMESPACE/NAME` of the ensemble that last used a volume. Earlier releases recorded it only in the members.
+pub(super) fn home_of_volume(
+    ensemble: &ValidatedEnsemble,
+    volume: &ServerVolume,
+) -> Option<String> {
+    let recorded = volume.origin.record().map(|record| record.home);
+    recorded.or_else(|| {
+        home_of_members(
+            ensemble,
+            &read_members(volume.origin.members.as_ref()?, true)?,
+        )
     })
+}
+
+/// Derives `NAMESPACE/NAME` from the host of a member whose id is one of this ensemble's.
+pub(super) fn home_of_members(
+    ensemble: &ValidatedEnsemble,
+    members: &Membership,
+) -> Option<String> {
+    let own = || {
+        members
+            .server_lines()
+            .filter(|line| ensemble.manages(line.id))
+    };
+    if own().any(|line| line.host() == ensemble.host_of(&ensemble.pod_of(line.id))) {
+        return Some(ensemble.home());
+    }
+    own().find_map(
+        |line| match line.host().split('.').collect::<Vec<_>>().as_slice() {
+            [_, service, namespace, "svc", ..] => {
+                Some(format!("{namespace}/{}", service.strip_suffix("-peers")?))
+            }
+            _ => None,
+        },
+    )
 }
 
 /// Checks that the volumes of a site are adopted only by the same site. Any other object would take the members
@@ -117,31 +236,38 @@ fn check_site(ensemble: &ValidatedEnsemble, observed: &Observed) -> Result<(), A
     Ok(())
 }
 
-/// Returns the membership with the highest config version among the volume claims' annotations.
-fn newest_members(
+/// Returns the valid membership with the highest config version among the claims' annotations, and its volume.
+pub(super) fn newest_members(
+    observed: &Observed,
+    is_site: bool,
+) -> Option<(&ServerVolume, Membership)> {
+    observed
+        .data_volumes()
+        .filter_map(|(_, v)| Some((v, read_members(v.origin.members.as_ref()?, is_site)?)))
+        .max_by_key(|(_, members)| members.version)
+}
+
+/// Checks that no annotation is unreadable, because it might be the newest.
+fn check_annotations(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
-) -> Result<Option<Membership>, AdoptionBlocker> {
-    let mut newest: Option<Membership> = None;
-    for volume in observed.volumes.values() {
-        let Some(text) = &volume.origin.members else {
+) -> Result<(), AdoptionBlocker> {
+    let is_invalid = |text: &String| read_members(text, ensemble.site.is_some()).is_none();
+    for (_, ServerVolume { claim, origin, .. }) in observed.data_volumes() {
+        let key = if origin.members.as_ref().is_some_and(is_invalid) {
+            MEMBERS_ANNOTATION
+        } else if origin.state.is_some() && origin.record().is_none() {
+            STATE_ANNOTATION
+        } else {
             continue;
         };
-        let Some(members) = read_members(text, ensemble.site.is_some()) else {
-            let (claim, namespace) = (&volume.claim, &ensemble.namespace);
-            return Err(AdoptionBlocker::AmbiguousVolumes(format!(
-                "the annotation {MEMBERS_ANNOTATION} of {claim} is not valid; copy it from another volume of the \
-                 ensemble, or remove it: kubectl annotate pvc {claim} -n {namespace} {MEMBERS_ANNOTATION}-"
-            )));
-        };
-        if newest
-            .as_ref()
-            .is_none_or(|newest| newest.version < members.version)
-        {
-            newest = Some(members);
-        }
+        return Err(AdoptionBlocker::AmbiguousVolumes(format!(
+            "the annotation {key} of {claim} is not valid; copy it from another volume of the ensemble, or remove it: \
+             kubectl annotate pvc {claim} -n {} {key}-",
+            ensemble.namespace
+        )));
     }
-    Ok(newest)
+    Ok(())
 }
 
 /// Parses a claim's membership annotation. Its lines are copied verbatim into the servers' config, so only well-formed
@@ -159,7 +285,14 @@ fn read_members(text: &str, is_site: bool) -> Option<Membership> {
 /// Builds the message for volumes from different ensembles: each claim's origin, and how to resolve the conflict.
 fn conflict_message(ensemble: &ValidatedEnsemble, observed: &Observed) -> String {
     let describe = |volume: &ServerVolume| match &volume.origin.ensemble_id {
-        Some(id) => format!("{} is from ensemble {id}", volume.claim),
+        Some(id) => {
+            let home = home_of_volume(ensemble, volume).map(|home| format!(" ({home})"));
+            format!(
+                "{} is from ensemble {id}{}",
+                volume.claim,
+                home.unwrap_or_default()
+            )
+        }
         None => format!("{} does not say from which", volume.claim),
     };
     let volumes: Vec<String> = observed.volumes.values().map(describe).collect();
@@ -171,6 +304,3 @@ fn conflict_message(ensemble: &ValidatedEnsemble, observed: &Observed) -> String
         ensemble.namespace
     )
 }
-
-#[cfg(test)]
-mod tests;

@@ -57,6 +57,12 @@ impl MigrationSpec {
         self.record.as_ref().map_or(&[], |record| &record.moved)
     }
 
+    /// Whether the status lists `service` among the old Services, and votes have moved.
+    pub fn has_taken_over(&self, service: &str) -> bool {
+        let mut services = self.record.iter().flat_map(|record| &record.services);
+        !self.moved().is_empty() && services.any(|name| name == service)
+    }
+
     /// Whether the old client port accepts both plaintext and TLS.
     pub fn has_unified_port(&self) -> bool {
         self.client_port == UNIFIED_PORT

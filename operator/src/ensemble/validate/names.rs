@@ -1,5 +1,6 @@
 //! The names of the objects of an ensemble, and the DNS names of its pods.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use quorate_crd::Listener;
 
 use super::ValidatedEnsemble;
@@ -16,6 +17,17 @@ pub(in crate::ensemble) const BACKUP_CONTAINER: &str = "backup";
 pub(in crate::ensemble) const RESTORE_CONTAINER: &str = "restore";
 
 impl ValidatedEnsemble {
+    /// `NAMESPACE/NAME`, which distinguishes the ensemble from its copies.
+    pub fn home(&self) -> String {
+        format!("{}/{}", self.namespace, self.name)
+    }
+
+    /// Whether `owner` is a deleted ensemble of the same name.
+    pub fn is_successor_of(&self, owner: &OwnerReference) -> bool {
+        let ours = &self.owner;
+        (&owner.kind, &owner.name) == (&ours.kind, &ours.name) && owner.uid != ours.uid
+    }
+
     /// Name of a voter's pod, whose ordinal is the server id minus one.
     pub fn pod_of(&self, server_id: u8) -> String {
         format!("{}-{}", self.voter_set_name(), server_id.saturating_sub(1))

@@ -142,9 +142,10 @@ impl ConditionInputs<'_> {
         if let Some(id) = &server.foreign_ensemble_id {
             let name = &self.ensemble.name;
             return format!(
-                "the volumes are from an earlier ensemble; to continue with their data, run kubectl patch zke {name} \
-                 -n {namespace} --subresource=status --type merge -p '{{\"status\":{{\"ensembleId\":\"{id}\"}}}}'; \
-                 to start without it, delete {name} and its volumes"
+                "the volumes are from an earlier ensemble. If they are copies from another namespace or name, give their \
+                 claims the annotations of the original's claims. Only if they are not, continue with their data: \
+                 kubectl patch zke {name} -n {namespace} --subresource=status --type merge -p \
+                 '{{\"status\":{{\"ensembleId\":\"{id}\"}}}}'"
             );
         }
         match fault {

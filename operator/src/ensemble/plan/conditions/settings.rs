@@ -16,7 +16,7 @@ impl ConditionInputs<'_> {
             SettingsState::Refused(who) => {
                 let message = format!(
                     "{}; the previous settings stay in force, and running servers are not restarted; correct \
-                     spec.config",
+                     spec.config or the file in this message",
                     join_truncated(who.clone())
                 );
                 let status = status(condition_type::DEGRADED);

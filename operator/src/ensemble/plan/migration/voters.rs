@@ -9,7 +9,7 @@ use quorate_preflight::Blocker;
 use super::{NextStep, tls};
 use crate::ensemble::observe::Observed;
 use crate::ensemble::plan::quorum::{report_of, reported_leader};
-use crate::ensemble::plan::{Step, TargetServer, Wait};
+use crate::ensemble::plan::{Step, TargetServer, Wait, startup};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
 use crate::members::{MemberReport, OldReport, ReportedMigration, VoteAction};
@@ -260,7 +260,9 @@ impl<'a> MigrationVoters<'a> {
         let waiting = waiting
             .filter_map(|id| self.new_server_problem(*id))
             .collect();
+        let unrestartable = startup::check_restartable(self.ensemble, self.observed, false).err();
         [
+            Vec::from_iter(unrestartable.map(|obstacle| obstacle.message)),
             self.obstacles(),
             self.risks(),
             self.voter_problems(),

@@ -1,5 +1,6 @@
 //! Tests that every field of the `ZkEnsemble` spec has an effect.
 
+use super::super::retention;
 use super::*;
 
 /// Mutations of the spec, each of which must change the generated objects.
@@ -296,7 +297,7 @@ fn every_field_of_the_spec_has_an_effect() {
             &build::ConfigHashes::default(),
             &Zones::default(),
         );
-        format!("{built:?}")
+        format!("{built:?} {}", retention_of(&ensemble))
     };
     let before = objects(&object.spec);
     for (at, change) in CHANGES.iter().enumerate() {
@@ -327,4 +328,15 @@ fn fields_that_change_no_object_have_an_effect_too() {
     assert_eq!(plan(&replacing, &away, now()).voter_replicas, 3);
     replacing.replace_after_s = Some(60);
     assert_eq!(plan(&replacing, &away, now()).voter_replicas, 4);
+}
+
+/// Summarizes the effect of the retention policies on the claims.
+fn retention_of(ensemble: &crate::ensemble::validate::ValidatedEnsemble) -> String {
+    let observed = crate::fixtures::healthy(ensemble, 1);
+    let owners = observed
+        .volumes
+        .values()
+        .flat_map(|v| retention::claim_owners(ensemble, v));
+    let retired = retention::retired_claims(ensemble, &observed, 0);
+    format!("{} {retired:?}", owners.count())
 }

@@ -173,11 +173,15 @@ fn what_a_server_refuses_is_said_and_stops_restarts_of_those_that_work() {
             error: "zoo.cfg:9: maxCnxns=x: not a whole number".to_owned(),
         });
     };
-    // That of an earlier file is none of these settings.
+    // The refusal of an earlier file holds nothing back, but the server could not restart until the new one arrives.
     refuses(&mut observed, "another");
     let plan = whole(&ensemble, &observed, now());
     assert_eq!(
-        said(&plan, condition_type::DEGRADED).0,
+        said(&plan, condition_type::PROGRESSING).1,
+        "ChangingSettings"
+    );
+    assert_eq!(
+        said(&plan, condition_type::DISRUPTION_SAFE).0,
         ConditionStatus::False
     );
     refuses(&mut observed, &settings_revision(&ensemble));
@@ -244,7 +248,7 @@ fn servers_that_take_too_long_are_named() {
 }
 
 #[test]
-fn pods_from_an_older_template_that_refuse_the_file_of_the_new_one_are_restarted() {
+fn pods_from_an_older_template_that_refuse_their_file_are_reported_and_restarted() {
     let (ensemble, observed) = changed(&valid(3), "maxClientCnxns");
     let wanted = settings_revision(&ensemble);
     let refuses = |observed: &mut Observed, id: u8| {
@@ -260,7 +264,7 @@ fn pods_from_an_older_template_that_refuse_the_file_of_the_new_one_are_restarted
     }
     let plan = whole(&ensemble, &older, now());
     assert!(plan.step.is_some(), "{:?}", plan.conditions);
-    assert_ne!(said(&plan, condition_type::DEGRADED).1, "SettingsRefused");
+    assert_eq!(said(&plan, condition_type::DEGRADED).1, "SettingsRefused");
     // One from the new template that refuses it stops everything.
     let mut newer = observed.outdated(&[1, 2]);
     refuses(&mut newer, 3);

@@ -253,6 +253,7 @@ impl SiteView<'_> {
             }
             Step::Bootstrap { .. }
             | Step::GrowVolume { .. }
+            | Step::DeleteVolume { .. }
             | Step::RecreateSet { .. }
             | Step::ScaleOldSet { .. }
             | Step::MoveVote { .. }

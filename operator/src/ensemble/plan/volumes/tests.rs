@@ -7,7 +7,7 @@ use super::*;
 use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::plan::tests::said;
 use crate::ensemble::plan::{Plan, plan as whole};
-use crate::fixtures::{healthy, now, seconds_ago, valid, voter};
+use crate::fixtures::{healthy, now, seconds_ago, set_owner, valid, voter};
 use crate::quantity::Size;
 
 fn size(text: &str) -> Size {
@@ -78,14 +78,15 @@ fn log_volumes_grow_too_and_survive_the_new_set() {
         let log = observed.log_volumes.get_mut(&id).unwrap();
         let wanted = format!("txlog-demo-voter-{}", id - 1);
         assert!(matches!(plan.step, Some(Step::GrowVolume { claim, .. }) if claim == wanted));
-        (log.requested, log.capacity, log.owned) = (size("2Gi"), Some(size("2Gi")), id == 3);
+        (log.requested, log.capacity) = (size("2Gi"), Some(size("2Gi")));
+        log.owners.extend((id == 3).then(set_owner));
     }
     let waiting = said(&whole(&ensemble, &observed, now()));
     assert!(
         waiting.contains("txlog-demo-voter-2 would survive"),
         "{waiting}"
     );
-    observed.log_volumes.get_mut(&3).unwrap().owned = false;
+    observed.log_volumes.get_mut(&3).unwrap().owners.clear();
     let step = whole(&ensemble, &observed, now()).step;
     assert!(matches!(step, Some(Step::RecreateSet { .. })), "{step:?}");
 }
@@ -312,7 +313,7 @@ fn the_set_is_made_again_when_all_is_calm() {
     );
     check(
         "a volume would go with it",
-        &|o| volume(o, 3).owned = true,
+        &|o| volume(o, 3).owners.push(set_owner()),
         &follows("waiting until data-demo-voter-2 would survive the deletion of the StatefulSet"),
     );
     check(
@@ -329,28 +330,56 @@ fn the_set_is_made_again_when_all_is_calm() {
 
 #[test]
 fn what_is_made_until_then_is_as_the_set_has_it() {
-    let claims = |change: &dyn Fn(&mut Observed)| {
-        let claims = planned(change).claims;
-        (claims.size.0, claims.when_deleted)
-    };
-    let mut deleting = larger();
-    deleting.volumes.when_deleted = Retention::Delete;
-    assert_eq!(claims(&|_| {}), ("1Gi".to_owned(), Retention::Retain));
-    assert_eq!(claims(&|o| o.voter_set = None).0, "2Gi");
-    // No volume may go with the StatefulSet when it is made again.
-    let when_deleted = |change: &dyn Fn(&mut Observed)| {
-        let mut observed = before();
-        change(&mut observed);
-        whole(&deleting, &observed, now()).claims.when_deleted
-    };
-    assert_eq!(when_deleted(&|o| has(o, &[1])), Retention::Delete);
-    assert_eq!(when_deleted(&|o| has(o, &[1, 2, 3])), Retention::Retain);
-    assert_eq!(when_deleted(&|o| o.voter_set = None), Retention::Delete);
-    let done = |o: &mut Observed| {
-        has(o, &[1, 2, 3]);
-        set(o).claim_size = Some(size("2Gi"));
-    };
-    assert_eq!(when_deleted(&done), Retention::Delete);
+    assert_eq!(planned(|_| {}).claims.size.0, "1Gi");
+    assert_eq!(planned(|o| o.voter_set = None).claims.size.0, "2Gi");
+}
+
+#[test]
+fn a_mistyped_size_can_be_corrected_or_reverted() {
+    let mut observed = before();
+    volume(&mut observed, 1).requested = size("2Ti");
+    let corrected = whole(&larger(), &observed, now()).step.unwrap();
+    assert_eq!(
+        corrected.text(),
+        "growing the volume of demo-voter-0 to 2Gi"
+    );
+    assert!(whole(&valid(3), &observed, now()).is_converged);
+}
+
+#[test]
+fn a_size_that_was_mistyped_at_creation_is_replaced_without_a_quorum() {
+    let plan = planned(|o| {
+        o.voters.clear();
+        o.volumes.clear();
+        set(o).claim_size = Some(size("2Ti"));
+    });
+    assert!(matches!(plan.step, Some(Step::RecreateSet { .. })));
+}
+
+#[test]
+fn a_lower_size_shrinks_neither_volumes_nor_the_claim_template() {
+    let mut observed = healthy(&larger(), 2);
+    let plan = whole(&valid(3), &observed, now());
+    assert!(plan.is_converged);
+    assert_eq!(condition(&plan, "Degraded").reason, "VolumesLarger");
+    observed.voter_set = None;
+    assert_eq!(whole(&valid(3), &observed, now()).claims.size.0, "2Gi");
+}
+
+#[test]
+fn a_refused_expansion_degrades_the_ensemble() {
+    let (plan, failure) = (planned(|_| {}), Some("exceeded quota".to_owned()));
+    let status =
+        crate::ensemble::status::compose(None, &larger(), &before(), &plan, failure, now());
+    let degraded = status
+        .conditions
+        .iter()
+        .find(|c| c.type_ == "Degraded")
+        .unwrap();
+    assert_eq!(
+        (&*degraded.status, &*degraded.reason),
+        ("True", "VolumesCannotGrow")
+    );
 }
 
 #[test]

@@ -1,0 +1,353 @@
+//! Tests what the objects and conditions become after a bad change, an upgrade or a deletion.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::{ConfigMap, PodTemplateSpec};
+use kube::ResourceExt;
+use quorate_admin::status::RefusalPage;
+use serde_json::{from_value, json};
+
+use super::*;
+use crate::ensemble::build::{self, ConfigFile, StoredTemplate, Zones};
+use crate::ensemble::observe::{ReferenceFault, ServerSet};
+use crate::ensemble::plan::plan;
+use crate::fixtures::{healthy, now, valid, voter};
+
+/// Three voters under the leader 1, whose ConfigMap and StatefulSet follow the plans.
+struct Bench {
+    spec: ValidatedEnsemble,
+    observed: Observed,
+    config: ConfigMap,
+}
+
+impl Bench {
+    fn new(spec: ValidatedEnsemble) -> Self {
+        let hashes = build::ConfigHashes::default();
+        Self::with_hashes(spec, hashes)
+    }
+
+    /// An ensemble whose pods share one `zoo.cfg`.
+    fn of_earlier_release() -> Self {
+        let hash = build::settings_revision(&valid(3));
+        Self::with_hashes(
+            valid(3),
+            BTreeMap::from([("demo-voter".to_owned(), hash)]).into(),
+        )
+    }
+
+    fn with_hashes(spec: ValidatedEnsemble, config_hashes: build::ConfigHashes) -> Self {
+        let (observed, config) = (healthy(&spec, 1), ConfigMap::default());
+        let first = Plan {
+            config_hashes,
+            ..plan(&spec, &observed, now())
+        };
+        let mut bench = Self {
+            spec,
+            observed,
+            config,
+        };
+        bench.write(&first);
+        (1..=3).for_each(|id| bench.recreate(id));
+        assert!(bench.reconcile().is_converged && bench.reconcile().is_converged);
+        bench
+    }
+
+    fn reconcile(&mut self) -> Plan {
+        let plan = plan(&self.spec, &self.observed, now());
+        self.write(&plan);
+        plan
+    }
+
+    fn write(&mut self, plan: &Plan) {
+        let (spec, zones) = (&self.spec, Zones::default());
+        let mut objects = build::build(
+            spec,
+            &plan.members,
+            3,
+            &plan.claims,
+            &plan.config_hashes,
+            &zones,
+        );
+        plan.pins
+            .apply_to(&mut objects, spec, &plan.members, &zones);
+        let revision = build::fingerprint_of(&objects.voters.spec.as_ref().unwrap().template);
+        objects
+            .voters
+            .status
+            .get_or_insert_default()
+            .update_revision = Some(revision);
+        self.observed.voter_set = Some(ServerSet::from(objects.voters));
+        self.observed.config_files = FileSettings::of_config_map(&objects.config);
+        self.observed.proven = StoredTemplate::proven(spec, &objects.config);
+        self.config = objects.config;
+    }
+
+    fn template(&self) -> PodTemplateSpec {
+        self.observed.voter_set.clone().unwrap().template.unwrap()
+    }
+
+    /// Replaces a pod by a healthy one from the StatefulSet's template.
+    fn recreate(&mut self, id: u8) {
+        let mut pod = voter(&self.spec, id, &[1, 2, 3].into(), 1);
+        let file = ConfigFile::of(&self.template()).unwrap();
+        (pod.config_key, pod.config_fingerprint) = (Some(file.key), Some(file.fingerprint));
+        pod.revision = Some(build::fingerprint_of(&self.template()));
+        self.observed.voters.insert(id, pod);
+    }
+
+    fn recreate_crashing(&mut self, id: u8) {
+        self.recreate(id);
+        self.observed = self.observed.clone().crashing(id);
+    }
+
+    fn file_of(&self, id: u8) -> String {
+        let key = self.observed.voters[&id].config_key.as_ref().unwrap();
+        self.config.data.as_ref().unwrap()[key].clone()
+    }
+
+    fn set(&mut self, key: &str, value: &str) {
+        self.spec.config.insert(key.to_owned(), value.to_owned());
+    }
+
+    fn next_restart(&mut self) -> Option<u8> {
+        let step = (0..3).find_map(|_| self.reconcile().step)?;
+        let Step::Restart { server_id, .. } = step else {
+            panic!("{step:?}")
+        };
+        Some(server_id)
+    }
+
+    fn break_secrets(&mut self, fault: &ReferenceFault) {
+        let references = build::references(&build::serving_templates(&self.spec)[0]);
+        self.observed.faulty_references =
+            references.into_iter().map(|r| (r, fault.clone())).collect();
+    }
+
+    /// Asserts the reason of a true `Degraded`, and the status of `DisruptionSafe`.
+    #[track_caller]
+    fn check_degraded(&mut self, reason: &str, disruption_safe: ConditionStatus) {
+        let mut plan = self.reconcile();
+        let degraded = plan.condition_mut(DEGRADED).unwrap();
+        assert_eq!(
+            (degraded.status, degraded.reason),
+            (True, reason),
+            "{degraded:?}"
+        );
+        assert_eq!(
+            plan.condition_mut(DISRUPTION_SAFE).unwrap().status,
+            disruption_safe
+        );
+    }
+}
+
+fn both_releases() -> [Bench; 2] {
+    [Bench::new(valid(3)), Bench::of_earlier_release()]
+}
+
+fn with_users() -> ValidatedEnsemble {
+    let mut spec = valid(3);
+    spec.auth.users_secret_name = Some("users-quorate-files".to_owned());
+    spec
+}
+
+#[track_caller]
+fn check_reaches_no_server(reason: &str, mistake: impl Fn(&mut Bench)) {
+    for mut bench in both_releases() {
+        let before = (bench.template(), bench.file_of(1));
+        mistake(&mut bench);
+        assert_eq!(bench.next_restart(), None);
+        bench.check_degraded(reason, True);
+        bench.observed.voter_set = None;
+        bench.reconcile();
+        assert_eq!((bench.template(), bench.file_of(1)), before);
+        bench.spec = valid(3);
+        assert!(bench.reconcile().is_converged);
+    }
+}
+
+#[test]
+fn a_spec_with_which_no_server_starts_reaches_none_and_can_be_reverted() {
+    check_reaches_no_server("SettingsRefused", |b| b.set("maxSessionTimeout", "60s"));
+    check_reaches_no_server("SettingsRefused", |b| b.set("maxClientCnxns", "many"));
+    check_reaches_no_server("InvalidSpec", |bench| {
+        bench.spec.resources = from_value(json!({"limits": {"memory": "256m"}})).unwrap();
+    });
+    check_reaches_no_server("ContainerNotCreated", |bench| {
+        bench.spec = with_users();
+        bench.break_secrets(&ReferenceFault::Missing);
+    });
+}
+
+#[test]
+fn a_running_pod_keeps_its_restart_settings_and_gets_the_reloadable_ones() {
+    for mut bench in both_releases() {
+        bench.set("snapCount", "777");
+        bench.set("maxClientCnxns", "77");
+        assert_eq!(bench.next_restart(), Some(3));
+        bench.recreate(3);
+        let old = bench.file_of(1);
+        assert!(
+            old.contains("maxClientCnxns=77\n") && !old.contains("snapCount"),
+            "{old}"
+        );
+        assert!(bench.file_of(3).contains("snapCount=777\n"));
+        (1..=2).for_each(|id| bench.recreate(id));
+        bench.reconcile();
+        assert!(
+            bench
+                .config
+                .data
+                .unwrap()
+                .values()
+                .all(|file| file.contains("snapCount"))
+        );
+    }
+}
+
+#[test]
+fn a_manual_edit_of_a_file_is_undone() {
+    let mut bench = Bench::new(valid(3));
+    let before = bench.file_of(1);
+    bench
+        .config
+        .data
+        .iter_mut()
+        .flatten()
+        .for_each(|(_, file)| file.push_str("skipACL=yes\n"));
+    bench.observed.config_files = FileSettings::of_config_map(&bench.config);
+    bench.reconcile();
+    assert_eq!(bench.file_of(1), before);
+}
+
+#[test]
+fn a_failing_template_stays_with_one_voter_and_a_revert_restarts_only_that() {
+    for mut bench in both_releases() {
+        let proven = bench.template();
+        bench.spec.image = "bad".to_owned();
+        assert_eq!(bench.next_restart(), Some(3));
+        assert_ne!(bench.template(), proven);
+        let (_, waiting) = bench.reconcile().if_postponed.unwrap();
+        assert_eq!(waiting.templates["demo-voter"].template, proven);
+        bench.recreate_crashing(3);
+        assert_eq!(bench.next_restart(), None);
+        bench.observed = bench.observed.missing(2);
+        bench.reconcile();
+        assert_eq!(bench.template(), proven);
+        bench.recreate(2);
+        bench.spec = valid(3);
+        assert_eq!(bench.next_restart(), Some(3));
+        bench.recreate(3);
+        assert!(bench.reconcile().is_converged);
+    }
+}
+
+#[test]
+fn the_rollout_continues_once_the_first_voter_is_stable() {
+    let mut bench = Bench::new(valid(3));
+    bench.spec.image = "good".to_owned();
+    assert_eq!(bench.next_restart(), Some(3));
+    bench.recreate(3);
+    let (desired, stable) = (bench.template(), bench.observed.voters.clone());
+    bench.observed = bench.observed.starting(3, 1);
+    assert!(bench.reconcile().pins.trial.is_some());
+    bench.observed.voters = stable;
+    assert_eq!(
+        bench.reconcile().step,
+        None,
+        "the template is written first"
+    );
+    assert_eq!(bench.next_restart(), Some(2));
+    assert_eq!(bench.observed.proven.unwrap().template, desired);
+}
+
+#[test]
+fn a_second_voter_with_the_failing_template_falls_back() {
+    let mut bench = Bench::new(valid(3));
+    let proven = bench.template();
+    bench.spec.image = "bad".to_owned();
+    bench.reconcile();
+    (2..=3).for_each(|id| bench.recreate_crashing(id));
+    assert_eq!(bench.next_restart(), Some(3));
+    assert_eq!(bench.template(), proven);
+}
+
+#[test]
+fn an_edited_or_copied_proven_template_is_ignored() {
+    let Bench {
+        spec, mut config, ..
+    } = Bench::new(valid(3));
+    assert!(StoredTemplate::proven(&spec, &config).is_some());
+    let copy = ValidatedEnsemble {
+        namespace: "staging".to_owned(),
+        ..valid(3)
+    };
+    assert_eq!(StoredTemplate::proven(&copy, &config), None);
+    for value in config.annotations_mut().values_mut() {
+        *value = value.replace(&spec.image, "other");
+    }
+    assert_eq!(StoredTemplate::proven(&spec, &config), None);
+}
+
+#[test]
+fn a_broken_secret_in_use_makes_disruptions_unsafe() {
+    let mut bench = Bench::new(with_users());
+    bench.break_secrets(&ReferenceFault::Missing);
+    bench.check_degraded("ContainerNotCreated", False);
+    bench.break_secrets(&ReferenceFault::Refused("empty password".to_owned()));
+    bench.check_degraded("SettingsRefused", False);
+    bench.spec = valid(3);
+    assert_eq!(
+        bench.next_restart(),
+        Some(3),
+        "the spec can do without the Secret"
+    );
+}
+
+#[test]
+fn a_refusal_counts_although_the_revision_is_unchanged() {
+    let mut bench = Bench::new(valid(3));
+    let report = bench.observed.voter_mut(2).report.as_mut().unwrap();
+    let settings = report.settings.as_mut().unwrap();
+    settings.refused = Some(RefusalPage {
+        revision: Some(settings.revision.clone()),
+        error: "bad file".to_owned(),
+    });
+    bench.check_degraded("SettingsRefused", False);
+}
+
+#[test]
+fn a_suspended_ensemble_reports_the_objects_that_it_does_not_repair() {
+    let mut bench = Bench::new(valid(3));
+    bench.spec.suspend = true;
+    bench.observed.config_files.clear();
+    bench.check_degraded("ObjectsMissing", False);
+    bench.observed.voter_set = None;
+    bench.check_degraded("ObjectsMissing", False);
+}
+
+#[test]
+fn deleted_claims_are_replaced_by_a_restart_unless_it_loses_the_data() {
+    let mut bench = Bench::new(valid(3));
+    bench.observed.terminating_claims = [1, 2, 3].map(|id| bench.spec.claim_of(id)).into();
+    bench.check_degraded("VolumesDeleted", False);
+    bench.spec.restarted_at = Some("now".to_owned());
+    assert_eq!(bench.next_restart(), Some(3));
+    let mut single = healthy(&valid(1), 1).outdated(&[1]);
+    assert!(plan(&valid(1), &single, now()).step.is_some());
+    single.terminating_claims.push(valid(1).claim_of(1));
+    assert_eq!(plan(&valid(1), &single, now()).step, None);
+}
+
+#[test]
+fn an_unknown_key_is_reported_and_blocks_nothing() {
+    let mut spec = valid(3);
+    spec.config
+        .insert("maxClientCnxn".to_owned(), "5".to_owned());
+    let mut plan = Bench::new(spec).reconcile();
+    let degraded = plan.condition_mut(DEGRADED).unwrap();
+    assert_eq!(
+        (degraded.status, degraded.reason),
+        (False, "UnknownSettings")
+    );
+    assert!(degraded.message.contains("maxClientCnxns"), "{degraded:?}");
+}

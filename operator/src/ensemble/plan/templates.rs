@@ -1,0 +1,172 @@
+//! Keeps a pod template that may be bad from reaching more than one voter.
+//!
+//! A StatefulSet creates every pod from its newest template, also one that was evicted in the middle of a rollout. So
+//! until a voter has run stably on the desired template, it is on *trial*: the StatefulSet has it only while the
+//! operator restarts a voter, and otherwise has the last *proven* template. An annotation stands for the desired
+//! template in the meantime, so that the other rules see an ordinary rollout.
+
+use k8s_openapi::jiff::Timestamp;
+
+use super::{
+    Plan, REQUEUE_AFTER_STEP, RestartReason, START_GRACE_S, Step, check_voter_stable, seconds_since,
+};
+use crate::ensemble::build::{
+    Pins, ServerGroup, StoredTemplate, Trial, references, template_fingerprint,
+};
+use crate::ensemble::observe::{Observed, ServerPod, ServerSet};
+use crate::ensemble::validate::ValidatedEnsemble;
+
+/// Returns the last template on which a voter ran stably.
+pub(super) fn proven(observed: &Observed, now: Timestamp) -> Option<StoredTemplate> {
+    let set = observed.voter_set.as_ref();
+    let set = set.filter(|set| set.trial.is_none() && runs_stably(observed, set, now));
+    set.and_then(stored).or_else(|| observed.proven.clone())
+}
+
+/// Keeps all StatefulSets on the templates that they have, because no server could start with the spec.
+pub(super) fn freeze(ensemble: &ValidatedEnsemble, observed: &Observed, pins: &mut Pins) {
+    let voters = observed.voter_set.as_ref().and_then(stored);
+    let backup = observed.backup.set.as_ref().and_then(stored);
+    let observers = ensemble.observers.groups.iter().map(|group| {
+        let found = observed.observers.get(&group.zone);
+        let template = found.and_then(|found| stored(found.set.as_ref()?));
+        (ensemble.observer_set_name(&group.zone), template)
+    });
+    let others = [
+        (ensemble.voter_set_name(), pins.proven.clone().or(voters)),
+        (ensemble.backup_set_name(), backup),
+    ];
+    for (name, template) in observers.chain(others) {
+        if let Some(template) = template {
+            pins.templates.insert(name, template);
+        } else {
+            pins.withheld.insert(name);
+        }
+    }
+}
+
+/// Starts, continues or ends the trial of the voters' desired template.
+pub(super) fn confine(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    plan: &mut Plan,
+    now: Timestamp,
+) {
+    let Some(set) = observed.voter_set.as_ref().filter(|_| !ensemble.suspend) else {
+        return;
+    };
+    let fingerprint = template_fingerprint(ensemble, ServerGroup::Voters, &plan.config_hashes);
+    let fallback = plan.pins.proven.clone().filter(|proven| {
+        let mut needed = references(&proven.template).into_iter();
+        proven.fingerprint != fingerprint
+            && set.template_fingerprint.as_ref() == Some(&fingerprint)
+            && !runs_stably(observed, set, now)
+            && !needed.any(|reference| observed.faulty_references.contains_key(&reference))
+    });
+    let pins = fallback
+        .zip(next_trial(ensemble, observed, set))
+        .map(|(proven, trial)| {
+            let pinned = StoredTemplate {
+                fingerprint,
+                ..proven
+            };
+            Pins {
+                templates: [(ensemble.voter_set_name(), pinned)].into(),
+                trial: Some(trial),
+                ..plan.pins.clone()
+            }
+        });
+    let is_on_trial = set.trial.is_some();
+    match (voter_to_update(observed, plan), pins) {
+        (None, None) => {}
+        (None, Some(pins)) => {
+            plan.pins = pins;
+            if is_on_trial && plan.step.is_none() {
+                plan.step = surplus_failure(observed, set, plan);
+            }
+        }
+        (Some(voter), Some(pins)) if is_on_trial && is_starting(voter, now) => {
+            plan.pins = pins;
+            plan.withhold_step(format!(
+                "waiting for {} to start with its previous spec",
+                voter.pod
+            ));
+        }
+        (Some(voter), pins) => {
+            plan.if_postponed = plan.step.clone().zip(pins);
+            if is_on_trial {
+                plan.withhold_step(format!("{} is next to get the new spec", voter.pod));
+                plan.requeue_after = REQUEUE_AFTER_STEP;
+            }
+        }
+    }
+}
+
+/// Returns the trial to record; `None` while the next pod must get the desired template.
+fn next_trial(ensemble: &ValidatedEnsemble, observed: &Observed, set: &ServerSet) -> Option<Trial> {
+    let ids = ensemble.first_ids(set.replicas);
+    let lacks_pod = ids.iter().any(|id| !observed.voters.contains_key(id));
+    if let Some(trial) = &set.trial {
+        // The API server may no longer admit the proven template, which the desired one then corrects.
+        return (!(lacks_pod && ensemble.was_rejected)).then(|| trial.clone());
+    }
+    // The operator may have just deleted a pod, in order to update it.
+    if lacks_pod || observed.voters.values().any(|voter| voter.terminating) {
+        return None;
+    }
+    Some(Trial {
+        revision: set.update_revision.clone()?,
+        settings_hash: set.settings_hash.clone(),
+    })
+}
+
+/// Returns the voter that the plan restarts so that it gets the desired template.
+fn voter_to_update<'a>(observed: &'a Observed, plan: &Plan) -> Option<&'a ServerPod> {
+    let Some(Step::Restart {
+        server_id, reason, ..
+    }) = &plan.step
+    else {
+        return None;
+    };
+    let voter = observed.voters.get(server_id);
+    voter.filter(|_| *reason != RestartReason::Recovering)
+}
+
+/// Restarts one of several voters that fail on the desired template. They got it before the trial began.
+fn surplus_failure(observed: &Observed, set: &ServerSet, plan: &Plan) -> Option<Step> {
+    let mut failing = updated(observed, set).filter(|(id, voter)| {
+        plan.members.voters.contains(id) && voter.fault.is_some() && voter.report.is_none()
+    });
+    let (id, voter) = failing.nth(1)?;
+    Some(Step::restart(*id, voter, RestartReason::FallingBack))
+}
+
+fn is_starting(voter: &ServerPod, now: Timestamp) -> bool {
+    let is_recent = |since| seconds_since(since, now) <= START_GRACE_S;
+    voter.fault.is_none() && voter.unready_since.is_some_and(is_recent)
+}
+
+fn runs_stably(observed: &Observed, set: &ServerSet, now: Timestamp) -> bool {
+    updated(observed, set)
+        .any(|(_, voter)| check_voter_stable(Some(voter), &voter.pod, now).is_ok())
+}
+
+fn updated<'a>(
+    observed: &'a Observed,
+    set: &'a ServerSet,
+) -> impl Iterator<Item = (&'a u8, &'a ServerPod)> {
+    let voters = observed.voters.iter();
+    voters.filter(|(_, voter)| voter.revision.is_some() && voter.revision == set.update_revision)
+}
+
+fn stored(set: &ServerSet) -> Option<StoredTemplate> {
+    // During a trial, the StatefulSet's fingerprint is that of another template.
+    let fingerprint = set
+        .template_fingerprint
+        .clone()
+        .filter(|_| set.trial.is_none());
+    Some(StoredTemplate {
+        template: set.template.clone()?,
+        fingerprint: fingerprint.unwrap_or_default(),
+    })
+}

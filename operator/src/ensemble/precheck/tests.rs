@@ -1,0 +1,377 @@
+//! Tests how an ensemble without a status continues on retained, restored or copied volumes.
+
+use kube::ResourceExt;
+use quorate_crd::{CLONE_ANNOTATION, PeerTlsPhase};
+use serde_json::{from_value, json};
+
+use super::*;
+use crate::ensemble::build::server_line;
+use crate::ensemble::membership::{EPOCH_LEAP, Membership};
+use crate::ensemble::observe::{ServerVolume, VolumeOrigin};
+use crate::ensemble::record::Record;
+use crate::ensemble::validate::validate;
+use crate::fixtures::{backup, defaults, ensemble, healthy, set_owner, valid, volume};
+use crate::members::ConfigVersion;
+
+const OLD: &str = "old-id";
+
+/// What was noted for these voters at this version.
+fn origin(id: &str, version: u64, voters: &[u8]) -> VolumeOrigin {
+    let members = Membership {
+        version: ConfigVersion(version),
+        voters: voters.iter().copied().collect(),
+        lines: Vec::new(),
+    };
+    VolumeOrigin {
+        ensemble_id: Some(id.to_owned()),
+        members: Some(serde_json::to_string(&members.to_record()).unwrap()),
+        ..VolumeOrigin::default()
+    }
+}
+
+/// An ensemble that nobody has looked at yet.
+fn new(replicas: i32) -> ZkEnsemble {
+    ZkEnsemble {
+        status: None,
+        ..ensemble(replicas)
+    }
+}
+
+fn new_site() -> ZkEnsemble {
+    let mut object = new(3);
+    let site = json!({"name": "east", "firstId": 9, "role": "Standby", "secretName": "site-quorate-files"});
+    object.spec.site = from_value(site).unwrap();
+    object
+}
+
+/// Returns the ensemble that the planner gets, after at most one rebuild of the status.
+fn adopt(mut object: ZkEnsemble, observed: &Observed) -> Result<ValidatedEnsemble, Blocked> {
+    for _ in 0..2 {
+        let ensemble = validate(&object, &defaults()).unwrap().unwrap();
+        match check(&object, &ensemble, observed) {
+            Verdict::Proceed => return Ok(ensemble),
+            Verdict::Rebuild(status) => object.status = Some(*status),
+            Verdict::Blocked(blocked) | Verdict::Copied(blocked) => return Err(blocked),
+        }
+    }
+    panic!("the status is rebuilt again and again")
+}
+
+#[track_caller]
+fn blocked(object: ZkEnsemble, observed: &Observed, reason: &str) -> String {
+    let blocked = adopt(object, observed).unwrap_err();
+    assert_eq!(blocked.reason, reason, "{}", blocked.message);
+    blocked.message
+}
+
+/// Nothing but these volumes.
+fn left(origins: &[(u8, VolumeOrigin)]) -> Observed {
+    let with = |(id, origin): &(u8, VolumeOrigin)| {
+        let volume = ServerVolume {
+            origin: origin.clone(),
+            ..volume(&valid(3), *id)
+        };
+        (*id, volume)
+    };
+    Observed {
+        volumes: origins.iter().map(with).collect(),
+        ..Observed::default()
+    }
+}
+
+fn unclear(replicas: i32, observed: &Observed) -> String {
+    blocked(new(replicas), observed, "VolumesUnclear")
+}
+
+#[test]
+fn an_ensemble_without_volumes_begins_as_itself() {
+    let taken = adopt(new(3), &Observed::default()).unwrap();
+    assert_eq!(taken.ensemble_id, "uid-of-demo");
+    assert!(!taken.formation.complete);
+    // What an older operator left says nothing; its servers will.
+    let unknown = [1, 2, 3].map(|id| (id, VolumeOrigin::default()));
+    let taken = adopt(new(3), &left(&unknown)).unwrap();
+    assert_eq!(taken.ensemble_id, "uid-of-demo");
+}
+
+#[test]
+fn a_recreated_ensemble_has_the_id_and_the_members_of_its_volumes() {
+    let newest = || origin(OLD, 9, &[1, 2, 3]);
+    let all = [(1, newest()), (2, origin(OLD, 7, &[1, 2])), (3, newest())];
+    let mut one_lost = left(&all);
+    one_lost.volumes.remove(&3);
+    let mut with_former = left(&all);
+    let former = left(&[(4, newest()), (5, VolumeOrigin::default())]).volumes;
+    with_former.volumes.extend(former);
+    for (replicas, observed) in [
+        (3, left(&all)),
+        (3, one_lost),
+        (1, left(&all)),
+        (3, with_former.clone()),
+        (5, with_former),
+    ] {
+        let taken = adopt(new(replicas), &observed).unwrap();
+        assert_eq!(taken.ensemble_id, OLD);
+        assert!(taken.formation.complete, "empty volumes are lost ones");
+        let members = taken.recorded_membership.unwrap();
+        assert_eq!((members.version.0, members.voters), (9, [1, 2, 3].into()));
+    }
+}
+
+#[test]
+fn servers_that_never_elected_a_leader_begin_with_the_id_on_their_volumes() {
+    let noted = VolumeOrigin {
+        ensemble_id: Some(OLD.to_owned()),
+        members: None,
+        ..VolumeOrigin::default()
+    };
+    let taken = adopt(new(3), &left(&[(1, noted.clone()), (2, noted)])).unwrap();
+    assert_eq!(taken.ensemble_id, OLD);
+    assert!(!taken.formation.complete && taken.recorded_membership.is_none());
+}
+
+#[test]
+fn volumes_of_several_ensembles_are_for_a_person_to_sort() {
+    let known = || origin(OLD, 9, &[1, 2, 3]);
+    let other = left(&[(1, known()), (2, known()), (3, origin("other", 9, &[1]))]);
+    let why = unclear(3, &other);
+    for part in [
+        "data-demo-voter-2 is from ensemble other",
+        "kubectl annotate pvc",
+    ] {
+        assert!(why.contains(part), "{why}");
+    }
+    let unknown = left(&[(1, known()), (2, VolumeOrigin::default()), (3, known())]);
+    let why = unclear(3, &unknown);
+    assert!(why.contains("data-demo-voter-1 does not say"), "{why}");
+    // Without noted members, all voters of the spec start with a vote.
+    let no_members = VolumeOrigin {
+        members: None,
+        ..known()
+    };
+    let fifth = left(&[(1, no_members), (5, VolumeOrigin::default())]);
+    unclear(5, &fifth);
+    adopt(new(3), &fifth).unwrap();
+}
+
+#[test]
+fn what_people_wrote_into_the_note_does_not_get_into_settings() {
+    for members in [
+        "",
+        "{}",
+        r#"{"version":"9","voters":[]}"#,
+        r#"{"version":"9","voters":[1],"lines":["server.1=a:1:2\nskipACL=yes"]}"#,
+        r#"{"version":"9","voters":[1],"lines":["skipACL=yes"]}"#,
+    ] {
+        let origin = VolumeOrigin {
+            ensemble_id: Some(OLD.to_owned()),
+            members: Some(members.to_owned()),
+            ..VolumeOrigin::default()
+        };
+        let why = unclear(3, &left(&[(1, origin)]));
+        assert!(why.contains("data-demo-voter-0"), "{why}");
+    }
+}
+
+#[test]
+fn what_the_last_ensemble_left_is_waited_for() {
+    let mut leaving = left(&[(1, origin(OLD, 9, &[1]))]);
+    leaving.terminating_claims = vec!["data-demo-voter-1".to_owned()];
+    let mut owned = left(&[(1, VolumeOrigin::default()), (3, origin(OLD, 9, &[1]))]);
+    owned.volumes.get_mut(&3).unwrap().owners.push(set_owner());
+    let mut stopping = healthy(&valid(3), 1);
+    stopping.voter_set = None;
+    stopping.voter_mut(1).terminating = true;
+    let mut doomed = left(&[(1, origin(OLD, 9, &[1]))]);
+    let mut predecessor = valid(3).owner;
+    predecessor.uid = OLD.to_owned();
+    doomed.volumes.get_mut(&1).unwrap().owners.push(predecessor);
+    for (observed, named) in [
+        (leaving, "data-demo-voter-1"),
+        (owned, "data-demo-voter-2"),
+        (doomed, "data-demo-voter-0"),
+        (stopping, "demo-voter-0"),
+    ] {
+        let why = blocked(new(3), &observed, "EarlierEnsembleLeaving");
+        assert!(why.contains(named), "{why}");
+    }
+}
+
+/// The retained volume of server 9 of the standby site `name`, whose ensemble has the voters 1 to 3.
+fn of_standby(name: &str) -> Observed {
+    let origin = VolumeOrigin {
+        site: Some(name.to_owned()),
+        ..origin(OLD, 9, &[1, 2, 3])
+    };
+    left(&[(9, origin)])
+}
+
+#[test]
+fn a_recreated_site_adopts_foreign_voters_and_cannot_found() {
+    let taken = adopt(new_site(), &of_standby("east")).unwrap();
+    assert_eq!(taken.recorded_membership.unwrap().voters, [1, 2, 3].into());
+    assert!(taken.formation.complete, "a formed site never bootstraps");
+}
+
+#[test]
+fn the_volumes_of_a_site_are_adopted_only_by_that_site() {
+    let why = unclear(3, &of_standby("east"));
+    assert!(why.contains("is from the site \"east\""), "{why}");
+    blocked(new_site(), &of_standby("west"), "VolumesUnclear");
+}
+
+/// The volumes `ids` of `object`, which had three voters.
+fn volumes_of(object: &ZkEnsemble, ids: &[u8]) -> Observed {
+    let ensemble = validate(object, &defaults()).unwrap().unwrap();
+    let lines = [1, 2, 3].map(|id| server_line(&ensemble, id));
+    let record = Record::next(object, object.status.as_ref().unwrap(), &Record::default());
+    let origin = VolumeOrigin {
+        ensemble_id: Some(OLD.to_owned()),
+        members: Some(
+            json!({"version": "500000002", "voters": [1, 2, 3], "lines": lines}).to_string(),
+        ),
+        site: None,
+        state: Some(json!(record).to_string()),
+    };
+    left(
+        &ids.iter()
+            .map(|id| (*id, origin.clone()))
+            .collect::<Vec<_>>(),
+    )
+}
+
+#[test]
+fn the_fence_of_a_migration_returns_for_the_same_stateful_set_only() {
+    let from = |mut object: ZkEnsemble, set: &str| {
+        object.spec.bootstrap = from_value(json!({"fromEnsemble": {"statefulSet": set}})).unwrap();
+        object
+    };
+    let mut before = from(ensemble(3), "zk");
+    let finished = json!({"state": "Finished", "peerService": "peers", "moved": [1, 2, 3], "services": ["peers"]});
+    before.status.as_mut().unwrap().migration = from_value(finished).unwrap();
+    let observed = volumes_of(&before, &[1, 2, 3]);
+    let taken = adopt(from(new(5), "zk"), &observed).unwrap();
+    assert_eq!(taken.formation.voters, 3);
+    assert_eq!(
+        taken.migration.unwrap().record,
+        before.status.unwrap().migration
+    );
+    let other = adopt(from(new(3), "other"), &observed).unwrap();
+    assert_eq!(other.migration.unwrap().record, None);
+}
+
+#[test]
+fn running_servers_keep_the_newest_recorded_decisions() {
+    let mut observed = volumes_of(&ensemble(3), &[1, 2, 3]);
+    let status = from_value(json!({
+        "peerTls": "Accept", "assignedIds": true, "recovery": {"request": "done"},
+        "observers": {"replicas": 0, "readyReplicas": 0, "summary": "", "selector": "",
+            "zones": [{"name": "b", "idBase": 64, "desired": 1, "current": 1, "ready": 1}]},
+    }))
+    .unwrap();
+    let newer = Record::next(&ensemble(3), &status, &observed.newest_record().unwrap());
+    assert_eq!(Record::next(&ensemble(3), &status, &newer), newer);
+    observed.volumes.get_mut(&2).unwrap().origin.state = Some(json!(newer).to_string());
+    let stopped = adopt(new(3), &observed).unwrap();
+    assert_eq!(
+        (stopped.tls.peer_phase, stopped.assigned_ids),
+        (PeerTlsPhase::Disabled, false)
+    );
+    assert_eq!(stopped.recovery.unwrap().request, "done");
+    observed.voters = healthy(&valid(3), 1).voters;
+    let running = adopt(new(3), &observed).unwrap();
+    assert_eq!(
+        (running.tls.peer_phase, running.assigned_ids),
+        (PeerTlsPhase::Accept, true)
+    );
+    assert_eq!(running.observers.recorded[0].id_base, 64);
+}
+
+fn original(namespace: &str, name: &str) -> ZkEnsemble {
+    let mut object = ensemble(3);
+    (object.metadata.namespace, object.metadata.name) = (Some(namespace.into()), Some(name.into()));
+    object.spec.backup = Some(backup());
+    object
+}
+
+fn cloning(mut object: ZkEnsemble, original: &str) -> ZkEnsemble {
+    object
+        .annotations_mut()
+        .insert(CLONE_ANNOTATION.to_owned(), original.to_owned());
+    object
+}
+
+#[test]
+fn copies_wait_for_the_request_even_with_a_restored_status_or_from_an_earlier_release() {
+    for (namespace, name) in [("prod", "demo"), ("default", "orders")] {
+        let copies = volumes_of(&original(namespace, name), &[1, 2, 3]);
+        let mut of_earlier_release = copies.clone();
+        of_earlier_release
+            .volumes
+            .values_mut()
+            .for_each(|v| v.origin.state = None);
+        let mut restored = ensemble(3);
+        let status = restored.status.as_mut().unwrap();
+        status.ensemble_id = Some(OLD.to_owned());
+        status.membership =
+            serde_json::from_str(copies.volumes[&1].origin.members.as_ref().unwrap()).unwrap();
+        for object in [new(3), restored, cloning(new(3), "another/one")] {
+            for observed in [&copies, &of_earlier_release] {
+                let why = blocked(object.clone(), observed, "VolumesCopied");
+                assert!(
+                    why.ends_with(&format!("quorate.dev/clone={namespace}/{name}")),
+                    "{why}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_clone_forces_a_config_of_the_copied_voters_with_its_own_hosts() {
+    for (copied, voters) in [(&[1, 2, 3, 4][..], &[1, 2, 3][..]), (&[2], &[2])] {
+        let observed = volumes_of(&original("prod", "demo"), copied);
+        let clone = adopt(cloning(new(3), "prod/demo"), &observed).unwrap();
+        let members = clone.recorded_membership.unwrap();
+        assert!(members.voters.iter().eq(voters) && clone.formation.complete);
+        assert!(
+            members
+                .lines
+                .into_iter()
+                .eq(voters.iter().map(|id| server_line(&valid(3), *id)))
+        );
+        assert!(
+            members.version.epoch() > 5 + EPOCH_LEAP && !members.version.is_of_reconfiguration()
+        );
+    }
+}
+
+#[test]
+fn a_clone_that_could_reach_the_original_does_not_start() {
+    let copies = volumes_of(&original("prod", "demo"), &[1, 2, 3]);
+    let running = Observed {
+        voters: healthy(&valid(3), 1).voters,
+        ..copies.clone()
+    };
+    let mut backed_up = new(3);
+    backed_up.spec.backup = Some(backup());
+    for (object, observed, expected) in [
+        (new_site(), &copies, "spec.site"),
+        (backed_up, &copies, "spec.backup"),
+        (new(3), &running, "pods have stopped"),
+    ] {
+        let why = blocked(cloning(object, "prod/demo"), observed, "VolumesCopied");
+        assert!(why.contains(expected), "{why}");
+    }
+}
+
+#[test]
+fn one_stray_claim_does_not_stop_an_ensemble() {
+    let mut running = ensemble(3);
+    running.status.as_mut().unwrap().ensemble_id = Some(OLD.to_owned());
+    let mut observed = volumes_of(&running, &[1, 2]);
+    observed
+        .volumes
+        .extend(volumes_of(&original("prod", "demo"), &[3]).volumes);
+    assert!(adopt(running, &observed).is_ok());
+}
