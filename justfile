@@ -17,7 +17,7 @@ e2e := debug / "quorate-e2e"
 xtask := debug / "xtask"
 
 # The last released commit, and the directory with its sources and binaries.
-released_commit := "ea9faa90"
+released_commit := "854160fd"
 released := cache / "released-" + released_commit
 
 # The last release whose data directories have no mark and no timeline, for the tests of upgrades.
@@ -106,9 +106,9 @@ search runs="10000" *args:
     cargo build --profile sim -p zk-sim
     {{ target }}/sim/quorate-sim search --runs {{ runs }} {{ args }}
 
-# Run the random tests of the operator's planner on a simulated cluster.
-planner runs="100000":
-    QUORATE_PLANNER_RUNS={{ runs }} {{ nextest }} --lib plan::random_tests
+# Run RUNS random walks of each kind with the operator in a simulated world.
+planner runs="2000":
+    QUORATE_PLANNER_RUNS={{ runs }} {{ nextest }} --lib ::random_walks_
 
 alias walks := planner
 
@@ -234,7 +234,7 @@ demo-down: build
     {{ e2e }} demo down
 
 # Run the checks on a cluster, their own or KUBECONFIG's; `--list` lists them, and their names select.
-e2e *args: binaries build (_checks optimized args)
+e2e *args: binaries build _released (_checks ("QUORATE_RELEASED=" + released + " " + optimized) args)
 
 # Run the checks on a cluster of the quick tier.
 e2e-quick *args: build (_checks "" ("--quick " + args))
@@ -279,7 +279,7 @@ killloop: (lab "killloop --servers 1 --kills 200") (lab "killloop --servers 3 --
 mutants *args:
     cargo fetch --locked
     mkdir -p {{ target }}/mutants
-    ulimit -d 6000000; QUORATE_PLANNER_RUNS=600 cargo gamma run --artifact-dir {{ target }}/mutants {{ args }} 2>&1 \
+    ulimit -d 6000000; QUORATE_PLANNER_RUNS=20 cargo gamma run --artifact-dir {{ target }}/mutants {{ args }} 2>&1 \
         | tee {{ target }}/mutants/output
     ! grep -E '^ *(SURVIVED|UNCOVERED) ' {{ target }}/mutants/output
 

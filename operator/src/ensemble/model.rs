@@ -1,22 +1,195 @@
-//! The test model that the two simulated clusters share: the servers with their membership, the lifecycle of a pod, and
-//! the limits on disruptions.
+//! The simulated world in which tests run the real reconcile: Kubernetes and the servers, in virtual time.
 //!
-//! The Kubernetes objects are not shared. `simulation` stores them as JSON behind an HTTP API, so that it runs the real
-//! reconcile. `plan/random_tests` keeps a few numbers per object and hands `Observed` directly to the planner, which is
-//! what makes thousands of runs with stale observations affordable.
+//! A world has one ensemble (`zab`), and a `Cluster` for each of its sites. A plain ensemble is one site.
 //!
-//! `sites` models the servers of an ensemble that spans several sites.
+//! - The API server: `api`, `requests`, `store`, `api_faults`, `admission`, `quota`.
+//! - The controllers: `garbage`, `sets`, `volumes`, `issuer`.
+//! - The nodes: `kubelet`, `mounts`, and `settings` for the way in which a server reads its files.
+//! - The operator's view of the servers: `members`. The source of a migration: `old_ensemble`.
+//! - The checks, which are independent of the operator's logic: `invariants`, `zab/invariants`, `journal`.
+//! - Control over a reconcile in progress: `tap`, `mutants`.
+//!
+//! Left out: watches, the scheduler, DNS, evictions, the CRD's validation rules, TLS handshakes and damaged disks.
 
-pub(super) mod pod;
-pub(super) mod servers;
-pub(super) mod sites;
+pub(super) mod admission;
+pub(super) mod api;
+pub(super) mod api_faults;
+pub(super) mod cluster;
+mod garbage;
+mod invariants;
+pub(super) mod issuer;
+pub(super) mod journal;
+pub(super) mod kubelet;
+pub(super) mod members;
+mod mounts;
+pub(super) mod mutants;
+pub(super) mod old_ensemble;
+mod quota;
+mod requests;
+mod sets;
+pub(super) mod settings;
+pub(super) mod store;
+pub(super) mod tap;
+mod volumes;
+pub(super) mod zab;
 
-/// Whether the operator has made more voters unavailable than it may.
-pub(super) fn too_many_voters_away(away: usize) -> bool {
-    away > 1
+use std::cell::Cell;
+use std::ops::{Deref, DerefMut};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use k8s_openapi::jiff::Timestamp;
+
+use self::cluster::Cluster;
+use self::zab::Zab;
+use crate::fixtures::seconds_ago;
+
+/// Initial namespace of the ensemble. For simplicity, the operators run in it too.
+pub(super) const NAMESPACE: &str = "default";
+
+/// Initial name of the `ZkEnsemble` under test.
+pub(super) const NAME: &str = "demo";
+
+thread_local! {
+    /// The age, in seconds, of the world that this thread used last. The operator's clock is a plain function.
+    static AGE_S: Cell<i64> = const { Cell::new(0) };
 }
 
-/// Whether the operator has made more observers unavailable than it may: one in four of `wanted`, but at least one.
-pub(super) fn too_many_observers_away(away: usize, wanted: usize) -> bool {
-    away > (wanted / 4).max(1)
+/// Returns the virtual time.
+pub(super) fn clock() -> Timestamp {
+    seconds_ago(-AGE_S.get())
+}
+
+fn now_s() -> i64 {
+    clock().as_second()
+}
+
+#[derive(Clone)]
+struct State {
+    clusters: Vec<Cluster>,
+    zab: Zab,
+    age_s: i64,
+}
+
+/// A shared handle to a world, and to one of its clusters in particular.
+#[derive(Clone)]
+pub(crate) struct World {
+    state: Arc<Mutex<State>>,
+    site: usize,
+}
+
+impl World {
+    /// Creates a world with one cluster.
+    pub(crate) fn new(cluster: Cluster) -> Self {
+        Self::of_sites(vec![cluster])
+    }
+
+    pub(crate) fn of_sites(mut clusters: Vec<Cluster>) -> Self {
+        for (site, cluster) in clusters.iter_mut().enumerate() {
+            cluster.site = site;
+        }
+        let state = State {
+            clusters,
+            zab: Zab::new(),
+            age_s: 0,
+        };
+        Self {
+            state: Arc::new(Mutex::new(state)),
+            site: 0,
+        }
+    }
+
+    /// Returns a handle to the cluster of another site.
+    pub(crate) fn site(&self, site: usize) -> Self {
+        Self {
+            site,
+            ..self.clone()
+        }
+    }
+
+    /// Returns an independent copy of the world.
+    pub(crate) fn fork(&self) -> Self {
+        Self {
+            state: Arc::new(Mutex::new(self.state().clone())),
+            site: self.site,
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        let state = self
+            .state
+            .try_lock()
+            .expect("the test holds no other guard");
+        AGE_S.set(state.age_s);
+        state
+    }
+
+    pub(crate) fn cluster(&self) -> ClusterGuard<'_> {
+        ClusterGuard(self.state(), self.site)
+    }
+
+    pub(crate) fn zab(&self) -> ZabGuard<'_> {
+        ZabGuard(self.state())
+    }
+
+    /// Gives `action` the cluster and the servers together.
+    pub(crate) fn with<T>(&self, action: impl FnOnce(&mut Cluster, &mut Zab) -> T) -> T {
+        let state = &mut *self.state();
+        action(&mut state.clusters[self.site], &mut state.zab)
+    }
+
+    /// Advances the clock. Nothing acts.
+    pub(crate) fn wait(&self, seconds: i64) {
+        let mut state = self.state();
+        state.age_s += seconds;
+        AGE_S.set(state.age_s);
+    }
+
+    /// Advances the clock, and lets all controllers, kubelets and servers act once. No operator runs.
+    pub(crate) fn pass(&self, seconds: i64) {
+        self.wait(seconds);
+        let State { clusters, zab, .. } = &mut *self.state();
+        for cluster in &mut *clusters {
+            cluster.tick(zab, 100);
+        }
+        // The second step lets every server follow a leader that the first one has elected.
+        zab.step(100);
+        zab.step(100);
+        for cluster in clusters {
+            cluster.report_pods(zab, 100);
+        }
+    }
+}
+
+/// Exclusive access to one cluster.
+pub(crate) struct ClusterGuard<'a>(MutexGuard<'a, State>, usize);
+
+impl Deref for ClusterGuard<'_> {
+    type Target = Cluster;
+
+    fn deref(&self) -> &Cluster {
+        &self.0.clusters[self.1]
+    }
+}
+
+impl DerefMut for ClusterGuard<'_> {
+    fn deref_mut(&mut self) -> &mut Cluster {
+        &mut self.0.clusters[self.1]
+    }
+}
+
+/// Exclusive access to the servers.
+pub(crate) struct ZabGuard<'a>(MutexGuard<'a, State>);
+
+impl Deref for ZabGuard<'_> {
+    type Target = Zab;
+
+    fn deref(&self) -> &Zab {
+        &self.0.zab
+    }
+}
+
+impl DerefMut for ZabGuard<'_> {
+    fn deref_mut(&mut self) -> &mut Zab {
+        &mut self.0.zab
+    }
 }

@@ -1,9 +1,8 @@
 //! Tests that each operation completes although the API server randomly returns errors, drops connections and has
 //! outages.
 
-use super::World;
-use super::api_faults::ApiFaults;
 use super::scenario::{OPERATIONS, outcome, tell};
+use crate::ensemble::model::api_faults::ApiFaults;
 
 /// Number of random seeds per test scenario. The environment variable `QUORATE_SEED` selects a single seed instead.
 const SEEDS: u64 = 4;
@@ -22,11 +21,11 @@ fn seeds() -> Vec<u64> {
 async fn every_operation_outlives_an_api_server_that_returns_errors() {
     for operation in &OPERATIONS {
         let start = operation.prepare().await;
-        let world = World::new(start.clone());
+        let world = start.fork();
         tell(&world, |_| Vec::new()).await.unwrap();
         let expected = outcome(&world);
         for seed in seeds() {
-            let world = World::new(start.clone());
+            let world = start.fork();
             world.cluster().answers = Some(ApiFaults::new(seed, PERCENT));
             let reported = tell(&world, |_| Vec::new()).await;
             let reported =

@@ -1,12 +1,12 @@
 //! Tests that each operation completes if the operator crashes or gets an error at any failpoint, early or midway.
 
-use super::World;
-use super::scenario::{FailpointCounts, OPERATIONS, Operation, outcome, tell};
+use super::scenario::{FailpointCounts, OPERATIONS, Operation, outcome, precedes_read, tell};
+use crate::ensemble::model::World;
 use crate::failpoints::{Action, FailpointRule, Site};
 
 /// Runs the scenario without faults. Returns the final cluster, and how often each failpoint was reached.
 async fn undisturbed(operation: &Operation) -> (World, FailpointCounts) {
-    let world = World::new(operation.prepare().await);
+    let world = operation.prepare().await;
     let reached = tell(&world, |_| Vec::new()).await.unwrap();
     (world, reached)
 }
@@ -43,8 +43,11 @@ async fn disturb(operation: &Operation, how: impl Fn(Site, u32, u32) -> Vec<Fail
     let (world, reached) = undisturbed(operation).await;
     let expected = outcome(&world);
     let start = operation.prepare().await;
-    for (site, often) in reached {
-        let world = World::new(start.clone());
+    for (site, often) in reached
+        .into_iter()
+        .filter(|(site, _)| !precedes_read(*site))
+    {
+        let world = start.fork();
         let reported = tell(&world, |number| how(site, often, number)).await;
         let reported = reported.map_err(|why| format!("{} at {site}: {why}", operation.name));
         assert_eq!(reported.err(), None);

@@ -2,7 +2,6 @@
 //! password. Servers that reload settings are not restarted, and no key, password or digest appears in logs, events or
 //! the status.
 
-use std::collections::BTreeSet;
 use std::fmt::{Debug, Write as _};
 use std::sync::{Arc, Mutex};
 
@@ -14,12 +13,12 @@ use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Dispatch, Event, Metadata, Subscriber};
 
-use super::api::client;
-use super::cluster::Cluster;
-use super::members::STRANGER;
 use super::scenario::{OPERATIONS, lease_runs_out, tell};
-use super::store::{target, text};
-use super::{NAMESPACE, World};
+use crate::ensemble::model::api::client;
+use crate::ensemble::model::cluster::Cluster;
+use crate::ensemble::model::members::NOT_AUTHORIZED;
+use crate::ensemble::model::store::{target, text};
+use crate::ensemble::model::{NAMESPACE, World};
 use crate::failpoints::{Action, FailpointRule, Failpoints};
 use crate::key;
 use crate::members::{Credential, KEY_LEN, RootKey};
@@ -29,11 +28,11 @@ const SECRET: &str = "quorate-operator-key";
 
 /// Builds a converged ensemble of one voter with a pending scale-up to three, for which the operator must authenticate
 /// to the servers.
-async fn prepare() -> Cluster {
+async fn prepare() -> World {
     let operation = OPERATIONS.iter().find(|o| o.name == "scaling");
-    let mut cluster = operation.unwrap().prepare().await;
-    cluster.wishes.truncate(1);
-    cluster
+    let world = operation.unwrap().prepare().await;
+    world.cluster().wishes.truncate(1);
+    world
 }
 
 /// Rotates the operator's key as documented for users: moves the current key to `previous`, and stores a new one in
@@ -51,13 +50,8 @@ fn credential(cluster: &Cluster, key: u8) -> Credential {
     key.credential(text(cluster.ensemble(), "/metadata/uid"))
 }
 
-fn uids(cluster: &Cluster) -> BTreeSet<String> {
-    cluster.pods.values().map(|pod| pod.uid.clone()).collect()
-}
-
-fn strangers(cluster: &Cluster) -> usize {
-    let scenario = cluster.witness.scenario.iter();
-    scenario.filter(|line| line.contains(STRANGER)).count()
+fn failed_logins(world: &World) -> usize {
+    world.zab().journal.count(&[NOT_AUTHORIZED])
 }
 
 /// Whether every server has the password digest derived from the root key in which every byte is `key`.
@@ -69,13 +63,13 @@ fn has_taken(cluster: &Cluster, key: u8) -> bool {
 
 #[tokio::test]
 async fn a_new_key_comes_wherever_an_operator_ends_and_restarts_nobody() {
-    let mut start = prepare().await;
-    rotate(&mut start, 1);
-    let before = uids(&start);
-    let world = World::new(start.clone());
+    let start = prepare().await;
+    rotate(&mut start.cluster(), 1);
+    let before = start.cluster().pod_uids();
+    let world = start.fork();
     let reached = tell(&world, |_| Vec::new()).await.unwrap();
     for (site, often) in reached {
-        let world = World::new(start.clone());
+        let world = start.fork();
         let switches = |number| {
             let nth = if number == 1 { 1 } else { often / 2 + 1 };
             let action = Action::Unwind;
@@ -88,45 +82,40 @@ async fn a_new_key_comes_wherever_an_operator_ends_and_restarts_nobody() {
         assert_eq!(reported.err(), None, "{site}");
         let cluster = world.cluster();
         assert!(has_taken(&cluster, 1), "{site}");
-        assert!(uids(&cluster).is_superset(&before), "{site}: restarted");
-        assert_eq!(
-            strangers(&cluster),
-            0,
-            "{site}: {:?}",
-            cluster.witness.scenario
-        );
+        assert!(cluster.pod_uids().is_superset(&before), "{site}: restarted");
+        drop(cluster);
+        assert_eq!(failed_logins(&world), 0, "{site}");
     }
 }
 
 #[tokio::test]
 async fn servers_that_take_digests_at_a_start_only_are_restarted_for_them() {
-    let mut cluster = prepare().await;
-    cluster.take_settings = false;
-    let world = World::new(cluster);
+    let world = prepare().await;
+    world.cluster().take_settings = false;
     tell(&world, |_| Vec::new()).await.unwrap();
     lease_runs_out(&world);
-    let before = uids(&world.cluster());
+    let before = world.cluster().pod_uids();
     rotate(&mut world.cluster(), 1);
     tell(&world, |_| Vec::new()).await.unwrap();
     let cluster = world.cluster();
-    assert!(has_taken(&cluster, 1) && uids(&cluster).is_disjoint(&before));
-    assert_eq!(strangers(&cluster), 0);
+    assert!(has_taken(&cluster, 1) && cluster.pod_uids().is_disjoint(&before));
+    drop(cluster);
+    assert_eq!(failed_logins(&world), 0);
 }
 
 #[tokio::test]
 async fn a_key_that_is_lost_is_replaced_and_the_servers_come_to_know_the_new_one() {
-    let mut cluster = prepare().await;
-    let before = uids(&cluster);
+    let world = prepare().await;
+    let before = world.cluster().pod_uids();
     let secret = target("delete", "secrets", SECRET);
-    cluster.store.delete(&secret, &json!({})).unwrap();
-    let world = World::new(cluster);
+    world.cluster().store.delete(&secret, &json!({})).unwrap();
     tell(&world, |_| Vec::new()).await.unwrap();
-    assert!(uids(&world.cluster()).is_superset(&before));
+    assert!(world.cluster().pod_uids().is_superset(&before));
 }
 
 #[tokio::test]
 async fn an_operator_that_works_keeps_its_key_beside_the_one_that_it_makes() {
-    let world = World::new(Cluster::new(1, 1));
+    let world = World::new(Cluster::new(1));
     let client = client(&world, "operator", &Failpoints::default());
     let key = key::ensure(&client, NAMESPACE, SECRET).await.unwrap();
     let [old] = <[_; 1]>::try_from(key.credential("a").passwords_and_digests()).unwrap();
@@ -199,9 +188,8 @@ async fn no_key_password_or_digest_is_in_the_log_an_event_or_the_status() {
     std::thread::spawn(statement).join().unwrap();
     statement();
     assert!(recorder.0.lock().unwrap().contains("another thread"));
-    let mut cluster = prepare().await;
-    rotate(&mut cluster, 1);
-    let world = World::new(cluster);
+    let world = prepare().await;
+    rotate(&mut world.cluster(), 1);
     tell(&world, |_| Vec::new()).await.unwrap();
     lease_runs_out(&world);
     // Rotate twice, so that the servers know neither of the operator's keys and their rejection gets reported too.
@@ -213,11 +201,11 @@ async fn no_key_password_or_digest_is_in_the_log_an_event_or_the_status() {
         .push_back(|spec| spec["voters"]["replicas"] = json!(1));
     tell(&world, |_| Vec::new()).await.unwrap();
     drop(recording);
+    let events = world.zab().journal.text();
     let cluster = world.cluster();
     let log = recorder.0.lock().unwrap().clone();
     assert!(log.contains("condition changed"), "{log}");
     let status = cluster.ensemble()["status"].to_string();
-    let events = cluster.witness.scenario.join("\n");
     assert!(
         events.contains("event: making demo-voter-1 a voter"),
         "{events}"

@@ -13,12 +13,13 @@ use kube::{Client, Resource};
 use quorate_crd::ZkEnsemble;
 use serde::de::DeserializeOwned;
 
-use super::World;
-use super::api::client;
-use super::cluster::Cluster;
 use super::migrations::migrate;
+use super::recreated::orphaned;
 use super::scenario::{OPERATIONS, tell};
 use super::sites::calls_of_sites;
+use crate::ensemble::model::World;
+use crate::ensemble::model::api::client;
+use crate::ensemble::model::cluster::Cluster;
 use crate::failpoints::{Failpoints, Site};
 
 /// Sends the list and watch requests that the controller's cache of kind `K` would send.
@@ -33,7 +34,7 @@ where
 }
 
 async fn caches() -> BTreeSet<Site> {
-    let world = World::new(Cluster::new(1, 1));
+    let world = World::new(Cluster::new(1));
     let failpoints = Failpoints::default();
     let client = client(&world, "caches", &failpoints);
     cache::<ZkEnsemble>(&client).await;
@@ -51,8 +52,13 @@ async fn every_failpoint_is_reached() {
     let mut reached = caches().await;
     reached.extend(migrate(&[]).await.into_keys());
     reached.extend(calls_of_sites().await);
+    let mut worlds = orphaned().await;
     for operation in &OPERATIONS {
-        let world = World::new(operation.prepare().await);
+        worlds.push(operation.prepare().await);
+    }
+    let with_full_quota = OPERATIONS[1].prepare().await;
+    with_full_quota.cluster().set_quota([3, 3]);
+    for world in worlds.into_iter().chain([with_full_quota]) {
         reached.extend(tell(&world, |_| Vec::new()).await.unwrap().into_keys());
     }
     let all: BTreeSet<Site> = Site::all().collect();

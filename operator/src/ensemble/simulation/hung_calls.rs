@@ -3,9 +3,10 @@
 
 use std::sync::Arc;
 
-use super::World;
 use super::process::{ProcessExit, live};
 use super::scenario::{OPERATIONS, Operation, lease_runs_out, outcome, tell};
+use crate::ensemble::model::World;
+use crate::ensemble::model::tap::is_time_limited;
 use crate::failpoints::{Action, Barrier, FailpointRule, Failpoints, Site, When};
 
 /// Number of reconciles that the second operator runs while the first hangs.
@@ -13,12 +14,6 @@ const MEANWHILE: u32 = 3;
 
 /// Maximum number of reconciles of the first operator.
 const MAX: u32 = 600;
-
-/// Whether only the Lease holder may make `call`. The Lease is not checked again once such a call is in flight; the
-/// call's timeout keeps it from arriving after another operator has taken over.
-fn is_disruptive(call: &str) -> bool {
-    call.starts_with("delete-") || call == "form-server"
-}
 
 /// Runs an operator that hangs at the `nth` hit of `site`, and resumes it after a second operator has taken over.
 async fn hang(world: &World, site: Site, nth: u32) {
@@ -48,12 +43,12 @@ async fn hang(world: &World, site: Site, nth: u32) {
 
 async fn operators_take_turns(operation: &Operation) {
     let start = operation.prepare().await;
-    let world = World::new(start.clone());
+    let world = start.fork();
     let reached = tell(&world, |_| Vec::new()).await.unwrap();
     let expected = outcome(&world);
-    let may_hang = |site: &Site| site.when == When::After || !is_disruptive(site.call);
+    let may_hang = |site: &Site| site.when == When::After || !is_time_limited(site.call);
     for (site, often) in reached.into_iter().filter(|(site, _)| may_hang(site)) {
-        let world = World::new(start.clone());
+        let world = start.fork();
         hang(&world, site, often / 2 + 1).await;
         let reported = tell(&world, |_| Vec::new()).await;
         let reported = reported.map_err(|why| format!("{} at {site}: {why}", operation.name));

@@ -2,14 +2,13 @@
 
 use serde_json::{Value, json};
 
-use super::World;
 use super::rejected_objects::events;
 use super::scenario::{OPERATIONS, lease_runs_out, tell};
 use super::two_operators::{operator, work};
 
 #[tokio::test]
 async fn a_change_by_hand_that_is_undone_is_reported_with_its_field_and_who_made_it() {
-    let world = World::new(OPERATIONS[1].prepare().await);
+    let world = OPERATIONS[1].prepare().await;
     {
         let mut cluster = world.cluster();
         cluster.wishes.clear();
@@ -33,7 +32,7 @@ async fn a_change_by_hand_that_is_undone_is_reported_with_its_field_and_who_made
 
 #[tokio::test]
 async fn what_was_removed_is_reported_once_it_is_back() {
-    let world = World::new(OPERATIONS[0].prepare().await);
+    let world = OPERATIONS[0].prepare().await;
     let operator = operator(&world, "quorate-operator", "registry.example/quorate:1").await;
     work(&world, &[&operator], 50).await;
     assert_eq!(events(&world, "and was restored"), 0);

@@ -3,17 +3,20 @@
 
 use serde_json::{Value, json};
 
-use super::admission::refusal;
-use super::cluster::Cluster;
-use super::old_ensemble::{Migration, OLD};
-use super::process::{ProcessExit, live};
+use super::process::live;
 use super::scenario::{FailpointCounts, lease_runs_out};
-use super::store::target;
-use super::{NAME, World, clock};
+use crate::ensemble::model::admission::refusal;
+use crate::ensemble::model::cluster::Cluster;
+use crate::ensemble::model::old_ensemble::{OLD, OLD_CLIENTS};
+
+use crate::ensemble::model::{NAME, World};
 use crate::failpoints::{Action, FailpointRule, Failpoints};
 
-/// Number of reconciles that is enough to move three votes between the old and the new servers.
-const RECONCILES: u32 = 14;
+/// Number of reconciles of one operator process.
+const RECONCILES: u32 = 4;
+
+/// Number of processes that is enough to move three votes between the old and the new servers.
+const PROCESSES_MAX: u32 = 12;
 
 const CALLS: [&str; 5] = [
     "patch-services",
@@ -23,23 +26,8 @@ const CALLS: [&str; 5] = [
     "reconfigure-server",
 ];
 
-/// Name of the old client Service. The old headless Service has the name of the StatefulSet.
-const CLIENTS: &str = "clients";
-
 fn world() -> World {
-    let mut cluster = Cluster::new(1, 3);
-    cluster.migration = Some(Migration::new());
-    let from = json!({"fromEnsemble": {"statefulSet": OLD}});
-    let begin = |object: &mut Value| object["spec"]["bootstrap"] = from;
-    cluster.store.change("zkensembles", NAME, begin);
-    for (name, address) in [(OLD, "None"), (CLIENTS, "10.96.0.9")] {
-        let spec =
-            json!({"clusterIP": address, "selector": {"app": OLD}, "ports": [{"port": 2181}]});
-        let service = json!({"metadata": {"name": name}, "spec": spec});
-        let create = target("create", "services", name);
-        cluster.store.create(&create, service, clock()).unwrap();
-    }
-    World::new(cluster)
+    World::new(Cluster::new(3).with_old_ensemble())
 }
 
 fn want(world: &World, stage: &str) {
@@ -47,29 +35,32 @@ fn want(world: &World, stage: &str) {
     world.cluster().store.change("zkensembles", NAME, want);
 }
 
-/// Counts the endpoints in the operator's EndpointSlice for `service`; `None` if there is no such slice.
-fn endpoints(world: &World, service: &str) -> Option<usize> {
-    let cluster = world.cluster();
-    let slice = cluster
-        .store
-        .get("endpointslices", &format!("{service}-quorate-{NAME}"))?;
-    Some(slice["endpoints"].as_array().map_or(0, Vec::len))
-}
-
 fn client_selector(world: &World) -> Value {
-    world.cluster().store.get("services", CLIENTS).unwrap()["spec"]["selector"].clone()
+    world.cluster().store.get("services", OLD_CLIENTS).unwrap()["spec"]["selector"].clone()
 }
 
-/// Runs a migration, its rollback and a second migration. Each stage starts an operator with the failpoints `switches`;
-/// if that operator is killed, a second one finishes the stage.
+/// Runs operator processes until two in a row have ended with the migration in `state`, or else `PROCESSES_MAX`.
+async fn operate(world: &World, state: &str, failpoints: &Failpoints) {
+    let mut was_there = false;
+    for _ in 0..PROCESSES_MAX {
+        live(world, "operator", failpoints, RECONCILES).await;
+        lease_runs_out(world);
+        let is_there = world.cluster().ensemble()["status"]["migration"]["state"] == state;
+        if std::mem::replace(&mut was_there, is_there) && is_there {
+            break;
+        }
+    }
+    let journal = &world.zab().journal;
+    assert_eq!(journal.violation, None, "{}", journal.text());
+}
+
+/// Runs a migration, its rollback and a second migration, with the failpoints `switches` in each stage.
 pub(super) async fn migrate(switches: &[FailpointRule]) -> FailpointCounts {
     let (world, mut reached) = (world(), FailpointCounts::new());
-    let mut operate = async |switches: &[FailpointRule]| {
+    let mut operate = async |state: &str, switches: &[FailpointRule]| {
         let failpoints = Failpoints::new(switches.to_vec());
-        let end = live(&world, "operator", &failpoints, RECONCILES).await;
+        operate(&world, state, &failpoints).await;
         reached.extend(failpoints.reached());
-        lease_runs_out(&world);
-        end
     };
     for (stage, state, old, published) in [
         ("Follow", "Following", 3, None),
@@ -78,11 +69,17 @@ pub(super) async fn migrate(switches: &[FailpointRule]) -> FailpointCounts {
         ("Finish", "Finished", 0, Some(3)),
     ] {
         want(&world, stage);
-        if operate(switches).await == ProcessExit::Killed {
-            operate(&[]).await;
-        }
-        assert_eq!(endpoints(&world, OLD), published, "{stage} {switches:?}");
-        assert_eq!(endpoints(&world, CLIENTS), None, "{stage} {switches:?}");
+        operate(state, switches).await;
+        assert_eq!(
+            world.cluster().old_endpoints(OLD),
+            published,
+            "{stage} {switches:?}"
+        );
+        assert_eq!(
+            world.cluster().old_endpoints(OLD_CLIENTS),
+            None,
+            "{stage} {switches:?}"
+        );
         let selector = match old {
             0 => json!({"quorate.dev/ensemble": NAME, "quorate.dev/role": "voter"}),
             _ => json!({"app": OLD}),
@@ -94,12 +91,15 @@ pub(super) async fn migrate(switches: &[FailpointRule]) -> FailpointCounts {
             status["migration"]["state"], state,
             "{switches:?}: {status:#}"
         );
-        assert_eq!(cluster.migration.as_ref().unwrap().old.len(), old);
+        assert_eq!(cluster.old_pod_count(), old);
     }
+    world.with(Cluster::orphan_and_recreate);
+    operate("Finished", &[]).await;
+    assert_eq!(world.cluster().moved_votes().len(), 3);
     world.cluster().store.remove("services", OLD);
-    operate(&[]).await;
+    operate("Finished", &[]).await;
     assert_eq!(
-        endpoints(&world, OLD),
+        world.cluster().old_endpoints(OLD),
         None,
         "the slice goes with its Service"
     );
@@ -120,8 +120,12 @@ async fn a_migration_goes_on_where_an_operator_ended() {
 
 async fn run_to(world: &World, stage: &str) {
     want(world, stage);
-    live(world, "operator", &Failpoints::new(Vec::new()), RECONCILES).await;
-    lease_runs_out(world);
+    let state = if stage == "Follow" {
+        "Following"
+    } else {
+        "Switched"
+    };
+    operate(world, state, &Failpoints::default()).await;
 }
 
 #[tokio::test]
@@ -131,14 +135,17 @@ async fn a_selector_that_somebody_reverts_stays_and_a_slice_leads_to_the_new_ser
     run_to(&world, "Switch").await;
     // Revert the selector as `kubectl apply` would: the original keys come back, and the operator's keys stay.
     let revert = |service: &mut Value| service["spec"]["selector"]["app"] = json!(OLD);
-    world.cluster().store.change("services", CLIENTS, revert);
+    world
+        .cluster()
+        .store
+        .change("services", OLD_CLIENTS, revert);
     let reverted = client_selector(&world);
     run_to(&world, "Switch").await;
     assert_eq!(client_selector(&world), reverted);
-    assert_eq!(endpoints(&world, CLIENTS), Some(3));
+    assert_eq!(world.cluster().old_endpoints(OLD_CLIENTS), Some(3));
     run_to(&world, "Follow").await;
     assert_eq!(client_selector(&world), json!({"app": OLD}));
-    assert_eq!(endpoints(&world, CLIENTS), Some(0));
+    assert_eq!(world.cluster().old_endpoints(OLD_CLIENTS), Some(0));
 }
 
 #[tokio::test]
@@ -150,7 +157,7 @@ async fn a_refused_selector_is_reported_and_a_slice_leads_to_the_new_servers() {
     });
     run_to(&world, "Follow").await;
     run_to(&world, "Switch").await;
-    assert_eq!(endpoints(&world, CLIENTS), Some(3));
+    assert_eq!(world.cluster().old_endpoints(OLD_CLIENTS), Some(3));
     let status = world.cluster().ensemble()["status"].clone();
     assert_eq!(status["migration"]["state"], "Switched", "{status:#}");
     let conditions = status["conditions"].to_string();
@@ -163,7 +170,7 @@ async fn the_way_back_needs_no_annotation_on_the_service() {
     run_to(&world, "Follow").await;
     run_to(&world, "Switch").await;
     let erase = |service: &mut Value| service["metadata"]["annotations"] = json!({});
-    world.cluster().store.change("services", CLIENTS, erase);
+    world.cluster().store.change("services", OLD_CLIENTS, erase);
     run_to(&world, "Switch").await;
     run_to(&world, "Follow").await;
     assert_eq!(client_selector(&world), json!({"app": OLD}));
@@ -175,7 +182,7 @@ async fn without_the_fence_no_old_server_stops_until_the_risk_is_accepted() {
     world.cluster().laws.lacks_fence = true;
     run_to(&world, "Follow").await;
     run_to(&world, "Switch").await;
-    let old_servers = || world.cluster().migration.as_ref().unwrap().old.len();
+    let old_servers = || world.cluster().old_pod_count();
     assert_eq!(old_servers(), 3);
     let conditions = world.cluster().ensemble()["status"]["conditions"].to_string();
     assert!(
@@ -185,6 +192,6 @@ async fn without_the_fence_no_old_server_stops_until_the_risk_is_accepted() {
     let accept =
         |object: &mut Value| object["spec"]["migration"]["acceptRisks"] = json!(["Unfenced"]);
     world.cluster().store.change("zkensembles", NAME, accept);
-    live(&world, "operator", &Failpoints::new(Vec::new()), RECONCILES).await;
+    operate(&world, "Switched", &Failpoints::default()).await;
     assert_eq!(old_servers(), 0);
 }

@@ -1,17 +1,16 @@
 //! Tests the dry run of pod templates: the operator deletes no working pod if the API server would reject its
 //! replacement.
 
-use std::collections::BTreeSet;
-
 use serde_json::{Value, json};
 
-use super::World;
-use super::admission::{AdmissionControl, AdmissionRule, refusal};
-use super::cluster::Cluster;
 use super::process::{ProcessExit, live};
 use super::rejected_objects::condition;
 use super::scenario::{OPERATIONS, lease_runs_out, tell};
+use super::two_operators::uids;
 use crate::calls::ApiCall;
+use crate::ensemble::model::World;
+use crate::ensemble::model::admission::{AdmissionControl, AdmissionRule, refusal};
+use crate::ensemble::model::cluster::Cluster;
 use crate::failpoints::Failpoints;
 
 /// Number of reconciles within which a rolling restart would have deleted its first pod.
@@ -49,11 +48,6 @@ fn shrunk_quota(target: &ApiCall, _: &Value) -> Option<Value> {
     tries(target).then(|| refusal(403, "Forbidden", message, &[]))
 }
 
-fn uids(world: &World) -> BTreeSet<String> {
-    let cluster = world.cluster();
-    cluster.pods.values().map(|pod| pod.uid.clone()).collect()
-}
-
 /// Runs an operator while the admission rule `law` checks its pod dry runs, and returns how many pods were restarted.
 async fn restarted(world: &World, law: AdmissionRule) -> usize {
     let before = uids(world);
@@ -69,13 +63,8 @@ async fn restarted(world: &World, law: AdmissionRule) -> usize {
 
 /// Builds a converged ensemble whose spec has just been edited in a way that needs a rolling restart.
 async fn changed() -> World {
-    let world = World::new(OPERATIONS[1].prepare().await);
-    let mut cluster = world.cluster();
-    let wish = cluster.wishes.pop_front().unwrap();
-    cluster.store.change("zkensembles", super::NAME, |object| {
-        wish(&mut object["spec"])
-    });
-    drop(cluster);
+    let world = OPERATIONS[1].prepare().await;
+    world.with(Cluster::wish);
     world
 }
 
@@ -145,7 +134,7 @@ async fn a_tried_pod_is_what_the_controller_makes_but_for_its_name() {
 
 #[tokio::test]
 async fn a_new_ensemble_says_why_it_has_no_pods() {
-    let world = World::new(Cluster::new(1, 1));
+    let world = World::new(Cluster::new(1));
     world.cluster().laws.keeps_pods_away = true;
     assert_eq!(restarted(&world, invalid).await, 0);
     let [status, reason, message] = condition(&world, "Degraded");
@@ -170,7 +159,7 @@ async fn a_new_ensemble_says_why_it_has_no_pods() {
 
 #[tokio::test]
 async fn pods_come_although_their_controller_backs_off() {
-    let world = World::new(Cluster::new(1, 3));
+    let world = World::new(Cluster::new(3));
     world.cluster().laws.backs_off = true;
     tell(&world, |_| Vec::new()).await.unwrap();
     assert_eq!(uids(&world).len(), 3);

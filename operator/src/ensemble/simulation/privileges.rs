@@ -3,12 +3,12 @@
 
 use serde_json::{Value, json};
 
-use super::cluster::Cluster;
-use super::issuer::sign;
 use super::process::{ProcessExit, live};
 use super::scenario::{lease_runs_out, tell};
-use super::store::{target, text};
-use super::{NAME, World, clock};
+use crate::ensemble::model::cluster::Cluster;
+use crate::ensemble::model::issuer::sign;
+use crate::ensemble::model::store::text;
+use crate::ensemble::model::{NAME, World};
 use crate::ensemble::validate::issuing::IssuingRules;
 use crate::failpoints::Failpoints;
 
@@ -17,7 +17,7 @@ const RECONCILES: u32 = 12;
 
 /// Builds a cluster with a new single-voter ensemble whose `spec.tls` is `tls`.
 fn wishes(tls: Value) -> World {
-    let mut cluster = Cluster::new(1, 1);
+    let mut cluster = Cluster::new(1);
     let ask = |object: &mut Value| object["spec"]["tls"] = tls;
     cluster.store.change("zkensembles", NAME, ask);
     World::new(cluster)
@@ -31,8 +31,7 @@ fn keep(world: &World, name: &str, metadata: &Value) {
         secret["metadata"][field] = value.clone();
     }
     secret["data"]["password"] = json!("c2VjcmV0");
-    let target = target("create", "secrets", name);
-    let created = world.cluster().store.create(&target, secret, clock());
+    let created = world.cluster().store.create("secrets", secret);
     created.unwrap();
 }
 
@@ -55,19 +54,20 @@ async fn said(world: &World) -> String {
 
 #[tokio::test]
 async fn secrets_of_the_operator_come_into_no_pod() {
-    let owner = json!({"ownerReferences": [{
-        "apiVersion": "quorate.dev/v1alpha1", "kind": "ZkEnsemble", "name": "other", "uid": "x",
-    }]});
     let request = json!({"annotations": {"cert-manager.io/certificate-name": "other-tls-issued"}});
-    for (name, metadata) in [("other-ca", &owner), ("other-tls-issued", &request)] {
+    for (name, metadata) in [("other-ca", None), ("other-tls-issued", Some(&request))] {
         let world = wishes(json!({"client": {"mode": "Allow"}, "secretName": name}));
-        keep(&world, name, metadata);
+        let other = json!({"metadata": {"name": "other"}});
+        let other = world.cluster().store.create("zkensembles", other).unwrap();
+        let owner = json!({"ownerReferences": [{
+            "apiVersion": "quorate.dev/v1alpha1", "kind": "ZkEnsemble", "name": "other", "uid": other.uid(),
+        }]});
+        keep(&world, name, metadata.unwrap_or(&owner));
         let mut asked = owner.clone();
         asked["name"] = json!("other-tls-issued");
-        let target = target("create", "certificates", "other-tls-issued");
         let asked =
             json!({"metadata": asked, "spec": {"secretName": "another", "dnsNames": ["a"]}});
-        let created = world.cluster().store.create(&target, asked, clock());
+        let created = world.cluster().store.create("certificates", asked);
         created.unwrap();
         let said = said(&world).await;
         assert!(said.starts_with("SecretRefused: "), "{said}");

@@ -11,9 +11,9 @@ use kube::runtime::events::{Recorder, Reporter};
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::api::client;
-use super::members::FakeMembers;
-use super::{NAME, NAMESPACE, World, clock};
+use crate::ensemble::model::api::client;
+use crate::ensemble::model::members::FakeMembers;
+use crate::ensemble::model::{NAME, NAMESPACE, World, clock};
 use crate::ensemble::plan::REQUEUE_IDLE;
 use crate::ensemble::{Context, reconcile};
 use crate::failpoints::{FailpointMembers, Failpoints, Killed};
@@ -140,10 +140,7 @@ pub(super) async fn live(
         Err(panic) if panic.is::<Killed>() => ProcessExit::Killed,
         Err(panic) => resume_unwind(panic),
     };
-    world
-        .cluster()
-        .witness
-        .tell(format!("{name} ends: {end:?}"));
+    world.zab().journal.record(format!("{name} ends: {end:?}"));
     end
 }
 
@@ -157,29 +154,30 @@ async fn work(
     // Whether the last reconcile succeeded and found nothing to do.
     let mut looked = false;
     for _ in 0..reconciles {
-        rests = if world.cluster().rests() {
+        rests = if world.with(|cluster, zab| cluster.rests(zab)) {
             rests + 1
         } else {
             0
         };
         if rests > RESTS_FOR {
             rests = 0;
-            let mut cluster = world.cluster();
-            if looked && let Err(why) = agrees(&context.metrics, cluster.ensemble()) {
-                cluster.witness.violation(why);
+            let agreement = agrees(&context.metrics, world.cluster().ensemble());
+            if looked && let Err(why) = agreement {
+                world.zab().journal.fail(why);
             }
             // After the last spec edit, turn off any API fault injection and let the ensemble converge once more
             // without it.
-            if !cluster.wish() && cluster.answers.take().is_none() {
+            if world.with(|cluster, zab| !cluster.wish(zab) && cluster.answers.take().is_none()) {
                 return ProcessExit::Converged;
             }
         }
         let reconciled = reconcile(context, NAMESPACE, NAME).await;
         looked = matches!(&reconciled, Ok(next) if *next == Action::requeue(REQUEUE_IDLE));
         if let Err(error) = reconciled {
-            world.cluster().witness.tell(format!("{name}: {error}"));
+            world.zab().journal.record(format!("{name}: {error}"));
         }
-        world.pass(RECONCILE_INTERVAL_S);
+        // The rest must be long enough for the operator to record that the template runs stably.
+        world.pass(RECONCILE_INTERVAL_S * i64::from(1 + 3 * rests));
         if !acquire(world, name, &context.leadership).await {
             return ProcessExit::LostLease;
         }

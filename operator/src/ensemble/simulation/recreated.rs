@@ -3,30 +3,20 @@
 use quorate_crd::condition_type::DEGRADED;
 use serde_json::{Value, json};
 
-use super::cluster::Cluster;
-use super::invariants::InvariantChecker;
-use super::scenario::{lease_runs_out, tell};
-use super::store::{target, text};
-use super::{NAME, World, clock};
-use crate::ensemble::simulation::rejected_objects::condition;
+use crate::ensemble::model::cluster::Cluster;
 
-/// The resource types that Kubernetes garbage-collects when an ensemble is deleted.
-const OWNED: [&str; 4] = [
-    "statefulsets",
-    "services",
-    "configmaps",
-    "poddisruptionbudgets",
-];
+use super::scenario::{lease_runs_out, tell};
+use crate::ensemble::model::store::text;
+use crate::ensemble::model::{NAME, World};
+use crate::ensemble::simulation::rejected_objects::condition;
+use crate::failpoints::{Action, FailpointRule};
 
 /// Bootstraps an ensemble of three voters and commits a write. Returns the cluster and the `ZkEnsemble`'s UID.
 async fn formed() -> (World, String) {
-    let world = World::new(Cluster::new(1, 3));
+    let world = World::new(Cluster::new(3));
     tell(&world, |_| Vec::new()).await.unwrap();
-    let mut cluster = world.cluster();
-    let Cluster { servers, dice, .. } = &mut *cluster;
-    assert!(servers.write_to_all(dice));
-    let uid = text(cluster.ensemble(), "/metadata/uid").to_owned();
-    drop(cluster);
+    assert!(world.zab().write());
+    let uid = text(world.cluster().ensemble(), "/metadata/uid").to_owned();
     lease_runs_out(&world);
     (world, uid)
 }
@@ -34,51 +24,37 @@ async fn formed() -> (World, String) {
 /// Deletes the `ZkEnsemble` with its pods and owned objects but keeps the volumes, then creates it again with `change`
 /// applied.
 fn recreate(world: &World, change: impl FnOnce(&mut Value)) {
-    let mut cluster = world.cluster();
-    let mut object = cluster.ensemble().clone();
-    for resource in OWNED.into_iter().chain(["zkensembles"]) {
-        let all = cluster.store.all(resource);
-        let names: Vec<String> = all.map(|o| text(o, "/metadata/name").to_owned()).collect();
-        for name in names {
-            cluster.store.remove(resource, &name);
-        }
-    }
-    cluster.pods.clear();
-    for id in cluster.servers.up.clone() {
-        cluster.servers.stop(id);
-    }
-    cluster.witness = InvariantChecker::default();
-    object["metadata"] = json!({ "name": NAME, "namespace": super::NAMESPACE });
-    object["status"] = Value::Null;
+    let mut object = world.cluster().ensemble().clone();
+    assert!(
+        world
+            .cluster()
+            .delete_as_user("zkensembles", NAME, "Background")
+    );
+    (0..5).for_each(|_| world.pass(4));
+    assert!(world.cluster().pods.is_empty());
+    (object["metadata"], object["status"]) = (Value::Null, Value::Null);
     change(&mut object);
-    let target = target("create", "zkensembles", NAME);
-    cluster.store.create(&target, object, clock()).unwrap();
-}
-
-fn lose(world: &World, id: u8) {
-    let mut cluster = world.cluster();
-    let claim = format!("data-{NAME}-voter-{}", id - 1);
-    cluster.store.remove("persistentvolumeclaims", &claim);
-    cluster.servers.disks.remove(&id);
+    assert!(world.cluster().create_admitted("zkensembles", NAME, object));
 }
 
 #[tokio::test]
 async fn it_has_its_data_with_fewer_volumes_and_other_numbers_of_voters() {
     for (replicas, lost) in [(3, None), (3, Some(2)), (5, None), (1, None)] {
         let (world, uid) = formed().await;
-        let before = world.cluster().servers.acknowledged.clone();
+        let before = world.zab().acknowledged.clone();
         recreate(&world, |object| {
             object["spec"]["voters"]["replicas"] = json!(replicas);
         });
         if let Some(id) = lost {
-            lose(&world, id);
+            world.with(|cluster, zab| cluster.lose_volume(zab, id));
         }
         tell(&world, |_| Vec::new()).await.unwrap();
         let cluster = world.cluster();
-        let id = cluster.setting("quorate.ensembleId");
-        assert_eq!(id.as_ref(), Some(&uid), "{replicas} {lost:?}");
+        let id = cluster.pod(1).unwrap().setting("quorate.ensembleId");
+        assert_eq!(id, Some(uid.as_str()), "{replicas} {lost:?}");
         assert_eq!(text(cluster.ensemble(), "/status/ensembleId"), uid);
-        let acknowledged = &cluster.servers.acknowledged;
+        drop(cluster);
+        let acknowledged = world.zab().acknowledged.clone();
         assert!(acknowledged.starts_with(&before), "{replicas} {lost:?}");
     }
 }
@@ -95,7 +71,7 @@ async fn it_has_its_data_if_it_was_deleted_at_any_step_of_scaling() {
         });
         let operator = super::two_operators::operator(&world, "quorate-operator", "image:1").await;
         super::two_operators::work(&world, &[&operator], rounds).await;
-        let before = world.cluster().servers.acknowledged.clone();
+        let before = world.zab().acknowledged.clone();
         recreate(&world, |_| {});
         super::two_operators::work(&world, &[&operator], 100).await;
         let case = format!("{replicas} voters, deleted after {rounds} reconciles");
@@ -107,7 +83,9 @@ async fn it_has_its_data_if_it_was_deleted_at_any_step_of_scaling() {
             uid,
             "{case}"
         );
-        assert!(cluster.servers.acknowledged.starts_with(&before), "{case}");
+        drop(cluster);
+        assert_eq!(world.zab().journal.violation, None, "{case}");
+        assert!(world.zab().acknowledged.starts_with(&before), "{case}");
     }
 }
 
@@ -137,5 +115,62 @@ async fn nothing_is_created_while_the_volumes_are_of_several_ensembles() {
     assert_eq!(world.cluster().store.all("statefulsets").count(), 0);
     annotate(&mine);
     super::two_operators::work(&world, &[&operator], 50).await;
-    assert_eq!(condition(&world, "Ready")[0], "True");
+    let ready = condition(&world, "Ready");
+    assert_eq!(
+        ready[0],
+        "True",
+        "{ready:?}\n{}",
+        world.zab().journal.text()
+    );
+}
+
+/// Returns recreated ensembles whose objects have no owner: one with its own CA, and one with an issuer.
+pub(super) async fn orphaned() -> Vec<World> {
+    let mut worlds = Vec::new();
+    for issuer in [Value::Null, json!({"name": "corp"})] {
+        let world = World::new(Cluster::new(3));
+        world.cluster().edit_spec(|spec| {
+            spec["tls"] = json!({"client": {"mode": "Allow"}, "issuerRef": issuer});
+            spec["networkPolicy"] = json!({});
+            spec["volumes"] = json!({"whenDeleted": "Delete"});
+        });
+        tell(&world, |_| Vec::new()).await.unwrap();
+        lease_runs_out(&world);
+        world.with(Cluster::orphan_and_recreate);
+        worlds.push(world);
+    }
+    worlds
+}
+
+#[tokio::test]
+async fn orphans_are_adopted_without_a_restart_after_a_crash_at_any_write() {
+    for start in orphaned().await {
+        let reached = tell(&start.fork(), |_| Vec::new())
+            .await
+            .unwrap()
+            .into_keys();
+        for site in reached
+            .filter(|site| site.call.starts_with("patch-") || site.call.starts_with("apply-"))
+        {
+            let (world, rule) = (
+                start.fork(),
+                FailpointRule {
+                    site,
+                    nth: 1,
+                    action: Action::Unwind,
+                },
+            );
+            let mut rules = vec![rule];
+            assert_eq!(
+                tell(&world, |_| std::mem::take(&mut rules)).await.err(),
+                None,
+                "{site}"
+            );
+            assert_eq!(
+                world.cluster().pod_uids(),
+                start.cluster().pod_uids(),
+                "{site}"
+            );
+        }
+    }
 }

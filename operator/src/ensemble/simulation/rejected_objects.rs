@@ -3,13 +3,13 @@
 
 use serde_json::{Value, json};
 
-use super::admission::{AdmissionRule, refusal};
-use super::cluster::Cluster;
 use super::process::{ProcessExit, live};
 use super::scenario::{OPERATIONS, lease_runs_out, tell};
-use super::store::text;
-use super::{NAME, World};
 use crate::calls::ApiCall;
+use crate::ensemble::model::World;
+use crate::ensemble::model::admission::{AdmissionRule, refusal};
+use crate::ensemble::model::cluster::Cluster;
+use crate::ensemble::model::store::text;
 use crate::failpoints::Failpoints;
 
 /// Number of reconciles, 3 s apart, within which the status must report a rejection.
@@ -72,16 +72,11 @@ pub(super) fn condition(world: &World, kind: &str) -> [String; 3] {
 
 /// Counts the Kubernetes Events whose note contains `about`.
 pub(super) fn events(world: &World, about: &str) -> usize {
-    let cluster = world.cluster();
-    let scenario = cluster.witness.scenario.iter();
-    let events = scenario.filter(|line| line.starts_with("event: "));
-    events.filter(|line| line.contains(about)).count()
+    world.zab().journal.count(&["event: ", about])
 }
 
 fn wish(world: &World, change: impl FnOnce(&mut Value)) {
-    let mut cluster = world.cluster();
-    let change = |object: &mut Value| change(&mut object["spec"]);
-    cluster.store.change("zkensembles", NAME, change);
+    world.cluster().edit_spec(change);
 }
 
 fn label(spec: &mut Value) {
@@ -90,7 +85,7 @@ fn label(spec: &mut Value) {
 
 #[tokio::test]
 async fn a_new_ensemble_says_which_object_is_refused_until_it_is_taken() {
-    let world = World::new(Cluster::new(1, 1));
+    let world = World::new(Cluster::new(1));
     wish(&world, label);
     work(&world, Some(bad_label)).await;
     let [status, reason, message] = condition(&world, "Degraded");
@@ -120,7 +115,7 @@ async fn a_new_ensemble_says_which_object_is_refused_until_it_is_taken() {
 
 #[tokio::test]
 async fn what_is_observed_is_said_whatever_is_refused() {
-    let world = World::new(OPERATIONS[1].prepare().await);
+    let world = OPERATIONS[1].prepare().await;
     world.cluster().wishes.clear();
     assert_eq!(condition(&world, "QuorumAvailable")[0], "True");
     wish(&world, label);
@@ -140,7 +135,7 @@ async fn what_is_observed_is_said_whatever_is_refused() {
 
 #[tokio::test]
 async fn a_refused_service_keeps_no_server_from_its_work() {
-    let world = World::new(Cluster::new(1, 1));
+    let world = World::new(Cluster::new(1));
     for _ in 0..4 {
         work(&world, Some(exhausted_quota)).await;
     }
@@ -160,7 +155,7 @@ async fn a_refused_service_keeps_no_server_from_its_work() {
 
 #[tokio::test]
 async fn refused_certificates_and_absent_webhooks_are_reported() {
-    let world = World::new(Cluster::new(1, 1));
+    let world = World::new(Cluster::new(1));
     wish(&world, |spec| {
         spec["tls"] = json!({"client": {"mode": "Allow"}})
     });

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::cluster::{Cluster, SpecEdit};
 use super::process::{ProcessExit, live};
-use super::store::text;
-use super::{NAME, World};
-use crate::failpoints::{FailpointRule, Failpoints, Site};
+use crate::ensemble::model::cluster::{Cluster, SpecEdit};
+
+use crate::ensemble::model::{NAME, World};
+use crate::failpoints::{FailpointRule, Failpoints, Site, When};
 use crate::fixtures::{backup, from_backup};
 
 /// Maximum number of reconciles within which one process must make the ensemble converge.
@@ -64,7 +64,10 @@ pub(super) const OPERATIONS: [Operation; 9] = [
             |spec| voters(spec, 3),
             |spec| voters(spec, 5),
             |spec| voters(spec, 3),
-            |spec| voters(spec, 1),
+            |spec| {
+                spec["volumes"] = json!({"whenScaled": "Delete"});
+                voters(spec, 1);
+            },
         ],
     },
     Operation {
@@ -138,9 +141,9 @@ pub(super) const OPERATIONS: [Operation; 9] = [
 ];
 
 impl Operation {
-    /// Builds the cluster in the scenario's initial state, with the scenario's spec edits pending.
-    pub(super) async fn prepare(&self) -> Cluster {
-        let mut cluster = Cluster::new(1, self.replicas);
+    /// Builds the world in the scenario's initial state, with the scenario's spec edits pending.
+    pub(super) async fn prepare(&self) -> World {
+        let mut cluster = Cluster::new(self.replicas);
         if self.restored {
             let begins = |object: &mut Value| {
                 object["spec"]["bootstrap"] = json!({"fromBackup": from_backup()});
@@ -153,9 +156,8 @@ impl Operation {
             undisturbed.unwrap();
             lease_runs_out(&world);
         }
-        let mut cluster = world.cluster().clone();
-        cluster.wishes = self.wishes.iter().copied().collect();
-        cluster
+        world.cluster().wishes = self.wishes.iter().copied().collect();
+        world
     }
 }
 
@@ -165,20 +167,19 @@ pub(super) fn lease_runs_out(world: &World) {
     for _ in 0..6 {
         world.pass(3);
     }
-    let mut cluster = world.cluster();
-    let name = cluster.store.all("leases").next().map(name_of);
-    if let Some(name) = name {
-        let nobody = |lease: &mut Value| lease["spec"]["holderIdentity"] = json!("");
-        cluster.store.change("leases", &name, nobody);
-    }
-}
-
-fn name_of(object: &Value) -> String {
-    text(object, "/metadata/name").to_owned()
+    world.cluster().expire_lease();
 }
 
 /// The number of times that each failpoint was reached, summed over all processes of a scenario.
 pub(super) type FailpointCounts = BTreeMap<Site, u32>;
+
+/// Whether `site` lies before a read. A crash or an error there has the same effect as one after the read.
+pub(super) fn precedes_read(site: Site) -> bool {
+    site.when == When::Before
+        && ["get-", "list-"]
+            .iter()
+            .any(|verb| site.call.starts_with(verb))
+}
 
 /// Runs operator processes one after another until the ensemble has converged after all spec edits. `switches` returns
 /// the failpoint rules for each process, given its number (from 1).
@@ -210,16 +211,15 @@ pub(super) async fn tell(
         }
         break;
     }
-    let cluster = world.cluster();
-    let wrong = cluster.witness.wrong.clone();
+    let wrong = world.zab().journal.violation.clone();
     match reported
         .map_err(str::to_owned)
         .and(wrong.map_or(Ok(()), Err))
     {
         Ok(()) => Ok(reached),
         Err(why) => {
-            let status = &cluster.ensemble()["status"];
-            let scenario = cluster.witness.scenario.join("\n");
+            let status = world.cluster().ensemble()["status"].clone();
+            let scenario = world.zab().journal.text();
             Err(format!("{why}:\n{scenario}\n{status:#}"))
         }
     }
@@ -228,9 +228,9 @@ pub(super) async fn tell(
 /// Returns the cluster's final objects, normalized so that they must be equal whichever faults occurred on the way.
 pub(super) fn outcome(world: &World) -> Value {
     let cluster = world.cluster();
-    let everything = cluster.store.everything().iter();
-    let kept = everything.filter(|((kind, _), _)| kind != "leases" && kind != "secrets");
-    let objects: Vec<Value> = kept.map(|(_, object)| lasting(object)).collect();
+    let everything = cluster.store.everything().into_iter();
+    let kept = everything.filter(|(kind, _)| kind != "pods" && kind != "secrets");
+    let objects: Vec<Value> = kept.map(|(_, object)| lasting(&object)).collect();
     json!(objects)
 }
 
@@ -257,20 +257,30 @@ fn lasting(object: &Value) -> Value {
         "/spec/template/metadata/annotations",
     ] {
         if let Some(Value::Object(annotations)) = object.pointer_mut(annotations) {
-            let by_chance = ["fingerprint", "settings-revision", "/members"];
+            let by_chance = [
+                "fingerprint",
+                "settings-revision",
+                "/members",
+                "/state",
+                "/retried-at",
+                "/proven-template",
+            ];
             annotations.retain(|key, _| !by_chance.iter().any(|end| key.ends_with(end)));
         }
     }
-    if let Some(Value::String(file)) = object.pointer_mut("/data/zoo.cfg") {
+    let files = object.get_mut("data").and_then(Value::as_object_mut);
+    for file in files.into_iter().flat_map(|files| files.values_mut()) {
         let by_chance = [
             "quorate.members.version=",
             "quorate.operatorDigest=",
             "quorate.settings.revision=",
         ];
         let lines = file
+            .as_str()
+            .unwrap()
             .lines()
             .filter(|line| !by_chance.iter().any(|key| line.starts_with(key)));
-        *file = lines.collect::<Vec<_>>().join("\n");
+        *file = json!(lines.collect::<Vec<_>>());
     }
     object
 }

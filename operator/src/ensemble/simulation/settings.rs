@@ -3,34 +3,26 @@
 
 use std::collections::BTreeSet;
 
-use super::World;
 use super::scenario::{OPERATIONS, tell};
 
 /// Changes the runtime settings of a converged ensemble, and returns its pod UIDs before and after. `take_settings` is
 /// whether the servers can reload settings without a restart.
 async fn change(take_settings: bool) -> [BTreeSet<String>; 2] {
     let operation = OPERATIONS.iter().find(|o| o.name == "settings");
-    let mut cluster = operation.unwrap().prepare().await;
-    cluster.take_settings = take_settings;
-    let mut settings = cluster.wishes.split_off(1);
-    let world = World::new(cluster);
+    let world = operation.unwrap().prepare().await;
+    world.cluster().take_settings = take_settings;
+    let mut settings = world.cluster().wishes.split_off(1);
     tell(&world, |_| Vec::new()).await.unwrap();
     super::scenario::lease_runs_out(&world);
-    let uids = || -> BTreeSet<String> {
-        let cluster = world.cluster();
-        cluster.pods.values().map(|pod| pod.uid.clone()).collect()
-    };
+    let uids = || world.cluster().pod_uids();
     let before = uids();
     assert_eq!(before.len(), 4);
     world.cluster().wishes.append(&mut settings);
     tell(&world, |_| Vec::new()).await.unwrap();
-    let cluster = world.cluster();
-    let wanted = cluster.revision_of_settings();
-    assert!(wanted.is_some());
-    for pod in cluster.pods.values() {
-        assert_eq!(pod.settings, wanted, "{}", pod.name);
+    for (name, pod) in &world.cluster().pods {
+        let found = ["4lw.commands.whitelist", "maxClientCnxns"].map(|key| pod.setting(key));
+        assert_eq!(found, [Some("*"), None], "{name}");
     }
-    drop(cluster);
     [before, uids()]
 }
 

@@ -1,27 +1,24 @@
 //! Tests several operators, each in its own fake cluster, whose sites form one ensemble. All of them crash at the same
 //! failpoint, for each failpoint of a switchover and of concurrent rollouts.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, resume_unwind};
-use std::sync::{Arc, Mutex, MutexGuard};
 
 use futures::FutureExt;
 use quorate_crd::FOUND_ANNOTATION;
 use quorate_crd::fixtures::site_spec;
 use serde_json::{Value, json};
 
-use super::api::client;
-use super::cluster::Cluster;
 use super::process::{context, leadership};
-use super::scenario::FailpointCounts;
-use super::store::text;
+use super::scenario::{FailpointCounts, precedes_read};
 use super::two_operators::Operator;
-use super::{AHEAD_S, NAME, NAMESPACE, World, clock};
-use crate::ensemble::model::sites::Network;
+use crate::ensemble::model::api::client;
+use crate::ensemble::model::cluster::Cluster;
+use crate::ensemble::model::store::text;
+use crate::ensemble::model::{NAME, NAMESPACE, World};
 use crate::ensemble::reconcile;
-use crate::failpoints::{Action, FailpointRule, Failpoints, Killed, Site, When};
+use crate::failpoints::{Action, FailpointRule, Failpoints, Killed, Site};
 use crate::key;
-use crate::seeded_rng::SeededRng;
 
 /// Maximum number of rounds within which the sites must converge.
 const ROUNDS_MAX: u32 = 300;
@@ -32,8 +29,6 @@ const ROUNDS_TO_TAKE_OVER: u32 = 6;
 /// A site's cluster with its operator.
 struct SiteCluster {
     world: World,
-    /// The uid of the pod in which each running server was started.
-    started: BTreeMap<u8, String>,
     operator: Option<Operator>,
     /// Shared by the successive operator processes, so that a rule's count spans them.
     failpoints: Failpoints,
@@ -44,21 +39,13 @@ struct SiteCluster {
 /// All sites, and the servers that they share.
 struct Sites {
     clusters: Vec<SiteCluster>,
-    network: Arc<Mutex<Network>>,
-    dice: SeededRng,
+    world: World,
 }
 
 impl SiteCluster {
-    fn new(
-        mut cluster: Cluster,
-        network: &Arc<Mutex<Network>>,
-        started: BTreeMap<u8, String>,
-        rules: &[FailpointRule],
-    ) -> Self {
-        cluster.network = Some(Arc::clone(network));
+    fn new(world: World, rules: &[FailpointRule]) -> Self {
         Self {
-            world: World::new(cluster),
-            started,
+            world,
             operator: None,
             failpoints: Failpoints::new(rules.to_vec()),
             rounds_down: 0,
@@ -76,18 +63,7 @@ impl SiteCluster {
     async fn reconcile(&mut self) {
         let (world, failpoints, name) = (&self.world, &self.failpoints, "operator");
         if self.operator.is_none() {
-            let lease = world
-                .cluster()
-                .store
-                .get("leases", "quorate-operator")
-                .is_some();
-            if lease {
-                let nobody = |lease: &mut Value| lease["spec"]["holderIdentity"] = json!("");
-                world
-                    .cluster()
-                    .store
-                    .change("leases", "quorate-operator", nobody);
-            }
+            world.cluster().expire_lease();
             let client = client(world, name, failpoints);
             let key = key::ensure(&client, NAMESPACE, "quorate-operator-key")
                 .await
@@ -103,7 +79,7 @@ impl SiteCluster {
         let operator = self.operator.as_ref().unwrap();
         operator.leadership.acquire().await;
         if let Err(error) = reconcile(operator, NAMESPACE, NAME).await {
-            world.cluster().witness.tell(error.to_string());
+            world.zab().journal.record(error.to_string());
         }
     }
 
@@ -124,49 +100,29 @@ impl SiteCluster {
         }
     }
 
-    /// Runs the fake controllers, and starts and stops the servers with their pods. The server of a terminating pod
-    /// keeps running.
-    fn tick(&mut self, index: usize, network: &Mutex<Network>) {
-        let mut cluster = self.world.cluster();
-        cluster.tick();
-        let (list, mut network) = (cluster.list_of_members(), network.lock().unwrap());
-        let pods = cluster
-            .pods
-            .values()
-            .map(|pod| (pod.server_id, pod.uid.clone()));
-        let before = std::mem::replace(&mut self.started, pods.collect());
-        for id in before.keys().filter(|id| !self.started.contains_key(id)) {
-            network.stop(*id);
-        }
-        for (id, uid) in &self.started {
-            match before.get(id) == Some(uid) {
-                true => network.reread(*id, &list),
-                false => network.start(*id, index, &list),
-            }
-        }
-    }
-
     /// Whether the status is current and `Ready`, and shows that no site holds the lease.
     fn rests(&self) -> bool {
         let cluster = self.world.cluster();
-        let (object, status) = (cluster.ensemble(), &cluster.ensemble()["status"]);
-        let mut conditions = status["conditions"].as_array().into_iter().flatten();
-        conditions.any(|c| c["type"] == "Ready" && c["status"] == "True")
-            && status["observedGeneration"] == object["metadata"]["generation"]
-            && status["site"]["leaseHolder"].is_null()
+        cluster.is_ready()
+            && cluster.ensemble()["status"]["site"]["leaseHolder"].is_null()
             && self.operator.is_some()
     }
 }
 
 impl Sites {
+    fn new(world: World, count: usize, rules: &[FailpointRule]) -> Self {
+        let clusters = (0..count)
+            .map(|site| SiteCluster::new(world.site(site), rules))
+            .collect();
+        Self { clusters, world }
+    }
+
     /// Creates converged sites from their roles and replica counts. The first one founds the ensemble.
     async fn founded(sites: &[(&str, i32)]) -> Self {
-        let network = Arc::default();
         let create = |((role, replicas), first_id): (&(&str, i32), i32)| {
-            let cluster =
-                SiteCluster::new(Cluster::new(1, *replicas), &network, BTreeMap::new(), &[]);
-            cluster.edit(|object| {
-                let site = &mut object["spec"]["site"];
+            let mut cluster = Cluster::new(*replicas);
+            cluster.edit_spec(|spec| {
+                let site = &mut spec["site"];
                 *site = json!(site_spec(first_id));
                 site["name"] = json!(format!("s{first_id}"));
                 site["host"] = json!("zk-{id}.example");
@@ -174,11 +130,8 @@ impl Sites {
             });
             cluster
         };
-        let mut sites = Self {
-            clusters: sites.iter().zip([1, 9, 17]).map(create).collect(),
-            network: Arc::clone(&network),
-            dice: SeededRng::new(1),
-        };
+        let world = World::of_sites(sites.iter().zip([1, 9, 17]).map(create).collect());
+        let mut sites = Self::new(world, sites.len(), &[]);
         sites.round().await;
         sites.clusters[0].edit(|object| {
             let uid = text(object, "/metadata/uid").to_owned();
@@ -190,36 +143,14 @@ impl Sites {
 
     /// Copies the state of all clusters and servers, for new operator processes with the given failpoints.
     fn copy(&self, rules: &[FailpointRule]) -> Self {
-        let network = Arc::new(Mutex::new(self.network().clone()));
-        let copy = |site: &SiteCluster| {
-            SiteCluster::new(
-                site.world.cluster().clone(),
-                &network,
-                site.started.clone(),
-                rules,
-            )
-        };
-        Self {
-            clusters: self.clusters.iter().map(copy).collect(),
-            network: Arc::clone(&network),
-            dice: self.dice.clone(),
-        }
-    }
-
-    fn network(&self) -> MutexGuard<'_, Network> {
-        self.network.lock().unwrap()
+        Self::new(self.world.fork(), self.clusters.len(), rules)
     }
 
     async fn round(&mut self) {
         for site in &mut self.clusters {
             site.work().await;
         }
-        AHEAD_S.set(AHEAD_S.get() + 3);
-        self.network().now = clock().as_second();
-        for (index, site) in self.clusters.iter_mut().enumerate() {
-            site.tick(index, &self.network);
-        }
-        self.network.lock().unwrap().step(&mut self.dice, 100);
+        self.world.pass(3);
     }
 
     /// Runs rounds until all sites have rested for several in a row.
@@ -236,16 +167,10 @@ impl Sites {
                 break;
             }
         }
-        let mut wrong = self.network().violation.clone();
-        let mut story = String::new();
+        let wrong = self.world.zab().journal.violation.clone();
+        let mut story = self.world.zab().journal.text();
         for site in &self.clusters {
-            let cluster = site.world.cluster();
-            wrong = wrong.or(cluster.witness.wrong.clone());
-            story += &format!(
-                "{}\n{}\n",
-                cluster.witness.scenario.join("\n"),
-                cluster.ensemble()["status"]
-            );
+            story += &format!("\n{}\n", site.world.cluster().ensemble()["status"]);
         }
         let wrong = wrong.or((rests < 3).then(|| "the sites do not converge".to_owned()));
         wrong.map_or(Ok(()), |why| Err(format!("{story}{why}")))
@@ -268,7 +193,8 @@ impl Sites {
     fn pod_uids(&self) -> BTreeSet<(u8, String)> {
         self.clusters
             .iter()
-            .flat_map(|site| site.started.clone())
+            .flat_map(|site| site.world.cluster().pods.clone().into_values())
+            .map(|pod| (pod.server_id, pod.uid))
             .collect()
     }
 }
@@ -283,7 +209,7 @@ async fn switch_over(sites: &mut Sites) -> Result<(), String> {
     sites.converge().await?;
     sites.clusters[0].edit(|object| object["spec"]["site"]["role"] = json!("Standby"));
     sites.converge().await?;
-    assert_eq!(sites.network().config().voters, [9, 10].into());
+    assert_eq!(sites.world.zab().config().voters, [9, 10].into());
     assert_eq!(sites.pod_uids(), pods);
     Ok(())
 }
@@ -310,6 +236,8 @@ pub(super) async fn calls_of_sites() -> BTreeSet<Site> {
     };
     sites.clusters[0].edit(export(true));
     sites.converge().await.unwrap();
+    sites.world.with(Cluster::orphan_and_recreate);
+    sites.converge().await.unwrap();
     let label = |export: &mut Value| export["metadata"]["labels"] = json!({});
     sites.clusters[0]
         .world
@@ -323,16 +251,12 @@ pub(super) async fn calls_of_sites() -> BTreeSet<Site> {
 }
 
 /// Runs `scenario` once for each failpoint that it reaches. Each site's operators crash there at the first two hits and
-/// halfway. For a read, a crash before the call is left out, because it differs in no effect from one after the call.
+/// halfway.
 async fn crash_everywhere(start: &Sites, scenario: impl AsyncFn(&mut Sites) -> Result<(), String>) {
     let mut undisturbed = start.copy(&[]);
     scenario(&mut undisturbed).await.unwrap();
     for (site, often) in undisturbed.reached() {
-        if site.when == When::Before
-            && ["get-", "list-"]
-                .iter()
-                .any(|verb| site.call.starts_with(verb))
-        {
+        if precedes_read(site) {
             continue;
         }
         let action = Action::Unwind;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::members::FakeMembers;
 use super::process::{context, leadership_in};
 use super::rejected_objects::{condition, events};
 use super::scenario::OPERATIONS;
-use super::{NAME, NAMESPACE, World};
+use crate::ensemble::model::members::FakeMembers;
+use crate::ensemble::model::{NAME, NAMESPACE, World};
 use crate::ensemble::{Context, reconcile};
 use crate::failpoints::{FailpointMembers, Failpoints};
 use crate::key;
@@ -24,7 +24,7 @@ pub(super) async fn operator(world: &World, name: &str, image: &str) -> Operator
     let failpoints = Failpoints::default();
     let leadership = leadership_in(world, name, name, &failpoints);
     leadership.acquire().await;
-    let client = super::api::client(world, name, &failpoints);
+    let client = crate::ensemble::model::api::client(world, name, &failpoints);
     let key = key::ensure(&client, NAMESPACE, &format!("{name}-key")).await;
     let mut context = context(
         world,
@@ -56,13 +56,12 @@ fn generation(world: &World) -> i64 {
 }
 
 pub(super) fn uids(world: &World) -> BTreeSet<String> {
-    let cluster = world.cluster();
-    cluster.pods.values().map(|pod| pod.uid.clone()).collect()
+    world.cluster().pod_uids()
 }
 
 #[tokio::test]
 async fn one_of_two_operators_keeps_away() {
-    let world = World::new(OPERATIONS[0].prepare().await);
+    let world = OPERATIONS[0].prepare().await;
     let first = operator(&world, "a-first", "registry.example/quorate:1").await;
     work(&world, &[&first], ROUNDS).await;
     assert_eq!(condition(&world, "Ready")[0], "True");
@@ -72,12 +71,12 @@ async fn one_of_two_operators_keeps_away() {
     assert_eq!(generation(&world), before);
     assert_eq!(uids(&world), pods);
     assert!(events(&world, "default/a-first") > 0);
-    assert_eq!(world.cluster().witness.wrong, None);
+    assert_eq!(world.zab().journal.violation, None);
 }
 
 #[tokio::test]
 async fn an_operator_under_another_name_takes_over_and_restarts_nobody() {
-    let world = World::new(OPERATIONS[0].prepare().await);
+    let world = OPERATIONS[0].prepare().await;
     let image = "registry.example/quorate:1";
     let first = operator(&world, "a-first", image).await;
     work(&world, &[&first], ROUNDS).await;
@@ -90,5 +89,5 @@ async fn an_operator_under_another_name_takes_over_and_restarts_nobody() {
     assert_eq!(mark, "default/b-second");
     assert_eq!(uids(&world), pods);
     assert_eq!(condition(&world, "Ready")[0], "True");
-    assert_eq!(world.cluster().witness.wrong, None);
+    assert_eq!(world.zab().journal.violation, None);
 }

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::rejected_objects::condition;
 use super::scenario::OPERATIONS;
 use super::two_operators::{operator, uids, work};
-use super::{NAME, World, clock};
+use crate::ensemble::model::{NAME, World};
 use crate::ensemble::plan::{RestartReason, Step};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::fixtures::valid;
@@ -18,7 +18,7 @@ const ROUNDS: u32 = 60;
 
 /// Builds a converged ensemble that was created by an operator with the pre-upgrade default server image.
 async fn made() -> World {
-    let world = World::new(OPERATIONS[0].prepare().await);
+    let world = OPERATIONS[0].prepare().await;
     let first = operator(&world, "quorate-operator", BEFORE).await;
     work(&world, &[&first], ROUNDS).await;
     assert_eq!(condition(&world, "Ready")[0], "True");
@@ -38,7 +38,7 @@ async fn an_upgrade_restarts_nobody_whose_image_stays() {
     let other = operator(&world, "quorate-operator", AFTER).await;
     work(&world, &[&other], ROUNDS).await;
     assert_eq!(uids(&world), before);
-    assert_eq!(world.cluster().witness.wrong, None);
+    assert_eq!(world.zab().journal.violation, None);
 }
 
 #[tokio::test]
@@ -60,10 +60,7 @@ async fn an_upgrade_restarts_one_ensemble_at_a_time() {
     other
         .rollout_gate
         .observe(&another, another.generation, false);
-    other
-        .rollout_gate
-        .try_acquire(&another, &step, clock())
-        .unwrap();
+    other.rollout_gate.try_acquire(&another, &step).unwrap();
     work(&world, &[&other], ROUNDS).await;
     assert_eq!(uids(&world), before);
     let [status, reason, message] = condition(&world, "Progressing");
@@ -78,5 +75,5 @@ async fn an_upgrade_restarts_one_ensemble_at_a_time() {
     work(&world, &[&other], ROUNDS).await;
     assert!(before.is_disjoint(&uids(&world)));
     assert_eq!(condition(&world, "Ready")[0], "True");
-    assert_eq!(world.cluster().witness.wrong, None);
+    assert_eq!(world.zab().journal.violation, None);
 }

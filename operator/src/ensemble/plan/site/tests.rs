@@ -1,10 +1,7 @@
-//! Tests of the planner with several sites on one modelled ensemble.
-//!
-//! - Harness: `world` (the sites' clusters), `operator` (a reconcile in stages).
-//! - Tests: `rules` and `leases` (one situation each), `random` (seeded runs with faults, and mutants).
+//! Tests of the planner with several sites in the simulated world (`world`): `rules` and `leases` have one situation
+//! each, and `random` has seeded walks with faults, and mutants.
 
 mod leases;
-mod operator;
 mod random;
 mod rules;
 mod world;

@@ -1,20 +1,22 @@
-//! Tests of the lease, with operators that are paused or crash at a chosen stage.
+//! Tests of the lease, with operators that are paused or crash at a chosen call.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_admin::site::{Lease, LeasedStep};
 use quorate_crd::SiteRole::{Standby, Voter};
 use quorate_crd::condition_type::{DEGRADED, DISRUPTION_SAFE};
 
-use super::operator::{Mutant, Stage};
 use super::rules::{check, check_said, plan_with};
-use super::world::World;
+use super::world::{ACQUIRE, STEP};
+use crate::ensemble::model::clock;
+use crate::ensemble::model::mutants::Mutant;
 use crate::ensemble::plan::Step;
-use crate::fixtures::{seconds_ago, volume};
+use crate::ensemble::simulation::harness::Harness;
+use crate::fixtures::volume;
 use crate::quantity::Size;
 
 /// Three sites with `replicas` voters each, of which those in `outdated` have a new template.
-fn stretched(replicas: i32, outdated: &[usize]) -> World {
-    let mut world = World::founded(&[(Voter, replicas); 3]);
+fn stretched(replicas: i32, outdated: &[usize]) -> Harness {
+    let mut world = Harness::founded(&[(Voter, replicas); 3]);
     for index in outdated {
         world.sites[*index].template += 1;
         world.reconcile(*index);
@@ -22,29 +24,36 @@ fn stretched(replicas: i32, outdated: &[usize]) -> World {
     world
 }
 
-fn lease(world: &World) -> Option<Lease> {
-    world.network.registry(1).unwrap().registry.lease
+fn lease(world: &Harness) -> Option<Lease> {
+    world.zab().registry(1).unwrap().registry.lease
 }
 
-fn terminating(world: &World) -> Vec<u8> {
-    let pods = world.sites.iter().flat_map(|site| &site.pods);
-    pods.filter(|(_, pod)| pod.state.ends_at.is_some())
-        .map(|(id, _)| *id)
-        .collect()
+fn terminating(world: &Harness) -> Vec<u8> {
+    let mut ids = Vec::new();
+    for site in &world.sites {
+        let cluster = site.world.cluster();
+        let pods = cluster
+            .store
+            .list("pods")
+            .into_iter()
+            .filter(|pod| pod.is_terminating());
+        ids.extend(pods.map(|pod| cluster.pods[pod.name()].server_id));
+    }
+    ids
 }
 
 /// Lets the site's operator acquire the lease and crash before its step.
-fn crash_with_lease(world: &mut World, index: usize) {
-    world.run_until(index, Stage::Step);
-    world.sites[index].reconcile = None;
+fn crash_with_lease(world: &mut Harness, index: usize) {
+    world.run_until(index, STEP);
+    world.sites[index].kill_operator();
     assert_eq!(lease(world).unwrap().site, world.sites[index].spec().name);
 }
 
 #[test]
 fn of_two_plans_on_the_same_registry_version_only_one_takes_its_step() {
     let mut world = stretched(1, &[0, 1]);
-    world.run_until(0, Stage::Acquire);
-    world.run_until(1, Stage::Acquire);
+    world.run_until(0, ACQUIRE);
+    world.run_until(1, ACQUIRE);
     assert!(world.reconcile(1).unwrap().step.is_some());
     assert!(world.reconcile(0).unwrap().step.is_some());
     assert_eq!(terminating(&world), [9]);
@@ -82,17 +91,17 @@ fn a_holder_that_crashed_blocks_the_others_and_acquires_the_lease_again() {
     crash_with_lease(&mut world, 1);
     world.pass(100_000);
     assert_eq!(world.look(0).step, None);
-    let version = world.network.registry(1).unwrap().version;
+    let version = world.zab().registry(1).unwrap().version;
     world.reconcile(1);
-    assert_eq!(world.network.registry(1).unwrap().version, version + 1);
+    assert_eq!(world.zab().registry(1).unwrap().version, version + 1);
     assert_eq!(terminating(&world), [9]);
 }
 
 #[test]
 fn a_holder_that_no_longer_wants_its_step_releases_the_lease() {
-    let changes: [fn(&mut World); 2] = [
+    let changes: [fn(&mut Harness); 2] = [
         |world| world.sites[1].template -= 1,
-        |world| world.sites[1].object.spec.suspend = true,
+        |world| world.sites[1].manifest.suspend = true,
     ];
     for change in changes {
         let mut world = stretched(1, &[1]);
@@ -111,13 +120,13 @@ fn a_delayed_deletion_is_skipped_if_the_server_has_restarted_by_itself() {
     ] {
         let mut world = stretched(1, &[0, 1]);
         world.mutant = mutant;
-        world.run_until(1, Stage::Step);
-        world.network.stop(9);
+        world.run_until(1, STEP);
+        world.zab().stop(9);
         (0..5).for_each(|_| world.pass(5));
         world.reconcile(0);
         world.reconcile(1);
         assert_eq!(terminating(&world), expected);
-        assert_eq!(world.network.violation.is_some(), mutant.is_some());
+        assert_eq!(world.zab().journal.violation.is_some(), mutant.is_some());
     }
 }
 
@@ -134,13 +143,13 @@ fn a_lost_site_is_removed_although_it_holds_the_lease() {
     world.sites[0].spec().removed_sites.push("c".to_owned());
     world.settle();
     assert_eq!((world.voters(), lease(&world)), (vec![1, 2, 9, 10], None));
-    let sites = world.network.registry(1).unwrap().registry.sites;
+    let sites = world.zab().registry(1).unwrap().registry.sites;
     assert_eq!(sites.keys().collect::<Vec<_>>(), ["a", "b"]);
 }
 
 #[test]
 fn a_server_without_a_vote_needs_no_lease_but_waits_for_its_own_promotion() {
-    let mut world = World::founded(&[(Voter, 3), (Standby, 1)]);
+    let mut world = Harness::founded(&[(Voter, 3), (Standby, 1)]);
     for index in [0, 1] {
         world.sites[index].template += 1;
         world.reconcile(index);
@@ -154,7 +163,7 @@ fn a_server_without_a_vote_needs_no_lease_but_waits_for_its_own_promotion() {
     world.sites[1].spec().role = Voter;
     crash_with_lease(&mut world, 1);
     world.sites[1].template += 1;
-    world.run_until(1, Stage::Acquire);
+    world.run_until(1, ACQUIRE);
     let plan = world.look(1);
     check_said(&plan, "waiting until this site's previous step is complete");
     world.reconcile(1);
@@ -167,18 +176,23 @@ fn a_server_without_a_vote_needs_no_lease_but_waits_for_its_own_promotion() {
 #[test]
 fn without_a_quorum_only_a_stuck_voter_is_restarted() {
     let mut world = stretched(1, &[1]);
-    world.network.isolate(1);
+    world.zab().isolate(1);
     world.pass(300);
     check_said(&world.look(1), "waiting for a leader");
-    world.sites[1].broken.insert(0);
-    world.network.stop(9);
+    world
+        .site(1)
+        .cluster()
+        .broken_images
+        .insert("quorate:0".to_owned());
+    world.zab().stop(9);
+    world.pass(1);
     check_said(&world.look(1), "restarting demo-voter-8");
 }
 
 #[test]
 fn a_voter_that_the_leader_does_without_is_restarted_without_the_lease() {
     let mut world = stretched(2, &[1]);
-    world.sites[1].pods.get_mut(&9).unwrap().is_node_down = true;
+    world.sites[1].fail_node(9);
     (0..2).for_each(|_| world.pass(3));
     let plan = world.look(1);
     check_said(&plan, "restarting demo-voter-8");
@@ -188,30 +202,32 @@ fn a_voter_that_the_leader_does_without_is_restarted_without_the_lease() {
         !guard
             .expected
             .unwrap()
-            .matches(world.network.report(10).as_ref())
+            .matches(world.zab().report(10).as_ref())
     );
 }
 
 #[test]
 fn the_restart_for_a_volume_resize_needs_the_lease() {
     let mut world = stretched(1, &[]);
-    world.pass(1000);
-    let resizing = |world: &World| {
+    world.pass(500);
+    let since = clock();
+    world.pass(500);
+    let resizing = |world: &mut Harness| {
+        let mut volume = volume(&world.sites[1].ensemble(), 9);
         plan_with(world, 1, |observed| {
-            let mut volume = volume(&world.sites[1].ensemble(), 9);
-            volume.requested = Size::parse(&Quantity("9Ti".to_owned())).unwrap();
-            volume.resize_pending_since = Some(seconds_ago(-500));
+            volume.capacity = Size::parse(&Quantity("500Mi".to_owned()));
+            volume.resize_pending_since = Some(since);
             observed.volumes.insert(9, volume);
         })
     };
     world.sites[0].template += 1;
-    let plan = resizing(&world);
+    let plan = resizing(&mut world);
     check_said(&plan, "so that the file system on its volume can grow");
     let acquire = plan.site.unwrap().guard.acquire.unwrap();
     assert_eq!(acquire.write.registry.lease.unwrap().site, "b");
     world.reconcile(0);
     crash_with_lease(&mut world, 0);
-    let plan = resizing(&world);
+    let plan = resizing(&mut world);
     check_said(&plan, "waiting for site a, which holds the lease");
 }
 
@@ -219,16 +235,14 @@ fn the_restart_for_a_volume_resize_needs_the_lease() {
 fn three_concurrent_rollouts_all_finish() {
     let mut world = stretched(2, &[0, 1, 2]);
     world.settle();
-    let mut pods = world.sites.iter().flat_map(|site| site.pods.values());
-    assert!(pods.all(|pod| pod.template == 1));
+    assert!(world.sites.iter().all(|site| site.updated_pods() == 2));
 }
 
 #[test]
 fn a_standby_restarts_one_server_at_a_time_and_stops_at_a_bad_template() {
-    let mut world = World::founded(&[(Voter, 3), (Standby, 3)]);
+    let mut world = Harness::founded(&[(Voter, 3), (Standby, 3)]);
     world.sites[1].template = 1;
-    world.sites[1].broken.insert(1);
+    world.sites[1].break_image();
     world.rounds(30);
-    let pods = world.sites[1].pods.values();
-    assert_eq!(pods.filter(|pod| pod.template == 1).count(), 1);
+    assert_eq!(world.sites[1].updated_pods(), 1);
 }

@@ -8,15 +8,17 @@ use quorate_crd::condition_type::{
 use quorate_crd::recovery_request::RECOVER_ANNOTATION;
 use quorate_crd::{ExternalRole, PeerTlsMode, PeerTlsPhase, Site, SiteServerState};
 
-use super::world::{APACHE_IDS, World};
+use super::world::APACHE_IDS;
 use crate::ensemble::membership::Membership;
-use crate::ensemble::model::sites::Kind;
+use crate::ensemble::model::clock;
+use crate::ensemble::model::zab::Kind;
 use crate::ensemble::observe::Observed;
 use crate::ensemble::observe::SiteSurvey;
 use crate::ensemble::observe::site::needs_reachability;
 use crate::ensemble::plan::peer_tls::lagging_elsewhere;
 use crate::ensemble::plan::tests::{condition, said};
-use crate::ensemble::plan::{Plan, Step, plan_towards};
+use crate::ensemble::plan::{Plan, Step, plan};
+use crate::ensemble::simulation::harness::Harness;
 use crate::ensemble::status::compose;
 
 const DYNAMIC: Kind = Kind::Apache {
@@ -24,7 +26,7 @@ const DYNAMIC: Kind = Kind::Apache {
     shows_config: true,
 };
 
-type Fault = fn(&mut World);
+type Fault = fn(&mut Harness);
 type SpecEdit = fn(&mut Site);
 
 /// Checks a condition's status and reason, and a part of its message.
@@ -42,33 +44,27 @@ pub(super) fn check_said(plan: &Plan, words: &str) {
     assert!(said(plan).contains(words), "{}", said(plan));
 }
 
-/// Observes a site with a survey by its first server.
-fn surveyed(world: &World, index: usize) -> Observed {
-    let ensemble = world.sites[index].ensemble();
-    let mut observed = world.observe(index, &ensemble);
-    let report = world.network.report(ensemble.first_id()).unwrap();
-    let survey = world.network.survey(report.server_id, false).unwrap();
-    observed.site = SiteSurvey::new(&ensemble, &report, survey);
-    observed
+fn surveyed(world: &mut Harness, index: usize) -> Observed {
+    world.inspect(index).observed.clone()
 }
 
 /// Plans for a site whose observation `change` has altered.
-pub(super) fn plan_with(world: &World, index: usize, change: impl FnOnce(&mut Observed)) -> Plan {
-    let (site, mut observed) = (&world.sites[index], surveyed(world, index));
+pub(super) fn plan_with(
+    world: &mut Harness,
+    index: usize,
+    change: impl FnOnce(&mut Observed),
+) -> Plan {
+    let planned = world.inspect(index);
+    let mut observed = planned.observed.clone();
     change(&mut observed);
-    plan_towards(
-        &site.ensemble(),
-        &|_| site.template.to_string(),
-        &observed,
-        world.timestamp(),
-    )
+    plan(&planned.ensemble, &observed, clock())
 }
 
 #[test]
 fn a_site_founds_an_ensemble_only_with_the_annotation() {
-    let mut world = World::new(1, &[(Standby, 1)]);
+    let mut world = Harness::of_sites(1, &[(Standby, 1)]);
     world.rounds(250);
-    world.sites[0].object.spec.voters.replicas = 3;
+    world.sites[0].manifest.voters.replicas = 3;
     let plan = world.look(0);
     check(
         &plan,
@@ -95,17 +91,17 @@ fn a_site_founds_an_ensemble_only_with_the_annotation() {
 
 #[test]
 fn a_site_with_the_annotation_joins_an_ensemble_that_it_sees() {
-    let mut world = World::beside_apache(Standby, DYNAMIC);
+    let mut world = Harness::beside_apache(Standby, DYNAMIC);
     world.sites[0].allow_founding();
     world.rounds(20);
-    assert!(!world.log.iter().any(|line| line.contains("bootstrapping")));
-    assert_eq!(world.network.leaders().len(), 1);
+    assert_eq!(world.zab().journal.count(&["bootstraps"]), 0);
+    assert_eq!(world.zab().leaders().len(), 1);
 }
 
 #[test]
 fn the_conditions_of_a_converged_site_are_truthful() {
-    let mut stretched = World::founded(&[(Voter, 1); 3]);
-    let mut standby = World::founded(&[(Voter, 3), (Standby, 2)]);
+    let mut stretched = Harness::founded(&[(Voter, 1); 3]);
+    let mut standby = Harness::founded(&[(Voter, 3), (Standby, 2)]);
     let (stretched, primary, standby) = (stretched.look(1), standby.look(0), standby.look(1));
     for (plan, kind, expected, words) in [
         (&stretched, READY, "True Converged", "all 1 servers"),
@@ -151,15 +147,15 @@ fn the_conditions_of_a_converged_site_are_truthful() {
 
 #[test]
 fn the_status_lists_only_own_pods_as_members() {
-    let mut world = World::founded(&[(Voter, 3), (Standby, 2)]);
-    let (plan, observed) = (world.look(1), surveyed(&world, 1));
+    let mut world = Harness::founded(&[(Voter, 3), (Standby, 2)]);
+    let (plan, observed) = (world.look(1), surveyed(&mut world, 1));
     let status = compose(
         None,
         &world.sites[1].ensemble(),
         &observed,
         &plan,
         None,
-        world.timestamp(),
+        clock(),
     );
     let pods: Vec<&str> = status
         .members
@@ -172,14 +168,14 @@ fn the_status_lists_only_own_pods_as_members() {
     assert!(needs_reachability(&world.sites[1].ensemble(), &observed));
     assert!(!needs_reachability(
         &world.sites[0].ensemble(),
-        &surveyed(&world, 0)
+        &surveyed(&mut world, 0)
     ));
 }
 
 #[test]
 fn both_sides_of_a_partition_report_what_they_see() {
-    let mut world = World::founded(&[(Voter, 1); 3]);
-    world.network.isolate(2);
+    let mut world = Harness::founded(&[(Voter, 1); 3]);
+    world.zab().isolate(2);
     world.rounds(5);
     let (majority, minority) = (world.look(0), world.look(2));
     let silent = "server 17 of site c (c-17.example) does not answer: c-17.example:8080";
@@ -214,10 +210,12 @@ fn both_sides_of_a_partition_report_what_they_see() {
 
 #[test]
 fn without_a_survey_the_last_known_sites_stay_and_no_step_is_taken() {
-    let mut world = World::founded(&[(Voter, 1); 3]);
+    let mut world = Harness::founded(&[(Voter, 1); 3]);
     world.sites[1].template += 1;
     world.reconcile(1);
-    let plan = plan_with(&world, 1, |observed| observed.site = SiteSurvey::default());
+    let plan = plan_with(&mut world, 1, |observed| {
+        observed.site = SiteSurvey::default()
+    });
     assert_eq!(plan.step, None);
     let sites = plan.site.unwrap().status.sites;
     let server = &sites[2].servers[0];
@@ -230,10 +228,10 @@ fn without_a_survey_the_last_known_sites_stay_and_no_step_is_taken() {
 
 #[test]
 fn a_lagging_voter_elsewhere_holds_a_rollout() {
-    let mut world = World::founded(&[(Voter, 1); 3]);
+    let mut world = Harness::founded(&[(Voter, 1); 3]);
     world.sites[0].template += 1;
     world.reconcile(0);
-    let plan = plan_with(&world, 0, |observed| {
+    let plan = plan_with(&mut world, 0, |observed| {
         let learners = &mut observed.voter_mut(1).report.as_mut().unwrap().learners;
         learners
             .iter_mut()
@@ -257,14 +255,14 @@ fn the_first_restart_of_an_ensemble_that_becomes_a_site_needs_no_lease() {
         (&[(Voter, 3)][..], true),
         (&[(Voter, 3), (Standby, 1)], false),
     ] {
-        let mut world = World::founded(sites);
+        let mut world = Harness::founded(sites);
         world.sites[0].template += 1;
         world.reconcile(0);
         let refused = SiteSurvey {
             is_unsupported: true,
             ..SiteSurvey::default()
         };
-        let plan = plan_with(&world, 0, |observed| observed.site = refused);
+        let plan = plan_with(&mut world, 0, |observed| observed.site = refused);
         assert_eq!(
             matches!(plan.step, Some(Step::Restart { .. })),
             is_restarted
@@ -274,12 +272,12 @@ fn the_first_restart_of_an_ensemble_that_becomes_a_site_needs_no_lease() {
 
 #[test]
 fn a_switchover_gives_up_votes_only_when_the_other_site_has_its_own() {
-    let mut world = World::founded(&[(Voter, 3), (Standby, 3)]);
+    let mut world = Harness::founded(&[(Voter, 3), (Standby, 3)]);
     world.sites[0].spec().role = Standby;
     world.rounds(5);
     check_said(&world.look(0), "would keep 0 voters, and need 3");
     world.sites[1].spec().role = Voter;
-    world.network.closed_ports.insert(2);
+    world.zab().closed_ports.insert(2);
     world.rounds(5);
     check(
         &world.look(1),
@@ -288,15 +286,15 @@ fn a_switchover_gives_up_votes_only_when_the_other_site_has_its_own() {
         "a-2.example:3888",
     );
     assert_eq!(world.voters(), [1, 2, 3]);
-    world.network.closed_ports.clear();
+    world.zab().closed_ports.clear();
     world.settle();
     assert_eq!(world.voters(), [9, 10, 11]);
-    assert_eq!(world.sites[0].pods.len(), 3);
+    assert_eq!(world.sites[0].pods().len(), 3);
 }
 
 #[test]
 fn two_sites_that_both_give_up_their_votes_keep_them() {
-    let mut world = World::founded(&[(Voter, 3), (Voter, 3)]);
+    let mut world = Harness::founded(&[(Voter, 3), (Voter, 3)]);
     for site in &mut world.sites {
         site.spec().role = Standby;
     }
@@ -317,7 +315,7 @@ fn a_site_whose_ids_or_name_are_taken_does_not_join() {
         ),
     ];
     for (change, words) in changes {
-        let mut world = World::new(1, &[(Voter, 3), (Voter, 1)]);
+        let mut world = Harness::of_sites(1, &[(Voter, 3), (Voter, 1)]);
         world.sites[0].allow_founding();
         change(world.sites[1].spec());
         world.sites[1].is_lost = true;
@@ -327,7 +325,7 @@ fn a_site_whose_ids_or_name_are_taken_does_not_join() {
         check(&world.look(1), VOTES_MOVABLE, "False IdConflict", words);
         assert_eq!(world.voters(), [1, 2, 3]);
         assert_eq!(
-            world.network.registry(1).unwrap().registry.sites["a"].first_id,
+            world.zab().registry(1).unwrap().registry.sites["a"].first_id,
             1
         );
     }
@@ -335,15 +333,16 @@ fn a_site_whose_ids_or_name_are_taken_does_not_join() {
 
 #[test]
 fn a_new_site_never_takes_over_the_line_of_another_member_with_its_id() {
-    let mut world = World::founded(&[(Voter, 3), (Standby, 1)]);
-    world.sites[1].object.status = None;
-    let plan = plan_with(&world, 1, |observed| {
-        let config = &mut observed.voter_mut(9).report.as_mut().unwrap().config;
-        config.voters.insert(9);
-        config
-            .members
-            .push("server.9=zk-9.example:2888:3888:participant;2181".to_owned());
-    });
+    let mut world = Harness::founded(&[(Voter, 3), (Standby, 1)]);
+    let (mut ensemble, mut observed) = (world.sites[1].ensemble(), surveyed(&mut world, 1));
+    (ensemble.formation.complete, ensemble.recorded_membership) = (false, None);
+
+    let config = &mut observed.voter_mut(9).report.as_mut().unwrap().config;
+    config.voters.insert(9);
+    config
+        .members
+        .push("server.9=zk-9.example:2888:3888:participant;2181".to_owned());
+    let plan = plan(&ensemble, &observed, clock());
     check(
         &plan,
         READY,
@@ -358,10 +357,10 @@ fn a_new_site_never_takes_over_the_line_of_another_member_with_its_id() {
 
 #[test]
 fn voters_get_their_new_hosts() {
-    let mut world = World::founded(&[(Voter, 2), (Voter, 1)]);
+    let mut world = Harness::founded(&[(Voter, 2), (Voter, 1)]);
     world.sites[0].spec().host = Some("{pod}.new.example".to_owned());
     world.settle();
-    let config = world.network.config();
+    let config = world.zab().config();
     let hosts: Vec<&str> = config.server_lines().map(|line| line.host()).collect();
     assert_eq!(
         hosts,
@@ -375,27 +374,27 @@ fn voters_get_their_new_hosts() {
 
 #[test]
 fn a_spare_has_an_id_of_its_own_site() {
-    let mut world = World::founded(&[(Voter, 1), (Voter, 2)]);
-    world.sites[1].object.spec.voters.replace_unavailable_after = Some("60s".to_owned());
-    world.sites[1].pods.get_mut(&9).unwrap().is_node_down = true;
+    let mut world = Harness::founded(&[(Voter, 1), (Voter, 2)]);
+    world.sites[1].manifest.voters.replace_unavailable_after = Some("60s".to_owned());
+    world.sites[1].fail_node(9);
     world.rounds(40);
     assert_eq!(world.voters(), [1, 10, 11]);
 }
 
 #[test]
 fn the_leadership_moves_to_the_preferred_site_and_stays_there() {
-    let mut world = World::founded(&[(Voter, 1); 3]);
+    let mut world = Harness::founded(&[(Voter, 1); 3]);
     world.sites[2].spec().prefer_leader = true;
     world.settle();
-    assert_eq!(world.network.leaders(), [17].into());
+    assert_eq!(world.zab().leaders(), [17].into());
     world.sites[0].spec().prefer_leader = true;
     world.settle();
-    assert_eq!(world.network.leaders(), [17].into());
+    assert_eq!(world.zab().leaders(), [17].into());
 }
 
 #[test]
 fn a_site_that_still_runs_is_not_removed() {
-    let mut world = World::founded(&[(Voter, 1); 3]);
+    let mut world = Harness::founded(&[(Voter, 1); 3]);
     world.sites[0].spec().removed_sites.push("c".to_owned());
     world.rounds(5);
     check(
@@ -409,7 +408,7 @@ fn a_site_that_still_runs_is_not_removed() {
 
 #[test]
 fn apache_servers_move_in_and_back() {
-    let mut world = World::beside_apache(Standby, DYNAMIC);
+    let mut world = Harness::beside_apache(Standby, DYNAMIC);
     world.settle();
     check(&world.look(0), VOTES_MOVABLE, "True Movable", "");
     world.sites[0].set_external(ExternalRole::Observer);
@@ -419,9 +418,9 @@ fn apache_servers_move_in_and_back() {
     world.settle();
     assert_eq!(world.voters(), [1, 2, 3]);
     let observer = "server.101=zk-101.example:2888:3888:observer;0.0.0.0:2181".to_owned();
-    assert!(world.network.config().lines.contains(&observer));
+    assert!(world.zab().config().lines.contains(&observer));
 
-    world.network.stop(103);
+    world.zab().stop(103);
     world.sites[0].set_external(ExternalRole::Voter);
     world.rounds(10);
     assert_eq!(world.voters(), [1, 2, 3, 101, 102]);
@@ -433,9 +432,9 @@ fn apache_servers_move_in_and_back() {
 
 #[test]
 fn a_wildcard_host_blocks_every_reconfiguration() {
-    let mut world = World::beside_apache(Voter, DYNAMIC);
-    world.network.edit_lines("=zk-102.example", "=0.0.0.0");
-    let version = world.network.config().version;
+    let mut world = Harness::beside_apache(Voter, DYNAMIC);
+    world.zab().edit_lines("=zk-102.example", "=0.0.0.0");
+    let version = world.zab().config().version;
     world.rounds(20);
     let words = "server 102 has the host 0.0.0.0";
     check(
@@ -444,12 +443,12 @@ fn a_wildcard_host_blocks_every_reconfiguration() {
         "False WildcardAddress",
         words,
     );
-    assert_eq!(world.network.config().version, version);
+    assert_eq!(world.zab().config().version, version);
 }
 
 #[test]
 fn static_members_are_converted_one_by_one_before_any_vote_moves() {
-    let mut world = World::beside_apache(
+    let mut world = Harness::beside_apache(
         Voter,
         Kind::Apache {
             is_dynamic: false,
@@ -457,7 +456,7 @@ fn static_members_are_converted_one_by_one_before_any_vote_moves() {
         },
     );
     world.rounds(15);
-    let leader = world.network.leader_of(1).unwrap();
+    let leader = world.zab().leader_of(1).unwrap();
     let followers: Vec<u8> = APACHE_IDS.into_iter().filter(|id| *id != leader).collect();
     let is_static = Kind::Apache {
         is_dynamic: false,
@@ -470,11 +469,11 @@ fn static_members_are_converted_one_by_one_before_any_vote_moves() {
     ] {
         let words = format!("server {id} (zk-{id}.example) does not show its config");
         check(&world.look(0), VOTES_MOVABLE, "False StaticMembers", &words);
-        world.network.server(id).kind = kind;
+        world.zab().server(id).kind = kind;
     }
     let plan = world.reconcile(0).unwrap();
     assert!(plan.step.as_ref().is_some_and(Step::is_probe));
-    assert_eq!(world.network.registry(1).unwrap().registry.lease, None);
+    assert_eq!(world.zab().registry(1).unwrap().registry.lease, None);
     let (ensemble, refusal) = (
         world.sites[0].ensemble(),
         Some("refused: ReconfigDisabled: ..".to_owned()),
@@ -485,7 +484,7 @@ fn static_members_are_converted_one_by_one_before_any_vote_moves() {
         &Observed::default(),
         &plan,
         refusal,
-        world.timestamp(),
+        clock(),
     );
     let movable = status
         .conditions
@@ -498,7 +497,7 @@ fn static_members_are_converted_one_by_one_before_any_vote_moves() {
         movable.message
     );
 
-    world.network.server(leader).kind = DYNAMIC;
+    world.zab().server(leader).kind = DYNAMIC;
     world.rounds(10);
     let words = format!(
         "server {0} (zk-{0}.example) does not have the config",
@@ -512,9 +511,12 @@ fn static_members_are_converted_one_by_one_before_any_vote_moves() {
 }
 
 /// Asks for the promotion of the second site from `from`, and returns the refusal.
-fn promote(world: &mut World, from: &str, abandon: &str) -> Option<String> {
-    let zxid = world.network.report(9).unwrap().zxid_logged;
-    let request = format!("from={from} zxid={zxid} {abandon} at={}", world.log.len());
+fn promote(world: &mut Harness, from: &str, abandon: &str) -> Option<String> {
+    let zxid = world.zab().report(9).unwrap().zxid_logged;
+    let request = format!(
+        "from={from} zxid={zxid} {abandon} at={}",
+        clock().as_second()
+    );
     world.sites[1].annotate(RECOVER_ANNOTATION, request);
     world.reconcile(1).unwrap().recovery.unwrap().refused
 }
@@ -522,7 +524,7 @@ fn promote(world: &mut World, from: &str, abandon: &str) -> Option<String> {
 #[test]
 fn a_promotion_is_unsupported_while_a_quorum_serves_or_could_return() {
     let all = "abandon=server.1,server.2,server.3";
-    let cut: Fault = |world| world.network.isolate(0);
+    let cut: Fault = |world| world.zab().isolate(0);
     let cases: [(Fault, &str, &str, &str); 5] = [
         (|_| {}, "demo-voter-8", all, "is the leader, with a quorum"),
         (
@@ -539,14 +541,14 @@ fn a_promotion_is_unsupported_while_a_quorum_serves_or_could_return() {
             "without --abandon server.4",
         ),
         (
-            |world| [2, 3].into_iter().for_each(|id| world.network.stop(id)),
+            |world| [2, 3].into_iter().for_each(|id| world.zab().stop(id)),
             "demo-voter-8",
             all,
             "without --abandon server.1",
         ),
     ];
     for (fault, from, abandon, words) in cases {
-        let mut world = World::founded(&[(Voter, 3), (Standby, 2)]);
+        let mut world = Harness::founded(&[(Voter, 3), (Standby, 2)]);
         fault(&mut world);
         let refusal = promote(&mut world, from, abandon).unwrap();
         assert!(refusal.contains(words), "{refusal}");
@@ -555,8 +557,8 @@ fn a_promotion_is_unsupported_while_a_quorum_serves_or_could_return() {
 
 #[test]
 fn a_forced_promotion_fences_the_old_primary_until_it_has_been_a_standby() {
-    let mut world = World::founded(&[(Voter, 3), (Standby, 3)]);
-    world.network.isolate(0);
+    let mut world = Harness::founded(&[(Voter, 3), (Standby, 3)]);
+    world.zab().isolate(0);
     world.sites[1].spec().role = Voter;
     assert_eq!(
         promote(
@@ -568,7 +570,7 @@ fn a_forced_promotion_fences_the_old_primary_until_it_has_been_a_standby() {
     );
     world.rounds(40);
     assert_eq!(world.voters(), [9, 10, 11]);
-    world.network.isolated.clear();
+    world.zab().isolated.clear();
     world.rounds(20);
     let plan = world.look(0);
     check(
@@ -580,7 +582,7 @@ fn a_forced_promotion_fences_the_old_primary_until_it_has_been_a_standby() {
     check(&plan, READY, "False Fenced", "");
     assert!(plan.site.unwrap().status.fenced);
     assert_eq!(
-        (world.voters(), world.network.leaders().len()),
+        (world.voters(), world.zab().leaders().len()),
         (vec![9, 10, 11], 1)
     );
     for role in [Standby, Voter] {
@@ -592,8 +594,8 @@ fn a_forced_promotion_fences_the_old_primary_until_it_has_been_a_standby() {
 
 #[test]
 fn a_phase_of_peer_tls_waits_for_the_other_sites() {
-    let world = World::founded(&[(Voter, 1), (Voter, 2)]);
-    let (mut ensemble, mut observed) = (world.sites[0].ensemble(), surveyed(&world, 0));
+    let mut world = Harness::founded(&[(Voter, 1), (Voter, 2)]);
+    let (mut ensemble, mut observed) = (world.sites[0].ensemble(), surveyed(&mut world, 0));
     (ensemble.tls.peer, ensemble.tls.peer_phase) = (PeerTlsMode::Require, PeerTlsPhase::Prefer);
     assert!(
         lagging_elsewhere(&ensemble, &observed)

@@ -7,7 +7,6 @@ use k8s_openapi::api::core::v1::Secret;
 use rcgen::{CertifiedKey, generate_simple_self_signed};
 use serde_json::{Value, json};
 
-use super::clock;
 use super::cluster::Cluster;
 use super::store::{target, text};
 
@@ -16,7 +15,7 @@ const NAMES: &str = "made-up/names";
 
 impl Cluster {
     /// Issues a certificate for each `Certificate` resource whose Secret is missing or has different DNS names.
-    pub(super) fn follow_requests(&mut self) {
+    pub(crate) fn follow_requests(&mut self) {
         let requests: Vec<Value> = self.store.all("certificates").cloned().collect();
         for request in &requests {
             let name = text(request, "/spec/secretName").to_owned();
@@ -28,13 +27,13 @@ impl Cluster {
             }
             let secret = sign(&name, names);
             let target = target("apply", "secrets", &name);
-            self.store.apply(&target, secret, clock()).unwrap();
+            self.store.apply(&target, secret).unwrap();
         }
     }
 }
 
 /// Builds the Secret `name` with a self-signed certificate for the DNS names in `names`.
-pub(super) fn sign(name: &str, names: &Value) -> Value {
+pub(crate) fn sign(name: &str, names: &Value) -> Value {
     let hosts: Vec<String> = serde_json::from_value(names.clone()).unwrap();
     let CertifiedKey { cert, signing_key } = generate_simple_self_signed(hosts).unwrap();
     let fields = [

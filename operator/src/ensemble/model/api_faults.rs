@@ -5,7 +5,7 @@ use crate::seeded_rng::SeededRng;
 
 /// The outcome that the fault injector chooses for an API request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RequestOutcome {
+pub(crate) enum RequestOutcome {
     /// The request is executed and answered normally.
     Answered,
     /// The request is not executed and fails with this HTTP status.
@@ -20,7 +20,7 @@ pub(super) enum RequestOutcome {
 
 /// Chooses at random which API requests fail, and how.
 #[derive(Clone, Debug)]
-pub(super) struct ApiFaults {
+pub(crate) struct ApiFaults {
     dice: SeededRng,
     /// Percentage of requests that fail.
     percent: u64,
@@ -29,7 +29,7 @@ pub(super) struct ApiFaults {
 }
 
 impl ApiFaults {
-    pub(super) fn new(seed: u64, percent: u64) -> Self {
+    pub(crate) fn new(seed: u64, percent: u64) -> Self {
         let dice = SeededRng::new(seed);
         Self {
             dice,
@@ -38,7 +38,7 @@ impl ApiFaults {
         }
     }
 
-    pub(super) fn fate(&mut self, writes: bool) -> RequestOutcome {
+    pub(crate) fn fate(&mut self, writes: bool) -> RequestOutcome {
         if self.away > 0 {
             self.away -= 1;
             return RequestOutcome::Cut;

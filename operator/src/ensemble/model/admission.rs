@@ -1,12 +1,14 @@
 //! Admission control and field ownership of the fake API server. Rejections are worded like those of a real API server.
 
+use std::sync::Arc;
+
 use serde_json::{Value, json};
 
-use super::store::Store;
+use super::store::{Object, Store};
 use crate::calls::ApiCall;
 
 /// Checks an API request before it is executed, and returns a `Status` object if the request is rejected.
-pub(super) type AdmissionRule = fn(&ApiCall, &Value) -> Option<Value>;
+pub(crate) type AdmissionRule = fn(&ApiCall, &Value) -> Option<Value>;
 
 /// A manual edit, which makes `manager` the owner of the field at `pointer`.
 #[derive(Clone)]
@@ -19,23 +21,23 @@ struct Edit {
 
 /// The admission rules and field ownership that can make the fake API server reject a request.
 #[derive(Clone, Default)]
-pub(super) struct AdmissionControl {
+pub(crate) struct AdmissionControl {
     /// The rule that selects the requests to reject.
-    pub(super) refuses: Option<AdmissionRule>,
+    pub(crate) refuses: Option<AdmissionRule>,
     edits: Vec<Edit>,
     /// Whether the StatefulSet controller fails to create pods because its own requests are rejected.
-    pub(super) keeps_pods_away: bool,
+    pub(crate) keeps_pods_away: bool,
     /// Whether the StatefulSet controller is backing off after failures: it creates no pods until a StatefulSet is
     /// patched.
-    pub(super) backs_off: bool,
+    pub(crate) backs_off: bool,
     /// Whether the chart's admission policy, which keeps a migration's old pods from being recreated, is missing.
-    pub(super) lacks_fence: bool,
+    pub(crate) lacks_fence: bool,
     /// The pods that were submitted as dry runs.
-    pub(super) tried: Vec<Value>,
+    pub(crate) tried: Vec<Arc<Object>>,
 }
 
 /// Builds the `Status` object of a rejected request. Each cause is a field path and the reason why it is invalid.
-pub(super) fn refusal(code: u16, reason: &str, message: &str, causes: &[[&str; 2]]) -> Value {
+pub(crate) fn refusal(code: u16, reason: &str, message: &str, causes: &[[&str; 2]]) -> Value {
     let causes: Vec<Value> = causes
         .iter()
         .map(|[field, why]| json!({"reason": reason, "message": why, "field": field}))
@@ -48,7 +50,7 @@ pub(super) fn refusal(code: u16, reason: &str, message: &str, causes: &[[&str; 2
 
 impl AdmissionControl {
     /// Simulates a manual edit: sets the field at `pointer`, and makes `manager` its field manager.
-    pub(super) fn edit(
+    pub(crate) fn edit(
         &mut self,
         store: &mut Store,
         (resource, name): (&str, &str),
@@ -66,38 +68,9 @@ impl AdmissionControl {
         });
     }
 
-    /// Runs admission on a request. Returns `Err` with the `Status` of a rejection, `Ok` with the pod of an accepted
-    /// dry run, or `None` if the request should be executed.
-    pub(super) fn judge(
-        &mut self,
-        store: &Store,
-        target: &ApiCall,
-        query: &str,
-        body: &Value,
-    ) -> Option<Result<Value, Value>> {
-        if let Some(refusal) = self.refuses.and_then(|law| law(target, body)) {
-            return Some(Err(refusal));
-        }
-        if target.verb == "create" && target.resource == "pods" {
-            assert!(query.contains("dryRun=All"), "a pod is made: {query}");
-            let name = body["metadata"]["name"].as_str().unwrap_or_default();
-            if name.starts_with(super::old_ensemble::OLD) && !self.lacks_fence {
-                return Some(Err(refusal(
-                    403,
-                    "Forbidden",
-                    crate::api_error::FENCE_MESSAGE,
-                    &[],
-                )));
-            }
-            self.tried.push(body.clone());
-            return Some(Ok(body.clone()));
-        }
-        self.contested(store, target, query, body).map(Err)
-    }
-
     /// Returns a 409 Conflict if a server-side apply would overwrite manually edited fields. A forced apply succeeds
     /// instead, and takes over the ownership of those fields.
-    fn contested(
+    pub(super) fn contested(
         &mut self,
         store: &Store,
         target: &ApiCall,

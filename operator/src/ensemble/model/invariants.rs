@@ -1,0 +1,331 @@
+//! The safety invariants of a cluster, checked on the operator's writes and on their consequences.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::cluster::Cluster;
+use super::kubelet::Pod;
+use super::old_ensemble::OLD;
+use super::sets::{ordinals, split_ordinal};
+use super::settings::Settings;
+use super::store::{CLAIMS, Object, items, text};
+use super::tap;
+use super::volumes::{gib, requested_gib, voter_of};
+use super::zab::{OLD_BASE, Zab};
+use crate::calls::ApiCall;
+use crate::ensemble::membership::VOTER_ID_MAX;
+use crate::ensemble::plan::{RestartReason, Step};
+use crate::members::ConfigVersion;
+
+/// The history that the checks need.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Checks {
+    /// The uids of the claims that the user has deleted, and of the `ZkEnsemble`s deleted together with their volumes.
+    given_up: BTreeSet<String>,
+    /// The uids of the claims whose deletion has been checked.
+    checked: BTreeSet<String>,
+    /// The uids of the pods that were created while no `ZkEnsemble` had a recorded state.
+    pub(super) unfenced_pods: BTreeSet<String>,
+    /// The ready observers that the operator has restarted, by pod name, with the pod's uid and the desired count.
+    observers_away: BTreeMap<String, (String, usize)>,
+    /// The instance ids that bootstrap requests have named.
+    bootstrapped: BTreeSet<String>,
+    /// The number of changes that operators have made to anything but the status and their Lease.
+    pub(crate) changes_by_operators: u64,
+}
+
+impl Checks {
+    pub(super) fn note_user_deletion(&mut self, resource: &str, object: &Object, policy: &str) {
+        if resource == CLAIMS
+            || (object["spec"]["volumes"]["whenDeleted"] == "Delete" && policy != "Orphan")
+        {
+            self.given_up.insert(object.uid().to_owned());
+        }
+    }
+}
+
+impl Cluster {
+    /// Checks that a restart Event has the restarted pod as its `related` object. Otherwise the restarts of different
+    /// pods would count as repeats of one Event.
+    pub(super) fn check_event(zab: &mut Zab, event: &Value) {
+        let (note, pod) = (
+            text(event, "/note"),
+            event["related"]["name"].as_str().unwrap_or("no pod"),
+        );
+        zab.journal.record(format!("event: {note}"));
+        if note.starts_with("restarting ") && !note.contains(pod) {
+            zab.journal
+                .fail(format!("an event about {pod} says: {note}"));
+        }
+    }
+
+    /// Checks that `caller` holds the Lease for its disruptive `action`.
+    fn check_lease(&self, zab: &mut Zab, caller: &str, action: &str) {
+        zab.journal.record(format!("{caller} {action}"));
+        if caller != self.holder() {
+            zab.journal.fail(format!(
+                "{caller} {action}, and the Lease is with {:?}",
+                self.holder()
+            ));
+        }
+    }
+
+    /// Checks that a server is bootstrapped once, before the first election. A stale view excuses a late request.
+    pub(super) fn check_bootstrap(
+        &mut self,
+        zab: &mut Zab,
+        caller: &str,
+        id: u8,
+        instance_id: &str,
+    ) {
+        self.check_lease(zab, caller, &format!("bootstraps {id}"));
+        let is_repeated = !self.checks.bootstrapped.insert(instance_id.to_owned());
+        if (is_repeated || zab.is_founded) && !tap::was_paused() {
+            zab.journal.fail(format!(
+                "server {id} is bootstrapped twice, or after the first election"
+            ));
+        }
+    }
+
+    pub(super) fn check_delete_request(
+        &self,
+        zab: &mut Zab,
+        caller: &str,
+        target: &ApiCall,
+        options: &Value,
+    ) {
+        let (resource, name) = (&target.resource, target.name.as_deref().unwrap());
+        let action = format!("deletes {resource} {name}");
+        self.check_lease(zab, caller, &action);
+        if options["preconditions"]["uid"].is_null() {
+            zab.journal
+                .fail(format!("{caller} {action} without its uid"));
+        }
+        if resource == "statefulsets"
+            && name == self.voter_set()
+            && options["propagationPolicy"] != "Orphan"
+        {
+            zab.journal.fail(format!("{caller} {action} with its pods"));
+        }
+    }
+
+    /// Checks an operator's successful write or deletion.
+    pub(super) fn check_write(
+        &mut self,
+        zab: &mut Zab,
+        resource: &str,
+        before: Option<&Object>,
+        after: &Object,
+    ) {
+        if resource == "leases" || before.is_some_and(|before| std::ptr::eq(before, after)) {
+            return;
+        }
+        // A nudge only makes a controller or a kubelet retry.
+        let differs = |key: &str| {
+            before.is_some_and(|before| {
+                before["metadata"]["annotations"][key] != after["metadata"]["annotations"][key]
+            })
+        };
+        let is_nudge = differs("quorate.dev/retried-at") || differs("quorate.dev/config-refresh");
+        self.checks.changes_by_operators += u64::from(resource != "zkensembles" && !is_nudge);
+        let is_deletion =
+            after.is_terminating() && before.is_some_and(|before| !before.is_terminating());
+        match (resource, before) {
+            ("zkensembles", Some(before)) => {
+                self.check_status(zab, &before["status"], &after["status"])
+            }
+            ("statefulsets", _) if !is_deletion => self.check_set(zab, before, after),
+            ("pods", _) if is_deletion => self.check_restart(zab, after),
+            (CLAIMS, _) if is_deletion => self.check_claim_deletion(zab, after),
+            (CLAIMS, _) if requested_gib(after) < gib(text(after, "/status/capacity/storage")) => {
+                zab.journal.fail(format!("{} shrinks", after.name()));
+            }
+            _ => {}
+        }
+    }
+
+    /// Checks that a completed bootstrap stays complete, that the config version does not decrease, and that a forced
+    /// recovery is necessary.
+    fn check_status(&self, zab: &mut Zab, before: &Value, after: &Value) {
+        if summary(before) != summary(after) {
+            zab.journal
+                .record(format!("status {}: {}", self.site, summary(after)));
+        }
+        let is_formed = |status: &Value| status["formation"]["complete"] == true;
+        let version = |status| ConfigVersion::parse(text(status, "/membership/version"));
+        if (is_formed(before) && !is_formed(after)) || version(after) < version(before) {
+            zab.journal.fail(format!("the status goes back to {after}"));
+        }
+        if is_formed(before) && after["recovery"]["config"] != before["recovery"]["config"] {
+            match self.ensemble()["spec"]["site"].is_null() {
+                true => zab.note_recovery(split_ordinal(text(after, "/recovery/from")).1 + 1),
+                false => zab.is_forced = true,
+            }
+        }
+    }
+
+    /// Checks that a StatefulSet keeps its claim templates, which are immutable, and the pods of the voters.
+    fn check_set(&self, zab: &mut Zab, before: Option<&Object>, after: &Object) {
+        let (name, kept) = (after.name(), ordinals(after));
+        if before.is_some_and(|before| {
+            before["spec"]["volumeClaimTemplates"] != after["spec"]["volumeClaimTemplates"]
+        }) {
+            zab.journal
+                .fail(format!("the claim templates of {name} change"));
+        }
+        let dropped = before.into_iter().flat_map(|before| ordinals(before));
+        for id in dropped
+            .filter(|ordinal| !kept.contains(ordinal))
+            .map(|ordinal| ordinal + 1)
+        {
+            zab.journal
+                .record(format!("the operator drops {name}-{}", id - 1));
+            if name == OLD {
+                zab.note_stop(OLD_BASE + id);
+            } else if name == self.voter_set() && self.is_recorded() && zab.is_needed(id) {
+                zab.journal
+                    .fail(format!("the pod of voter {id} is scaled away"));
+            }
+        }
+    }
+
+    /// Whether an operator has accepted the `ZkEnsemble` and recorded its state.
+    pub(crate) fn is_recorded(&self) -> bool {
+        !self.ensemble()["status"]["formation"].is_null()
+    }
+
+    /// Checks that restarts take away at most one voter, and one in four observers.
+    fn check_restart(&mut self, zab: &mut Zab, object: &Object) {
+        let (Some(pod), planned) = (self.pods.get(object.name()), tap::planned()) else {
+            return;
+        };
+        let step = planned
+            .as_ref()
+            .and_then(|planned| planned.plan.step.as_ref());
+        // A forced promotion takes the site's servers out of the old ensemble, even if they have rejoined it.
+        if !(zab.is_forced
+            && matches!(
+                step,
+                Some(Step::Restart {
+                    reason: RestartReason::Recovering,
+                    ..
+                })
+            ))
+        {
+            zab.note_stop(pod.server_id);
+        }
+        if pod.server_id <= VOTER_ID_MAX || !pod.is_ready || zab.leader_of(pod.server_id).is_none()
+        {
+            return;
+        }
+        let groups = planned
+            .iter()
+            .flat_map(|planned| &planned.ensemble.observers.groups);
+        let wanted = self
+            .wanted("observers")
+            .max(groups.map(|group| usize::from(group.replicas)).sum());
+        let entry = (pod.uid.clone(), wanted);
+        self.note_observers_back(zab);
+        let away = &mut self.checks.observers_away;
+        away.insert(object.name().to_owned(), entry);
+        if away
+            .values()
+            .all(|(_, wanted)| away.len() > (wanted / 4).max(1))
+        {
+            zab.journal
+                .fail(format!("the observers {:?} are away at once", away.keys()));
+        }
+    }
+
+    /// Stops counting an observer as away once it is ready again or no longer wanted.
+    pub(super) fn note_observers_back(&mut self, zab: &Zab) {
+        self.checks.observers_away.retain(|name, (uid, _)| {
+            let (set, ordinal) = split_ordinal(name);
+            let is_wanted = self
+                .store
+                .get("statefulsets", set)
+                .is_some_and(|set| ordinals(set).contains(&ordinal));
+            let is_back = self
+                .pods
+                .get(name)
+                .is_some_and(|pod| pod.is_ready && pod.uid != *uid);
+            is_wanted && !is_back && !zab.leaders().is_empty()
+        });
+    }
+
+    /// Checks that a voter's claim is deleted only by the user, or for the event that a retention policy names.
+    pub(super) fn check_claim_deletion(&mut self, zab: &mut Zab, claim: &Object) {
+        let id =
+            voter_of(claim.name()).filter(|_| self.checks.checked.insert(claim.uid().to_owned()));
+        let Some(id) = id else { return };
+        let mut uids = claim
+            .owners()
+            .iter()
+            .map(|owner| text(owner, "/uid"))
+            .chain([claim.uid()]);
+        let is_given_up = uids.any(|uid| self.checks.given_up.contains(uid));
+        let deletes_removed = tap::planned().map_or_else(
+            || self.ensemble()["spec"]["volumes"]["whenScaled"] == "Delete",
+            |planned| planned.ensemble.volumes.when_scaled == quorate_crd::Retention::Delete,
+        );
+        if !is_given_up && (!deletes_removed || zab.is_needed(id)) {
+            zab.journal.fail(format!(
+                "{} is deleted, although the user did not ask for that",
+                claim.name()
+            ));
+        }
+    }
+
+    /// Gives up the guarantees for writes if the user's deletions destroy more volumes than the ensemble can spare.
+    pub(super) fn note_volume_loss(&self, zab: &mut Zab, id: u8) {
+        if (zab.config().voters.contains(&id) || zab.is_reconfiguring()) && !zab.may_lose(id) {
+            zab.journal
+                .record(format!("{} has lost too many volumes", self.name));
+            zab.is_forced = true;
+        }
+    }
+
+    /// Checks that a pod whose server has run is never given a `zoo.cfg` with which it cannot start again.
+    pub(super) fn check_failed_start(zab: &mut Zab, pod: &Pod, settings: &Settings, why: &str) {
+        if pod.settings.is_some() && settings.get("editedByHand").is_none() {
+            zab.journal.fail(format!(
+                "a bad change has reached server {} without a rollout: {why}",
+                pod.server_id
+            ));
+        }
+    }
+
+    /// Checks that a server dials no pod of an ensemble with another namespace or name.
+    pub(super) fn check_peers(&self, zab: &mut Zab, id: u8) {
+        let domain = |service: &str| format!(".{service}.{}.svc.cluster.local", self.namespace);
+        let own = [
+            domain(&format!("{}-peers", self.name)),
+            domain(OLD),
+            ".example".to_owned(),
+        ];
+        let mut hosts = zab.servers[&id]
+            .disk
+            .config
+            .server_lines()
+            .map(|line| line.host());
+        if let Some(host) = hosts.find(|host| !own.iter().any(|domain| host.ends_with(domain))) {
+            zab.journal.fail(format!(
+                "server {id} of a copy dials the original at {host}"
+            ));
+        }
+    }
+}
+
+/// Describes a status for the journal.
+fn summary(status: &Value) -> String {
+    let conditions = items(&status["conditions"]).iter();
+    let shown = conditions.filter(|c| c["type"] == "Ready" || c["type"] == "Degraded");
+    let reasons: Vec<&str> = shown.map(|condition| text(condition, "/reason")).collect();
+    format!(
+        "{}, voters {}, moved {}",
+        reasons.join("/"),
+        status["membership"]["voters"],
+        status["migration"]["moved"]
+    )
+}

@@ -1,0 +1,221 @@
+//! An implementation of `Members`, the operator's client interface to servers, that talks to the simulated servers.
+
+use std::net::{IpAddr, SocketAddr};
+
+use quorate_admin::BackupPage;
+use quorate_admin::site::{RegistryWrite, Survey, SurveyRequest};
+use quorate_crd::SiteServerState;
+
+use super::cluster::Cluster;
+use super::zab::Zab;
+use super::{World, clock, tap};
+use crate::ensemble::plan::Plan;
+use crate::members::{
+    BootstrapRequest, Credential, MemberCallError, MemberCommandError, MemberReport, Members,
+    MembershipChange, OldReport, VoteRequest,
+};
+
+/// Journal entry for a server that rejects the operator's credential.
+pub(crate) const NOT_AUTHORIZED: &str = "the operator is not authorized";
+
+/// One operator's client for the simulated servers.
+pub(crate) struct FakeMembers {
+    pub(crate) world: World,
+    pub(crate) caller: String,
+}
+
+/// Returns the key of the server at a fake pod IP, which is the address's last octet.
+fn id_of(ip: IpAddr) -> u8 {
+    match ip {
+        IpAddr::V4(ip) => ip.octets()[3],
+        IpAddr::V6(_) => 0,
+    }
+}
+
+fn down() -> MemberCallError {
+    quorate_admin::http::ExchangeError::Connect(std::io::ErrorKind::ConnectionRefused.into()).into()
+}
+
+impl Cluster {
+    /// Whether a server accepts one of the passwords in the operator's `credential`.
+    pub(crate) fn knows(&self, id: u8, credential: &Credential) -> bool {
+        let digest = self
+            .pod(id)
+            .and_then(|pod| pod.setting("quorate.operatorDigest"));
+        credential
+            .passwords_and_digests()
+            .iter()
+            .any(|[_, known]| digest == Some(known))
+    }
+}
+
+/// Returns the server whose vote a site's plan moves. Dropping an absent voter does not count: it waits for no other.
+fn moved_vote(plan: &Plan) -> Option<u8> {
+    let (joining, leaving) = plan.step.as_ref()?.moved_votes();
+    let mut servers = plan
+        .site
+        .as_ref()?
+        .status
+        .sites
+        .iter()
+        .flat_map(|site| &site.servers);
+    let was_present = |id| {
+        servers.any(|server| server.server_id == id && server.state == SiteServerState::InSync)
+    };
+    let moved = joining.or(leaving.filter(|id| plan.members.voters.contains(id)));
+    moved.filter(|_| leaving.is_none_or(was_present))
+}
+
+impl FakeMembers {
+    /// Authenticates to the server at `ip`, and lets it execute `request`.
+    async fn command<T>(
+        &self,
+        (call, ip, credential): (&str, IpAddr, &Credential),
+        request: impl FnOnce(&mut Cluster, &mut Zab, u8) -> Result<T, String>,
+    ) -> Result<T, MemberCommandError> {
+        tap::before_call(call).await;
+        self.world.with(|cluster, zab| {
+            let id = id_of(ip);
+            cluster.report(zab, id).ok_or_else(down)?;
+            if !cluster.knows(id, credential) {
+                zab.journal.record(format!("{NOT_AUTHORIZED} at {id}"));
+                return Err(MemberCommandError::Refused("Not authorized".to_owned()));
+            }
+            cluster.checks.changes_by_operators += u64::from(call != "survey-sites");
+            request(cluster, zab, id).map_err(MemberCommandError::Refused)
+        })
+    }
+}
+
+impl Members for FakeMembers {
+    async fn fetch_status(&self, ip: IpAddr) -> Result<MemberReport, MemberCallError> {
+        tap::before_call("ask-server").await;
+        self.world.with(|cluster, zab| {
+            let is_silent = cluster.silent_percent > 0 && zab.dice.percent(cluster.silent_percent);
+            cluster
+                .report(zab, id_of(ip))
+                .filter(|_| !is_silent)
+                .ok_or_else(down)
+        })
+    }
+
+    async fn bootstrap(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: BootstrapRequest<'_>,
+    ) -> Result<(), MemberCommandError> {
+        self.command(("form-server", ip, credential), |cluster, zab, id| {
+            cluster.check_bootstrap(zab, &self.caller, id, request.instance_id);
+            zab.bootstrap(id, request)
+        })
+        .await
+    }
+
+    async fn fetch_backup_status(&self, ip: IpAddr) -> Result<BackupPage, MemberCallError> {
+        self.world.zab().leader_of(id_of(ip)).ok_or_else(down)?;
+        Ok(BackupPage {
+            archived_at: Some(clock()),
+            ..BackupPage::default()
+        })
+    }
+
+    async fn fetch_old_status(&self, address: SocketAddr) -> Result<OldReport, MemberCallError> {
+        tap::before_call("ask-old-server").await;
+        let page = self
+            .world
+            .zab()
+            .status(id_of(address.ip()))
+            .ok_or_else(down)?;
+        Ok(OldReport {
+            mode: page.serving.then_some(page.role),
+            version: Some("3.9.7".to_owned()),
+            conf: None,
+        })
+    }
+
+    async fn move_vote(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: VoteRequest<'_>,
+    ) -> Result<(), MemberCommandError> {
+        self.command(("move-vote", ip, credential), |_, zab, id| {
+            zab.journal.record(format!(
+                "{} sends {:?} to {id}",
+                self.caller, request.action
+            ));
+            zab.move_vote(id, request)
+        })
+        .await
+    }
+
+    async fn reconfigure(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        change: &MembershipChange,
+    ) -> Result<(), MemberCommandError> {
+        let is_committed = self.command(("reconfigure-server", ip, credential), |_, zab, id| {
+            zab.journal
+                .record(format!("{} asks for {change:?}", self.caller));
+            let is_committed = zab.reconfigure(id, change)?;
+            let moved = tap::planned().and_then(|planned| moved_vote(&planned.plan));
+            if let Some(id) = moved.filter(|id| zab.leader_of(*id).is_some()) {
+                zab.check_none_away(id, &format!("the vote of server {id} moves"));
+            }
+            Ok(is_committed)
+        });
+        is_committed
+            .await?
+            .then_some(())
+            .ok_or_else(|| down().into())
+    }
+
+    /// The server reads the registry first, and the other servers may change before it asks them.
+    async fn survey(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: SurveyRequest,
+    ) -> Result<Survey, MemberCommandError> {
+        let call = ("survey-sites", ip, credential);
+        let registry = self
+            .command(call, |_, zab, id| Ok(zab.registry(id)))
+            .await?;
+        let survey = self.command(call, |_, zab, id| {
+            zab.survey(id, request.check_reachability)
+        });
+        Ok(Survey {
+            registry,
+            ..survey.await?
+        })
+    }
+
+    async fn write_registry(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        write: &RegistryWrite,
+    ) -> Result<(), MemberCommandError> {
+        self.command(("write-registry", ip, credential), |_, zab, id| {
+            zab.write_registry(id, write)?;
+            zab.journal
+                .record(format!("{id} writes the lease {:?}", write.registry.lease));
+            Ok(())
+        })
+        .await
+    }
+
+    async fn transfer_leadership(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        target: u8,
+    ) -> Result<(), MemberCommandError> {
+        self.command(("transfer-leadership", ip, credential), |_, zab, id| {
+            zab.transfer(id, target)
+        })
+        .await
+    }
+}

@@ -1,0 +1,166 @@
+//! The StatefulSet controller, for `OnDelete` and `Parallel`: adoption, scaling, claims and their retention policies.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Range;
+
+use serde_json::{Value, json};
+
+use super::cluster::Cluster;
+use super::store::{CLAIMS, Object, add_metadata, items, retain_metadata, target, text};
+use super::volumes::PROTECTION;
+use super::zab::Zab;
+
+/// Returns the ordinals of the pods that a StatefulSet asks for.
+pub(super) fn ordinals(set: &Value) -> Range<u8> {
+    let number = |value: &Value| u8::try_from(value.as_u64().unwrap_or(0)).unwrap();
+    let start = number(&set["spec"]["ordinals"]["start"]);
+    start..start + number(&set["spec"]["replicas"])
+}
+
+/// Splits the name of a pod or a claim into its prefix and its ordinal.
+pub(super) fn split_ordinal(name: &str) -> (&str, u8) {
+    let (prefix, ordinal) = name.rsplit_once('-').unwrap();
+    (prefix, ordinal.parse().unwrap())
+}
+
+fn controller_reference(kind: &str, owner: &Object) -> Value {
+    let version = if kind == "Pod" { "v1" } else { "apps/v1" };
+    json!({"apiVersion": version, "kind": kind, "name": owner.name(), "uid": owner.uid(), "controller": true})
+}
+
+fn claim_name(template: &Value, pod: &str) -> String {
+    format!("{}-{pod}", text(template, "/metadata/name"))
+}
+
+impl Cluster {
+    /// Runs the controller, which handles each pod with the probability `percent`.
+    pub(super) fn run_sets(&mut self, zab: &mut Zab, percent: u64) {
+        for set in self.store.list("statefulsets") {
+            if set.is_terminating() {
+                continue;
+            }
+            let (revision, wanted) = (self.update_revision(&set), ordinals(&set));
+            for pod in self.store.list("pods") {
+                let (prefix, ordinal) = split_ordinal(pod.name());
+                if prefix == set.name() && zab.dice.percent(percent) {
+                    self.manage_pod(&set, &pod, wanted.contains(&ordinal));
+                }
+            }
+            for ordinal in wanted {
+                let name = format!("{}-{ordinal}", set.name());
+                let is_stuck = self.laws.keeps_pods_away || self.laws.backs_off;
+                if self.store.get("pods", &name).is_none() && !is_stuck && zab.dice.percent(percent)
+                {
+                    self.create_pod(&set, &name, &revision);
+                }
+            }
+        }
+    }
+
+    fn update_revision(&mut self, set: &Object) -> String {
+        let generation = &set["metadata"]["generation"];
+        if set["status"]["observedGeneration"] == *generation {
+            return text(set, "/status/updateRevision").to_owned();
+        }
+        let mut hasher = DefaultHasher::new();
+        set["spec"]["template"].hash(&mut hasher);
+        let revision = format!("{:x}", hasher.finish());
+        let status =
+            json!({"replicas": 0, "observedGeneration": generation, "updateRevision": revision});
+        self.store
+            .change("statefulsets", set.name(), |set| set["status"] = status);
+        revision
+    }
+
+    fn manage_pod(&mut self, set: &Object, pod: &Object, is_wanted: bool) {
+        match pod.owners().first() {
+            Some(owner) if owner["uid"] == set.uid() => {}
+            None if !pod.is_terminating() => {
+                let owner = controller_reference("StatefulSet", set);
+                self.store.change("pods", pod.name(), |pod| {
+                    add_metadata(pod, "ownerReferences", owner)
+                });
+            }
+            Some(_) | None => return,
+        }
+        self.apply_retention(set, pod, is_wanted);
+        if !is_wanted {
+            self.store.delete_with("pods", pod.name(), "Background");
+        }
+    }
+
+    /// Makes the set or the surplus pod the owner of the pod's claims, if the garbage collector is to delete them.
+    fn apply_retention(&mut self, set: &Object, pod: &Object, is_wanted: bool) {
+        let deletes =
+            |event: &str| set["spec"]["persistentVolumeClaimRetentionPolicy"][event] == "Delete";
+        let owner = match deletes("whenScaled") && !is_wanted {
+            true => Some(controller_reference("Pod", pod)),
+            false => deletes("whenDeleted").then(|| controller_reference("StatefulSet", set)),
+        };
+        let is_ours =
+            |reference: &Value| reference["uid"] == set.uid() || reference["uid"] == pod.uid();
+        for template in items(&set["spec"]["volumeClaimTemplates"]) {
+            let name = claim_name(template, pod.name());
+            let claim = self.store.object(CLAIMS, &name);
+            if claim
+                .is_some_and(|claim| claim.owners().iter().find(|r| is_ours(r)) != owner.as_ref())
+            {
+                self.store.change(CLAIMS, &name, |claim| {
+                    retain_metadata(claim, "ownerReferences", |reference| !is_ours(reference));
+                    if let Some(owner) = owner.clone() {
+                        add_metadata(claim, "ownerReferences", owner);
+                    }
+                });
+            }
+        }
+    }
+
+    /// Creates a pod with its claims, unless admission refuses one or a claim is about to disappear.
+    fn create_pod(&mut self, set: &Object, name: &str, revision: &str) {
+        let mut pod = set["spec"]["template"].clone();
+        let mut volumes = items(&pod["spec"]["volumes"]).to_vec();
+        for template in items(&set["spec"]["volumeClaimTemplates"]) {
+            let claim = claim_name(template, name);
+            let is_usable = match self.store.object(CLAIMS, &claim) {
+                Some(claim) => {
+                    !claim.is_terminating()
+                        && claim.owners().iter().all(|owner| owner["kind"] != "Pod")
+                }
+                None => {
+                    let mut object = template.clone();
+                    object["metadata"]["finalizers"] = json!([PROTECTION]);
+                    object["spec"]["storageClassName"] = json!("standard");
+                    self.create_admitted(CLAIMS, &claim, object)
+                }
+            };
+            if !is_usable {
+                return;
+            }
+            volumes.push(json!({"name": template["metadata"]["name"], "persistentVolumeClaim": {"claimName": claim}}));
+        }
+        pod["metadata"]["labels"]["controller-revision-hash"] = json!(revision);
+        pod["metadata"]["ownerReferences"] = json!([controller_reference("StatefulSet", set)]);
+        pod["spec"]["volumes"] = Value::Array(volumes);
+        pod["spec"]["nodeName"] = json!(format!("node-{}", split_ordinal(name).1 % 3));
+        self.create_admitted("pods", name, pod);
+    }
+
+    /// Creates an object in the cluster's namespace. Returns false if it exists or admission refuses it.
+    pub(crate) fn create_admitted(
+        &mut self,
+        resource: &str,
+        name: &str,
+        mut object: Value,
+    ) -> bool {
+        object["metadata"]["name"] = json!(name);
+        object["metadata"]["namespace"] = json!(self.namespace);
+        let admitted = self.admit(&target("create", resource, name), &object).ok();
+        let Some(Ok(created)) = admitted.map(|()| self.store.create(resource, object)) else {
+            return false;
+        };
+        if resource == "pods" && !self.is_recorded() {
+            self.checks.unfenced_pods.insert(created.uid().to_owned());
+        }
+        true
+    }
+}

@@ -1,0 +1,343 @@
+//! An abstract model of Zab: each server's disk, process and leader, and the acknowledged transactions.
+//!
+//! It covers partially replicated proposals, reconfigurations, lost disks, observers, partitions between sites, servers
+//! that fence themselves, Apache servers that ignore reconfigurations, and the votes of a migration. An election and a
+//! synchronization are atomic.
+//!
+//! Servers are keyed by their ids. The old server of a migration shares its id with a new one, so its key is `OLD_BASE`
+//! plus the id.
+
+mod admin;
+mod invariants;
+mod protocol;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_admin::site::VersionedRegistry;
+
+use super::journal::Journal;
+use super::now_s;
+use crate::ensemble::membership::Membership;
+use crate::seeded_rng::SeededRng;
+
+/// Offset of the keys of a migration's old servers. No test has an observer in this range.
+pub(crate) const OLD_BASE: u8 = 200;
+
+/// The epoch of the transactions in the backup from which an ensemble can start.
+pub(crate) const BACKUP_EPOCH: u32 = 7;
+
+/// The implementation of a server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Kind {
+    #[default]
+    Quorate,
+    /// An Apache server. `is_dynamic` is `reconfigEnabled`, and `shows_config` says whether it answers `conf`.
+    Apache {
+        is_dynamic: bool,
+        shows_config: bool,
+    },
+}
+
+/// A transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Entry {
+    pub(crate) zxid: u64,
+    /// Tells apart the transactions that different histories have under one zxid.
+    serial: u32,
+}
+
+/// The persistent state of a server.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Disk {
+    pub(crate) log: Vec<Entry>,
+    /// The last epoch whose start the server acknowledged.
+    pub(crate) epoch: u32,
+    /// Whether the disk still holds everything that the server has acknowledged.
+    pub(crate) is_whole: bool,
+    /// The latest committed config that the server knows.
+    pub(crate) config: Membership,
+    /// A config in the log that is not committed, as far as the server knows.
+    pub(crate) proposed: Option<Membership>,
+    /// The server refuses to start with any other `quorate.ensembleId`.
+    pub(crate) ensemble_id: Option<String>,
+    registry: Option<VersionedRegistry>,
+    /// Whether a restored backup waits for the bootstrap request.
+    has_backup: bool,
+    /// Whether the server has taken over the vote of an old server.
+    pub(crate) has_moved_vote: bool,
+}
+
+impl Disk {
+    pub(crate) fn zxid(&self) -> u64 {
+        self.log.last().map_or(0, |entry| entry.zxid)
+    }
+
+    /// Returns the key by which an election compares histories.
+    pub(crate) fn history(&self) -> (u32, u64) {
+        (self.epoch, self.zxid())
+    }
+}
+
+/// The settings that determine a server's part in the protocol.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Launch {
+    /// The site, or the group of machines, in which the server runs.
+    pub(crate) site: usize,
+    /// The member list in `zoo.cfg`.
+    pub(crate) list: Membership,
+    pub(crate) is_observer: bool,
+    /// Whether the server asks the others for their configs, as the servers of a site do.
+    pub(crate) compares_configs: bool,
+    /// The member lines that complete the server's migration; empty without one.
+    pub(crate) migrates_to: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Process {
+    instance: u32,
+    started_s: i64,
+    /// The highest spec generation in a migration request, and the one for which the old server may start.
+    generation: i64,
+    released: Option<i64>,
+}
+
+/// A server, whether or not it runs.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Server {
+    pub(crate) kind: Kind,
+    pub(crate) disk: Disk,
+    launch: Launch,
+    process: Option<Process>,
+    /// The leader under which the server serves.
+    leader: Option<u8>,
+}
+
+impl Server {
+    fn is_static(&self) -> bool {
+        matches!(
+            self.kind,
+            Kind::Apache {
+                is_dynamic: false,
+                ..
+            }
+        )
+    }
+
+    fn is_migrating(&self) -> bool {
+        let mut lines = self.launch.migrates_to.iter();
+        !self.launch.migrates_to.is_empty()
+            && !lines.any(|line| self.disk.config.lines.contains(line))
+    }
+
+    /// Takes `config` as committed if it is newer than the server's own.
+    fn adopt(&mut self, config: &Membership) {
+        let own = &self.disk.config;
+        if own.voters.is_empty() || (!self.is_static() && config.version > own.version) {
+            self.disk.config = config.clone();
+            self.disk
+                .proposed
+                .take_if(|proposed| proposed.version <= config.version);
+        }
+    }
+}
+
+/// All servers and the network between them.
+#[derive(Clone, Debug)]
+pub(crate) struct Zab {
+    pub(crate) servers: BTreeMap<u8, Server>,
+    /// The sites that are cut off from all others.
+    pub(crate) isolated: BTreeSet<usize>,
+    /// The servers whose election port fails the reachability test.
+    pub(crate) closed_ports: BTreeSet<u8>,
+    /// The probability that a proposal, or the commit of a config, reaches a follower.
+    pub(crate) reach_percent: u64,
+    /// Whether a person has given up writes, by forcing a promotion or by deleting too many volumes. There may then be
+    /// two leaders until one is fenced.
+    pub(crate) is_forced: bool,
+    pub(crate) acknowledged: Vec<Entry>,
+    /// The source of all random choices in the world.
+    pub(crate) dice: SeededRng,
+    pub(crate) journal: Journal,
+    /// The ids of the in-sync voters that an operator has stopped and that are not back, with their former instances.
+    away: BTreeMap<u8, u32>,
+    /// The server from which a forced recovery continues, until it is elected.
+    survivor: Option<u8>,
+    /// The last number given to a process or a transaction.
+    serial: u32,
+    pub(crate) is_founded: bool,
+}
+
+impl Zab {
+    pub(super) fn new() -> Self {
+        Self {
+            servers: BTreeMap::new(),
+            isolated: BTreeSet::new(),
+            closed_ports: BTreeSet::new(),
+            reach_percent: 100,
+            is_forced: false,
+            acknowledged: Vec::new(),
+            dice: SeededRng::new(1),
+            journal: Journal::default(),
+            away: BTreeMap::new(),
+            survivor: None,
+            serial: 0,
+            is_founded: false,
+        }
+    }
+
+    /// Returns a server, which has an empty disk if it is new.
+    pub(crate) fn server(&mut self, id: u8) -> &mut Server {
+        self.servers.entry(id).or_default()
+    }
+
+    /// Starts a new process for a server.
+    pub(crate) fn start(&mut self, id: u8, launch: Launch) {
+        self.stop(id);
+        self.serial += 1;
+        let process = Process {
+            instance: self.serial,
+            started_s: now_s(),
+            generation: 0,
+            released: None,
+        };
+        let server = self.server(id);
+        // Only a server that has had a leader has stored a config.
+        if server.disk.epoch == 0 && !launch.list.voters.is_empty() {
+            server.disk.config = Membership::default();
+        }
+        server.adopt(&launch.list);
+        server.disk.is_whole |= server.kind != Kind::Quorate;
+        (server.process, server.launch) = (Some(process), launch);
+        self.check_vote_is_unique(id);
+    }
+
+    /// Starts a new process with the settings of the last one.
+    pub(crate) fn restart(&mut self, id: u8) {
+        self.start(id, self.servers[&id].launch.clone());
+    }
+
+    /// Lets a server that has no member list read `list` from its `zoo.cfg`.
+    pub(super) fn reread(&mut self, id: u8, list: &Membership) {
+        if self.server(id).disk.config.voters.is_empty() {
+            self.server(id).adopt(list);
+        }
+    }
+
+    pub(crate) fn stop(&mut self, id: u8) {
+        if self.runs(id) {
+            self.server(id).process = None;
+            self.drop_broken_links();
+        }
+    }
+
+    /// Restores a backup onto an empty disk.
+    pub(super) fn restore_backup(&mut self, id: u8) {
+        let disk = &mut self.server(id).disk;
+        disk.has_backup = disk.epoch == 0;
+    }
+
+    /// Stops a server and destroys its disk. After the last disk with data, a new ensemble may be founded.
+    pub(crate) fn erase(&mut self, id: u8) {
+        self.stop(id);
+        self.servers.remove(&id);
+        if self
+            .servers
+            .values()
+            .all(|s| s.disk.epoch == 0 || s.launch.is_observer)
+        {
+            self.acknowledged.clear();
+            self.away.clear();
+            (self.is_founded, self.is_forced) = (false, false);
+        }
+    }
+
+    /// Stops all servers, and gives them the disks that they had in `snapshot`.
+    pub(crate) fn roll_back(&mut self, snapshot: &Self) {
+        self.servers.clone_from(&snapshot.servers);
+        self.servers.retain(|_, server| !server.launch.is_observer);
+        for server in self.servers.values_mut() {
+            (server.process, server.leader) = (None, None);
+        }
+        self.acknowledged.clone_from(&snapshot.acknowledged);
+        self.survivor = snapshot.survivor;
+        self.away.clear();
+        (self.is_founded, self.is_forced) = (snapshot.is_founded, snapshot.is_forced);
+    }
+
+    /// Replaces `from` with `to` in the member lines of every server, as a user who edits the files does.
+    pub(crate) fn edit_lines(&mut self, from: &str, to: &str) {
+        for server in self.servers.values_mut() {
+            let lines = &mut server.disk.config.lines;
+            *lines = lines.iter().map(|line| line.replace(from, to)).collect();
+        }
+    }
+
+    /// Cuts `site` off from the others.
+    pub(crate) fn isolate(&mut self, site: usize) {
+        self.isolated.insert(site);
+        self.drop_broken_links();
+    }
+
+    pub(crate) fn runs(&self, id: u8) -> bool {
+        self.servers
+            .get(&id)
+            .is_some_and(|server| server.process.is_some())
+    }
+
+    pub(crate) fn leader_of(&self, id: u8) -> Option<u8> {
+        self.servers.get(&id)?.leader
+    }
+
+    pub(crate) fn leaders(&self) -> BTreeSet<u8> {
+        self.servers
+            .values()
+            .filter_map(|server| server.leader)
+            .collect()
+    }
+
+    /// Returns the newest committed config on any disk.
+    pub(crate) fn config(&self) -> Membership {
+        let disks = self.servers.values().map(|server| &server.disk);
+        let newest =
+            disks.max_by_key(|disk| (disk.config.version, disk.epoch, disk.config.voters.len()));
+        newest.map(|disk| disk.config.clone()).unwrap_or_default()
+    }
+
+    /// Returns the registry in the tree of a server.
+    pub(crate) fn registry(&self, id: u8) -> Option<VersionedRegistry> {
+        self.servers.get(&id)?.disk.registry.clone()
+    }
+
+    /// Returns the id under which a server's vote counts, in any config that lists that id.
+    fn vote_of(&self, key: u8) -> Option<u8> {
+        let server = self.servers.get(&key)?;
+        let abstains =
+            server.launch.is_observer || (server.is_migrating() && !server.disk.has_moved_vote);
+        (!abstains).then_some(key % OLD_BASE)
+    }
+
+    fn has_quorum(&self, config: &Membership, present: &BTreeSet<u8>) -> bool {
+        let votes = present.iter().filter_map(|key| self.vote_of(*key));
+        votes.filter(|id| config.voters.contains(id)).count() >= config.quorum()
+    }
+
+    fn is_voter_in(&self, config: &Membership, key: u8) -> bool {
+        self.vote_of(key)
+            .is_some_and(|id| config.voters.contains(&id))
+    }
+
+    fn are_connected(&self, a: u8, b: u8) -> bool {
+        let site = |id: u8| self.servers[&id].launch.site;
+        let is_open = |id: u8| !self.isolated.contains(&site(id));
+        self.runs(a) && self.runs(b) && (site(a) == site(b) || (is_open(a) && is_open(b)))
+    }
+
+    /// Returns the servers that serve under `leader`, including the leader.
+    fn followers(&self, leader: u8) -> BTreeSet<u8> {
+        let servers = self.servers.iter();
+        servers
+            .filter(|(_, server)| server.leader == Some(leader))
+            .map(|(id, _)| *id)
+            .collect()
+    }
+}

@@ -1,0 +1,282 @@
+//! The admin API of the modelled servers. An error is the message of a refusal.
+
+use std::collections::BTreeMap;
+
+use quorate_admin::site::{
+    Answer, ExternalStatus, RegistryWrite, Survey, SurveyedServer, VersionedRegistry,
+};
+use quorate_admin::status::{ConfigPage, LearnerPage, MigrationPage, StatusPage};
+
+use super::{BACKUP_EPOCH, Entry, Kind, OLD_BASE, Zab, now_s};
+use crate::ensemble::membership::ServerLine;
+use crate::ensemble::model::settings::membership;
+use crate::members::{BootstrapRequest, MemberReport, MembershipChange, VoteAction, VoteRequest};
+
+/// The zxid of the only transaction in the backup.
+const BACKUP_ZXID: u64 = (BACKUP_EPOCH as u64) << 32 | 1;
+
+impl Zab {
+    /// Returns the status report of the server `id`; `None` while it does not run.
+    pub(crate) fn report(&self, id: u8) -> Option<MemberReport> {
+        Some(self.status(id)?.try_into().unwrap())
+    }
+
+    pub(crate) fn status(&self, id: u8) -> Option<StatusPage<u8>> {
+        let server = self.servers.get(&id)?;
+        let (process, disk) = (server.process?, &server.disk);
+        let role = match server.leader {
+            None => "looking",
+            Some(leader) if leader == id => "leader",
+            Some(_) if self.vote_of(id).is_none() => "observer",
+            Some(_) if server.kind != Kind::Quorate && !self.is_voter_in(&disk.config, id) => {
+                "observer"
+            }
+            Some(_) => "follower",
+        };
+        let learners = self.followers(id).into_iter().filter(|other| *other != id);
+        let learner = |key| LearnerPage {
+            server_id: self.vote_of(key).unwrap_or(key),
+            voter: self.is_voter_in(&disk.config, key),
+            synced: true,
+            ..LearnerPage::default()
+        };
+        Some(StatusPage {
+            server_id: id,
+            instance_id: process.instance.to_string(),
+            ensemble_id: disk.ensemble_id.clone(),
+            restored: disk.has_backup.then(|| format!("{BACKUP_ZXID:#x}")),
+            migration: server.is_migrating().then(|| MigrationPage {
+                server_id: id,
+                votes: disk.has_moved_vote,
+                released: process.released,
+                problem: server
+                    .leader
+                    .is_none()
+                    .then(|| "it is not in sync with a leader".to_owned()),
+            }),
+            role: role.to_owned(),
+            serving: server.leader.is_some(),
+            history: if disk.is_whole { "whole" } else { "lost" }.to_owned(),
+            leader: server.leader.map(|key| key % OLD_BASE),
+            epoch: disk.epoch,
+            zxid_logged: format!("{:#x}", disk.zxid()),
+            config: ConfigPage {
+                version: disk.config.version.to_string(),
+                voters: disk.config.voters.iter().copied().collect(),
+                members: disk.config.lines.clone(),
+                proposed: disk.proposed.is_some(),
+                proposed_voters: disk
+                    .proposed
+                    .iter()
+                    .flat_map(|config| config.voters.clone())
+                    .collect(),
+                ..ConfigPage::default()
+            },
+            learners: learners.map(learner).collect(),
+            uptime_ms: (now_s() - process.started_s).unsigned_abs() * 1000,
+            ..StatusPage::default()
+        })
+    }
+
+    fn answer(&self, from: u8, to: u8, host: &str) -> Answer {
+        let Some(page) = self.status(to).filter(|_| self.are_connected(from, to)) else {
+            return Answer::Silent(format!("{host}:8080 does not answer"));
+        };
+        let Kind::Apache { shows_config, .. } = self.servers[&to].kind else {
+            return Answer::Site(Box::new(page));
+        };
+        if !page.serving {
+            return Answer::External(ExternalStatus::default());
+        }
+        Answer::External(ExternalStatus {
+            version: Some("3.9.4".to_owned()),
+            mode: Some(page.role),
+            zxid: Some(
+                self.servers[&to]
+                    .disk
+                    .zxid()
+                    .max(u64::from(page.epoch) << 32),
+            ),
+            config_version: shows_config.then_some(page.config.version),
+            members: if shows_config {
+                page.config.members
+            } else {
+                Vec::new()
+            },
+        })
+    }
+
+    /// Makes a survey through the server `id`. Every server that it can reach counts as one of its seeds.
+    pub(crate) fn survey(&self, id: u8, check_reachability: bool) -> Result<Survey, String> {
+        let server = self.servers.get(&id).filter(|_| self.runs(id));
+        let disk = &server.ok_or("the server does not run")?.disk;
+        let seeds = self.servers.iter().filter(|(other, seed)| {
+            seed.launch.site != self.servers[&id].launch.site && self.are_connected(id, **other)
+        });
+        let mut hosts: BTreeMap<u8, String> = seeds
+            .map(|(other, _)| (*other, format!("seed-{other}")))
+            .collect();
+        let records = disk
+            .registry
+            .iter()
+            .flat_map(|found| found.registry.sites.values());
+        hosts.extend(records.flat_map(|record| record.servers.clone()));
+        hosts.extend(
+            disk.config
+                .server_lines()
+                .map(|line| (line.id, line.host().to_owned())),
+        );
+        hosts.remove(&id);
+        let servers = hosts.into_iter().map(|(other, host)| {
+            let is_closed = self.closed_ports.contains(&other) || !self.are_connected(id, other);
+            let failure = is_closed.then(|| format!("{host}:3888 refuses connections"));
+            let server = SurveyedServer {
+                answer: self.answer(id, other, &host),
+                unreachable: check_reachability.then(|| failure.into_iter().collect()),
+                host,
+            };
+            (other, server)
+        });
+        Ok(Survey {
+            registry: disk.registry.clone(),
+            servers: servers.collect(),
+            problems: Vec::new(),
+        })
+    }
+
+    fn forward(&self, via: u8) -> Result<u8, String> {
+        self.leader_of(via)
+            .ok_or_else(|| "this server has no leader".to_owned())
+    }
+
+    pub(crate) fn write_registry(&mut self, via: u8, write: &RegistryWrite) -> Result<(), String> {
+        let leader = self.forward(via)?;
+        if self.registry(leader).map(|found| found.version) != write.from_version {
+            return Err("BadVersion".to_owned());
+        }
+        let version = write.from_version.map_or(0, |version| version + 1);
+
+        self.propose(leader, None, 100);
+        for id in self.followers(leader) {
+            self.server(id).disk.registry = Some(VersionedRegistry {
+                version,
+                registry: write.registry.clone(),
+            });
+        }
+        Ok(())
+    }
+
+    /// Proposes a reconfiguration. Returns false if the leader's term ended, so that the outcome is unknown.
+    pub(crate) fn reconfigure(
+        &mut self,
+        via: u8,
+        change: &MembershipChange,
+    ) -> Result<bool, String> {
+        let leader = self.forward(via)?;
+        let before = self.servers[&leader].disk.config.clone();
+        if self.servers[&leader].is_static() {
+            return Err("ReconfigDisabled".to_owned());
+        }
+        if before.version.to_string() != change.from_version {
+            return Err("BadVersion".to_owned());
+        }
+        let lines = before.lines.iter().chain(&change.joining);
+        let mut lines: BTreeMap<u8, String> = lines
+            .map(|line| (ServerLine::parse(line).unwrap().id, line.clone()))
+            .collect();
+        lines.retain(|id, _| !change.leaving.contains(id));
+        let after = membership(lines.into_values().collect());
+        let followers = self.followers(leader);
+        if !self.has_quorum(&after, &followers) {
+            return Err("NewConfigNoQuorum".to_owned());
+        }
+        let is_static = |id: &&u8| self.servers.get(id).is_some_and(super::Server::is_static);
+        if let Some(id) = before
+            .voters
+            .iter()
+            .find(is_static)
+            .filter(|_| after.voters != before.voters)
+        {
+            self.journal
+                .fail(format!("a vote moves although server {id} is static"));
+        }
+        Ok(self.propose(leader, Some(after), self.reach_percent))
+    }
+
+    fn check_instance(&self, id: u8, instance_id: &str) -> Result<(), String> {
+        let process = self.servers[&id]
+            .process
+            .filter(|process| process.instance.to_string() == instance_id);
+        process
+            .map(drop)
+            .ok_or_else(|| "the server has restarted".to_owned())
+    }
+
+    /// Lets a server without a history vote, with the restored backup if it has one.
+    pub(crate) fn bootstrap(
+        &mut self,
+        id: u8,
+        request: BootstrapRequest<'_>,
+    ) -> Result<(), String> {
+        self.check_instance(id, request.instance_id)?;
+        let disk = &mut self.server(id).disk;
+        if disk.epoch > 0
+            || disk.has_backup != request.restored
+            || disk.ensemble_id.as_deref() != Some(request.ensemble_id)
+        {
+            return Err("the server has other data".to_owned());
+        }
+        disk.is_whole = true;
+        if std::mem::take(&mut disk.has_backup) {
+            (disk.epoch, disk.log) = (
+                BACKUP_EPOCH,
+                vec![Entry {
+                    zxid: BACKUP_ZXID,
+                    serial: 0,
+                }],
+            );
+            self.restart(id);
+        }
+        Ok(())
+    }
+
+    /// Executes a command of a migration on a new server.
+    pub(crate) fn move_vote(&mut self, id: u8, request: VoteRequest<'_>) -> Result<(), String> {
+        self.check_instance(id, request.instance_id)?;
+        let leader = self.forward(id)?;
+        let server = self.server(id);
+        let (is_migrating, process) = (server.is_migrating(), server.process.as_mut().unwrap());
+        if !is_migrating || request.generation < process.generation {
+            return Err("the request is outdated".to_owned());
+        }
+        process.generation = request.generation;
+        match (request.action, server.disk.has_moved_vote) {
+            (VoteAction::Vote, true) | (VoteAction::Withdraw, false) => return Ok(()),
+            (VoteAction::Release, true) => return Err("this server votes".to_owned()),
+            (VoteAction::Release, false) => {
+                process.released = Some(request.generation);
+                self.propose(leader, None, 100);
+                return Ok(());
+            }
+            (VoteAction::Vote, false) => {
+                self.propose(leader, None, 100);
+            }
+            (VoteAction::Withdraw, true) => self.note_stop(id),
+        }
+        self.server(id).disk.has_moved_vote ^= true;
+        self.restart(id);
+        Ok(())
+    }
+
+    pub(crate) fn transfer(&mut self, via: u8, target: u8) -> Result<(), String> {
+        let followers = self.followers(via);
+        if !followers.contains(&target) || !self.servers[&via].disk.config.voters.contains(&target)
+        {
+            return Err(
+                "this server is not the leader, or the target is not an in-sync voter".to_owned(),
+            );
+        }
+        self.begin_epoch(target, &followers);
+        Ok(())
+    }
+}

@@ -1,0 +1,211 @@
+//! Elections, synchronization and broadcast.
+
+use std::collections::BTreeSet;
+
+use super::{Entry, Zab};
+use crate::ensemble::membership::{EPOCH_LEAP, Membership};
+use crate::members::ConfigVersion;
+
+impl Zab {
+    /// Lets each running server act with the probability `percent`: learn a newer config, stand for election, or follow
+    /// a leader.
+    pub(crate) fn step(&mut self, percent: u64) {
+        let ids: Vec<u8> = self
+            .servers
+            .keys()
+            .copied()
+            .filter(|id| self.runs(*id))
+            .collect();
+        let first = usize::try_from(self.dice.below(64)).unwrap();
+        for id in ids.iter().copied().cycle().skip(first).take(ids.len()) {
+            if !self.dice.percent(percent) {
+                continue;
+            }
+            if self.servers[&id].launch.compares_configs {
+                self.learn_config(id);
+            }
+            // The election comes first, which is the worst case: a server may find its peers before the leader.
+            if self.leader_of(id).is_none() {
+                self.elect(id);
+            }
+            let server = &self.servers[&id];
+            if server.leader.is_none() || server.disk.proposed.is_some() {
+                let found = || {
+                    self.leaders()
+                        .into_iter()
+                        .find(|leader| self.may_follow(id, *leader))
+                };
+                if let Some(leader) = server.leader.or_else(found) {
+                    self.follow(id, leader);
+                }
+            }
+        }
+        self.note_returns();
+    }
+
+    /// A server without a leader learns the newest config of its peers. Any server fences itself after a promotion.
+    fn learn_config(&mut self, id: u8) {
+        let own = &self.servers[&id].disk.config;
+        let is_news = |config: &Membership| {
+            !config.voters.is_empty() && (own.voters.is_empty() || config.version > own.version)
+        };
+        let peers = self.servers.iter();
+        let peers =
+            peers.filter(|(key, peer)| is_news(&peer.disk.config) && self.are_connected(id, **key));
+        let configs = peers.map(|(_, peer)| &peer.disk.config);
+        let Some(newest) = configs.max_by_key(|config| config.version).cloned() else {
+            return;
+        };
+        if is_promotion(own, &newest) {
+            self.restart(id);
+        }
+        if self.leader_of(id).is_none() {
+            self.server(id).adopt(&newest);
+        }
+    }
+
+    fn may_follow(&self, id: u8, leader: u8) -> bool {
+        let [own, of_leader] = [id, leader].map(|id| &self.servers[&id].disk.config);
+        self.are_connected(id, leader) && !own.voters.is_empty() && !is_promotion(of_leader, own)
+    }
+
+    fn follow(&mut self, id: u8, leader: u8) {
+        let of_leader = self.servers[&leader].disk.clone();
+        let server = self.server(id);
+        if !server.is_static() && of_leader.config.version >= server.disk.config.version {
+            server.disk.config = of_leader.config;
+        }
+        let disk = &mut server.disk;
+        (disk.log, disk.epoch, disk.registry) =
+            (of_leader.log, of_leader.epoch, of_leader.registry);
+        (disk.is_whole, disk.has_backup, disk.proposed) = (true, false, None);
+        server.leader = Some(leader);
+    }
+
+    /// Makes `id` the leader if a quorum of its committed and of its proposed config supports it.
+    fn elect(&mut self, id: u8) {
+        let candidate = &self.servers[&id];
+        let disk = &candidate.disk;
+        let configs = || [&disk.config].into_iter().chain(&disk.proposed);
+        if !disk.is_whole || !configs().any(|config| self.is_voter_in(config, id)) {
+            return;
+        }
+        let newest = disk.proposed.as_ref().unwrap_or(&disk.config);
+        let supports = |key: &u8| {
+            let other = &self.servers[key];
+            self.are_connected(id, *key)
+                && other.leader.is_none()
+                && other.disk.is_whole
+                && other.disk.history() <= disk.history()
+                && (other.disk.config.version <= newest.version || candidate.is_static())
+        };
+        let supporters: BTreeSet<u8> = self.servers.keys().copied().filter(supports).collect();
+        if configs().all(|config| self.has_quorum(config, &supporters)) {
+            self.check_election(id);
+            self.begin_epoch(id, &supporters);
+        }
+    }
+
+    /// Gives `followers` the history of `leader`, which commits all of it.
+    pub(super) fn begin_epoch(&mut self, leader: u8, followers: &BTreeSet<u8>) {
+        let disk = &mut self.server(leader).disk;
+        if let Some(proposed) = disk.proposed.take() {
+            disk.config = proposed;
+        }
+        disk.epoch = disk
+            .epoch
+            .max(u32::try_from(disk.config.version.epoch()).unwrap())
+            + 1;
+        let event = format!(
+            "{leader} leads {followers:?}; the voters are {:?}",
+            disk.config.voters
+        );
+        self.acknowledged = disk.log.clone();
+        self.journal.record(event);
+        for id in followers {
+            self.follow(*id, leader);
+        }
+        self.drop_broken_links();
+    }
+
+    /// Ends the links of stopped or partitioned servers, and the term of each leader without a quorum.
+    pub(super) fn drop_broken_links(&mut self) {
+        for leader in self.leaders() {
+            let (linked, cut): (BTreeSet<u8>, BTreeSet<u8>) = self
+                .followers(leader)
+                .into_iter()
+                .partition(|id| self.are_connected(*id, leader));
+            let config = &self.servers[&leader].disk.config;
+            let leads = self.is_voter_in(config, leader) && self.has_quorum(config, &linked);
+            for id in cut.iter().chain(linked.iter().filter(|_| !leads)) {
+                self.server(*id).leader = None;
+            }
+        }
+    }
+
+    /// Proposes a client's write. Returns whether it was acknowledged.
+    pub(crate) fn write(&mut self) -> bool {
+        let leader = self.leaders().pop_first();
+        leader.is_some_and(|leader| self.propose(leader, None, self.reach_percent))
+    }
+
+    /// Proposes a write, or a reconfiguration to `config`. A follower that it does not reach loses its link. Returns
+    /// whether the proposal was committed; otherwise the leader's term ends.
+    pub(super) fn propose(
+        &mut self,
+        leader: u8,
+        config: Option<Membership>,
+        reach_percent: u64,
+    ) -> bool {
+        self.serial += 1;
+        let disk = &self.servers[&leader].disk;
+        let (before, zxid) = (
+            disk.config.clone(),
+            disk.zxid().max(u64::from(disk.epoch) << 32) + 1,
+        );
+        let entry = Entry {
+            zxid,
+            serial: self.serial,
+        };
+        let config = config.map(|config| Membership {
+            version: ConfigVersion(zxid),
+            ..config
+        });
+        let followers = self.followers(leader);
+        let mut reached = followers.clone();
+        reached.retain(|id| {
+            *id == leader || self.servers[id].launch.is_observer || self.dice.percent(reach_percent)
+        });
+        let is_committed = config
+            .iter()
+            .chain([&before])
+            .all(|config| self.has_quorum(config, &reached));
+        if reached != followers {
+            self.journal
+                .record(format!("{zxid:#x} reaches only {reached:?}"));
+        }
+        for id in followers {
+            let learns_commit = is_committed && (id == leader || self.dice.percent(reach_percent));
+            let server = self.server(id);
+            server.leader = (is_committed && reached.contains(&id)).then_some(leader);
+            if !reached.contains(&id) || (server.launch.is_observer && !is_committed) {
+                continue;
+            }
+            server.adopt(&before);
+            server.disk.log.push(entry);
+            match &config {
+                Some(config) if learns_commit => server.adopt(config),
+                Some(config) if !server.is_static() => server.disk.proposed = Some(config.clone()),
+                Some(_) | None => {}
+            }
+        }
+        self.acknowledged.extend(is_committed.then_some(entry));
+        self.drop_broken_links();
+        is_committed
+    }
+}
+
+/// Whether a forced recovery lies between the two configs.
+fn is_promotion(old: &Membership, new: &Membership) -> bool {
+    !old.voters.is_empty() && new.version.epoch() > old.version.epoch() + EPOCH_LEAP / 2
+}

@@ -1,0 +1,285 @@
+//! A world with a user and an operator for each site. A test runs the operators call by call, so that other events
+//! interleave: a reconcile may act on a stale view, and may end between any two calls.
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::LocalBoxFuture;
+use quorate_crd::ZkEnsembleSpec;
+use serde_json::json;
+use tokio::runtime::{Builder, Runtime};
+
+use super::process::context;
+use super::two_operators::Operator;
+use crate::ensemble::model::api::client;
+use crate::ensemble::model::cluster::Cluster;
+use crate::ensemble::model::mutants::Mutant;
+use crate::ensemble::model::tap::{Pause, Planned, Tap};
+use crate::ensemble::model::{NAMESPACE, World};
+use crate::ensemble::reconcile;
+use crate::error::ReconcileError;
+use crate::failpoints::Failpoints;
+use crate::fixtures::defaults;
+use crate::leadership::Leadership;
+use crate::seeded_rng::SeededRng;
+
+/// A reconcile in progress.
+struct Reconcile {
+    tap: Tap,
+    future: LocalBoxFuture<'static, Result<(), ReconcileError>>,
+}
+
+/// One site: the user's manifest, and the operator.
+pub(crate) struct Site {
+    pub(crate) world: World,
+    /// The spec that the user wants. Changes are applied before the operator's next call.
+    pub(crate) manifest: ZkEnsembleSpec,
+    /// The tag of the desired image.
+    pub(crate) template: u32,
+    /// Whether the site has no operator.
+    pub(crate) is_lost: bool,
+    applied: Option<ZkEnsembleSpec>,
+    operator: Option<Arc<Operator>>,
+    processes: u32,
+    reconcile: Option<Reconcile>,
+    /// The last reconcile of an operator that has lost the Lease.
+    deposed: Option<Reconcile>,
+}
+
+impl Site {
+    fn new(world: World) -> Self {
+        let manifest = serde_json::from_value(world.cluster().ensemble()["spec"].clone()).unwrap();
+        Self {
+            world,
+            manifest,
+            template: 0,
+            is_lost: false,
+            applied: None,
+            operator: None,
+            processes: 0,
+            reconcile: None,
+            deposed: None,
+        }
+    }
+
+    pub(crate) fn image(&self) -> String {
+        format!("quorate:{}", self.template)
+    }
+
+    /// Makes the servers of the desired image exit at once.
+    pub(crate) fn break_image(&self) {
+        self.world.cluster().broken_images.insert(self.image());
+    }
+
+    /// Moves on to the next image if the desired one does not work.
+    pub(crate) fn correct_image(&mut self) {
+        let cluster = self.world.cluster();
+        while cluster.broken_images.contains(&self.image())
+            || cluster.mute_images.contains(&self.image())
+        {
+            self.template += 1;
+        }
+    }
+
+    /// Creates or updates the `ZkEnsemble`, as `kubectl apply` does.
+    pub(crate) fn apply(&mut self) {
+        self.manifest.image = Some(self.image());
+        let (mut cluster, spec) = (self.world.cluster(), json!(self.manifest));
+        let name = cluster.name.clone();
+        let object =
+            json!({"apiVersion": "quorate.dev/v1alpha1", "kind": "ZkEnsemble", "spec": spec});
+        if !cluster.create_admitted("zkensembles", &name, object) {
+            cluster.edit_spec(|stored| *stored = spec);
+        }
+        self.applied = Some(self.manifest.clone());
+    }
+
+    pub(crate) fn apply_changes(&mut self) {
+        self.manifest.image = Some(self.image());
+        if self.applied.as_ref() != Some(&self.manifest) {
+            self.apply();
+        }
+    }
+
+    /// Annotates the `ZkEnsemble`, if it exists.
+    pub(crate) fn annotate(&self, key: &str, value: String) {
+        self.world.with(|cluster, zab| {
+            if !cluster.ensemble().is_null() {
+                zab.journal
+                    .record(format!("the user annotates {key}={value}"));
+                cluster
+                    .store
+                    .change("zkensembles", &cluster.name, |object| {
+                        object["metadata"]["annotations"][key] = json!(value)
+                    });
+            }
+        });
+    }
+
+    /// Kills the operator. A new process makes the next call.
+    pub(crate) fn kill_operator(&mut self) {
+        (self.operator, self.reconcile) = (None, None);
+    }
+
+    /// Takes the Lease from the operator, whose reconcile may still continue.
+    pub(crate) fn depose_operator(&mut self) {
+        (self.operator, self.deposed) = (None, self.reconcile.take());
+        self.world.cluster().expire_lease();
+    }
+
+    pub(crate) fn is_reconciling(&self) -> bool {
+        self.reconcile.is_some()
+    }
+
+    /// Starts an operator whose Lease needs no renewal, because its clock stands still.
+    async fn start_operator(&mut self) -> Arc<Operator> {
+        self.processes += 1;
+        self.world.cluster().expire_lease();
+        let (name, failpoints) = (
+            format!("operator-{}", self.processes),
+            Failpoints::default(),
+        );
+        let client = client(&self.world, &name, &failpoints);
+        let leadership =
+            Leadership::with_clock(client, NAMESPACE, "quorate-operator", name.clone(), || {
+                Duration::ZERO
+            });
+        leadership.acquire().await;
+        Arc::new(context(
+            &self.world,
+            &name,
+            &failpoints,
+            Arc::new(leadership),
+            defaults().key,
+        ))
+    }
+
+    async fn begin_reconcile(&mut self, mutant: Option<Mutant>) -> Reconcile {
+        if self.operator.is_none() {
+            self.operator = Some(self.start_operator().await);
+        }
+        let operator = self.operator.clone().unwrap();
+        let (namespace, name) = self
+            .world
+            .with(|cluster, _| (cluster.namespace.clone(), cluster.name.clone()));
+        let future = async move { reconcile(&operator, &namespace, &name).await.map(drop) };
+        Reconcile {
+            tap: Tap::new(mutant),
+            future: future.boxed_local(),
+        }
+    }
+}
+
+/// All sites of a world. It dereferences to the world, with the cluster of the first site.
+pub(crate) struct Harness {
+    pub(crate) sites: Vec<Site>,
+    /// The source of the test's own random choices.
+    pub(crate) dice: SeededRng,
+    pub(crate) mutant: Option<Mutant>,
+    runtime: Runtime,
+}
+
+impl Deref for Harness {
+    type Target = World;
+
+    fn deref(&self) -> &World {
+        &self.sites[0].world
+    }
+}
+
+impl Harness {
+    pub(crate) fn new(seed: u64, clusters: Vec<Cluster>) -> Self {
+        let (count, world) = (clusters.len(), World::of_sites(clusters));
+        world.zab().dice = SeededRng::new(!seed);
+        Self {
+            sites: (0..count).map(|site| Site::new(world.site(site))).collect(),
+            dice: SeededRng::new(seed),
+            mutant: None,
+            runtime: Builder::new_current_thread().enable_time().build().unwrap(),
+        }
+    }
+
+    /// Continues the reconcile of a site, or begins one, and runs it until `pause`. Returns its plan, unless it has none
+    /// or has failed.
+    pub(crate) fn advance(&mut self, index: usize, pause: Pause) -> Option<Arc<Planned>> {
+        let site = Some(&mut self.sites[index]).filter(|site| !site.is_lost)?;
+        site.apply_changes();
+        let begun = site.reconcile.take();
+        let mut run =
+            begun.unwrap_or_else(|| self.runtime.block_on(site.begin_reconcile(self.mutant)));
+        let result = self.runtime.block_on(run.tap.run(&mut run.future, pause));
+        let planned = run.tap.planned();
+        match result {
+            None => site.reconcile = Some(run),
+            Some(Ok(())) => {}
+            Some(Err(error)) => {
+                self.record(format!("the reconcile fails: {error}"));
+                return None;
+            }
+        }
+        planned
+    }
+
+    /// Lets the deposed operator of a site finish its reconcile.
+    pub(crate) fn resume_deposed(&mut self, index: usize) {
+        if let Some(mut run) = self.sites[index].deposed.take() {
+            let result = self
+                .runtime
+                .block_on(run.tap.run(&mut run.future, Pause::Never));
+            self.record(format!("the deposed operator ends: {result:?}"));
+        }
+    }
+
+    /// Chooses a pause. Most calls are reads before the plan, so the points after it get extra weight.
+    pub(crate) fn any_pause(&mut self) -> Pause {
+        let calls = [
+            "get-leases",
+            "reconfigure-server",
+            "write-registry",
+            "apply-statefulsets",
+        ];
+        match self.dice.below(4) {
+            0 => Pause::Planned,
+            1 => Pause::Before(self.dice.of(&calls).unwrap()),
+            _ => Pause::After(self.dice.below(30)),
+        }
+    }
+
+    /// Lets the controllers and kubelets of a site do a part of their work.
+    pub(crate) fn run_kubernetes(&self, index: usize) {
+        self.sites[index].world.with(|cluster, zab| {
+            cluster.tick(zab, 70);
+            cluster.report_pods(zab, 70);
+        });
+    }
+
+    pub(crate) fn record(&self, event: impl std::fmt::Display) {
+        self.zab().journal.record(event);
+    }
+
+    /// Fails with the first violation of an invariant.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        self.zab().journal.violation.clone().map_or(Ok(()), Err)
+    }
+
+    /// Returns the journal, the conditions of each site, and `failure` as the last line.
+    pub(crate) fn explain(&self, failure: &str) -> String {
+        let mut text = self.zab().journal.text();
+        for site in &self.sites {
+            for kind in ["Ready", "Progressing", "Degraded", "DisruptionSafe"] {
+                let found = site.world.cluster().condition(kind).clone();
+                text += &format!(
+                    "\n{kind}={} {}: {}",
+                    found["status"], found["reason"], found["message"]
+                );
+            }
+        }
+        format!("{text}\n{failure}")
+    }
+
+    pub(crate) fn voters(&self) -> Vec<u8> {
+        self.zab().config().voters.into_iter().collect()
+    }
+}

@@ -1,0 +1,59 @@
+//! The choice of seeds for random walks.
+
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// Maximum number of failed walks that are printed.
+const FAILURES_MAX: usize = 20;
+
+/// Number of walks within which a mutant must be caught.
+const MUTANT_WALKS_MAX: u64 = 3_000;
+
+fn variable(name: &str) -> Option<u64> {
+    let text = std::env::var(name).ok()?;
+    Some(
+        text.parse()
+            .unwrap_or_else(|_| panic!("{name} is not a number")),
+    )
+}
+
+/// Returns `QUORATE_PLANNER_RUNS` seeds from `QUORATE_PLANNER_SEED` on. The seed alone selects one walk.
+fn seeds(default_count: u64) -> Range<u64> {
+    let first = variable("QUORATE_PLANNER_SEED");
+    let count = variable("QUORATE_PLANNER_RUNS").or(first.map(|_| 1));
+    let first = first.unwrap_or(0);
+    first..first + count.unwrap_or(default_count)
+}
+
+/// Asserts that every walk succeeds. An error is the walk's journal, with the failure as its last line.
+#[track_caller]
+pub(crate) fn check_walks(default_count: u64, walk: impl Fn(u64) -> Result<(), String>) {
+    let failures = seeds(default_count).filter_map(|seed| {
+        let result = catch_unwind(AssertUnwindSafe(|| walk(seed)));
+        let journal = result
+            .unwrap_or_else(|_| Err("the walk panics".to_owned()))
+            .err()?;
+        println!("seed {seed}:\n{journal}\n");
+        Some(format!(
+            "QUORATE_PLANNER_SEED={seed}: {}",
+            journal.lines().last()?
+        ))
+    });
+    let failures: Vec<String> = failures.take(FAILURES_MAX).collect();
+    assert!(failures.is_empty(), "\n{}", failures.join("\n"));
+}
+
+/// Asserts that some walk with `mutant` ends in a failure that contains `symptom`, and passes without the mutant.
+#[track_caller]
+pub(crate) fn check_caught<M: Copy + std::fmt::Debug>(
+    mutant: M,
+    symptom: &str,
+    walk: impl Fn(u64, Option<M>) -> Result<(), String>,
+) {
+    let caught = (0..MUTANT_WALKS_MAX).find_map(|seed| {
+        let failure = walk(seed, Some(mutant)).err()?.lines().last()?.to_owned();
+        (failure.contains(symptom) && walk(seed, None).is_ok()).then_some((seed, failure))
+    });
+    let (seed, failure) = caught.unwrap_or_else(|| panic!("{mutant:?} is not caught"));
+    println!("{mutant:?} is caught by seed {seed}: {failure}");
+}

@@ -1,0 +1,64 @@
+//! Ordinary changes of the spec.
+
+use serde_json::json;
+
+use super::{Action, Walk};
+
+pub(super) const ALL: &[Action] = &[
+    scale_voters,
+    scale_voters,
+    change_image,
+    change_image,
+    scale_observers,
+    grow_volumes,
+    toggle_suspend,
+];
+
+const ZONES: [&str; 3] = ["a", "b", "c"];
+
+pub(super) fn scale_voters(walk: &mut Walk) {
+    // A recreated `ZkEnsemble` could take the new number for that of the old servers.
+    if !walk.is_migrating() {
+        let replicas = walk.pick([1, 1, 3, 3, 5, 5, 7]);
+        walk.edit(&json!({"voters": {"replicas": replicas}}));
+    }
+}
+
+pub(super) fn scale_observers(walk: &mut Walk) {
+    let (replicas, zones) = (
+        walk.pick([0, 1, 2, 3, 4, 8, 12]),
+        ZONES.map(|name| json!({"name": name})),
+    );
+    walk.edit(&json!({"observers": {"replicas": replicas, "zones": zones}}));
+}
+
+/// Asks for another image, whose servers may exit or never become ready.
+fn change_image(walk: &mut Walk) {
+    walk.site().template += 1;
+    let image = walk.site().image();
+    match walk.world.dice.below(4) {
+        0 => walk.site().break_image(),
+        1 => {
+            walk.world.record(format!("{image} is mute"));
+            walk.world.cluster().mute_images.insert(image.clone());
+        }
+        _ => {}
+    }
+    walk.edit(&json!({"image": image}));
+}
+
+pub(super) fn grow_volumes(walk: &mut Walk) {
+    let size = &walk.site().manifest.voters.storage.size;
+    let gib: u32 = size.trim_end_matches("Gi").parse().unwrap();
+    walk.edit(&json!({"voters": {"storage": {"size": format!("{}Gi", gib + 1)}}}));
+}
+
+fn toggle_suspend(walk: &mut Walk) {
+    let suspend = !walk.site().manifest.suspend;
+    walk.edit(&json!({"suspend": suspend}));
+}
+
+pub(super) fn change_retention(walk: &mut Walk) {
+    let [deleted, scaled] = [(); 2].map(|()| walk.pick(["Retain", "Delete"]));
+    walk.edit(&json!({"volumes": {"whenDeleted": deleted, "whenScaled": scaled}}));
+}

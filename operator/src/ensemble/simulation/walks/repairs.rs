@@ -1,0 +1,176 @@
+//! The end of a walk: the user takes back the mistakes, follows the remedies that the status names, and waits.
+
+use quorate_crd::recovery_request::{RECOVER_ANNOTATION, Request};
+use quorate_crd::{CLONE_ANNOTATION, RESTARTED_AT_ANNOTATION};
+use serde_json::json;
+
+use super::Walk;
+use crate::ensemble::model::clock;
+use crate::ensemble::model::cluster::USERS_SECRET;
+use crate::ensemble::model::old_ensemble::OLD;
+use crate::ensemble::model::settings::FATAL_SETTING;
+use crate::ensemble::model::store::text;
+
+/// Maximum number of fault-free rounds within which the ensemble must converge.
+const ROUNDS_MAX: u32 = 100;
+
+/// Number of rounds without any action of the operator after which the user gives up.
+const PATIENCE: u32 = 12;
+
+/// Asks to continue from the voter with the newest history, and abandons only voters that have no data.
+pub(super) fn request_recovery(walk: &mut Walk) {
+    let request = walk.world.with(|cluster, zab| {
+        let with_data = zab.voters_with_data();
+        let best = with_data
+            .iter()
+            .max_by_key(|id| zab.servers[id].disk.history())?;
+        let voters = zab.config().voters.into_iter();
+        let abandoned =
+            voters.filter(|id| cluster.report(zab, *id).is_none() && !with_data.contains(id));
+        Some(Request {
+            from: cluster.pod_of(*best),
+            zxid: zab.servers[best].disk.zxid(),
+            abandoned: abandoned.map(|id| cluster.pod_of(id)).collect(),
+            at: clock().as_second().to_string(),
+        })
+    });
+    if let Some(request) = request {
+        walk.site()
+            .annotate(RECOVER_ANNOTATION, request.to_string());
+    }
+}
+
+impl Walk {
+    pub(super) fn is_formed(&self) -> bool {
+        self.world.cluster().ensemble()["status"]["formation"]["complete"] == true
+    }
+
+    pub(super) fn request_clone(&mut self) {
+        if let Some(original) = self.original.clone() {
+            self.site().annotate(CLONE_ANNOTATION, original);
+        }
+    }
+
+    /// Repairs the machines and the user's own objects. The operator's objects stay as they are.
+    fn end_faults(&mut self) {
+        self.world.resume_deposed(0);
+        self.world.record("the faults end");
+        self.world.with(|cluster, _| {
+            cluster.nodes_down.clear();
+            cluster.provide_secrets();
+            cluster.store.remove("resourcequotas", "quota");
+        });
+        self.site().correct_image();
+        let manifest = &mut self.site().manifest;
+        (manifest.suspend, manifest.updates) = (false, None);
+        manifest
+            .config
+            .retain(|key, value| key != FATAL_SETTING.0 && value.parse::<u32>().is_ok());
+        if let Some(auth) = &mut manifest.auth {
+            auth.users_secret_name.take_if(|name| name != USERS_SECRET);
+        }
+        if self.has_migration() {
+            self.edit(&json!({"migration": {"stage": "Finish"}}));
+        }
+    }
+
+    fn degraded_reason(&self) -> String {
+        text(self.world.cluster().condition("Degraded"), "/reason").to_owned()
+    }
+
+    /// Takes the steps that only a person may take.
+    fn follow_remedies(&mut self, is_stalled: bool) {
+        self.site().apply();
+        if self.is_formed()
+            && self
+                .world
+                .with(|_, zab| zab.voters_with_data().len() < zab.config().quorum())
+        {
+            request_recovery(self);
+        }
+
+        match self.degraded_reason().as_str() {
+            "VolumesCopied" => self.request_clone(),
+            "VolumesDeleted" if is_stalled => {
+                let replicas = self.site().manifest.voters.replicas.max(3);
+                self.edit(&json!({"voters": {"replicas": replicas}}));
+                if self.world.voters().len() >= 3 {
+                    self.site()
+                        .annotate(RESTARTED_AT_ANNOTATION, clock().to_string());
+                }
+            }
+            "EarlierEnsembleLeaving" if is_stalled => self.world.with(|cluster, zab| {
+                if text(cluster.condition("Degraded"), "/message").contains("kubectl delete pod") {
+                    zab.journal
+                        .record("the user deletes the voters' pods, as advised");
+                    for id in 1..=9 {
+                        cluster.delete_as_user("pods", &cluster.pod_of(id), "Background");
+                    }
+                }
+            }),
+            _ => {}
+        }
+        if is_stalled && self.is_migrating() {
+            self.world.record("the user repairs the old installation");
+            self.world.with(|cluster, _| {
+                cluster.apply_old_chart();
+                cluster.authorize_migration();
+            });
+        }
+    }
+
+    /// Whether the user has destroyed the data or the evidence without which no operator could continue.
+    fn is_beyond_repair(&self) -> bool {
+        let (is_forced, is_founded) = self.world.with(|_, zab| (zab.is_forced, zab.is_founded));
+        is_forced
+            || (self.is_formed() && !is_founded)
+            || self.dead_ends.contains(&self.degraded_reason().as_str())
+    }
+
+    /// Ends the faults, and waits until the ensemble has converged.
+    pub(super) fn settle(&mut self) -> Result<(), String> {
+        self.end_faults();
+        let (mut rested, mut idle_rounds) = (false, 0);
+        for _ in 0..ROUNDS_MAX {
+            let changes = self.world.cluster().checks.changes_by_operators;
+            self.follow_remedies(idle_rounds == 3);
+            // Time passes faster while the operator waits for a timeout.
+            self.world.wait(i64::from(idle_rounds) * 10);
+            self.round();
+            let has_acted = self.world.cluster().checks.changes_by_operators != changes;
+            idle_rounds = if has_acted { 0 } else { idle_rounds + 1 };
+            self.world.check()?;
+            let rests = self.world.with(|cluster, zab| cluster.rests(zab));
+            if std::mem::replace(&mut rested, rests) && rests {
+                return self.check_end_state();
+            }
+            if idle_rounds == PATIENCE {
+                break;
+            }
+        }
+        if self.is_beyond_repair() {
+            return Ok(());
+        }
+        Err(format!(
+            "the ensemble does not converge: {}",
+            text(self.world.cluster().condition("Ready"), "/reason")
+        ))
+    }
+
+    /// Checks that the old servers of a migration stay fenced, and that their names lead to the new ones.
+    fn check_end_state(&self) -> Result<(), String> {
+        if !self.has_migration() || self.original.is_some() {
+            return Ok(());
+        }
+        self.world.with(|cluster, zab| {
+            if (0..3).any(|ordinal| cluster.check_fence(&format!("{OLD}-{ordinal}")).is_ok()) {
+                return Err("the old servers are not fenced".to_owned());
+            }
+            let was_deleted = zab.journal.count(&["the user deletes services", OLD]) > 0;
+            match was_deleted || cluster.old_endpoints(OLD) > Some(0) {
+                true => Ok(()),
+                false => Err("the old Service has no endpoints".to_owned()),
+            }
+        })
+    }
+}

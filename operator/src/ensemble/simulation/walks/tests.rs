@@ -1,0 +1,194 @@
+//! The random walks, the bugs that they must find, and directed walks through situations that are rare at random.
+
+use serde_json::json;
+
+use super::{Theme, Walk, edits, faults, walk};
+use crate::ensemble::model::cluster::Cluster;
+use crate::ensemble::model::mutants::Mutant;
+use crate::ensemble::model::zab::BACKUP_EPOCH;
+use crate::ensemble::simulation::seeds::{check_caught, check_walks};
+use crate::fixtures::from_backup;
+
+#[test]
+fn random_walks_with_faults_lose_nothing_and_converge() {
+    check_walks(100, |seed| walk(Theme::Faults, seed, None));
+}
+
+#[test]
+fn random_walks_with_a_careless_administrator_lose_nothing_and_converge() {
+    check_walks(100, |seed| walk(Theme::Mistakes, seed, None));
+}
+
+#[test]
+fn random_walks_through_a_migration_lose_nothing_and_converge() {
+    check_walks(50, |seed| walk(Theme::Migration, seed, None));
+}
+
+#[test]
+fn mutants_with_the_bugs_of_other_operators_are_caught() {
+    for (mutant, symptom) in [
+        (Mutant::ShrinksFirst, "is scaled away"),
+        (Mutant::BootstrapsAnyEmptyServer, "after the first election"),
+        (Mutant::RestartsAtOnce, "is away"),
+        (Mutant::RecoversWhileUnreachable, "a quorum has data"),
+    ] {
+        check_caught(mutant, symptom, |seed, mutant| {
+            walk(Theme::Faults, seed, mutant)
+        });
+    }
+}
+
+#[test]
+fn mutants_without_a_safeguard_against_mistakes_are_caught() {
+    for (mutant, theme, symptom) in [
+        (Mutant::AdoptsCopies, Theme::Mistakes, "dials the original"),
+        (
+            Mutant::RefusesOrphans,
+            Theme::Mistakes,
+            "does not converge: NameTaken",
+        ),
+        (
+            Mutant::DelegatesRetention("whenDeleted"),
+            Theme::Mistakes,
+            "the user did not ask",
+        ),
+        (
+            Mutant::DelegatesRetention("whenScaled"),
+            Theme::Mistakes,
+            "the user did not ask",
+        ),
+        (
+            Mutant::SharesOneConfigFile,
+            Theme::Mistakes,
+            "a bad change has reached",
+        ),
+        (
+            Mutant::SkipsTrial,
+            Theme::Faults,
+            "a bad template has reached",
+        ),
+        (Mutant::IgnoresSecrets, Theme::Mistakes, "it does not start"),
+        (
+            Mutant::IgnoresDeletedClaims,
+            Theme::Mistakes,
+            "its volume is gone",
+        ),
+        (Mutant::ForgetsMigration, Theme::Migration, "the old server"),
+    ] {
+        check_caught(mutant, symptom, |seed, mutant| walk(theme, seed, mutant));
+    }
+}
+
+#[test]
+fn a_seed_determines_its_walk() {
+    let journal = || {
+        let mut walk = Walk::new(1, Cluster::new(3), None);
+        walk.run(Theme::Mistakes).unwrap();
+        walk.world.explain("")
+    };
+    assert_eq!(journal(), journal());
+}
+
+#[track_caller]
+fn settle(walk: &mut Walk) {
+    if let Err(failure) = walk.settle() {
+        panic!("{}", walk.world.explain(&failure));
+    }
+    assert!(walk.world.cluster().is_ready());
+}
+
+fn converged(seed: u64, mutant: Option<Mutant>) -> Walk {
+    let mut walk = Walk::new(seed, Cluster::new(3), mutant);
+    settle(&mut walk);
+    walk
+}
+
+/// Scales from three voters to one, restores the earlier volumes of the other two, and scales up again. By their own
+/// config, the two are a quorum.
+fn return_with_stale_volumes(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
+    let mut walk = converged(seed, mutant);
+    for replicas in [1, 3] {
+        walk.world.zab().write();
+        faults::swap_former_volumes(&mut walk);
+        walk.edit(&json!({"voters": {"replicas": replicas}}));
+        walk.settle()?;
+    }
+    Ok(())
+}
+
+#[test]
+fn volumes_of_former_voters_do_not_vote() {
+    for seed in 0..10 {
+        assert_eq!(return_with_stale_volumes(seed, None), Ok(()), "seed {seed}");
+    }
+    check_caught(
+        Mutant::ForgetsMembers,
+        "is elected",
+        return_with_stale_volumes,
+    );
+}
+
+#[test]
+fn one_voter_restores_a_backup_and_the_others_join_it() {
+    for replicas in [1, 3, 5] {
+        let mut walk = Walk::new(1, Cluster::new(replicas), None);
+        walk.edit(&json!({"bootstrap": {"fromBackup": from_backup()}}));
+        settle(&mut walk);
+        assert_eq!(
+            walk.world.zab().acknowledged[0].zxid >> 32,
+            u64::from(BACKUP_EPOCH)
+        );
+        let cluster = walk.world.cluster();
+        assert_eq!(cluster.ensemble()["status"]["formation"]["voters"], 1);
+        assert!(
+            cluster
+                .store
+                .all("pods")
+                .all(|pod| pod["spec"]["initContainers"].is_null())
+        );
+    }
+}
+
+#[test]
+fn a_voter_on_a_lost_node_is_replaced_until_the_node_is_back() {
+    let mut walk = converged(1, None);
+    walk.edit(&json!({"voters": {"replaceUnavailableAfter": "60s"}}));
+    walk.world.with(|cluster, zab| cluster.fail_node(zab, 2));
+    walk.rounds(20);
+    assert_eq!(walk.world.voters(), [1, 3, 4]);
+    settle(&mut walk);
+    assert_eq!(walk.world.voters(), [1, 2, 3]);
+}
+
+#[test]
+fn a_rollout_changes_no_member_and_larger_volumes_restart_no_pod() {
+    let mut walk = converged(1, None);
+    let config = walk.world.zab().config();
+    walk.site().template += 1;
+    settle(&mut walk);
+    assert_eq!(walk.world.zab().config(), config);
+    let pods = walk.world.cluster().pod_uids();
+    edits::grow_volumes(&mut walk);
+    settle(&mut walk);
+    assert_eq!(walk.world.cluster().pod_uids(), pods);
+}
+
+#[test]
+fn an_image_that_never_becomes_ready_reaches_one_voter_until_it_is_corrected() {
+    let mut walk = converged(1, None);
+    walk.site().template += 1;
+    let image = walk.site().image();
+    walk.world.cluster().mute_images.insert(image.clone());
+    let affected = |walk: &Walk| {
+        walk.world
+            .cluster()
+            .pods
+            .values()
+            .filter(|pod| pod.image == image)
+            .count()
+    };
+    walk.rounds(20);
+    assert_eq!(affected(&walk), 1);
+    settle(&mut walk);
+    assert_eq!(affected(&walk), 0);
+}
