@@ -28,6 +28,7 @@ mod ownership;
 mod persist;
 pub mod plan;
 mod precheck;
+mod quotas;
 mod record;
 mod rejection;
 pub(crate) mod report;

@@ -97,6 +97,8 @@ pub struct Observed {
     pub faulty_references: BTreeMap<Reference, ReferenceFault>,
     /// The `resourceVersion` of each of the ensemble's StatefulSets that has replicas, by name.
     pub running_sets: BTreeMap<String, String>,
+    /// Describes a ResourceQuota that is already exceeded, so that a deleted voter pod would not be recreated.
+    pub exceeded_quota: Option<String>,
     /// Objects of the ensemble that lack an owner, keyed by "Kind name".
     pub orphans: BTreeMap<String, ObjectMeta>,
     /// Observers by zone, for the zones in the spec and the former zones that the status still lists.
@@ -203,6 +205,7 @@ pub async fn cluster<M: Members>(
         log_volumes: volumes.logs,
         terminating_claims: volumes.terminating,
         terminating_volumes: volumes.terminating_volumes,
+        exceeded_quota: objects::exceeded_quota(client, ensemble, &pods).await?,
         running_sets: sets::running(ensemble, &sets),
         old,
         certificates,

@@ -48,7 +48,7 @@ pub(super) async fn resolve<M: Members>(
     let mark = object.status.as_ref().and_then(|s| s.operator.clone());
     let action = {
         let mut known = context.ownership.lock();
-        let mut seen = known.get(&uid).copied();
+        let mut seen = known.get(&uid).copied().filter(|_| !is_erased(&object));
         let action = decide(&me, mark.as_ref(), &mut seen, (context.clock)());
         if let Some(seen) = seen {
             known.insert(uid.clone(), seen);
@@ -106,6 +106,13 @@ pub(super) async fn resolve<M: Members>(
             Ok(check_again_after(seconds))
         }
     }
+}
+
+/// Whether the whole status is gone. An older operator drops the claim too, but leaves the rest.
+fn is_erased(object: &ZkEnsemble) -> bool {
+    let status = object.status.as_ref();
+    status
+        .is_none_or(|s| s.operator.is_none() && s.ensemble_id.is_none() && s.conditions.is_empty())
 }
 
 /// Writes `claim` to `status.operator` and returns the updated object.

@@ -269,7 +269,11 @@ fn plan_towards(
     let settings = settings::plan(ensemble, observed, now);
     let hold = restart_hold(ensemble, &settings, now);
     let startable = certificates::usable(ensemble, observed.certificates.as_ref());
-    let is_allowed = |step: &Step| !is_held(step, &settings, hold.is_some());
+    let drops_volume =
+        |step: &Step| startup::drops_needed_volume(ensemble, observed, &quorum, step);
+    let is_allowed = |step: &Step| !is_held(step, &settings, hold.is_some()) && !drops_volume(step);
+    // A voter whose claim was deleted may need more voters before it can be restarted.
+    let may_add = rollout == Rollout::Done || restart.as_ref().is_some_and(drops_volume);
     // A voter restart takes precedence. For healthy voters, `rollout::plan` proposes none until the observers are
     // updated.
     let restart = backup::mark_restart_after_restore(restart, observed);
@@ -280,7 +284,7 @@ fn plan_towards(
     let of_site = of_site.unwrap_or_default();
     let mut proposals = (recovery.step.into_iter().chain(form))
         .chain(of_site.removal)
-        .chain(order_steps(restarts, of_site.readdress, &rollout, &scale))
+        .chain(order_steps(restarts, of_site.readdress, may_add, &scale))
         .chain(of_site.external)
         // Volume expansion comes after all other changes, so that it never delays one.
         .chain(volumes.step)
@@ -331,7 +335,7 @@ fn plan_towards(
         recovery: recovery.record,
         migration: None,
         peer_tls: ensemble.tls.peer_phase,
-        members: joining::members_to_apply(ensemble, observed, quorum.members),
+        members: joining::members_to_apply(ensemble, observed, quorum.members.clone()),
         site: site.map(|site| site.plan),
         voter_replicas: scale.voter_replicas,
         claims: volumes.claims,
@@ -395,18 +399,18 @@ fn requeue_after(step: Option<&Step>, resting: bool) -> Duration {
 }
 
 /// Orders steps by priority: removal or replacement of a voter, restarts, the change of a voter's address, addition of
-/// a voter. A leaving voter need not be restarted first, and an addition waits until the voters' rollout is done.
+/// a voter. A leaving voter need not be restarted first, and an addition needs `may_add`.
 fn order_steps(
     restarts: impl Iterator<Item = Step>,
     readdress: Option<Step>,
-    rollout: &Rollout,
+    may_add: bool,
     scale: &scale::ScalePlan,
 ) -> impl Iterator<Item = Step> {
     let change = scale.step.clone();
     let removal = change
         .clone()
         .filter(|step| !matches!(step, Step::AddVoter { .. }));
-    let addition = change.filter(|_| removal.is_none() && *rollout == Rollout::Done);
+    let addition = change.filter(|_| removal.is_none() && may_add);
     removal
         .into_iter()
         .chain(restarts)

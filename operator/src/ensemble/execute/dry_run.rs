@@ -3,8 +3,6 @@
 //! Quotas and pod policies are enforced only when a pod is created, and some API servers validate a template only then.
 //! A working server must not be deleted if its replacement would be rejected.
 
-mod quotas;
-
 use std::sync::Once;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -19,6 +17,7 @@ use kube::core::Status;
 use crate::api_error::{ApiError, Cause};
 use crate::ensemble::build::FIELD_MANAGER;
 use crate::ensemble::observe::{Observed, ServerSet};
+use crate::ensemble::quotas;
 use crate::ensemble::rejection::Rejection;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::error::{ApiResultExt, ReconcileError};

@@ -1,16 +1,17 @@
-//! Fetches the objects that have the ensemble's labels, or a name that it needs.
+//! Fetches the objects that have the ensemble's labels, or a name that it needs, and the quotas that limit them.
 
 use futures::future::try_join_all;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ConfigMap, Service};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, ResourceQuota, Service};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::{Api, ListParams};
-use kube::{Client, Resource};
+use kube::{Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
 use crate::ensemble::build::ensemble_selector;
+use crate::ensemble::quotas;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::error::{ApiResultExt, ReconcileError};
 
@@ -109,4 +110,21 @@ where
         .await
         .api_context("look for an object of the ensemble")?;
     Ok(found.map(|object| object.metadata))
+}
+
+/// Describes the first quota that has no room for a voter's pod, even after that pod is deleted.
+pub(super) async fn exceeded_quota(
+    client: &Client,
+    ensemble: &ValidatedEnsemble,
+    pods: &[Pod],
+) -> Result<Option<String>, ReconcileError> {
+    let api: Api<ResourceQuota> = Api::namespaced(client.clone(), &ensemble.namespace);
+    let all = match api.list(&ListParams::default()).await {
+        // The chart is older than the operator. The dry run before a restart reports that, where a quota matters.
+        Err(kube::Error::Api(status)) if status.code == 403 => return Ok(None),
+        listed => listed.api_context("list the ResourceQuotas")?.items,
+    };
+    let set = ensemble.voter_set_name();
+    let mut voters = pods.iter().filter(|pod| pod.name_any().starts_with(&set));
+    Ok(voters.find_map(|pod| Some(quotas::first_exceeded(&all, pod, pod)?.message)))
 }

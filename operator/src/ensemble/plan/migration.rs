@@ -18,7 +18,7 @@ use quorate_crd::{MigrationStage, MigrationState, MigrationStatus};
 use self::voters::MigrationVoters;
 use super::{
     Plan, Quorum, REQUEUE_AFTER_STEP, REQUEUE_PROGRESSING, RestartReason, Step, Wait, recovery,
-    seconds_since, serves, settings, volumes,
+    seconds_since, serves, settings, startup, volumes,
 };
 use crate::ensemble::build::ServerGroup;
 use crate::ensemble::observe::{Observed, ServerPod};
@@ -169,7 +169,11 @@ fn restart(voters: &MigrationVoters<'_>, template: &str, now: Timestamp) -> Opti
         && ensemble.updates.restart_hold(now).is_none();
     let has_no_use =
         |id: &u8, pod: &ServerPod| !serves(pod) && (!voters.moved.contains(id) || pod.is_stuck());
-    let absent = outdated().find(|(id, pod)| has_no_use(id, pod));
+    let keeps_data = |pod: &ServerPod| {
+        voters.leader().is_some()
+            || startup::deleted_claims(ensemble, observed, &pod.pod).is_empty()
+    };
+    let absent = outdated().find(|(id, pod)| has_no_use(id, pod) && keeps_data(pod));
     let serving = outdated().min_by_key(|(id, _)| voters.leader() == Some(**id));
     let (id, pod) = absent.or(serving.filter(|_| may_disturb))?;
     let why = match (serves(pod), voters.moved.contains(id)) {

@@ -7,9 +7,7 @@ use quorate_crd::operation_type;
 
 use super::startup::{self, Obstacle};
 use super::wording::join_truncated;
-use super::{
-    Plan, Quorum, REQUEUE_PROGRESSING, RestartReason, Step, config_files, templates, volumes,
-};
+use super::{Plan, REQUEUE_PROGRESSING, RestartReason, Step, config_files, templates, volumes};
 use crate::ensemble::build::FileSettings;
 use crate::ensemble::condition::Condition;
 use crate::ensemble::condition::ConditionStatus::{self, False, True};
@@ -49,7 +47,6 @@ pub(super) fn apply(
             refuse_spec(ensemble, &mut plan, obstacle, of_restart.is_none());
         }
     }
-    keep_needed_volume(ensemble, observed, &mut plan);
     if let Some(obstacle) = &of_restart {
         report(&mut plan, DISRUPTION_SAFE, False, obstacle);
     }
@@ -91,28 +88,6 @@ fn refuse_spec(
         && let Some(progressing) = plan.condition_mut(PROGRESSING)
     {
         *progressing = Condition::new(PROGRESSING, False, obstacle.reason, &obstacle.message);
-    }
-}
-
-/// Withholds a restart that would complete the deletion of a claim, unless a quorum of other voters has the data.
-fn keep_needed_volume(ensemble: &ValidatedEnsemble, observed: &Observed, plan: &mut Plan) {
-    let Some(Step::Restart { server_id, pod, .. }) = &plan.step else {
-        return;
-    };
-    if startup::deleted_claims(ensemble, observed, pod).is_empty() {
-        return;
-    }
-    let quorum = Quorum::read(ensemble, observed);
-    let others = quorum.synced_voters.iter().filter(|id| *id != server_id);
-    // During a migration, only its own rules can count the old voters.
-    let is_redundant = match ensemble.migrating() {
-        Some(_) => plan.leader.is_some(),
-        None => others.count() >= quorum.members.quorum(),
-    };
-    if !is_redundant || super::custody::check_no_conflict(observed, *server_id).is_err() {
-        plan.withhold_step(format!(
-            "{pod} is not restarted until a quorum of other voters has its data, because its claim was deleted"
-        ));
     }
 }
 

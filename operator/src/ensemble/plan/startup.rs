@@ -6,7 +6,9 @@
 use k8s_openapi::api::core::v1::{PodTemplateSpec, ResourceRequirements};
 use quorate_config::Refusal;
 
+use super::custody::check_no_conflict;
 use super::wording::join_truncated;
+use super::{Quorum, Step};
 use crate::ensemble::build::{self, ConfigFile};
 use crate::ensemble::certificates;
 use crate::ensemble::observe::{Observed, ReferenceFault};
@@ -91,6 +93,9 @@ pub(super) fn check_restartable(
     is_spec_refused: bool,
 ) -> Result<(), Obstacle> {
     check_claims(ensemble, observed)?;
+    if let Some(message) = &observed.exceeded_quota {
+        return fail("QuotaExceeded", message.clone());
+    }
     let has_certificate = certificates::usable(ensemble, observed.certificates.as_ref());
     let secret = ensemble.tls_secret_name();
     for template in observed
@@ -151,6 +156,22 @@ fn check_claims(ensemble: &ValidatedEnsemble, observed: &Observed) -> Result<(),
          volumes one at a time, {first}run kubectl quorate restart {name} -n {namespace}"
     );
     fail("VolumesDeleted", message)
+}
+
+/// Whether `step` is a restart that would complete the deletion of a claim before a quorum of other voters has its data.
+pub(super) fn drops_needed_volume(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    quorum: &Quorum,
+    step: &Step,
+) -> bool {
+    let Step::Restart { server_id, pod, .. } = step else {
+        return false;
+    };
+    let others = quorum.synced_voters.iter().filter(|id| *id != server_id);
+    let is_redundant = others.count() >= quorum.members.quorum()
+        && check_no_conflict(observed, *server_id).is_ok();
+    !is_redundant && !deleted_claims(ensemble, observed, pod).is_empty()
 }
 
 /// Returns the claims of `pod` that Kubernetes deletes as soon as the pod is gone.

@@ -82,7 +82,8 @@ pub(super) fn confine(
         (None, Some(pins)) => {
             plan.pins = pins;
             if is_on_trial && plan.step.is_none() {
-                plan.step = surplus_failure(observed, set, plan);
+                plan.step = surplus_failure(observed, set, plan)
+                    .filter(|_| observed.terminating_claims.is_empty());
             }
         }
         (Some(voter), Some(pins)) if is_on_trial && is_starting(voter, now) => {

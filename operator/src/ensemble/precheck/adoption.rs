@@ -172,10 +172,19 @@ fn check_predecessor_gone(
     if leaving.is_empty() {
         return Ok(());
     }
-    Err(AdoptionBlocker::Terminating(format!(
-        "waiting until {} is deleted, which an earlier ensemble of this name left",
-        leaving.join(", ")
-    )))
+    let leaving = leaving.join(", ");
+    let mut message =
+        format!("waiting until {leaving} is deleted, which an earlier ensemble of this name left");
+    let running = observed.voters.values().filter(|pod| !pod.terminating);
+    let running = Vec::from_iter(running.map(|pod| pod.pod.as_str())).join(" ");
+    if !running.is_empty() {
+        message += &format!(
+            "; if its pods stay, they may have the last copy of its data. Save what you need through a client, and then \
+             give it up with kubectl delete pod {running} -n {}",
+            ensemble.namespace
+        );
+    }
+    Err(AdoptionBlocker::Terminating(message))
 }
 
 /// Returns `NAMESPACE/NAME` of the ensemble that last used a volume. Earlier releases recorded it only in the members.

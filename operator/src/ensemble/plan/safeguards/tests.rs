@@ -336,6 +336,27 @@ fn deleted_claims_are_replaced_by_a_restart_unless_it_loses_the_data() {
     assert!(plan(&valid(1), &single, now()).step.is_some());
     single.terminating_claims.push(valid(1).claim_of(1));
     assert_eq!(plan(&valid(1), &single, now()).step, None);
+    let scaled = ValidatedEnsemble {
+        replicas: 3,
+        ..valid(1)
+    };
+    single.voters.insert(2, voter(&scaled, 2, &[1].into(), 1));
+    let learners = voter(&scaled, 1, &[1, 2].into(), 1)
+        .report
+        .unwrap()
+        .learners;
+    single.voter_mut(1).report.as_mut().unwrap().learners = learners;
+    assert!(matches!(
+        plan(&scaled, &single, now()).step,
+        Some(Step::AddVoter { .. })
+    ));
+}
+
+#[test]
+fn an_exceeded_quota_makes_disruptions_unsafe() {
+    let mut bench = Bench::new(valid(3));
+    bench.observed.exceeded_quota = Some("pods=2".to_owned());
+    bench.check_degraded("QuotaExceeded", False);
 }
 
 #[test]

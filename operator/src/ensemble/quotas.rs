@@ -57,7 +57,7 @@ pub(super) fn first_exceeded(
             reason: "QuotaExceeded",
             field: None,
             message: format!(
-                "Pod {pod} is not restarted, because its replacement would exceed {resource}={limit}: raise the \
+                "Pod {pod} cannot be recreated, because the new pod would exceed {resource}={limit}: raise the \
                  ResourceQuota {quota}, or ask for less in the ZkEnsemble"
             ),
             name: pod,
