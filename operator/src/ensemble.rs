@@ -94,6 +94,7 @@ async fn run_stages<M: Members>(
         Err(invalid) => return report::blocked(context, &object, invalid.into()).await,
     };
     let mut observed = observe::cluster(&context.client, &context.members, &ensemble).await?;
+    observed.remembered_files = context.cache.files(&ensemble.home());
     let credential = context.defaults.key.credential(&ensemble.owner.uid);
     let survey = observe::site::add_survey(&context.members, &credential, &ensemble, &mut observed);
     Box::pin(survey).await;

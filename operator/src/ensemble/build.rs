@@ -54,6 +54,7 @@ pub use zones::Zones;
 
 use super::membership::Membership;
 use super::validate::ValidatedEnsemble;
+use crate::quantity::Size;
 
 /// StatefulSet annotation with the fingerprint of the pod template as the operator built it.
 pub const TEMPLATE_ANNOTATION: &str = "quorate.dev/template-fingerprint";
@@ -107,6 +108,17 @@ pub struct ClaimSettings {
 }
 
 impl ClaimSettings {
+    /// Raises the sizes to those of `floor`.
+    fn at_least(self, floor: &Self) -> Self {
+        let larger = |own, floor| std::cmp::max_by_key(floor, own, Size::parse);
+        Self {
+            size: larger(self.size, floor.size.clone()),
+            log_size: self
+                .log_size
+                .map(|own| larger(own, floor.log_size.clone().unwrap_or_default())),
+        }
+    }
+
     /// Takes the volume sizes from the spec.
     pub fn from_spec(ensemble: &ValidatedEnsemble) -> Self {
         Self {
@@ -206,7 +218,7 @@ pub fn build(
         old_services: Vec::new(),
         backup: ensemble.backup.as_ref().map(|_| {
             let (config_hash, known) = known_of(ServerGroup::Backup);
-            let claims = ClaimSettings::from_spec(ensemble);
+            let claims = ClaimSettings::from_spec(ensemble).at_least(claims);
             statefulset::stateful_set(
                 ensemble,
                 ServerGroup::Backup,

@@ -55,7 +55,7 @@ impl<M> Context<M> {
     pub(super) fn forget(&self, namespace: &str, name: &str) {
         self.metrics.forget(namespace, name);
         self.rollout_gate.forget(namespace, name);
-        self.cache.forget_reported(namespace, name);
+        self.cache.forget(namespace, name);
     }
 }
 

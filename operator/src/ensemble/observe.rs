@@ -91,6 +91,8 @@ pub struct Observed {
     pub terminating_volumes: BTreeMap<u8, ServerVolume>,
     /// The settings of each `zoo.cfg` in the ConfigMap, by key.
     pub config_files: BTreeMap<String, FileSettings>,
+    /// The files of this operator process's last plan, from which a deleted or edited ConfigMap is repaired.
+    pub remembered_files: BTreeMap<String, FileSettings>,
     /// The last pod template on which a voter ran stably, from the ConfigMap.
     pub proven: Option<StoredTemplate>,
     /// The Secrets and ConfigMaps with which a pod of a desired, current or proven template cannot start.

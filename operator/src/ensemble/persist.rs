@@ -49,6 +49,9 @@ pub(super) async fn decisions<'a, M: Members>(
     (ensemble.formation, ensemble.tls.peer_phase) = (plan.formation.clone(), plan.peer_tls);
     let status = status::with_decisions(previous.as_ref(), &ensemble, &plan);
     let object = write_status(context, object, &status).await?;
+    context
+        .cache
+        .record_files(ensemble.home(), plan.pins.files.clone());
     let known = previous.as_ref().and_then(|s| s.recovery.as_ref());
     if let Some(decided) = status.recovery.as_ref().filter(|new| Some(*new) != known) {
         events::publish_recovery(&context.recorder, &object, decided).await;

@@ -6,7 +6,8 @@ mod copies;
 
 use std::time::Duration;
 
-use quorate_crd::{ZkEnsemble, ZkEnsembleStatus};
+use kube::ResourceExt;
+use quorate_crd::{CLONE_ANNOTATION, ZkEnsemble, ZkEnsembleStatus};
 
 use self::adoption::AdoptionBlocker;
 use super::build::ensemble_selector;
@@ -102,6 +103,18 @@ pub(super) fn check(
     let status = object.status.as_ref();
     if status.is_none_or(|status| status.ensemble_id.is_none()) {
         match adoption::adopt(object, ensemble, observed) {
+            Ok(None) if object.annotations().contains_key(CLONE_ANNOTATION) => {
+                let message = format!(
+                    "a clone is requested, but no claim such as {} has the original's annotations; create one, or \
+                     remove the annotation {CLONE_ANNOTATION} to start empty",
+                    ensemble.claim_of(1)
+                );
+                return Verdict::Blocked(Blocked::new(
+                    "VolumesUnclear",
+                    message,
+                    requeue::REJECTED,
+                ));
+            }
             Ok(None) => {}
             Ok(Some(status)) => return Verdict::Rebuild(Box::new(status)),
             Err(blocker) => return Verdict::Blocked(blocker.into()),

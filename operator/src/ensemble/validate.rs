@@ -64,6 +64,9 @@ const LABEL_LEN_MAX: usize = 63;
 /// Maximum length of a key in `spec.config`.
 const KEY_LEN_MAX: usize = 128;
 
+/// Annotation on a `ZkEnsemble` with which a user can force a new spec onto a voter by deleting its pod.
+const SKIP_TRIAL_ANNOTATION: &str = "quorate.dev/skip-trial";
+
 /// Operator-wide settings that apply to every ensemble.
 #[derive(Clone, Debug)]
 pub struct OperatorSettings {
@@ -103,6 +106,8 @@ pub struct ValidatedEnsemble {
     pub key: OperatorKey,
     /// Whether the last reconcile reported that the API server does not admit an object.
     pub was_rejected: bool,
+    /// Whether every recreated voter gets the desired template, even before one has run on it.
+    pub skips_trial: bool,
     /// Whether `spec.suspend` forbids the operator to change anything.
     pub suspend: bool,
     /// Value of the `ZkEnsemble`'s restart annotation. Each new value triggers a rolling restart.
@@ -276,6 +281,7 @@ pub fn validate(
         operator_digest: credential.digest(digest_algorithm(&spec.config)),
         key: defaults.key.clone(),
         was_rejected: status.is_some_and(rejection::is_reported),
+        skips_trial: annotation(SKIP_TRIAL_ANNOTATION).is_some_and(|value| value == "true"),
         suspend: spec.suspend,
         restarted_at: annotation(RESTARTED_AT_ANNOTATION).cloned(),
         replicas: checked.replicas,

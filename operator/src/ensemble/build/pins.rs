@@ -60,6 +60,8 @@ pub struct Trial {
     pub revision: String,
     /// The config hash of the desired template.
     pub settings_hash: Option<String>,
+    /// The fingerprint of the proven template.
+    pub proven: String,
 }
 
 impl Trial {

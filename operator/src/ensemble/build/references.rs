@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use k8s_openapi::api::core::v1::{EnvVarSource, KeyToPath, PodTemplateSpec, Volume};
 
 use super::config_map::CONF_VOLUME;
-use super::tls::TLS_VOLUME;
 
 /// The kind of a referenced object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,13 +28,13 @@ pub struct Reference {
     pub volume: Option<String>,
 }
 
-/// Returns the references of a template, except those to `zoo.cfg` and the certificate, which have their own checks.
+/// Returns the references of a template, except the one to `zoo.cfg`.
 pub(in crate::ensemble) fn references(template: &PodTemplateSpec) -> BTreeSet<Reference> {
     let Some(pod) = &template.spec else {
         return BTreeSet::new();
     };
     let volumes = pod.volumes.iter().flatten();
-    let volumes = volumes.filter(|v| ![CONF_VOLUME, TLS_VOLUME].contains(&v.name.as_str()));
+    let volumes = volumes.filter(|v| v.name != CONF_VOLUME);
     let containers = pod.init_containers.iter().flatten().chain(&pod.containers);
     let variables = containers.flat_map(|container| container.env.iter().flatten());
     let variables = variables.filter_map(|variable| of_variable(variable.value_from.as_ref()?));

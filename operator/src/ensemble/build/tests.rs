@@ -507,3 +507,16 @@ fn a_pod_finds_its_file_only_in_its_own_namespace() {
         "default/zoo.cfg"
     );
 }
+
+#[test]
+fn the_backup_volume_is_never_smaller_than_those_of_the_voters() {
+    let ensemble = crate::fixtures::valid_with_backup();
+    let claims = ClaimSettings {
+        size: Quantity("10Gi".to_owned()),
+        log_size: None,
+    };
+    let (members, hashes) = (ensemble.initial_membership(), ConfigHashes::default());
+    let built = build(&ensemble, &members, 3, &claims, &hashes, &Zones::default());
+    let size = "/spec/volumeClaimTemplates/0/spec/resources/requests/storage";
+    assert_eq!(at(&built.backup, size), "10Gi");
+}

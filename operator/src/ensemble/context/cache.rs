@@ -5,6 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use k8s_openapi::jiff::Timestamp;
 
+use crate::ensemble::build::FileSettings;
 use crate::ensemble::rejection::Rejection;
 use crate::ensemble::status::Incident;
 
@@ -24,6 +25,8 @@ pub struct ReconcileCache {
     dry_runs_passed: Mutex<BTreeMap<String, String>>,
     /// The problems found by each ensemble's latest reconcile, by `namespace/name`.
     reported: Mutex<BTreeMap<String, Reported>>,
+    /// The `zoo.cfg` files of each ensemble's latest plan, by `namespace/name`.
+    files: Mutex<BTreeMap<String, BTreeMap<String, FileSettings>>>,
 }
 
 /// The ongoing problems of one ensemble that have already been reported.
@@ -69,9 +72,25 @@ impl ReconcileCache {
         std::mem::replace(&mut reported.incidents, current)
     }
 
-    /// Forgets which rejected objects and server incidents (such as crashes) were already reported for the ensemble.
-    pub(super) fn forget_reported(&self, namespace: &str, name: &str) {
-        lock(&self.reported).remove(&format!("{namespace}/{name}"));
+    /// Forgets the ensemble's files, and which rejected objects and server incidents were already reported.
+    pub(super) fn forget(&self, namespace: &str, name: &str) {
+        let key = format!("{namespace}/{name}");
+        lock(&self.reported).remove(&key);
+        lock(&self.files).remove(&key);
+    }
+
+    /// Records the files of the ensemble `home`. Those of outdated pods cannot be derived from the spec.
+    pub(in crate::ensemble) fn record_files(
+        &self,
+        home: String,
+        files: BTreeMap<String, FileSettings>,
+    ) {
+        lock(&self.files).insert(home, files);
+    }
+
+    /// Returns the recorded files of the ensemble `home`.
+    pub(in crate::ensemble) fn files(&self, home: &str) -> BTreeMap<String, FileSettings> {
+        lock(&self.files).get(home).cloned().unwrap_or_default()
     }
 
     /// Records a successful apply of the object `key`, with the `resourceVersion` that the API server returned.

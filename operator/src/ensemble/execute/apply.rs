@@ -77,7 +77,11 @@ pub(super) async fn apply_and_prune<M: Members>(
         return Ok(());
     }
     for object in &observed.to_prune {
-        if protected.contains(object.name.as_str()) {
+        // A StatefulSet that the spec still wants could not be recreated from a refused spec.
+        let is_frozen = object.kind == PrunableKind::StatefulSet
+            && pins.templates.contains_key(&object.name)
+            && ensemble.backup.is_some();
+        if is_frozen || protected.contains(object.name.as_str()) {
             continue;
         }
         context.leadership.confirm().await?;

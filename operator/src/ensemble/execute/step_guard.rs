@@ -24,6 +24,12 @@ pub(super) async fn try_step<M: Members>(
     let Some(step) = step.filter(|step| !is_blocked_by_rejection(step, outcome)) else {
         return Ok(());
     };
+    // The pod may have seemed outdated only because of an edit that this reconcile has undone.
+    if let Step::Restart { pod, .. } = step
+        && (outcome.reverted.iter()).any(|r| r.kind == "StatefulSet" && r.name == set_of(pod))
+    {
+        return Ok(());
+    }
     if !is_admitted(context, ensemble, step, None, outcome).await? {
         return Ok(());
     }

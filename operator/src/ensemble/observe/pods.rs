@@ -36,6 +36,8 @@ pub struct ServerPod {
     pub unready_since: Option<Timestamp>,
     /// Whether the pod is being deleted.
     pub terminating: bool,
+    /// The end of the grace period of a pod that is being deleted.
+    pub deletion_deadline: Option<Timestamp>,
     /// The pod's IP address, once it has one.
     pub ip: Option<IpAddr>,
     /// Whether the server container has exited and is not running now.
@@ -136,6 +138,7 @@ pub(in crate::ensemble) fn read_pod(pod: &Pod) -> Option<ServerPod> {
         ready_since: changed.filter(|_| is_ready),
         unready_since: changed.or(created).filter(|_| !is_ready),
         terminating,
+        deletion_deadline: metadata.deletion_timestamp.as_ref().map(|time| time.0),
         ip: status
             .and_then(|s| s.pod_ip.as_deref())
             .and_then(|ip| ip.parse().ok()),

@@ -130,15 +130,21 @@ pub(super) fn to_prune(
         .collect()
 }
 
-/// Whether the claim templates of the StatefulSet `name` have the sizes in the spec. The templates are immutable, so on
-/// a mismatch the backup server's StatefulSet is deleted and recreated. That is safe because the backup server's volume
-/// holds only a copy of the voters' data.
+/// Whether the claim templates of the StatefulSet `name` have the sizes in the spec, or the voters' if those are larger.
+/// The templates are immutable, so on a mismatch the backup server's StatefulSet is deleted and recreated. That is safe
+/// because its volume holds only a copy of the voters' data.
 fn claim_sizes_match(name: &str, ensemble: &ValidatedEnsemble, sets: &[StatefulSet]) -> bool {
-    let mut sets = sets.iter();
-    let set = sets.find(|set| set.metadata.name.as_deref() == Some(name));
     ensemble.volume_specs().all(|volume| {
-        let size = set.and_then(|set| claim_size(set, volume.name));
-        size.is_none_or(|size| size == volume.size)
+        let size_in = |name: &str| {
+            let set = sets
+                .iter()
+                .find(|set| set.metadata.name.as_deref() == Some(name))?;
+            claim_size(set, volume.name)
+        };
+        size_in(name).is_none_or(|size| match size_in(&ensemble.voter_set_name()) {
+            Some(of_voters) => size == of_voters.max(volume.size.clone()),
+            None => size >= volume.size,
+        })
     })
 }
 

@@ -28,10 +28,13 @@ pub(super) async fn faults(
     in_use: Vec<&PodTemplateSpec>,
 ) -> Result<BTreeMap<Reference, ReferenceFault>, ReconcileError> {
     let desired = build::serving_templates(ensemble);
+    // The desired certificate has its own check, and may not be issued yet.
+    let certificate = ensemble.tls.is_on().then(|| ensemble.tls_secret_name());
     let references: BTreeSet<Reference> = desired
         .iter()
         .chain(in_use)
         .flat_map(build::references)
+        .filter(|r| r.kind != ReferenceKind::Secret || Some(&r.name) != certificate.as_ref())
         .collect();
     let check = async |reference: Reference| -> Result<_, ReconcileError> {
         let data = fetch(client, &ensemble.namespace, &reference).await?;

@@ -33,6 +33,9 @@ pub const STATE_ANNOTATION: &str = "quorate.dev/state";
 /// Claim annotation that marks the volume of a removed voter for deletion.
 pub const RETIRED_ANNOTATION: &str = "quorate.dev/retired";
 
+/// The highest value of `voters.replicas`.
+const VOTERS_MAX: u8 = 7;
+
 /// The claim annotations that identify the ensemble whose data is on a volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VolumeOrigin {
@@ -166,7 +169,20 @@ async fn claims(
         .api_context("list the volumes")?
         .items;
     let mut names = Vec::new();
-    for id in ensemble.desired_voter_ids() {
+    // A new ensemble may have fewer voters than the one whose volumes it gets.
+    let is_new = !ensemble.formation.complete && ensemble.operation.is_none();
+    let mut ids = ensemble.first_ids(if is_new {
+        VOTERS_MAX
+    } else {
+        ensemble.replicas
+    });
+    ids.extend(
+        ensemble
+            .recorded_membership
+            .iter()
+            .flat_map(|members| members.voters.range(ensemble.own_ids())),
+    );
+    for id in ids {
         names.extend(
             ensemble
                 .volume_specs()

@@ -25,16 +25,18 @@ pub(super) fn plan(
         .chain(of_pods)
         .collect();
     let settings_of = |key: &String| {
-        let stored = observed.config_files.get(key);
-        if !is_valid {
-            return Some(stored?.with_credential_of(desired));
-        }
         // The fingerprint exposes manual edits, which are undone.
         let is_intact = |stored: &&FileSettings| {
             let mut users = used.iter().filter(|file| file.key == *key);
             users.any(|file| stored.has_fingerprint(&file.fingerprint))
         };
-        let Some(stored) = stored.filter(|stored| *stored != desired && is_intact(stored)) else {
+        let found = observed.config_files.get(key);
+        let mut copies = observed.remembered_files.get(key).into_iter().chain(found);
+        let stored = copies.find(is_intact);
+        if !is_valid {
+            return Some(stored.or(found)?.with_credential_of(desired));
+        }
+        let Some(stored) = stored.filter(|stored| *stored != desired) else {
             return Some(desired.clone());
         };
         let reloaded = stored.with_reloadable_of(desired);

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use quorate_crd::Retention;
 
+use super::startup::check_volumes_last;
 use super::{Quorum, Step};
 use crate::ensemble::observe::{Observed, ServerVolume, is_workload};
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -58,6 +59,7 @@ pub(super) fn deletion(
     retired: &BTreeSet<String>,
 ) -> Option<Step> {
     quorum.leader.filter(|_| !quorum.is_reconfiguring)?;
+    check_volumes_last(ensemble, observed, quorum.members.voters.iter()).ok()?;
     let replicas = observed.voter_set.as_ref()?.replicas;
     let (_, volume, _) = observed.all_volumes(ensemble).find(|(id, volume, _)| {
         retired.contains(&volume.claim)
@@ -147,6 +149,14 @@ mod tests {
             Some(Step::DeleteVolume { .. })
         ));
         assert_eq!(plan(&valid(3), &observed, now()).step, None, "retained");
+        let mut doomed = observed.clone();
+        doomed.terminating_claims.push(ensemble.claim_of(1));
+        assert_eq!(planned(&doomed).step, None, "a voter's claim is deleted");
+        let single = ValidatedEnsemble {
+            replicas: 1,
+            ..deleting()
+        };
+        assert_eq!(plan(&single, &doomed, now()).step, None, "no voter leaves");
         assert_eq!(planned(&observed.leaderless()).step, None, "no quorum");
     }
 }

@@ -12,6 +12,7 @@ use super::custody::{check_disposable, check_no_conflict};
 use super::directory::name_of;
 use super::health::{LAG_MAX, follows_leader, is_lagging};
 use super::quorum::{external_version, is_unsigned, learner_of, report_of};
+use super::startup::check_volumes_last;
 use super::vote_policy::{check_standby_floor, next_to_leave, wants_votes};
 use super::wait::{Wait, split};
 use super::{Quorum, Step, TargetServer, check_voter_stable, replace};
@@ -245,6 +246,8 @@ fn choose_removal(
     let via = reconfig_target(ensemble, observed, quorum)?;
     check_no_conflict(observed, victim)?;
     check_standby_floor(ensemble, observed, quorum)?;
+    let staying = quorum.members.voters.iter().filter(|id| **id != victim);
+    check_volumes_last(ensemble, observed, staying)?;
     check_removal(ensemble, observed, quorum, victim)?;
     Ok(Step::RemoveVoter {
         via,

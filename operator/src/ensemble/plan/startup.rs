@@ -8,7 +8,7 @@ use quorate_config::Refusal;
 
 use super::custody::check_no_conflict;
 use super::wording::join_truncated;
-use super::{Quorum, Step};
+use super::{Quorum, Step, Wait};
 use crate::ensemble::build::{self, ConfigFile};
 use crate::ensemble::certificates;
 use crate::ensemble::observe::{Observed, ReferenceFault};
@@ -151,9 +151,13 @@ fn check_claims(ensemble: &ValidatedEnsemble, observed: &Observed) -> Result<(),
         false => "",
     };
     let (claims, name, namespace) = (claims.join(", "), &ensemble.name, &ensemble.namespace);
+    let remedy = match observed.voters.values().any(super::serves) {
+        true => format!("copy the data to new volumes one at a time, {first}run kubectl quorate restart {name} -n {namespace}"),
+        false => "keep the data while there is no quorum, first set persistentVolumeReclaimPolicy: Retain on its \
+                  PersistentVolume, and see \"Rescue a deleted claim\" in docs/snapshots.md".to_owned(),
+    };
     let message = format!(
-        "the claim {claims} was deleted, and its data ends with its pod, so delete no pod. To copy the data to new \
-         volumes one at a time, {first}run kubectl quorate restart {name} -n {namespace}"
+        "the claim {claims} was deleted, and its data ends with its pod, so delete no pod. To {remedy}"
     );
     fail("VolumesDeleted", message)
 }
@@ -172,6 +176,16 @@ pub(super) fn drops_needed_volume(
     let is_redundant = others.count() >= quorum.members.quorum()
         && check_no_conflict(observed, *server_id).is_ok();
     !is_redundant && !deleted_claims(ensemble, observed, pod).is_empty()
+}
+
+/// Checks that none of the voters `ids` has a deleted claim, before another copy of the data is given up.
+pub(super) fn check_volumes_last<'a>(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    ids: impl Iterator<Item = &'a u8>,
+) -> Result<(), Wait> {
+    let mut deleted = ids.flat_map(|id| deleted_claims(ensemble, observed, &ensemble.pod_of(*id)));
+    deleted.next().map(Wait::ClaimReplaced).map_or(Ok(()), Err)
 }
 
 /// Returns the claims of `pod` that Kubernetes deletes as soon as the pod is gone.

@@ -8,19 +8,26 @@
 use k8s_openapi::jiff::Timestamp;
 
 use super::{
-    Plan, REQUEUE_AFTER_STEP, RestartReason, START_GRACE_S, Step, check_voter_stable, seconds_since,
+    Plan, REQUEUE_AFTER_STEP, RestartReason, STABILIZATION_S, START_GRACE_S, Step,
+    check_voter_stable, seconds_since,
 };
 use crate::ensemble::build::{
     Pins, ServerGroup, StoredTemplate, Trial, references, template_fingerprint,
 };
-use crate::ensemble::observe::{Observed, ServerPod, ServerSet};
+use crate::ensemble::observe::{Fault, Observed, ServerPod, ServerSet};
 use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Returns the last template on which a voter ran stably.
 pub(super) fn proven(observed: &Observed, now: Timestamp) -> Option<StoredTemplate> {
     let set = observed.voter_set.as_ref();
-    let set = set.filter(|set| set.trial.is_none() && runs_stably(observed, set, now));
-    set.and_then(stored).or_else(|| observed.proven.clone())
+    let running = set.filter(|set| set.trial.is_none() && runs_stably(observed, set, now));
+    // During a trial, the StatefulSet has a second copy, in case the ConfigMap is deleted.
+    let pinned =
+        || stored(set.filter(|set| set.trial.is_some() && observed.config_files.is_empty())?);
+    running
+        .and_then(stored)
+        .or_else(|| observed.proven.clone())
+        .or_else(pinned)
 }
 
 /// Keeps all StatefulSets on the templates that they have, because no server could start with the spec.
@@ -57,25 +64,24 @@ pub(super) fn confine(
     };
     let fingerprint = template_fingerprint(ensemble, ServerGroup::Voters, &plan.config_hashes);
     let fallback = plan.pins.proven.clone().filter(|proven| {
-        let mut needed = references(&proven.template).into_iter();
         proven.fingerprint != fingerprint
             && set.template_fingerprint.as_ref() == Some(&fingerprint)
+            && !ensemble.skips_trial
             && !runs_stably(observed, set, now)
-            && !needed.any(|reference| observed.faulty_references.contains_key(&reference))
+            && still_works(observed, set, proven)
     });
-    let pins = fallback
-        .zip(next_trial(ensemble, observed, set))
-        .map(|(proven, trial)| {
-            let pinned = StoredTemplate {
-                fingerprint,
-                ..proven
-            };
-            Pins {
-                templates: [(ensemble.voter_set_name(), pinned)].into(),
-                trial: Some(trial),
-                ..plan.pins.clone()
-            }
-        });
+    let pins = fallback.and_then(|proven| {
+        let trial = next_trial(ensemble, observed, set, &proven, now)?;
+        let pinned = StoredTemplate {
+            fingerprint,
+            ..proven
+        };
+        Some(Pins {
+            templates: [(ensemble.voter_set_name(), pinned)].into(),
+            trial: Some(trial),
+            ..plan.pins.clone()
+        })
+    });
     let is_on_trial = set.trial.is_some();
     match (voter_to_update(observed, plan), pins) {
         (None, None) => {}
@@ -103,21 +109,47 @@ pub(super) fn confine(
     }
 }
 
+/// Whether nothing shows that the proven template has stopped working. If it has, the desired one may be the remedy.
+fn still_works(observed: &Observed, set: &ServerSet, proven: &StoredTemplate) -> bool {
+    let mut needed = references(&proven.template).into_iter();
+    let fails = |voter: &ServerPod| {
+        set.update_revision.is_some()
+            && voter.revision != set.update_revision
+            && voter
+                .fault
+                .is_some_and(|fault| !matches!(fault, Fault::Killed | Fault::Unschedulable))
+    };
+    !needed.any(|reference| observed.faulty_references.contains_key(&reference))
+        && !observed.voters.values().any(fails)
+}
+
 /// Returns the trial to record; `None` while the next pod must get the desired template.
-fn next_trial(ensemble: &ValidatedEnsemble, observed: &Observed, set: &ServerSet) -> Option<Trial> {
+fn next_trial(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    set: &ServerSet,
+    proven: &StoredTemplate,
+    now: Timestamp,
+) -> Option<Trial> {
     let ids = ensemble.first_ids(set.replicas);
     let lacks_pod = ids.iter().any(|id| !observed.voters.contains_key(id));
     if let Some(trial) = &set.trial {
         // The API server may no longer admit the proven template, which the desired one then corrects.
         return (!(lacks_pod && ensemble.was_rejected)).then(|| trial.clone());
     }
-    // The operator may have just deleted a pod, in order to update it.
-    if lacks_pod || observed.voters.values().any(|voter| voter.terminating) {
+    // The operator may have just deleted a pod, in order to update it. One that outlasts its grace period is on a lost node.
+    let is_stopping = |voter: &ServerPod| {
+        voter
+            .deletion_deadline
+            .is_some_and(|end| seconds_since(end, now) <= STABILIZATION_S)
+    };
+    if lacks_pod || observed.voters.values().any(is_stopping) {
         return None;
     }
     Some(Trial {
         revision: set.update_revision.clone()?,
         settings_hash: set.settings_hash.clone(),
+        proven: proven.fingerprint.clone(),
     })
 }
 
@@ -161,11 +193,8 @@ fn updated<'a>(
 }
 
 fn stored(set: &ServerSet) -> Option<StoredTemplate> {
-    // During a trial, the StatefulSet's fingerprint is that of another template.
-    let fingerprint = set
-        .template_fingerprint
-        .clone()
-        .filter(|_| set.trial.is_none());
+    let of_trial = set.trial.as_ref().map(|trial| trial.proven.clone());
+    let fingerprint = of_trial.or_else(|| set.template_fingerprint.clone());
     Some(StoredTemplate {
         template: set.template.clone()?,
         fingerprint: fingerprint.unwrap_or_default(),

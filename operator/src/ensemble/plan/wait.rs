@@ -147,6 +147,8 @@ pub(crate) enum Wait {
     ScalingDone,
     #[error("waiting until {claim} would survive the deletion of the StatefulSet")]
     ClaimRetained { claim: String },
+    #[error("waiting until the deleted claim {0} is replaced")]
+    ClaimReplaced(String),
 
     // Waiting during a migration from another ensemble.
     /// Holds entries of `status.migration.blockers`.

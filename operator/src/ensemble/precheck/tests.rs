@@ -375,3 +375,9 @@ fn one_stray_claim_does_not_stop_an_ensemble() {
         .extend(volumes_of(&original("prod", "demo"), &[3]).volumes);
     assert!(adopt(running, &observed).is_ok());
 }
+
+#[test]
+fn a_clone_without_copies_does_not_start_empty() {
+    let why = blocked(cloning(new(3), "prod/demo"), &left(&[]), "VolumesUnclear");
+    assert!(why.contains("data-demo-voter-0"), "{why}");
+}

@@ -11,7 +11,7 @@ use super::*;
 use crate::ensemble::build::{self, ConfigFile, StoredTemplate, Zones};
 use crate::ensemble::observe::{ReferenceFault, ServerSet};
 use crate::ensemble::plan::plan;
-use crate::fixtures::{healthy, now, valid, voter};
+use crate::fixtures::{healthy, now, seconds_ago, valid, voter};
 
 /// Three voters under the leader 1, whose ConfigMap and StatefulSet follow the plans.
 struct Bench {
@@ -79,6 +79,7 @@ impl Bench {
         self.observed.voter_set = Some(ServerSet::from(objects.voters));
         self.observed.config_files = FileSettings::of_config_map(&objects.config);
         self.observed.proven = StoredTemplate::proven(spec, &objects.config);
+        self.observed.remembered_files = plan.pins.files.clone();
         self.config = objects.config;
     }
 
@@ -371,4 +372,47 @@ fn an_unknown_key_is_reported_and_blocks_nothing() {
         (False, "UnknownSettings")
     );
     assert!(degraded.message.contains("maxClientCnxns"), "{degraded:?}");
+}
+
+/// Voter 3 crashes on a new template. Also returns the proven template.
+fn on_trial() -> (Bench, PodTemplateSpec) {
+    let mut bench = Bench::new(valid(3));
+    let proven = bench.template();
+    bench.set("snapCount", "777");
+    assert_eq!(bench.next_restart(), Some(3));
+    bench.recreate_crashing(3);
+    bench.reconcile();
+    (bench, proven)
+}
+
+#[test]
+fn a_deleted_config_map_does_not_spread_a_bad_change() {
+    let (mut bench, proven) = on_trial();
+    let file = bench.file_of(1);
+    (bench.observed.config_files, bench.observed.proven) = Default::default();
+    assert_eq!(bench.next_restart(), None);
+    assert_eq!((bench.template(), bench.file_of(1)), (proven, file));
+}
+
+#[test]
+fn a_trial_ends_on_request_or_when_the_proven_template_fails_too() {
+    let changes: [fn(&mut Bench); 2] = [|b| b.spec.skips_trial = true, |b| b.recreate_crashing(2)];
+    for change in changes {
+        let (mut bench, proven) = on_trial();
+        change(&mut bench);
+        bench.reconcile();
+        assert_ne!(bench.template(), proven);
+    }
+}
+
+#[test]
+fn a_pod_on_a_lost_node_does_not_prevent_a_trial() {
+    for (overdue_s, begins) in [(-20, false), (60, true)] {
+        let mut bench = Bench::new(valid(3));
+        let pod = bench.observed.voter_mut(2);
+        (pod.terminating, pod.deletion_deadline) = (true, Some(seconds_ago(overdue_s)));
+        bench.spec.image = "bad".to_owned();
+        bench.reconcile();
+        assert_eq!(bench.reconcile().pins.trial.is_some(), begins);
+    }
 }
