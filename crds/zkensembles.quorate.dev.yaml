@@ -5447,6 +5447,11 @@ spec:
                 required:
                 - lease
                 type: object
+              ownsVolumes:
+                description: |-
+                  Whether the voters' volumes would be deleted with this object. Follows `spec.volumes.whenDeleted`, once the
+                  operator has updated the claims.
+                type: boolean
               peerTls:
                 description: |-
                   The phases of enabling TLS between servers by rolling restarts. Servers in adjacent phases can connect to each

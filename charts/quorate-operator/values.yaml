@@ -41,7 +41,8 @@ rbac:
   aggregate: true
 
 # Admission policies for migrations from a running ensemble. They refuse the pod of an old server whose vote has moved,
-# and the deletion of a ZkEnsemble in the middle of its migration. Without them, a switch does not begin.
+# and the deletion of a ZkEnsemble in the middle of its migration. Without them, a switch does not begin. They also
+# refuse a deletion before a change to volumes.whenDeleted: Retain has taken effect.
 migrationPolicy:
   enabled: true
 

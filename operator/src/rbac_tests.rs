@@ -154,3 +154,37 @@ fn policy_of_the_page_refuses_what_it_says() {
         ["pods of ensembles have no additions here"]
     );
 }
+
+#[test]
+fn the_chart_refuses_a_deletion_that_would_take_retained_volumes() {
+    let policy = file("charts/quorate-operator/templates/migration-policy.yaml");
+    let (_, rule) = policy.rsplit_once("- expression: >-").unwrap();
+    let (expression, _) = rule.split_once("message:").unwrap();
+    // The evaluator has no `namespaceObject`.
+    let expression = expression
+        .replace("namespaceObject", "object")
+        .replace("oldObject", "object");
+    let rules: Vec<VapExpression> =
+        serde_json::from_value(json!([{"expression": expression}])).unwrap();
+    let (deleting, owning) = (
+        json!({"volumes": {"whenDeleted": "Delete"}}),
+        json!({"ownsVolumes": true}),
+    );
+    for (spec, status, is_allowed) in [
+        (&json!({}), &json!({}), true),
+        (&deleting, &owning, true),
+        (&json!({}), &owning, false),
+        (
+            &json!({"volumes": {"whenDeleted": "Retain"}}),
+            &owning,
+            false,
+        ),
+    ] {
+        let object = json!({"metadata": {}, "spec": spec, "status": status});
+        let results = VapEvaluator::builder()
+            .object(object)
+            .build()
+            .evaluate(&rules);
+        assert_eq!(results[0].passed, is_allowed, "{spec} {status}");
+    }
+}

@@ -82,6 +82,15 @@ spec:
         'the old servers are stopped, so no server would be left; first run kubectl quorate migrate ' +
         oldObject.metadata.name + ' with --back or --finish, or annotate it with quorate.dev/allow-deletion=true'
       reason: Forbidden
+    # After a change to volumes.whenDeleted: Retain, the claims keep this owner until the operator has updated them.
+    - expression: >-
+        !has(oldObject.status) || !has(oldObject.status.ownsVolumes) || !oldObject.status.ownsVolumes ||
+        (has(oldObject.spec.volumes) && oldObject.spec.volumes.whenDeleted == 'Delete') ||
+        has(namespaceObject.metadata.deletionTimestamp)
+      message: >-
+        the volumes would be deleted too, because the operator has not applied volumes.whenDeleted: Retain yet; wait
+        for it, or set Delete again and keep the volumes with --cascade=orphan
+      reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -41,7 +41,7 @@ rules:
   # The Services of an ensemble that is migrated lead to the new servers.
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
-    verbs: [list, create, patch, delete]
+    verbs: [get, list, create, patch, delete]
   # Claims are patched: volumes grow where their class lets them, and claims say whose data they have. Only a removed
   # voter's claim is deleted, under volumes.whenScaled: Delete.
   - apiGroups: [""]

@@ -85,6 +85,10 @@ pub struct ZkEnsembleStatus {
     /// Whether the cluster assigns the user and group ids of the pods. Set once, together with `ensembleId`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub assigned_ids: bool,
+    /// Whether the voters' volumes would be deleted with this object. Follows `spec.volumes.whenDeleted`, once the
+    /// operator has updated the claims.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub owns_volumes: bool,
     /// Rollout phase of TLS between servers that the operator has configured: `Disabled`, `Accept`, `Prefer` or
     /// `Require`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -42,6 +42,8 @@ pub(super) struct Outcome {
     pub(super) waiting_for: Option<PermitHolder>,
     /// Whether the first restart of a rollout has to wait, so that the voters' StatefulSet keeps its proven template.
     pub(super) is_postponed: bool,
+    /// Whether no claim has the `ZkEnsemble` as an owner any more.
+    pub(super) are_volumes_released: bool,
     /// Whether the plan's single disruptive step, such as a pod restart, was attempted.
     pub(super) step_attempted: bool,
     /// Error message from a server or the API server, if the plan's step or a write to the sites' registry failed.

@@ -43,7 +43,7 @@ pub(super) async fn outcome<M: Members>(
     if plan.site.is_some() && outcome.step_attempted && outcome.step_failure.is_some() {
         plan.requeue_after = requeue::REJECTED;
     }
-    let status = status::compose(
+    let mut status = status::compose(
         Some(&persisted.status),
         ensemble,
         observed,
@@ -51,6 +51,7 @@ pub(super) async fn outcome<M: Members>(
         outcome.step_failure,
         now,
     );
+    status.owns_volumes &= !outcome.are_volumes_released;
     let incidents = status::incidents(observed, now);
     let known =
         context
@@ -88,6 +89,7 @@ pub(super) async fn blocked<M: Members>(
     blocked: Blocked,
 ) -> Result<Action, ReconcileError> {
     let (namespace, name) = name_of(object)?;
+    context.rollout_gate.skip(namespace, name);
     let (reason, message) = (blocked.reason, blocked.message.as_str());
     tracing::warn!(
         ensemble = name,

@@ -11,7 +11,7 @@ use kube::api::{Api, Patch, PatchParams};
 use kube::{Client, Resource};
 use quorate_crd::{
     Leader, Member, MemberRole, MemberState, ObserverCounts, ObserverZoneStatus, Operation,
-    VoterCounts, ZkEnsemble, ZkEnsembleStatus, condition_type,
+    Retention, VoterCounts, ZkEnsemble, ZkEnsembleStatus, condition_type,
 };
 
 pub use self::incidents::{Incident, incidents, new_incidents};
@@ -34,6 +34,8 @@ pub fn with_decisions(
     ZkEnsembleStatus {
         ensemble_id: Some(ensemble.ensemble_id.clone()),
         assigned_ids: ensemble.assigned_ids,
+        owns_volumes: ensemble.volumes.when_deleted == Retention::Delete
+            || previous.is_some_and(|status| status.owns_volumes),
         peer_tls: Some(plan.peer_tls),
         formation: Some(plan.formation.clone()),
         membership: plan.formation.complete.then(|| plan.members.to_record()),
@@ -262,6 +264,14 @@ pub async fn write(
     status: &ZkEnsembleStatus,
 ) -> Result<Option<ZkEnsemble>, ReconcileError> {
     match patch(client, object, namespace, name, status).await {
+        // An older CRD lacks `status.ownsVolumes`, which only the chart's admission policy reads.
+        Err(error) if error.is_crd_outdated() && status.owns_volumes => {
+            let status = ZkEnsembleStatus {
+                owns_volumes: false,
+                ..status.clone()
+            };
+            Box::pin(write(client, object, namespace, name, &status)).await
+        }
         // An older CRD lacks `status.peerTls`. Retry without the field: such a CRD allows no change of `tls.peer.mode`,
         // so it is not needed.
         Err(error) if error.is_crd_outdated() && status.peer_tls.is_some() => {

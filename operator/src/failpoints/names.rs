@@ -1,7 +1,7 @@
 //! Names of the operator's outgoing calls: `VERB-RESOURCE` for the Kubernetes API, plus the requests to servers.
 
 /// Names of all outgoing calls. With failpoints compiled in, an unlisted call fails, which keeps this list complete.
-pub const CALLS: [&str; 76] = [
+pub const CALLS: [&str; 77] = [
     // Calls for leader election and the operator's root key.
     "get-leases",
     "create-leases",
@@ -64,6 +64,7 @@ pub const CALLS: [&str; 76] = [
     "write-registry",
     "transfer-leadership",
     "get-pods",
+    "get-endpointslices",
     "list-endpointslices",
     "apply-endpointslices",
     "delete-endpointslices",

@@ -5,7 +5,8 @@
 //! stops at the first ensemble. Rollouts caused by a spec change never wait.
 //!
 //! The permit is held in memory. An operator that starts therefore grants it only after it has observed the ensembles
-//! that may be in a rollout, and not while one of them has an updated pod that is down.
+//! that may be in a rollout, and not while an *inherited* rollout of the same image has an updated pod that is down.
+//! Once any ensemble has converged on that image, such a pod is taken to have a problem of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,6 +16,7 @@ use kube::api::ListParams;
 use kube::{Client, ResourceExt};
 use quorate_crd::{ZkEnsemble, ZkEnsembleStatus, operation_type};
 
+use crate::ensemble::build::{ServerGroup, template_fingerprint};
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::plan::{RestartReason, Step};
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -34,8 +36,10 @@ struct State {
     changes: BTreeMap<String, UserChange>,
     /// The ensemble that holds the rollout permit, and the pod that it restarted last.
     holder: Option<(String, String)>,
-    /// The server image of each ensemble whose unrequested rollout has an updated pod that is down.
-    unproven: BTreeMap<String, String>,
+    /// For each observed ensemble, the server image of its inherited rollout while that has an updated pod that is down.
+    inherited: BTreeMap<String, Option<String>>,
+    /// The server image on which each ensemble last converged.
+    converged: BTreeMap<String, String>,
     /// The namespaces to search for the rollouts of a previous operator process; `None` once that is done.
     unsearched: Option<Scope>,
     /// The ensembles that this search has found, until they are observed.
@@ -109,6 +113,19 @@ fn has_unproven_pod(ensemble: &ValidatedEnsemble, observed: &Observed) -> bool {
     is_rolling && is_down
 }
 
+/// Whether the voters' StatefulSet has the desired template. Until then, a pod that is down says nothing about it.
+fn has_desired_template(ensemble: &ValidatedEnsemble, observed: &Observed) -> bool {
+    observed.voter_set.as_ref().is_some_and(|set| {
+        let hash = set
+            .settings_hash
+            .clone()
+            .map(|hash| (ensemble.voter_set_name(), hash));
+        let hashes = BTreeMap::from_iter(hash).into();
+        set.template_fingerprint
+            == Some(template_fingerprint(ensemble, ServerGroup::Voters, &hashes))
+    })
+}
+
 impl RolloutGate {
     /// Creates the gate of an operator that manages the ensembles in `scope`.
     pub fn new(scope: Scope) -> Self {
@@ -144,7 +161,7 @@ impl RolloutGate {
             }
         }
         let mut state = self.lock();
-        found.retain(|key| !state.changes.contains_key(key));
+        found.retain(|key| !state.inherited.contains_key(key));
         (state.unsearched, state.unobserved) = (None, found);
         Ok(())
     }
@@ -178,8 +195,9 @@ impl RolloutGate {
             pending: pending && !is_converged,
         };
         state.changes.insert(key.clone(), change);
-        if is_converged && state.holder.as_ref().is_some_and(|(who, _)| *who == key) {
-            state.holder = None;
+        if is_converged {
+            state.holder.take_if(|(who, _)| *who == key);
+            state.converged.insert(key, ensemble.image.clone());
         }
     }
 
@@ -193,11 +211,13 @@ impl RolloutGate {
         let key = key(&ensemble.namespace, &ensemble.name);
         let mut state = self.lock();
         state.unobserved.remove(&key);
-        state.unproven.remove(&key);
-        if has_unproven_pod(ensemble, observed) {
-            if state.changes.get(&key).is_none_or(|change| !change.pending) {
-                state.unproven.insert(key, ensemble.image.clone());
-            }
+        let is_unproven = has_unproven_pod(ensemble, observed);
+        let is_inherited = is_unproven
+            && state.inherited.get(&key).is_none_or(Option::is_some)
+            && has_desired_template(ensemble, observed);
+        let image = is_inherited.then(|| ensemble.image.clone());
+        state.inherited.insert(key.clone(), image);
+        if is_unproven {
             return;
         }
         let pods = || {
@@ -230,10 +250,13 @@ impl RolloutGate {
             return Ok(());
         }
         let holder = state.holder.iter().map(|(who, _)| who);
-        let unproven = state
-            .unproven
-            .iter()
-            .filter(|(_, image)| **image == ensemble.image);
+        let is_new = state
+            .converged
+            .values()
+            .all(|image| *image != ensemble.image);
+        let inherited = state.inherited.iter();
+        let unproven =
+            inherited.filter(|(_, image)| is_new && image.as_ref() == Some(&ensemble.image));
         let others = unproven.map(|(who, _)| who).chain(&state.unobserved);
         let first = holder.chain(others.filter(|who| **who != key)).next();
         if let Some(who) = first.filter(|who| **who != key) {
@@ -249,105 +272,22 @@ impl RolloutGate {
         self.lock().holder.take_if(|(who, _)| *who == key);
     }
 
+    /// Stops waiting to observe an ensemble that cannot be reconciled, and whose status is therefore stale.
+    pub(in crate::ensemble) fn skip(&self, namespace: &str, name: &str) {
+        self.lock().unobserved.remove(&key(namespace, name));
+    }
+
     /// Drops the state and rollout permit of an ensemble that was deleted or is managed by another operator.
     pub(in crate::ensemble) fn forget(&self, namespace: &str, name: &str) {
         let key = key(namespace, name);
         let mut state = self.lock();
         state.changes.remove(&key);
-        state.unproven.remove(&key);
+        state.inherited.remove(&key);
+        state.converged.remove(&key);
         state.unobserved.remove(&key);
         state.holder.take_if(|(who, _)| *who == key);
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::fixtures::{healthy, now, seconds_ago, valid};
-
-    fn named(name: &str) -> ValidatedEnsemble {
-        ValidatedEnsemble {
-            name: name.to_owned(),
-            ..valid(3)
-        }
-    }
-
-    fn restart(why: RestartReason) -> Step {
-        Step::Restart {
-            server_id: 1,
-            pod: "a-voter-0".to_owned(),
-            uid: "uid".to_owned(),
-            reason: why,
-            changes: Vec::new(),
-        }
-    }
-
-    #[test]
-    fn an_upgrade_goes_from_one_ensemble_to_the_next() {
-        let (gate, follower) = (
-            RolloutGate::default(),
-            restart(RestartReason::OutdatedFollower),
-        );
-        let [a, b, mut c] = ["a", "b", "c"].map(named);
-        for ensemble in [&a, &b, &c] {
-            gate.observe(ensemble, ensemble.generation, false);
-        }
-        assert_eq!(gate.try_acquire(&a, &follower), Ok(()));
-        assert_eq!(gate.try_acquire(&a, &follower), Ok(()));
-        assert_eq!(
-            gate.try_acquire(&b, &follower),
-            Err(PermitHolder("default/a".to_owned()))
-        );
-        // Neither the restart of an absent server nor a user's spec change needs the rollout permit.
-        let absent = restart(RestartReason::OutdatedAndAbsent);
-        assert_eq!(gate.try_acquire(&b, &absent), Ok(()));
-        c.generation = Some(2);
-        gate.observe(&c, Some(1), false);
-        assert_eq!(gate.try_acquire(&c, &follower), Ok(()));
-        gate.observe(&c, Some(2), true);
-        gate.observe(&c, Some(2), false);
-        assert!(gate.try_acquire(&c, &follower).is_err());
-        gate.observe(&a, a.generation, true);
-        assert_eq!(gate.try_acquire(&b, &follower), Ok(()));
-        gate.forget("default", "b");
-        assert_eq!(gate.try_acquire(&c, &follower), Ok(()));
-    }
-
-    /// Whether the ensemble `b` may start its rollout after the gate has observed `a`.
-    fn is_free_after(gate: &RolloutGate, observed: &Observed) -> bool {
-        let [a, b] = ["a", "b"].map(named);
-        gate.observe(&a, a.generation, false);
-        gate.observe_pods(&a, observed, now());
-        gate.try_acquire(&b, &restart(RestartReason::OutdatedFollower))
-            .is_ok()
-    }
-
-    #[test]
-    fn a_stalled_rollout_keeps_the_permit_until_its_pod_works() {
-        let (gate, a) = (RolloutGate::default(), named("a"));
-        gate.try_acquire(&a, &restart(RestartReason::OutdatedFollower))
-            .unwrap();
-        let mut rolling = healthy(&a, 2).outdated(&[2, 3]);
-        assert!(!is_free_after(&gate, &rolling.clone().missing(1)));
-        assert!(!is_free_after(&gate, &rolling.clone().starting(1, 86_400)));
-        assert!(!is_free_after(&gate, &healthy(&a, 2).crashing(1)));
-        for (ready_s, is_free) in [(PROVEN_AFTER_S - 1, false), (PROVEN_AFTER_S, true)] {
-            rolling.voter_mut(1).ready_since = Some(seconds_ago(ready_s));
-            assert_eq!(is_free_after(&gate, &rolling), is_free);
-        }
-    }
-
-    #[test]
-    fn a_restarted_operator_waits_for_a_stalled_rollout() {
-        let (gate, a) = (RolloutGate::default(), named("a"));
-        gate.lock().unobserved.insert("default/a".to_owned());
-        let step = restart(RestartReason::OutdatedFollower);
-        assert!(gate.try_acquire(&named("b"), &step).is_err());
-        assert!(!is_free_after(
-            &gate,
-            &healthy(&a, 2).outdated(&[2, 3]).crashing(1)
-        ));
-        // A pod that is down outside a rollout says nothing about the image.
-        assert!(is_free_after(&gate, &healthy(&a, 2).crashing(1)));
-    }
-}
+mod tests;

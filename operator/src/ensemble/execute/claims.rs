@@ -35,6 +35,8 @@ pub(super) async fn update(
         outcome.claim_annotation_failed |= rejection.is_some();
         outcome.rejections.extend(rejection);
     }
+    outcome.are_volumes_released =
+        ensemble.volumes.when_deleted == Retention::Retain && !outcome.claim_annotation_failed;
     // A StatefulSet's claim template is immutable, so the spec's metadata is patched onto each claim.
     let volumes = observed.all_volumes(ensemble);
     let unlabelled: Vec<_> = volumes.filter(|(_, v, _)| v.lacks_metadata).collect();
@@ -68,6 +70,7 @@ pub(super) async fn release(
             outcome.rejections.extend(rejection);
         }
     }
+    outcome.are_volumes_released = outcome.rejections.is_empty();
     Ok(())
 }
 

@@ -17,8 +17,8 @@ use quorate_crd::{MigrationStage, MigrationState, MigrationStatus};
 
 use self::voters::MigrationVoters;
 use super::{
-    Plan, Quorum, REQUEUE_AFTER_STEP, REQUEUE_PROGRESSING, RestartReason, Step, Wait, recovery,
-    seconds_since, serves, settings, startup, volumes,
+    Plan, Quorum, REQUEUE_AFTER_STEP, REQUEUE_PROGRESSING, RestartReason, START_GRACE_S, Step,
+    Wait, recovery, seconds_since, serves, settings, startup, volumes,
 };
 use crate::ensemble::build::ServerGroup;
 use crate::ensemble::observe::{Observed, ServerPod};
@@ -167,8 +167,18 @@ fn restart(voters: &MigrationVoters<'_>, template: &str, now: Timestamp) -> Opti
     let may_disturb = all_serve
         && (voters.moved.is_empty() || voters.voter_problems().is_empty())
         && ensemble.updates.restart_hold(now).is_none();
-    let has_no_use =
-        |id: &u8, pod: &ServerPod| !serves(pod) && (!voters.moved.contains(id) || pod.is_stuck());
+    let is_silent = |pod: &ServerPod| {
+        pod.report.is_none()
+            && pod
+                .unready_since
+                .is_some_and(|since| seconds_since(since, now) > START_GRACE_S)
+    };
+    let has_no_use = |id: &u8, pod: &ServerPod| {
+        !serves(pod)
+            && (!voters.moved.contains(id)
+                || pod.is_stuck()
+                || (is_silent(pod) && voters.is_spare(*id)))
+    };
     let keeps_data = |pod: &ServerPod| {
         voters.leader().is_some()
             || startup::deleted_claims(ensemble, observed, &pod.pod).is_empty()

@@ -165,6 +165,12 @@ impl<'a> MigrationVoters<'a> {
         })
     }
 
+    /// Whether every id except `id` has an in-sync voter.
+    pub(super) fn is_spare(&self, id: u8) -> bool {
+        let mut others = self.ids.iter().filter(|other| **other != id);
+        others.all(|other| self.voter_problem(*other).is_none())
+    }
+
     /// Describes each id that has no in-sync voter.
     pub(super) fn voter_problems(&self) -> Vec<String> {
         let ids = self.ids.iter();
@@ -284,10 +290,8 @@ impl<'a> MigrationVoters<'a> {
         // Otherwise stop the old server only if all other voters are healthy, and not during a rollback in which the
         // new server is known not to vote. An unreachable new server may be voting.
         let must_stop = |id: &u8| {
-            let mut others = self.ids.iter().filter(|other| *other != id);
-            let is_spare = others.all(|other| self.voter_problem(*other).is_none());
             let stays = self.stage() == MigrationStage::Follow && self.new_report(*id).is_some();
-            self.moved.contains(id) && (self.new_votes(*id) || (is_spare && !stays))
+            self.moved.contains(id) && (self.new_votes(*id) || (self.is_spare(*id) && !stays))
         };
         let mut wanted: BTreeSet<u8> = set
             .ids
