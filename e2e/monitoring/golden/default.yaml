@@ -130,12 +130,13 @@ rules:
   # The Services of an ensemble that is migrated lead to the new servers.
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
-    verbs: [list, create, patch, delete]
-  # Claims are patched: volumes grow where their class lets them, and claims say whose data they have. None is ever deleted.
+    verbs: [get, list, create, patch, delete]
+  # Claims are patched: volumes grow where their class lets them, and claims say whose data they have. Only a removed
+  # voter's claim is deleted, under volumes.whenScaled: Delete.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [get, list, patch]
-  # The authority and the certificate of each ensemble with TLS, and a certificate that tls.secretName names:
+    verbs: [get, list, patch, delete]
+  # The authority and the certificate of each ensemble with TLS, and the Secrets that its pods mount:
   # their names follow from ensembles, so that no list of names can stand here. Neither list nor watch: the
   # operator finds out nothing about Secrets that no ensemble names. It deletes none.
   - apiGroups: [""]
@@ -146,10 +147,14 @@ rules:
     resources: [certificates]
     verbs: [get, create, patch]
   # Deleting a pod is how a voter is restarted. Creating one is only tried, by a dry run, before that: a pod that could
-  # not come back must not go. Annotating a pod makes the kubelet deliver zoo.cfg at once to a site that waits for it.
+  # not come back must not go. Annotating a pod makes the kubelet deliver zoo.cfg at once to a server that waits for it.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, create, patch, delete]
+  # A dry run names only the first quota that a pod exceeds.
+  - apiGroups: [""]
+    resources: [resourcequotas]
+    verbs: [list]
   # What was done, and why, as events beside the ensemble.
   - apiGroups: [events.k8s.io]
     resources: [events]
@@ -439,6 +444,15 @@ spec:
       messageExpression: >-
         'the old servers are stopped, so no server would be left; first run kubectl quorate migrate ' +
         oldObject.metadata.name + ' with --back or --finish, or annotate it with quorate.dev/allow-deletion=true'
+      reason: Forbidden
+    # After a change to volumes.whenDeleted: Retain, the claims keep this owner until the operator has updated them.
+    - expression: >-
+        !has(oldObject.status) || !has(oldObject.status.ownsVolumes) || !oldObject.status.ownsVolumes ||
+        (has(oldObject.spec.volumes) && oldObject.spec.volumes.whenDeleted == 'Delete') ||
+        has(namespaceObject.metadata.deletionTimestamp)
+      message: >-
+        the volumes would be deleted too, because the operator has not applied volumes.whenDeleted: Retain yet; wait
+        for it, or set Delete again and keep the volumes with --cascade=orphan
       reason: Forbidden
 ---
 # Source: quorate-operator/templates/migration-policy.yaml
