@@ -9,6 +9,8 @@ mod catalog;
 mod chart;
 mod chart_upgrades;
 mod clients;
+mod context;
+mod copies;
 mod credentials;
 mod data_recovery;
 mod default_images;
@@ -24,7 +26,9 @@ mod idle;
 mod issuers;
 mod leaderless;
 mod listeners;
+mod lock_holder;
 mod migration;
+mod mistakes;
 mod network;
 mod node_loss;
 mod observers;
@@ -35,6 +39,7 @@ mod platforms;
 mod plugin;
 mod random_scaling;
 mod refused_objects;
+mod released;
 mod repeated_restarts;
 mod report;
 mod restarts;
@@ -251,8 +256,7 @@ fn work_off(
 
 /// Goes back to the ensemble that checks expect.
 fn as_before(bench: &CheckContext<'_>) -> Result<()> {
-    bench.zke.kubectl.apply(bench.zke.namespace, &manifest())?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)
+    bench.apply_ready(&manifest())
 }
 
 /// The ensemble that is tested.

@@ -108,7 +108,7 @@ impl Kubectl {
     }
 
     /// Runs kubectl with a file that has this manifest.
-    fn with_file(&self, words: &[&str], manifest: &Value) -> Result<String> {
+    pub(super) fn with_file(&self, words: &[&str], manifest: &Value) -> Result<String> {
         let file = tempfile::Builder::new().suffix(".json").tempfile()?;
         std::fs::write(file.path(), serde_json::to_vec(manifest)?)?;
         let path = file

@@ -23,6 +23,27 @@ impl Zke<'_> {
         self.kubectl.get(self.namespace, &["zkensemble", self.name])
     }
 
+    /// Runs kubectl in the ensemble's namespace.
+    pub(super) fn run(&self, words: &[&str]) -> Result<String> {
+        self.kubectl
+            .run(&[&["--namespace", self.namespace], words].concat())
+    }
+
+    /// Applies a merge patch to the spec.
+    pub(super) fn patch(&self, spec: &Value) -> Result<()> {
+        let patch = format!(r#"--patch={{"spec":{spec}}}"#);
+        self.run(&["patch", "zke", self.name, "--type=merge", &patch])
+            .map(drop)
+    }
+
+    /// Lists the objects of these comma-separated kinds that have the ensemble's label.
+    pub(super) fn objects(&self, kinds: &str) -> Result<Vec<Value>> {
+        let selector = format!("--selector=quorate.dev/ensemble={}", self.name);
+        let list = self.kubectl.get(self.namespace, &[kinds, &selector])?;
+        let items = list.get("items").and_then(Value::as_array);
+        items.cloned().context("kubectl printed no list")
+    }
+
     /// Waits until it is Ready for its present generation, telling why it is not.
     pub(super) fn wait_ready(&self, progress: &Progress, limit: Duration) -> Result<()> {
         progress.wait(&format!("ensemble {}", self.name), limit, || {
@@ -49,15 +70,7 @@ impl Zke<'_> {
 
     /// The voters' pods, by name.
     pub(super) fn pods(&self) -> Result<Vec<Value>> {
-        let selector = format!("quorate.dev/ensemble={}", self.name);
-        let list = self
-            .kubectl
-            .get(self.namespace, &["pods", "--selector", &selector])?;
-        let mut pods = list
-            .get("items")
-            .and_then(Value::as_array)
-            .cloned()
-            .context("kubectl printed no list")?;
+        let mut pods = self.objects("pods")?;
         pods.sort_by_key(pod_name);
         Ok(pods)
     }

@@ -138,6 +138,20 @@ impl Client {
         Self::connect_as(address, limit, Some(session), false)
     }
 
+    /// Opens a session, or resumes `old`, with a reply timeout that leaves time to reconnect before it expires.
+    ///
+    /// # Errors
+    /// As [`Client::resume`].
+    pub fn connect_with_timeouts(
+        address: SocketAddr,
+        session_timeout: Duration,
+        reply_timeout: Duration,
+        old: Option<&ConnectResponse>,
+    ) -> Result<Self, Failure> {
+        let stream = open(address, reply_timeout)?;
+        Self::connect_over(Box::new(stream), session_timeout, old, false)
+    }
+
     fn connect_as(
         address: SocketAddr,
         limit: Duration,

@@ -42,6 +42,16 @@ pub(super) fn with_volume<T>(
     bench: &CheckContext<'_>,
     work: impl FnOnce() -> Result<T>,
 ) -> Result<T> {
+    create_volume(bench)?;
+    let done = work()?;
+    let namespace = bench.zke.namespace;
+    let words = ["delete", "pvc", CLAIM, "--namespace", namespace];
+    bench.zke.kubectl.run(&words)?;
+    Ok(done)
+}
+
+/// Creates the claim for backups.
+pub(super) fn create_volume(bench: &CheckContext<'_>) -> Result<()> {
     let claim = json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
@@ -49,11 +59,7 @@ pub(super) fn with_volume<T>(
         "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } },
     });
     bench.zke.kubectl.apply(bench.zke.namespace, &claim)?;
-    let done = work()?;
-    let namespace = bench.zke.namespace;
-    let words = ["delete", "pvc", CLAIM, "--namespace", namespace];
-    bench.zke.kubectl.run(&words)?;
-    Ok(done)
+    Ok(())
 }
 
 /// The spec of a backup on that volume.

@@ -47,11 +47,12 @@ pub(super) fn named_with_a_remedy(bench: &CheckContext<'_>) -> Result<String> {
         ),
         (
             "/spec/config",
-            json!({ "tickTime": "soon" }),
+            // Only the server can find out that a file is missing.
+            json!({ "java.security.auth.login.config": "/absent.conf" }),
             ExpectedCondition {
                 kind: "Degraded",
                 reason: "VoterCrashing",
-                words: &["e2e-voter-", "tickTime", "revert the spec"],
+                words: &["e2e-voter-", "absent.conf", "revert the spec"],
             },
         ),
         (

@@ -3,12 +3,12 @@
 use anyhow::Result;
 
 use super::{
-    CheckContext, alerts, api_errors, backups, broken_pods, chart, chart_upgrades, clients,
+    CheckContext, alerts, api_errors, backups, broken_pods, chart, chart_upgrades, clients, copies,
     credentials, data_recovery, default_images, deletion, disaster_recovery, docs, examples,
-    failed_rollouts, failpoints, faults, hardened, idle, issuers, listeners, migration, network,
-    node_loss, observers, operators, platforms, plugin, random_scaling, refused_objects,
-    repeated_restarts, restarts, rule_costs, scaling, settings, sites, steady_state, subtree, tls,
-    traces, validation, volume_loss, volumes, voter_replacement,
+    failed_rollouts, failpoints, faults, hardened, idle, issuers, listeners, migration, mistakes,
+    network, node_loss, observers, operators, platforms, plugin, random_scaling, refused_objects,
+    released, repeated_restarts, restarts, rule_costs, scaling, settings, sites, steady_state,
+    subtree, tls, traces, validation, volume_loss, volumes, voter_replacement,
 };
 
 /// Determines which test runs include a check.
@@ -50,6 +50,11 @@ pub(super) const CHECKS: &[Check] = checks! {
     Quick examples::are_accepted "the API server accepts every example manifest";
     Short rule_costs::oldest_kubernetes_takes_the_rules "the oldest Kubernetes takes the rules of the API";
     Short refused_objects::refused_objects_are_reported "objects that the API server refuses are reported";
+    Short refused_objects::two_quotas "a full quota does not hide a second one";
+    Short mistakes::with_retained_volumes "each kind of object is deleted, with the retention policy Retain";
+    Short mistakes::with_deleted_volumes "each kind of object is deleted, with the retention policy Delete";
+    Short copies::namespace_is_restored "restored objects are adopted";
+    Short copies::copy_becomes_a_clone "a copy in another namespace stays stopped, and becomes a clone on request";
     Quick faults::leader_pod_dies "the leader's pod dies";
     Short faults::all_pods_die "all pods die";
     Quick restarts::annotation_restarts_all "an annotation restarts all pods";
@@ -66,6 +71,7 @@ pub(super) const CHECKS: &[Check] = checks! {
     Short backups::wrong_credentials_are_named "wrong credentials of backups are named";
     Short settings::settings_come_without_a_restart "a setting that needs no restart";
     Short failed_rollouts::broken_specs_stop_at_one_pod "a spec that does not run stops at one pod";
+    Short failed_rollouts::deleted_pod_returns_unchanged "a pod that is deleted during a broken rollout returns unchanged";
     Short broken_pods::named_with_a_remedy "broken pods are named with a remedy";
     Short broken_pods::never_ready_is_healed "a voter that is never ready is healed by a revert";
     Short broken_pods::container_before_the_server "a container before the server's is not taken for it";
@@ -85,6 +91,8 @@ pub(super) const CLUSTER_CHECKS: &[Check] = checks! {
     Short platforms::additions_need_permission "additions to pods, claims and Services, once the chart allows them";
     Short platforms::ids_are_assigned "an ensemble and its backup run with the ids that the cluster assigns";
     Short deletion::deleted_ensembles_go "deleted ensembles go within half a minute";
+    Short mistakes::in_the_operators_namespace "the operator's Lease and key are deleted";
+    Short released::operator_is_upgraded "the released operator and its servers are upgraded, and clients keep their locks";
 };
 
 /// Checks that take minutes each, and need the cluster to themselves.
@@ -114,7 +122,6 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long issuers::issuer_signs "an issuer signs the certificate";
     Long traces::traces_come "traces come from every server and the operator";
     Long chart_upgrades::chart_is_upgraded "the operator's chart is upgraded and uninstalled";
-    Long chart_upgrades::released_operator_is_upgraded "the released operator is upgraded without a restart of servers";
     Long failpoints::operators_end_at_failpoints "operators end at failpoints";
     Long api_errors::api_server_is_restarted "the API server is restarted";
     Long api_errors::api_server_returns_errors "the API server returns errors";

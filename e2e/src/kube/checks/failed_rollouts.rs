@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
+use super::lock_holder::with_lock;
 use super::validation::set;
 use super::{CheckContext, as_before, manifest};
 use crate::kube::zke::{condition, pod_name, uid};
@@ -24,9 +25,11 @@ struct Case {
     field: &'static str,
     value: Value,
     says: &'static str,
+    /// The number of pods that get the change: none if the operator can validate it.
+    restarts: usize,
 }
 
-/// Breaks the spec in three ways, one after the other.
+/// Breaks the spec in four ways, one after the other.
 pub(super) fn broken_specs_stop_at_one_pod(bench: &CheckContext<'_>) -> Result<String> {
     let cases = [
         Case {
@@ -34,18 +37,28 @@ pub(super) fn broken_specs_stop_at_one_pod(bench: &CheckContext<'_>) -> Result<S
             field: "/spec/image",
             value: json!("registry.invalid/none:1"),
             says: "Image",
+            restarts: 1,
         },
         Case {
             name: "a setting that servers refuse",
             field: "/spec/config",
             value: json!({ "tickTime": "soon" }),
             says: "tickTime",
+            restarts: 0,
+        },
+        Case {
+            name: "a missing Secret",
+            field: "/spec/auth",
+            value: json!({ "usersSecretName": "absent-quorate-files" }),
+            says: "absent-quorate-files",
+            restarts: 0,
         },
         Case {
             name: "a node that is not there",
             field: "/spec/voters/template",
             value: json!({ "nodeSelector": { "nowhere": "true" } }),
             says: "nodes are available",
+            restarts: 1,
         },
     ];
     let mut said = Vec::new();
@@ -63,6 +76,23 @@ pub(super) fn broken_specs_stop_at_one_pod(bench: &CheckContext<'_>) -> Result<S
         said.len(),
         said.join("\n      ")
     ))
+}
+
+/// A voter that is deleted while the rollout of a broken image stands returns with the image that it last ran.
+pub(super) fn deleted_pod_returns_unchanged(bench: &CheckContext<'_>) -> Result<String> {
+    with_lock(&bench.zke, |holder| {
+        let mut broken = manifest();
+        set(&mut broken, "/spec/image", json!("quorate.dev/absent:1"))?;
+        bench.zke.kubectl.apply(bench.zke.namespace, &broken)?;
+        bench.wait_condition("Degraded", "ImageNotPulled")?;
+        let leader = bench.zke.leader_pod()?;
+        bench
+            .zke
+            .kubectl
+            .delete_pods(bench.zke.namespace, &[&leader])?;
+        holder.wait_for_write()?;
+        as_before(bench)
+    })
 }
 
 fn one(bench: &CheckContext<'_>, case: &Case) -> Result<String> {
@@ -85,7 +115,10 @@ fn one(bench: &CheckContext<'_>, case: &Case) -> Result<String> {
             .iter()
             .filter(|(name, uid)| now.get(*name) != Some(uid))
             .count();
-        ensure!(touched <= 1, "{touched} pods were restarted with it");
+        ensure!(
+            touched <= case.restarts,
+            "{touched} pods were restarted with it"
+        );
         std::thread::sleep(Duration::from_secs(1));
     }
     let stopped = uids(bench)?;
@@ -96,7 +129,7 @@ fn one(bench: &CheckContext<'_>, case: &Case) -> Result<String> {
         .filter(|(name, uid)| after.get(*name) == Some(uid))
         .count();
     ensure!(
-        kept + 1 == before.len(),
+        kept + case.restarts == before.len(),
         "{kept} of {} pods are the same: {before:?} {stopped:?} {after:?}",
         before.len()
     );

@@ -12,6 +12,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
+use super::copies::restore;
 use super::plugin::{plugin, refused};
 use super::validation::set;
 use super::{CLIENT_PORT, CheckContext, READY_LIMIT};
@@ -187,10 +188,44 @@ fn migrate(
         ensure!(lost.is_none(), "{lost:?} is lost");
     }
     refused(bench, &["migrate", name, "--back", "--yes"], "is finished")?;
+    fence_survives_recreation(bench, origin, &owner)?;
     Ok(format!(
         "{} writes, {apart}; {others}, ours {turns}; {faults} faults",
         written.len()
     ))
+}
+
+/// Deletes the `ZkEnsemble` and creates it again after the old StatefulSet is gone. The old headless Service must still
+/// route to the new servers, and the old servers must stay fenced.
+fn fence_survives_recreation(
+    bench: &CheckContext<'_>,
+    origin: Origin,
+    owner: &Owner<'_>,
+) -> Result<()> {
+    let zke = &bench.zke;
+    let object = zke.get()?;
+    zke.run(&["delete", "zke", zke.name, "--cascade=foreground"])?;
+    restore(zke, &[object])?;
+    bench.wait_healthy(3)?;
+    let selector = format!(
+        "--selector=kubernetes.io/service-name={}",
+        origin.headless()
+    );
+    let output = "--output=jsonpath={.items[*].endpoints[*].addresses[0]}";
+    wait_for(
+        "the endpoints of the old headless Service",
+        READY_LIMIT,
+        || {
+            let listed = zke
+                .run(&["get", "endpointslices", &selector, output])
+                .map_err(|error| error.to_string())?;
+            (listed.split_whitespace().count() == 3)
+                .then_some(())
+                .ok_or(listed)
+        },
+    )?;
+    owner.recreates()?;
+    stays_stopped(bench, origin)
 }
 
 /// Where the old servers take clients.

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::observers::zones;
 use super::validation::set;
-use super::{CheckContext, READY_LIMIT};
+use super::{CheckContext, READY_LIMIT, manifest};
 use crate::kube::zke::{Zke, condition, uids};
 use crate::peers::wait_for;
 
@@ -60,6 +60,35 @@ pub(super) fn refused_objects_are_reported(bench: &CheckContext<'_>) -> Result<S
         reported.len(),
         reported.join("\n      ")
     ))
+}
+
+/// A full quota of pods must not hide that the new pods exceed a second quota, whichever the API server checks first.
+pub(super) fn two_quotas(bench: &CheckContext<'_>) -> Result<String> {
+    bench.in_namespace("quotas", |bench| {
+        let zke = &bench.zke;
+        let with_limit = |memory: &str| {
+            let mut manifest = manifest();
+            set(
+                &mut manifest,
+                "/spec/voters/resources",
+                json!({ "limits": { "memory": memory } }),
+            )?;
+            anyhow::Ok(manifest)
+        };
+        bench.apply_ready(&with_limit("512Mi")?)?;
+        zke.run(&["create", "quota", "count", "--hard=pods=3"])?;
+        zke.run(&["create", "quota", "memory", "--hard=limits.memory=2Gi"])?;
+        zke.run(&["wait", "quota", "--all", "--for=jsonpath={.status.used}"])?;
+        // The quota has room for two of the larger pods.
+        let before = uids(&zke.pods()?);
+        zke.kubectl.apply(zke.namespace, &with_limit("768Mi")?)?;
+        let message = bench.wait_condition("Degraded", "QuotaExceeded")?;
+        ensure!(message.contains("ResourceQuota memory"), "{message}");
+        let kept = uids(&zke.pods()?).intersection(&before).count();
+        ensure!(kept == 1, "{kept} pods were kept: {message}");
+        bench.apply_ready(&with_limit("512Mi")?)?;
+        Ok(message)
+    })
 }
 
 /// What no cluster takes. Some refuse the StatefulSet, some only the pods.

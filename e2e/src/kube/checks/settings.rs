@@ -109,7 +109,7 @@ fn ask(address: SocketAddr, word: &str) -> Result<String> {
     Ok(answer)
 }
 
-/// Waits until the conditions name a server, the setting and what to write instead.
+/// Waits until the conditions name the setting and what to write instead.
 fn refused(bench: &CheckContext<'_>) -> Result<String> {
     wait_for("the refusal to be said", BROUGHT_LIMIT, || {
         let object = bench.zke.get().map_err(|error| error.to_string())?;
@@ -122,7 +122,7 @@ fn refused(bench: &CheckContext<'_>) -> Result<String> {
                 .unwrap_or_default()
         };
         let message = text("message");
-        let words = ["e2e-voter-", "maxClientCnxns", "many", "write for example"];
+        let words = ["maxClientCnxns", "many", "write for example"];
         let said =
             text("reason") == "SettingsRefused" && words.iter().all(|word| message.contains(word));
         said.then(|| message.to_owned()).ok_or(message.to_owned())

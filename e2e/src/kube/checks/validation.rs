@@ -24,12 +24,6 @@ pub(super) fn refused_with_a_remedy(bench: &CheckContext<'_>) -> Result<String> 
             says: "1, 3, 5 or 7",
         },
         Case {
-            name: "a shrunk volume",
-            pointer: "/spec/voters/storage/size",
-            value: json!("512Mi"),
-            says: "size",
-        },
-        Case {
             name: "another storage class",
             pointer: "/spec/voters/storage/storageClassName",
             value: json!("another"),

@@ -45,7 +45,7 @@ pub(super) fn volumes_grow(bench: &CheckContext<'_>) -> Result<String> {
     // What a run that failed has left is larger already.
     kubectl.run(&["delete", "namespace", NAMESPACE, "--ignore-not-found"])?;
     kubectl.ensure_namespace(NAMESPACE)?;
-    make_class(kubectl)?;
+    make_class(kubectl, CLASS)?;
     let bench = CheckContext {
         progress: bench.progress,
         layout: bench.layout,
@@ -87,6 +87,13 @@ pub(super) fn volumes_grow(bench: &CheckContext<'_>) -> Result<String> {
     adopted(&bench, &new_set)?;
     ensure!(at_once <= 1, "{at_once} volumes grew at the same time");
     ensure!(gap <= GAP_LIMIT, "no write succeeded for {gap:?}");
+    apply(&bench, "1Gi")?;
+    bench.wait_condition("Degraded", "VolumesLarger")?;
+    let sizes = claims(&bench)?;
+    ensure!(
+        sizes.values().all(|(asked, _)| asked == "2Gi"),
+        "a claim has shrunk: {sizes:?}"
+    );
     kubectl.run(&["delete", "namespace", NAMESPACE])?;
     kubectl.run(&["delete", "storageclass", CLASS])?;
     Ok(format!(
@@ -98,8 +105,8 @@ pub(super) fn volumes_grow(bench: &CheckContext<'_>) -> Result<String> {
     ))
 }
 
-/// Makes the class from the default one of the cluster.
-fn make_class(kubectl: &Kubectl) -> Result<()> {
+/// Creates a copy of the cluster's default class that forbids expansion.
+pub(super) fn make_class(kubectl: &Kubectl, name: &str) -> Result<()> {
     let list = kubectl.get("default", &["storageclasses"])?;
     let classes = list.pointer("/items").and_then(Value::as_array);
     let is_default = |class: &&Value| {
@@ -111,7 +118,7 @@ fn make_class(kubectl: &Kubectl) -> Result<()> {
     let mut class = json!({
         "apiVersion": "storage.k8s.io/v1",
         "kind": "StorageClass",
-        "metadata": { "name": CLASS },
+        "metadata": { "name": name },
         "allowVolumeExpansion": false,
     });
     for field in [

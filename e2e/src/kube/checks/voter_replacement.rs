@@ -111,5 +111,8 @@ fn says_so(bench: &CheckContext<'_>) -> Result<()> {
         shown("DisruptionSafe", "status"),
     ];
     ensure!(found == ["VoterReplaced", "True"], "{found:?}");
-    Ok(())
+    let budget = format!("pdb/{}-voter", bench.zke.name);
+    let allowed = "--for=jsonpath={.status.disruptionsAllowed}=1";
+    let words = ["wait", &budget, allowed, "--namespace", bench.zke.namespace];
+    bench.zke.kubectl.run(&words).map(drop)
 }
