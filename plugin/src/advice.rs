@@ -18,15 +18,27 @@ const NEARLY_FULL_PERCENT: u64 = 80;
 #[must_use]
 pub fn next_steps(view: &View) -> Vec<String> {
     let (name, namespace) = (&view.name, &view.namespace);
+    let has_reason = |reason| view.conditions.iter().any(|c| c.reason == reason);
+    if has_reason("VolumesCopied") {
+        return vec![
+            "the servers stay stopped, because their volumes are copies: see the message of Ready"
+                .to_owned(),
+        ];
+    }
     let conflicts = view
         .members
         .iter()
         .filter_map(|member| conflict_advice(member, view));
     let mut steps: Vec<String> = conflicts.take(MEMBERS_MAX).collect();
+    let are_volumes_deleted = has_reason("VolumesDeleted");
+    if are_volumes_deleted {
+        steps.push("do not delete or evict pods, because their volumes would go with them: see the message of Degraded".to_owned());
+    }
     if view.leader.is_none() && !view.conditions.is_empty() {
         steps.push(no_leader_advice(view));
     }
     if view.leader.is_some()
+        && !are_volumes_deleted
         && is_false_with_reason(view, condition_type::ZONE_FAULT_TOLERANT, "ZoneHoldsQuorum")
     {
         steps.push("move a voter to another zone: see the message of ZoneFaultTolerant".to_owned());
@@ -238,6 +250,20 @@ mod tests {
     fn steps(kind: &str, reason: &str, looking: &[u8]) -> Vec<String> {
         let made = healthy().looking(looking);
         next_steps(&made.condition(kind, "False", reason, "so it is").view())
+    }
+
+    #[test]
+    fn copied_and_deleted_volumes_come_before_other_advice() {
+        let copied = steps("Ready", "VolumesCopied", &[1, 2, 3]);
+        assert!(
+            matches!(&copied[..], [step] if step.contains("are copies")),
+            "{copied:?}"
+        );
+        let deleted = steps("DisruptionSafe", "VolumesDeleted", &[]).join("\n");
+        assert!(
+            deleted.starts_with("do not delete or evict pods"),
+            "{deleted}"
+        );
     }
 
     #[test]
