@@ -248,8 +248,8 @@ _checks binaries args:
     else just _as-root "without KUBECONFIG, the checks on a cluster" false; fi
 
 # Run the long checks on CLUSTERS clusters at once, with an operator that has failpoints; ONLY selects.
-e2e-long clusters="3" only="": failpoints build _released
-    QUORATE_RELEASED={{ released }} {{ optimized }}-failpoints {{ e2e }} kube-test --long --junit {{ target }}/long-junit.xml --clusters {{ clusters }} --only {{ quote(only) }}
+e2e-long clusters="3" only="": failpoints build
+    {{ optimized }}-failpoints {{ e2e }} kube-test --long --junit {{ target }}/long-junit.xml --clusters {{ clusters }} --only {{ quote(only) }}
 
 # Measure rates, latencies, processor time and memory of Quorate and Apache ZooKeeper; --help lists the scenarios.
 bench *args:

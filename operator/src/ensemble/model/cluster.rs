@@ -226,6 +226,7 @@ impl Cluster {
         };
         self.is_ready()
             && status["operation"].is_null()
+            && self.condition("Progressing")["status"] == "False"
             && zab.config().voters.len() == voters
             && status["membership"]["version"] == zab.config().version.to_string()
             && self.pods.len() == voters + self.wanted("observers") + backups

@@ -37,9 +37,8 @@ pub(crate) struct Checks {
 
 impl Checks {
     pub(super) fn note_user_deletion(&mut self, resource: &str, object: &Object, policy: &str) {
-        if resource == CLAIMS
-            || (object["spec"]["volumes"]["whenDeleted"] == "Delete" && policy != "Orphan")
-        {
+        let deletes = object["spec"]["volumes"]["whenDeleted"] == "Delete";
+        if resource == CLAIMS || (deletes && policy != "Orphan") {
             self.given_up.insert(object.uid().to_owned());
         }
     }
@@ -137,7 +136,10 @@ impl Cluster {
             }
             ("statefulsets", _) if !is_deletion => self.check_set(zab, before, after),
             ("pods", _) if is_deletion => self.check_restart(zab, after),
-            (CLAIMS, _) if is_deletion => self.check_claim_deletion(zab, after),
+            (CLAIMS, _) if is_deletion => {
+                self.check_claim_deletion(zab, after);
+                self.check_copy_remains(zab);
+            }
             (CLAIMS, _) if requested_gib(after) < gib(text(after, "/status/capacity/storage")) => {
                 zab.journal.fail(format!("{} shrinks", after.name()));
             }
@@ -274,6 +276,21 @@ impl Cluster {
                 "{} is deleted, although the user did not ask for that",
                 claim.name()
             ));
+        }
+    }
+
+    /// Checks, after the operator has deleted a claim, that some voter has one that is not being deleted.
+    fn check_copy_remains(&self, zab: &mut Zab) {
+        let is_sound = |id: &u8| {
+            self.store
+                .object(CLAIMS, &self.claim_of(*id))
+                .is_some_and(|claim| !claim.is_terminating())
+        };
+        if !tap::was_paused() && !zab.config().voters.iter().any(is_sound) {
+            zab.journal.fail(
+                "the operator deletes a volume although the voters' own are being deleted"
+                    .to_owned(),
+            );
         }
     }
 

@@ -85,7 +85,7 @@ impl Cluster {
     /// operator can prevent the harm that such a server does, so the model only requires that its pod is removed.
     pub(super) fn start_old_server(&self, zab: &mut Zab, pod: &Pod) -> Result<(), String> {
         let (id, namespace) = (pod.server_id - OLD_BASE, &self.namespace);
-        let is_finished = zab.config().version.is_of_reconfiguration();
+        let is_finished = zab.config().version.0 > 0;
         let has_moved = is_finished
             || zab
                 .servers

@@ -111,6 +111,17 @@ impl Cluster {
                     &[],
                 ));
             }
+            ("delete", "zkensembles")
+                if self.ensemble()["status"]["ownsVolumes"] == true
+                    && self.ensemble()["spec"]["volumes"]["whenDeleted"] != "Delete" =>
+            {
+                return Err(refusal(
+                    403,
+                    "Forbidden",
+                    "the volumes are not retained yet",
+                    &[],
+                ));
+            }
             _ => {}
         }
         self.check_quota(target, body)

@@ -13,7 +13,7 @@ use kube::{Client, Resource};
 use quorate_crd::ZkEnsemble;
 use serde::de::DeserializeOwned;
 
-use super::migrations::migrate;
+use super::migrations::{migrate, repair_slice};
 use super::recreated::orphaned;
 use super::scenario::{OPERATIONS, tell};
 use super::sites::calls_of_sites;
@@ -51,14 +51,13 @@ async fn caches() -> BTreeSet<Site> {
 async fn every_failpoint_is_reached() {
     let mut reached = caches().await;
     reached.extend(migrate(&[]).await.into_keys());
+    reached.extend(repair_slice().await.into_keys());
     reached.extend(calls_of_sites().await);
     let mut worlds = orphaned().await;
     for operation in &OPERATIONS {
         worlds.push(operation.prepare().await);
     }
-    let with_full_quota = OPERATIONS[1].prepare().await;
-    with_full_quota.cluster().set_quota([3, 3]);
-    for world in worlds.into_iter().chain([with_full_quota]) {
+    for world in worlds {
         reached.extend(tell(&world, |_| Vec::new()).await.unwrap().into_keys());
     }
     let all: BTreeSet<Site> = Site::all().collect();

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::process::live;
 use super::scenario::{FailpointCounts, lease_runs_out};
+use super::two_operators::{operator_with, work};
 use crate::ensemble::model::admission::refusal;
 use crate::ensemble::model::cluster::Cluster;
 use crate::ensemble::model::old_ensemble::{OLD, OLD_CLIENTS};
@@ -194,4 +195,20 @@ async fn without_the_fence_no_old_server_stops_until_the_risk_is_accepted() {
     world.cluster().store.change("zkensembles", NAME, accept);
     operate(&world, "Switched", &Failpoints::default()).await;
     assert_eq!(old_servers(), 0);
+}
+
+/// Empties the operator's EndpointSlice by hand, and checks that the operator fills it again.
+pub(super) async fn repair_slice() -> FailpointCounts {
+    let (world, failpoints) = (world(), Failpoints::default());
+    run_to(&world, "Switch").await;
+    let operator = operator_with(&world, "quorate-operator", &failpoints).await;
+    work(&world, &[&operator], 1).await;
+    let empty = |slice: &mut Value| slice["endpoints"] = json!([]);
+    world
+        .cluster()
+        .store
+        .change("endpointslices", &format!("{OLD}-quorate-{NAME}"), empty);
+    work(&world, &[&operator], 1).await;
+    assert_eq!(world.cluster().old_endpoints(OLD), Some(3));
+    failpoints.reached()
 }

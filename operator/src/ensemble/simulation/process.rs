@@ -25,6 +25,9 @@ use crate::traces::ReconcileTraces;
 /// Virtual time between reconciles, in seconds.
 const RECONCILE_INTERVAL_S: i64 = 3;
 
+/// The same after a reconcile that has changed nothing. It covers the time for which a new pod must be stable.
+const WAITING_INTERVAL_S: i64 = 10;
+
 /// The ensemble counts as converged after more than this many consecutive idle reconciles.
 const RESTS_FOR: u32 = 2;
 
@@ -171,13 +174,18 @@ async fn work(
                 return ProcessExit::Converged;
             }
         }
+        let changes = world.cluster().checks.changes_by_operators;
         let reconciled = reconcile(context, NAMESPACE, NAME).await;
         looked = matches!(&reconciled, Ok(next) if *next == Action::requeue(REQUEUE_IDLE));
         if let Err(error) = reconciled {
             world.zab().journal.record(format!("{name}: {error}"));
         }
-        // The rest must be long enough for the operator to record that the template runs stably.
-        world.pass(RECONCILE_INTERVAL_S * i64::from(1 + 3 * rests));
+        let has_acted = world.cluster().checks.changes_by_operators != changes;
+        world.pass(if has_acted {
+            RECONCILE_INTERVAL_S
+        } else {
+            WAITING_INTERVAL_S
+        });
         if !acquire(world, name, &context.leadership).await {
             return ProcessExit::LostLease;
         }

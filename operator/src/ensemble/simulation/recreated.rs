@@ -61,11 +61,12 @@ async fn it_has_its_data_with_fewer_volumes_and_other_numbers_of_voters() {
 
 #[tokio::test]
 async fn it_has_its_data_if_it_was_deleted_at_any_step_of_scaling() {
+    let (start, uid) = formed().await;
     for (replicas, rounds) in [5, 1]
         .into_iter()
         .flat_map(|n| (1..25).map(move |r| (n, r)))
     {
-        let (world, uid) = formed().await;
+        let world = start.fork();
         world.cluster().store.change("zkensembles", NAME, |object| {
             object["spec"]["voters"]["replicas"] = json!(replicas);
         });
@@ -73,7 +74,11 @@ async fn it_has_its_data_if_it_was_deleted_at_any_step_of_scaling() {
         super::two_operators::work(&world, &[&operator], rounds).await;
         let before = world.zab().acknowledged.clone();
         recreate(&world, |_| {});
-        super::two_operators::work(&world, &[&operator], 100).await;
+        for _ in 0..100 {
+            if !world.with(|cluster, zab| cluster.rests(zab)) {
+                super::two_operators::work(&world, &[&operator], 1).await;
+            }
+        }
         let case = format!("{replicas} voters, deleted after {rounds} reconciles");
         let ready = condition(&world, "Ready");
         assert_eq!(ready[0], "True", "{case}: {ready:?}");
@@ -91,7 +96,7 @@ async fn it_has_its_data_if_it_was_deleted_at_any_step_of_scaling() {
 
 #[tokio::test]
 async fn nothing_is_created_while_the_volumes_are_of_several_ensembles() {
-    let (world, _) = formed().await;
+    let (world, mine) = formed().await;
     recreate(&world, |_| {});
     let claim = ("persistentvolumeclaims", "data-demo-voter-1");
     let annotate = |id: &str| {
@@ -99,12 +104,6 @@ async fn nothing_is_created_while_the_volumes_are_of_several_ensembles() {
         cluster.store.change(claim.0, claim.1, |claim| {
             claim["metadata"]["annotations"]["quorate.dev/ensemble-id"] = json!(id);
         });
-    };
-    let mine = {
-        let cluster = world.cluster();
-        let object = cluster.store.get(claim.0, claim.1).unwrap();
-        let pointer = "/metadata/annotations/quorate.dev~1ensemble-id";
-        text(object, pointer).to_owned()
     };
     annotate("another");
     let operator = super::two_operators::operator(&world, "quorate-operator", "image:1").await;
@@ -115,13 +114,7 @@ async fn nothing_is_created_while_the_volumes_are_of_several_ensembles() {
     assert_eq!(world.cluster().store.all("statefulsets").count(), 0);
     annotate(&mine);
     super::two_operators::work(&world, &[&operator], 50).await;
-    let ready = condition(&world, "Ready");
-    assert_eq!(
-        ready[0],
-        "True",
-        "{ready:?}\n{}",
-        world.zab().journal.text()
-    );
+    assert_eq!(condition(&world, "Ready")[0], "True");
 }
 
 /// Returns recreated ensembles whose objects have no owner: one with its own CA, and one with an issuer.

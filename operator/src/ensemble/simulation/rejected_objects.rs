@@ -12,7 +12,7 @@ use crate::ensemble::model::cluster::Cluster;
 use crate::ensemble::model::store::text;
 use crate::failpoints::Failpoints;
 
-/// Number of reconciles, 3 s apart, within which the status must report a rejection.
+/// Number of reconciles within which the status must report a rejection.
 const SOON: u32 = 5;
 
 fn is(target: &ApiCall, verb: &str, resource: &str) -> bool {

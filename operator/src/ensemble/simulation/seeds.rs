@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 const FAILURES_MAX: usize = 20;
 
 /// Number of walks within which a mutant must be caught.
-const MUTANT_WALKS_MAX: u64 = 3_000;
+const MUTANT_WALKS_MAX: u64 = 1_000;
 
 fn variable(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
@@ -44,13 +44,18 @@ pub(crate) fn check_walks(default_count: u64, walk: impl Fn(u64) -> Result<(), S
 }
 
 /// Asserts that some walk with `mutant` ends in a failure that contains `symptom`, and passes without the mutant.
+///
+/// The search starts at `hint`, the seed that last caught the mutant, or at `QUORATE_PLANNER_SEED`. An outdated hint only
+/// costs time.
 #[track_caller]
 pub(crate) fn check_caught<M: Copy + std::fmt::Debug>(
     mutant: M,
     symptom: &str,
+    hint: u64,
     walk: impl Fn(u64, Option<M>) -> Result<(), String>,
 ) {
-    let caught = (0..MUTANT_WALKS_MAX).find_map(|seed| {
+    let first = variable("QUORATE_PLANNER_SEED").unwrap_or(hint);
+    let caught = (first..first + MUTANT_WALKS_MAX).find_map(|seed| {
         let failure = walk(seed, Some(mutant)).err()?.lines().last()?.to_owned();
         (failure.contains(symptom) && walk(seed, None).is_ok()).then_some((seed, failure))
     });

@@ -1,13 +1,13 @@
 //! Tests two independent operators, each with its own Lease, that watch the same namespace.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use serde_json::Value;
 
 use super::process::{context, leadership_in};
 use super::rejected_objects::{condition, events};
 use super::scenario::OPERATIONS;
+use crate::ensemble::model::api::client;
 use crate::ensemble::model::members::FakeMembers;
 use crate::ensemble::model::{NAME, NAMESPACE, World};
 use crate::ensemble::{Context, reconcile};
@@ -21,20 +21,17 @@ pub(super) type Operator = Context<FailpointMembers<FakeMembers>>;
 
 /// Creates an operator with its own Lease and root key, and with `image` as its default server image.
 pub(super) async fn operator(world: &World, name: &str, image: &str) -> Operator {
-    let failpoints = Failpoints::default();
-    let leadership = leadership_in(world, name, name, &failpoints);
+    let mut operator = operator_with(world, name, &Failpoints::default()).await;
+    operator.defaults.server_image = image.to_owned();
+    operator
+}
+
+pub(super) async fn operator_with(world: &World, name: &str, failpoints: &Failpoints) -> Operator {
+    let leadership = leadership_in(world, name, name, failpoints);
     leadership.acquire().await;
-    let client = crate::ensemble::model::api::client(world, name, &failpoints);
+    let client = client(world, name, failpoints);
     let key = key::ensure(&client, NAMESPACE, &format!("{name}-key")).await;
-    let mut context = context(
-        world,
-        name,
-        &failpoints,
-        Arc::clone(&leadership),
-        key.unwrap(),
-    );
-    context.defaults.server_image = image.to_owned();
-    context
+    context(world, name, failpoints, leadership, key.unwrap())
 }
 
 /// Runs `rounds` rounds, in each of which every operator reconciles once and the virtual clock advances.

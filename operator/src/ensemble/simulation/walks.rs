@@ -94,7 +94,7 @@ impl Walk {
 
     /// Whether the ensemble comes from a migration that is not finished.
     fn is_migrating(&self) -> bool {
-        self.has_migration() && !self.world.zab().config().version.is_of_reconfiguration()
+        self.has_migration() && self.world.zab().config().version.0 == 0
     }
 
     fn has_migration(&self) -> bool {
@@ -141,6 +141,9 @@ impl Walk {
         };
         let rounds = self.pick(rounds).unwrap();
         self.rounds(rounds);
+        if self.chance(50) {
+            self.back_up();
+        }
     }
 
     fn choose_actions(&mut self, theme: Theme) -> Vec<Action> {

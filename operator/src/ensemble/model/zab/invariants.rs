@@ -1,6 +1,6 @@
 //! The safety invariants of the servers, and the limits within which faults must not cost data.
 
-use super::{Disk, Zab};
+use super::{Disk, OLD_BASE, Zab};
 
 impl Zab {
     /// Checks that a new leader is the only one, and has every acknowledged transaction.
@@ -123,12 +123,19 @@ impl Zab {
 
     /// Returns the disks of the voters, other than `except`, that have their data and the committed config.
     fn current_disks(&self, except: Option<u8>) -> Vec<&Disk> {
-        let (version, voters) = (self.config().version, self.voters_with_data().into_iter());
-        let disks = voters
-            .filter(|id| Some(*id) != except)
-            .map(|id| &self.servers[&id].disk);
+        let config = self.config();
+        // An old server that a migration has stopped does not come back.
+        let stays = |key: u8| {
+            key < OLD_BASE || (self.runs(key) && !self.away.contains_key(&(key - OLD_BASE)))
+        };
+        let counts = |key: u8| Some(key) != except && self.is_voter_in(&config, key) && stays(key);
+        let disks = self
+            .servers
+            .iter()
+            .filter(|(key, _)| counts(**key))
+            .map(|(_, server)| &server.disk);
         disks
-            .filter(|disk| disk.epoch > 0 && disk.config.version == version)
+            .filter(|disk| disk.epoch > 0 && disk.config.version == config.version)
             .collect()
     }
 

@@ -6,10 +6,13 @@ use serde_json::json;
 
 use super::Walk;
 use crate::ensemble::model::clock;
-use crate::ensemble::model::cluster::USERS_SECRET;
+use crate::ensemble::model::cluster::{Cluster, USERS_SECRET};
+use crate::ensemble::model::kubelet::Container;
 use crate::ensemble::model::old_ensemble::OLD;
 use crate::ensemble::model::settings::FATAL_SETTING;
-use crate::ensemble::model::store::text;
+use crate::ensemble::model::store::{CLAIMS, text};
+use crate::ensemble::model::zab::Zab;
+use crate::ensemble::observe::ENSEMBLE_ID_ANNOTATION;
 
 /// Maximum number of fault-free rounds within which the ensemble must converge.
 const ROUNDS_MAX: u32 = 100;
@@ -40,6 +43,44 @@ pub(super) fn request_recovery(walk: &mut Walk) {
     }
 }
 
+/// Annotates the claims with the id of the ensemble whose data is on the disks.
+fn identify_volumes(cluster: &mut Cluster, zab: &mut Zab) {
+    let id = zab
+        .servers
+        .values()
+        .find_map(|server| server.disk.ensemble_id.as_ref());
+    zab.journal
+        .record(format!("the user annotates the claims with {id:?}"));
+    for (claim, id) in cluster.store.list(CLAIMS).iter().zip(id.iter().cycle()) {
+        cluster.store.change(CLAIMS, claim.name(), |claim| {
+            claim["metadata"]["annotations"][ENSEMBLE_ID_ANNOTATION] = json!(id)
+        });
+    }
+}
+
+/// Deletes the volumes that have nothing but the id of an earlier ensemble.
+fn delete_foreign_volumes(cluster: &mut Cluster, zab: &mut Zab) {
+    for (name, pod) in cluster.pods.clone() {
+        let is_foreign =
+            matches!(&pod.container, Container::Exited(why) if why.contains("belongs to ensemble"));
+        if is_foreign && zab.server(pod.server_id).disk.epoch == 0 {
+            zab.journal
+                .record(format!("the user deletes {name} with its claim"));
+            cluster.lose_volume(zab, pod.server_id);
+        }
+    }
+}
+
+/// Whether no quorum has data, and the user has deleted the claim of the voter from which a recovery would continue.
+fn is_survivor_deleted(cluster: &mut Cluster, zab: &mut Zab) -> bool {
+    let with_data = zab.voters_with_data();
+    let survivor = with_data
+        .iter()
+        .max_by_key(|id| zab.servers[id].disk.history());
+    let claim = survivor.and_then(|id| cluster.store.object(CLAIMS, &cluster.claim_of(*id)));
+    with_data.len() < zab.config().quorum() && claim.is_some_and(|claim| claim.is_terminating())
+}
+
 impl Walk {
     pub(super) fn is_formed(&self) -> bool {
         self.world.cluster().ensemble()["status"]["formation"]["complete"] == true
@@ -57,7 +98,7 @@ impl Walk {
         self.world.record("the faults end");
         self.world.with(|cluster, _| {
             cluster.nodes_down.clear();
-            cluster.provide_secrets();
+
             cluster.store.remove("resourcequotas", "quota");
         });
         self.site().correct_image();
@@ -80,6 +121,8 @@ impl Walk {
 
     /// Takes the steps that only a person may take.
     fn follow_remedies(&mut self, is_stalled: bool) {
+        // An object whose deletion was in progress can be created only now.
+        self.world.cluster().provide_secrets();
         self.site().apply();
         if self.is_formed()
             && self
@@ -90,6 +133,8 @@ impl Walk {
         }
 
         match self.degraded_reason().as_str() {
+            "VolumesUnclear" if is_stalled => self.world.with(identify_volumes),
+            "VoterCrashing" if is_stalled => self.world.with(delete_foreign_volumes),
             "VolumesCopied" => self.request_clone(),
             "VolumesDeleted" if is_stalled => {
                 let replicas = self.site().manifest.voters.replicas.max(3);
@@ -123,6 +168,7 @@ impl Walk {
     fn is_beyond_repair(&self) -> bool {
         let (is_forced, is_founded) = self.world.with(|_, zab| (zab.is_forced, zab.is_founded));
         is_forced
+            || self.world.with(is_survivor_deleted)
             || (self.is_formed() && !is_founded)
             || self.dead_ends.contains(&self.degraded_reason().as_str())
     }

@@ -28,16 +28,21 @@ pub(super) struct Backup {
 impl Walk {
     /// Returns the last backup. If there is none, makes one for the next call.
     fn take_backup(&mut self) -> Option<Backup> {
-        if self.backup.is_some() {
-            return self.backup.take();
+        let backup = self.backup.take();
+        if backup.is_none() {
+            self.back_up();
         }
+        backup
+    }
+
+    pub(super) fn back_up(&mut self) {
         let mut objects = self.world.cluster().store.everything();
         // A backup without some of the volumes is a loss of volumes, which other actions cover.
         let is_doomed = objects.iter().any(|(resource, object)| {
             [CLAIMS, "zkensembles"].contains(&resource.as_str()) && object.is_terminating()
         });
         if is_doomed || !self.world.cluster().is_recorded() {
-            return None;
+            return;
         }
         objects.retain(|(_, object)| !object.is_terminating());
         objects.sort_by_key(|(resource, _)| {
@@ -54,7 +59,6 @@ impl Walk {
             manifest: self.site().manifest.clone(),
             is_formed: self.is_formed(),
         });
-        None
     }
 
     /// Creates the missing objects of the types that `includes` accepts. Kubernetes keeps working meanwhile.

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use super::Theme::{Faults, Migration, Mistakes};
 use super::{Theme, Walk, edits, faults, walk};
 use crate::ensemble::model::cluster::Cluster;
 use crate::ensemble::model::mutants::Mutant;
@@ -11,79 +12,92 @@ use crate::fixtures::from_backup;
 
 #[test]
 fn random_walks_with_faults_lose_nothing_and_converge() {
-    check_walks(100, |seed| walk(Theme::Faults, seed, None));
+    check_walks(100, |seed| walk(Faults, seed, None));
 }
 
 #[test]
 fn random_walks_with_a_careless_administrator_lose_nothing_and_converge() {
-    check_walks(100, |seed| walk(Theme::Mistakes, seed, None));
+    check_walks(100, |seed| walk(Mistakes, seed, None));
 }
 
 #[test]
 fn random_walks_through_a_migration_lose_nothing_and_converge() {
-    check_walks(50, |seed| walk(Theme::Migration, seed, None));
+    check_walks(50, |seed| walk(Migration, seed, None));
+}
+
+#[track_caller]
+fn check_mutant(mutant: Mutant, theme: Theme, symptom: &str, hint: u64) {
+    check_caught(mutant, symptom, hint, |seed, mutant| {
+        walk(theme, seed, mutant)
+    });
 }
 
 #[test]
-fn mutants_with_the_bugs_of_other_operators_are_caught() {
-    for (mutant, symptom) in [
-        (Mutant::ShrinksFirst, "is scaled away"),
-        (Mutant::BootstrapsAnyEmptyServer, "after the first election"),
-        (Mutant::RestartsAtOnce, "is away"),
-        (Mutant::RecoversWhileUnreachable, "a quorum has data"),
-    ] {
-        check_caught(mutant, symptom, |seed, mutant| {
-            walk(Theme::Faults, seed, mutant)
-        });
-    }
+fn mutants_that_endanger_the_quorum_are_caught() {
+    check_mutant(Mutant::ShrinksFirst, Faults, "is scaled away", 0);
+    check_mutant(Mutant::RestartsAtOnce, Faults, "is away", 5);
 }
 
 #[test]
-fn mutants_without_a_safeguard_against_mistakes_are_caught() {
-    for (mutant, theme, symptom) in [
-        (Mutant::AdoptsCopies, Theme::Mistakes, "dials the original"),
-        (
-            Mutant::RefusesOrphans,
-            Theme::Mistakes,
-            "does not converge: NameTaken",
-        ),
-        (
-            Mutant::DelegatesRetention("whenDeleted"),
-            Theme::Mistakes,
-            "the user did not ask",
-        ),
-        (
-            Mutant::DelegatesRetention("whenScaled"),
-            Theme::Mistakes,
-            "the user did not ask",
-        ),
-        (
-            Mutant::SharesOneConfigFile,
-            Theme::Mistakes,
-            "a bad change has reached",
-        ),
-        (
-            Mutant::SkipsTrial,
-            Theme::Faults,
-            "a bad template has reached",
-        ),
-        (Mutant::IgnoresSecrets, Theme::Mistakes, "it does not start"),
-        (
-            Mutant::IgnoresDeletedClaims,
-            Theme::Mistakes,
-            "its volume is gone",
-        ),
-        (Mutant::ForgetsMigration, Theme::Migration, "the old server"),
-    ] {
-        check_caught(mutant, symptom, |seed, mutant| walk(theme, seed, mutant));
-    }
+fn mutants_that_override_the_quorum_are_caught() {
+    check_mutant(
+        Mutant::BootstrapsAnyEmptyServer,
+        Faults,
+        "after the first election",
+        1,
+    );
+    check_mutant(
+        Mutant::RecoversWhileUnreachable,
+        Faults,
+        "a quorum has data",
+        32,
+    );
+}
+
+#[test]
+fn mutants_that_misjudge_restored_objects_are_caught() {
+    check_mutant(Mutant::AdoptsCopies, Mistakes, "dials the original", 0);
+    check_mutant(Mutant::RefusesOrphans, Mistakes, "converge: NameTaken", 0);
+}
+
+#[test]
+fn mutants_that_let_kubernetes_delete_volumes_are_caught() {
+    check_mutant(
+        Mutant::DelegatesRetention("whenDeleted"),
+        Mistakes,
+        "did not ask",
+        0,
+    );
+    check_mutant(
+        Mutant::DelegatesRetention("whenScaled"),
+        Mistakes,
+        "did not ask",
+        2,
+    );
+}
+
+#[test]
+fn mutants_that_spread_a_bad_change_are_caught() {
+    check_mutant(Mutant::SharesOneConfigFile, Mistakes, "a bad change", 11);
+    check_mutant(Mutant::SkipsTrial, Faults, "a bad template", 36);
+}
+
+#[test]
+fn mutants_that_report_false_health_are_caught() {
+    check_mutant(Mutant::IgnoresSecrets, Mistakes, "does not start", 63);
+    check_mutant(Mutant::IgnoresDeletedClaims, Mistakes, "volume is gone", 61);
+}
+
+#[test]
+fn mutants_that_lose_the_fence_are_caught() {
+    check_mutant(Mutant::ForgetsMigration, Migration, "the old server", 16);
 }
 
 #[test]
 fn a_seed_determines_its_walk() {
     let journal = || {
         let mut walk = Walk::new(1, Cluster::new(3), None);
-        walk.run(Theme::Mistakes).unwrap();
+        walk.run(Mistakes).unwrap();
         walk.world.explain("")
     };
     assert_eq!(journal(), journal());
@@ -124,6 +138,7 @@ fn volumes_of_former_voters_do_not_vote() {
     check_caught(
         Mutant::ForgetsMembers,
         "is elected",
+        0,
         return_with_stale_volumes,
     );
 }

@@ -166,6 +166,8 @@ fn a_server_without_a_vote_needs_no_lease_but_waits_for_its_own_promotion() {
     world.run_until(1, ACQUIRE);
     let plan = world.look(1);
     check_said(&plan, "waiting until this site's previous step is complete");
+    // The first reconcile releases the lease, and the second writes the template for the restart.
+    world.reconcile(1);
     world.reconcile(1);
     assert!(matches!(
         world.look(1).step,

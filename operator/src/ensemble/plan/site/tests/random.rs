@@ -338,7 +338,7 @@ fn random_walks_with_sites_stay_safe_and_converge() {
 
 #[test]
 fn mutants_without_a_safeguard_of_sites_are_caught() {
-    check_caught(Mutant::NoLease, "is away", run);
-    check_caught(Mutant::LeaseFreedEarly, "is away", run);
-    check_caught(Mutant::FoundsUnasked, "after the first election", run);
+    check_caught(Mutant::NoLease, "is away", 1, run);
+    check_caught(Mutant::LeaseFreedEarly, "is away", 0, run);
+    check_caught(Mutant::FoundsUnasked, "after the first election", 29, run);
 }
