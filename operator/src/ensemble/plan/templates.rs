@@ -7,9 +7,10 @@
 
 use k8s_openapi::jiff::Timestamp;
 
+use super::startup::Obstacle;
 use super::{
     Plan, REQUEUE_AFTER_STEP, RestartReason, STABILIZATION_S, START_GRACE_S, Step,
-    check_voter_stable, seconds_since,
+    check_voter_stable, seconds_since, serves,
 };
 use crate::ensemble::build::{
     Pins, ServerGroup, StoredTemplate, Trial, references, template_fingerprint,
@@ -63,6 +64,10 @@ pub(super) fn confine(
         return;
     };
     let fingerprint = template_fingerprint(ensemble, ServerGroup::Voters, &plan.config_hashes);
+    // Voters that fail on both templates would otherwise alternate between them forever.
+    if outdated_voter_fails(observed, set) && observed.voters.values().all(|v| v.report.is_none()) {
+        plan.pins.proven = None;
+    }
     let fallback = plan.pins.proven.clone().filter(|proven| {
         proven.fingerprint != fingerprint
             && set.template_fingerprint.as_ref() == Some(&fingerprint)
@@ -112,15 +117,39 @@ pub(super) fn confine(
 /// Whether nothing shows that the proven template has stopped working. If it has, the desired one may be the remedy.
 fn still_works(observed: &Observed, set: &ServerSet, proven: &StoredTemplate) -> bool {
     let mut needed = references(&proven.template).into_iter();
-    let fails = |voter: &ServerPod| {
-        set.update_revision.is_some()
-            && voter.revision != set.update_revision
-            && voter
-                .fault
-                .is_some_and(|fault| !matches!(fault, Fault::Killed | Fault::Unschedulable))
-    };
     !needed.any(|reference| observed.faulty_references.contains_key(&reference))
-        && !observed.voters.values().any(fails)
+        && !outdated_voter_fails(observed, set)
+}
+
+fn outdated_voter_fails(observed: &Observed, set: &ServerSet) -> bool {
+    let mut voters = observed.voters.values();
+    set.update_revision.is_some()
+        && voters.any(|voter| voter.revision != set.update_revision && fails(voter))
+}
+
+/// Whether a voter has a fault that a node or a single kill does not explain.
+fn fails(voter: &ServerPod) -> bool {
+    voter
+        .fault
+        .is_some_and(|fault| !matches!(fault, Fault::Killed | Fault::Unschedulable))
+}
+
+/// Reports that a recreated voter would get a template on which one voter fails and none serves.
+pub(super) fn exposed_failure(observed: &Observed, pins: &Pins) -> Option<Obstacle> {
+    let set = observed
+        .voter_set
+        .as_ref()
+        .filter(|_| pins.trial.is_none())?;
+    let (_, failed) = updated(observed, set).find(|(_, voter)| fails(voter))?;
+    updated(observed, set)
+        .all(|(_, voter)| !serves(voter))
+        .then(|| Obstacle {
+            reason: "NewSpecFails",
+            message: format!(
+                "a recreated voter would get the spec with which {} fails",
+                failed.pod
+            ),
+        })
 }
 
 /// Returns the trial to record; `None` while the next pod must get the desired template.

@@ -416,3 +416,25 @@ fn a_pod_on_a_lost_node_does_not_prevent_a_trial() {
         assert_eq!(bench.reconcile().pins.trial.is_some(), begins);
     }
 }
+
+#[test]
+fn a_template_on_which_no_voter_runs_any_more_is_no_longer_proven() {
+    let (mut bench, _) = on_trial();
+    (1..=2).for_each(|id| bench.recreate_crashing(id));
+    assert_eq!(bench.reconcile().pins.proven, None);
+}
+
+#[test]
+fn a_failing_template_without_a_fallback_makes_disruptions_unsafe() {
+    let one_down = healthy(&valid(5), 1).crashing(5);
+    for (observed, expected) in [
+        (one_down.clone(), True),
+        (one_down.outdated(&[1, 2, 3, 4]), False),
+    ] {
+        let mut plan = plan(&valid(5), &observed, now());
+        assert_eq!(
+            plan.condition_mut(DISRUPTION_SAFE).unwrap().status,
+            expected
+        );
+    }
+}
