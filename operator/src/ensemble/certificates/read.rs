@@ -252,6 +252,18 @@ fn certificates(
     Ok(parts)
 }
 
+/// Returns the organizational unit of the certificate's issuer, in which the operator's CAs name their namespace.
+pub(super) fn issuer_namespace(secret: &Secret) -> Option<Vec<u8>> {
+    /// DER of the attribute's OID 2.5.4.11, and the tag of a UTF8String. One length byte and the value follow.
+    const UNIT: &[u8] = &[0x06, 0x03, 0x55, 0x04, 0x0b, 0x0c];
+    let parts = certificates(secret, CERTIFICATE).ok()?;
+    let own = first(&parts).ok()?;
+    let issuer = own.issuer();
+    let at = issuer.windows(UNIT.len()).position(|bytes| bytes == UNIT)?;
+    let (len, value) = issuer.get(at + UNIT.len()..)?.split_first()?;
+    value.get(..usize::from(*len)).map(<[u8]>::to_vec)
+}
+
 /// Returns the expiry time of the first certificate in `pem`.
 pub(super) fn expiry_of(pem: &str) -> Option<Timestamp> {
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;

@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 
 use super::decide::CertificateAction;
 use super::issue::PemPair;
-use super::read::{Certificates, SecretState, TRUSTED_SINCE_ANNOTATION, text};
+use super::read::{Certificates, SecretState, TRUSTED_SINCE_ANNOTATION, issuer_namespace, text};
 use super::{cert_manager, issue, names, secret_guard};
 use crate::ensemble::build;
 use crate::ensemble::build::FIELD_MANAGER;
@@ -50,6 +50,18 @@ impl Secrets {
         })
     }
 
+    /// Discards the contents that were copied from another namespace, so that a clone gets its own CA at once and does
+    /// not trust the original's.
+    pub(super) fn without_copies(mut self, ensemble: &ValidatedEnsemble) -> Self {
+        for secret in self.authority.iter_mut().chain(&mut self.leaf) {
+            if issuer_namespace(secret).is_some_and(|found| found != ensemble.namespace.as_bytes())
+            {
+                secret.data = None;
+            }
+        }
+        self
+    }
+
     /// Parses the CA and server certificates in the Secrets.
     pub(in crate::ensemble) fn certificates(&self) -> Certificates {
         Certificates::from_managed(self.authority.as_ref(), self.leaf.as_ref())
@@ -70,7 +82,7 @@ pub(in crate::ensemble) async fn fetch_managed(
         get(client, ensemble, &authority),
         get(client, ensemble, &leaf)
     )?;
-    Ok(Secrets { authority, leaf })
+    Ok(Secrets { authority, leaf }.without_copies(ensemble))
 }
 
 /// Fetches and parses the user's Secret in `tls.secretName`. It is marked as refused if it belongs to the operator or

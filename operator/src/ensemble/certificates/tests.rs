@@ -473,3 +473,19 @@ fn the_certificate_of_a_site_must_cover_its_advertised_names() {
         local.message
     );
 }
+
+#[test]
+fn a_clone_replaces_the_copied_ca_and_a_restored_ensemble_keeps_it() {
+    let original = valid_with_tls(None);
+    let (copied, steps) = settled(&original, fresh(&original).without_copies(&original), now());
+    assert_eq!(steps, []);
+    let key = bytes(copied.authority.as_ref(), KEY).to_vec();
+    let clone = ValidatedEnsemble {
+        namespace: "staging".to_owned(),
+        ..original
+    };
+    let (own, _) = settled(&clone, copied.without_copies(&clone), now());
+    assert_ne!(bytes(own.authority.as_ref(), KEY), key);
+    let leaf = leaf_of(&own);
+    assert!(leaf.signed_by_current_ca && leaf.ca_count == 1);
+}
