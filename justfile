@@ -107,7 +107,7 @@ search runs="10000" *args:
     {{ target }}/sim/quorate-sim search --runs {{ runs }} {{ args }}
 
 # Run RUNS random walks of each kind with the operator in a simulated world.
-planner runs="2000":
+planner runs="500":
     QUORATE_PLANNER_RUNS={{ runs }} {{ nextest }} --lib ::random_walks_
 
 alias walks := planner

@@ -41,7 +41,7 @@ pub(crate) struct Pod {
     pub(crate) container: Container,
     pub(crate) is_ready: bool,
     /// The time at which a terminating pod disappears.
-    pub(crate) ends_at: Option<i64>,
+    ends_at: Option<i64>,
     /// The settings in effect; `None` until the server has started once.
     pub(crate) settings: Option<Arc<Settings>>,
     refusal: Option<RefusalPage>,

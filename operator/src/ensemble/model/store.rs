@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
@@ -46,7 +47,9 @@ impl Object {
 
     pub(super) fn json(&self, metadata_only: bool) -> &str {
         self.json[usize::from(metadata_only)].get_or_init(|| match metadata_only {
-            true => json!({"apiVersion": "meta.k8s.io/v1", "kind": "PartialObjectMetadata", "metadata": self["metadata"]}).to_string(),
+            true => json!({
+                "apiVersion": "meta.k8s.io/v1", "kind": "PartialObjectMetadata", "metadata": self["metadata"],
+            }).to_string(),
             false => serde_json::to_string(&self.value).unwrap(),
         })
     }
@@ -245,7 +248,12 @@ impl Store {
             return Ok(stored);
         }
         let mut object = stored.value.clone();
-        object["metadata"]["deletionTimestamp"] = json!(Time(clock()));
+        // For a pod, the timestamp is the end of its grace period.
+        let grace_s = stored["spec"]["terminationGracePeriodSeconds"]
+            .as_u64()
+            .unwrap_or(0);
+        object["metadata"]["deletionTimestamp"] =
+            json!(Time(clock() + Duration::from_secs(grace_s)));
         match text(options, "/propagationPolicy") {
             "Orphan" => add_metadata(&mut object, "finalizers", json!("orphan")),
             "Foreground" => add_metadata(&mut object, "finalizers", json!("foregroundDeletion")),

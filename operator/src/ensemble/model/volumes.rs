@@ -63,7 +63,9 @@ impl Cluster {
             Some(since)
                 if pod.is_none_or(|pod| text(pod, "/metadata/creationTimestamp") < since) => {}
             None if needs_mount => {
-                let pending = json!([{"type": "FileSystemResizePending", "status": "True", "lastTransitionTime": Time(clock())}]);
+                let pending = json!([{
+                    "type": "FileSystemResizePending", "status": "True", "lastTransitionTime": Time(clock()),
+                }]);
                 self.store.change(CLAIMS, claim.name(), |claim| {
                     claim["status"]["conditions"] = pending
                 });

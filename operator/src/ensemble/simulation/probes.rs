@@ -68,7 +68,12 @@ impl Harness {
 
 /// Whether a server fails for a reason that shows only when it is started with its template.
 fn fails_unforeseeably(cluster: &Cluster, id: u8) -> bool {
-    cluster.pod(id).is_some_and(|pod| matches!(&pod.container, Container::Exited(why) if why.contains(FATAL_SETTING.0) || cluster.broken_images.contains(&pod.image)))
+    cluster.pod(id).is_some_and(|pod| match &pod.container {
+        Container::Exited(why) => {
+            why.contains(FATAL_SETTING.0) || cluster.broken_images.contains(&pod.image)
+        }
+        Container::Creating | Container::Running => false,
+    })
 }
 
 /// Counts the voters that a bad template keeps from running.

@@ -121,11 +121,8 @@ fn erase_status(walk: &mut Walk) {
 }
 
 pub(super) fn scale_set(walk: &mut Walk) {
-    // Volumes that appear before a backup is restored block the restore, until the user deletes them.
-    let is_restoring =
-        walk.site().manifest.bootstrap.is_some() && !walk.has_migration() && !walk.is_formed();
     let sets = walk.world.cluster().store.list("statefulsets");
-    if let Some(set) = walk.pick(sets).filter(|_| !is_restoring) {
+    if let Some(set) = walk.pick(sets) {
         let replicas = walk.pick(0..6);
         patch(
             walk,

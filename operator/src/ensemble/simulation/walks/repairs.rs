@@ -2,7 +2,7 @@
 
 use quorate_crd::recovery_request::{RECOVER_ANNOTATION, Request};
 use quorate_crd::{CLONE_ANNOTATION, RESTARTED_AT_ANNOTATION};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Walk;
 use crate::ensemble::model::clock;
@@ -58,16 +58,44 @@ fn identify_volumes(cluster: &mut Cluster, zab: &mut Zab) {
     }
 }
 
-/// Deletes the volumes that have nothing but the id of an earlier ensemble.
-fn delete_foreign_volumes(cluster: &mut Cluster, zab: &mut Zab) {
+/// Handles the volumes of an earlier ensemble that no operator has annotated: deletes those without data of their own,
+/// and continues with the id of the others.
+fn resolve_foreign_volumes(cluster: &mut Cluster, zab: &mut Zab) {
     for (name, pod) in cluster.pods.clone() {
-        let is_foreign =
-            matches!(&pod.container, Container::Exited(why) if why.contains("belongs to ensemble"));
-        if is_foreign && zab.server(pod.server_id).disk.epoch == 0 {
+        if !matches!(&pod.container, Container::Exited(why) if why.contains("belongs to ensemble"))
+        {
+            continue;
+        }
+        let disk = zab.server(pod.server_id).disk.clone();
+        let is_annotated = |claim: &Value| {
+            claim["metadata"]["annotations"][ENSEMBLE_ID_ANNOTATION] == json!(disk.ensemble_id)
+        };
+        let only_follows =
+            cluster.old_pod_count() == 3 && !disk.has_moved_vote && disk.config.version.0 == 0;
+        let is_unknown = !cluster.store.all(CLAIMS).any(is_annotated);
+        if disk.epoch == 0 || (only_follows && is_unknown) {
             zab.journal
                 .record(format!("the user deletes {name} with its claim"));
             cluster.lose_volume(zab, pod.server_id);
+        } else if is_unknown {
+            zab.journal
+                .record(format!("the user continues with the ensemble id of {name}"));
+            cluster
+                .store
+                .change("zkensembles", &cluster.name, |object| {
+                    object["status"]["ensembleId"] = json!(disk.ensemble_id)
+                });
         }
+    }
+}
+
+/// Deletes the empty volumes that keep an ensemble from starting with its backup.
+fn clear_way_for_backup(cluster: &mut Cluster, zab: &mut Zab) {
+    let message = text(cluster.condition("Ready"), "/message");
+    if message.contains("delete these claims to begin with the backup") && !zab.is_founded {
+        zab.journal
+            .record("the user deletes the earlier claims, as advised");
+        (2..=9).for_each(|id| cluster.lose_volume(zab, id));
     }
 }
 
@@ -132,9 +160,13 @@ impl Walk {
             request_recovery(self);
         }
 
+        if is_stalled {
+            self.world.with(resolve_foreign_volumes);
+            self.world.with(clear_way_for_backup);
+        }
         match self.degraded_reason().as_str() {
             "VolumesUnclear" if is_stalled => self.world.with(identify_volumes),
-            "VoterCrashing" if is_stalled => self.world.with(delete_foreign_volumes),
+
             "VolumesCopied" => self.request_clone(),
             "VolumesDeleted" if is_stalled => {
                 let replicas = self.site().manifest.voters.replicas.max(3);

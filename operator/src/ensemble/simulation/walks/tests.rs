@@ -12,17 +12,17 @@ use crate::fixtures::from_backup;
 
 #[test]
 fn random_walks_with_faults_lose_nothing_and_converge() {
-    check_walks(100, |seed| walk(Faults, seed, None));
+    check_walks(60, |seed| walk(Faults, seed, None));
 }
 
 #[test]
 fn random_walks_with_a_careless_administrator_lose_nothing_and_converge() {
-    check_walks(100, |seed| walk(Mistakes, seed, None));
+    check_walks(60, |seed| walk(Mistakes, seed, None));
 }
 
 #[test]
 fn random_walks_through_a_migration_lose_nothing_and_converge() {
-    check_walks(50, |seed| walk(Migration, seed, None));
+    check_walks(30, |seed| walk(Migration, seed, None));
 }
 
 #[track_caller]

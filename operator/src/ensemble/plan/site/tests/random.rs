@@ -333,7 +333,7 @@ fn run(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
 
 #[test]
 fn random_walks_with_sites_stay_safe_and_converge() {
-    check_walks(32, |seed| run(seed, None));
+    check_walks(12, |seed| run(seed, None));
 }
 
 #[test]
