@@ -65,7 +65,7 @@ pub(super) fn confine(
     };
     let fingerprint = template_fingerprint(ensemble, ServerGroup::Voters, &plan.config_hashes);
     // Voters that fail on both templates would otherwise alternate between them forever.
-    if outdated_voter_fails(observed, set) && observed.voters.values().all(|v| v.report.is_none()) {
+    if has_fallback_failed(observed, set) && observed.voters.values().all(|v| v.report.is_none()) {
         plan.pins.proven = None;
     }
     let fallback = plan.pins.proven.clone().filter(|proven| {
@@ -119,6 +119,15 @@ fn still_works(observed: &Observed, set: &ServerSet, proven: &StoredTemplate) ->
     let mut needed = references(&proven.template).into_iter();
     !needed.any(|reference| observed.faulty_references.contains_key(&reference))
         && !outdated_voter_fails(observed, set)
+}
+
+/// Whether a voter fails that was created from the proven template after another one got the desired template.
+fn has_fallback_failed(observed: &Observed, set: &ServerSet) -> bool {
+    observed.voters.values().any(|voter| {
+        voter.revision != set.update_revision
+            && fails(voter)
+            && updated(observed, set).any(|(_, first)| first.created <= voter.created)
+    })
 }
 
 fn outdated_voter_fails(observed: &Observed, set: &ServerSet) -> bool {

@@ -105,6 +105,13 @@ impl ConditionInputs<'_> {
     fn rollout_wait_reason(&self, wait: Option<&Wait>) -> (&'static str, String) {
         match self.restart_hold {
             Some((reason, why)) => (*reason, why.clone()),
+            None if self.quorum.leader.is_none()
+                && self.observed.terminating_claims.is_empty()
+                && matches!(wait, Some(Wait::NewSpecRuns(_))) =>
+            {
+                let remedy = "if it fails for a reason of its own, delete the crashing pods to give them the new spec";
+                ("RollingOut", format!("{}; {remedy}", wait_message(wait)))
+            }
             None => ("RollingOut", wait_message(wait)),
         }
     }
