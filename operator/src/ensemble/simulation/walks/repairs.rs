@@ -73,7 +73,8 @@ fn resolve_foreign_volumes(cluster: &mut Cluster, zab: &mut Zab) {
         let only_follows =
             cluster.old_pod_count() == 3 && !disk.has_moved_vote && disk.config.version.0 == 0;
         let is_unknown = !cluster.store.all(CLAIMS).any(is_annotated);
-        if disk.epoch == 0 || (only_follows && is_unknown) {
+        let is_spare = !zab.leaders().is_empty() && !zab.config().voters.contains(&pod.server_id);
+        if disk.epoch == 0 || is_spare || (only_follows && is_unknown) {
             zab.journal
                 .record(format!("the user deletes {name} with its claim"));
             cluster.lose_volume(zab, pod.server_id);

@@ -339,6 +339,6 @@ fn random_walks_with_sites_stay_safe_and_converge() {
 #[test]
 fn mutants_without_a_safeguard_of_sites_are_caught() {
     check_caught(Mutant::NoLease, "is away", 1, run);
-    check_caught(Mutant::LeaseFreedEarly, "is away", 0, run);
+    check_caught(Mutant::LeaseFreedEarly, "is away", 9, run);
     check_caught(Mutant::FoundsUnasked, "after the first election", 29, run);
 }
