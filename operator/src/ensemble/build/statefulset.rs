@@ -34,7 +34,7 @@ const CONF_DIR: &str = "/conf";
 
 /// Variable with the pod's namespace, which is part of the path of `zoo.cfg`. A pod that is restored into another
 /// namespace finds no such file, so it cannot join the original ensemble before an operator has seen it.
-const NAMESPACE_VARIABLE: &str = "ENSEMBLE_NAMESPACE";
+const NAMESPACE_VARIABLE: &str = "QUORATE_POD_NAMESPACE";
 
 /// Default termination grace period. A server shuts down within 5 s of SIGTERM; the rest allows for a slow disk.
 const GRACE_PERIOD_S: i32 = 30;

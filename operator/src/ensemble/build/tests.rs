@@ -183,7 +183,7 @@ fn server_learns_its_id_from_the_name_of_its_pod() {
         at(&voters, &format!("{container}/args")),
         json!([
             "serve",
-            "/conf/$(ENSEMBLE_NAMESPACE)/zoo.cfg",
+            "/conf/$(QUORATE_POD_NAMESPACE)/zoo.cfg",
             "--pod-name",
             "$(POD_NAME)",
             "--id-base",
@@ -496,7 +496,7 @@ fn a_pod_finds_its_file_only_in_its_own_namespace() {
     let pod = at(&built(3).voters, "/spec/template/spec");
     assert_eq!(
         at(&pod, "/containers/0/args/1"),
-        "/conf/$(ENSEMBLE_NAMESPACE)/zoo.cfg"
+        "/conf/$(QUORATE_POD_NAMESPACE)/zoo.cfg"
     );
     assert_eq!(
         at(&pod, "/containers/0/env/1/valueFrom/fieldRef/fieldPath"),

@@ -14,12 +14,7 @@ use super::network::is_label_key;
 use super::permission::Permission;
 
 /// Reserved environment variables, which would override the operator's configuration of the server.
-const OWN_VARIABLES: [&str; 4] = [
-    "POD_NAME",
-    "ENSEMBLE_NAMESPACE",
-    "JVMFLAGS",
-    "SERVER_JVMFLAGS",
-];
+const OWN_VARIABLES: [&str; 3] = ["POD_NAME", "JVMFLAGS", "SERVER_JVMFLAGS"];
 const OWN_PREFIX: &str = "QUORATE_";
 
 /// Top-level directories of the server container that the operator reserves for its own mounts.
