@@ -130,10 +130,12 @@ fn has_fallback_failed(observed: &Observed, set: &ServerSet) -> bool {
     })
 }
 
+/// Whether an outdated voter fails. If one with another old template serves, the cause is an earlier bad change.
 fn outdated_voter_fails(observed: &Observed, set: &ServerSet) -> bool {
-    let mut voters = observed.voters.values();
-    set.update_revision.is_some()
-        && voters.any(|voter| voter.revision != set.update_revision && fails(voter))
+    let outdated = || (observed.voters.values()).filter(|v| v.revision != set.update_revision);
+    let has_alternative =
+        |failed: &ServerPod| outdated().any(|v| serves(v) && v.revision != failed.revision);
+    set.update_revision.is_some() && outdated().any(|voter| fails(voter) && !has_alternative(voter))
 }
 
 /// Whether a voter has a fault that a node or a single kill does not explain.
