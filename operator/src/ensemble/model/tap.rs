@@ -77,7 +77,8 @@ impl Tap {
             poll_fn(
                 |context| match std::pin::Pin::new(&mut *reconcile).poll(context) {
                     Poll::Pending if !self.state().waiting.is_empty() => Poll::Ready(None),
-                    polled => polled.map(Some),
+                    Poll::Pending => Poll::Pending,
+                    Poll::Ready(output) => Poll::Ready(Some(output)),
                 },
             );
         TAP.scope(self.clone(), until_paused).await

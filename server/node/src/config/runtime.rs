@@ -112,9 +112,6 @@ impl RuntimeSettings {
     }
 }
 
-/// Whether `key` (without the `zookeeper.` prefix) can be changed without a restart.
-#[must_use]
-
 fn revision(r: &Reader) -> Result<Option<String>, ConfigError> {
     let Some(text) = r.text(REVISION) else {
         return Ok(None);
