@@ -174,7 +174,8 @@ mod tests {
 
     #[test]
     fn the_list_has_tests_that_pass_on_apaches_servers() {
-        let record = baseline::read(Suite::Curator.name()).unwrap();
+        let mut record = baseline::read(Suite::Curator.name()).unwrap();
+        record.extend(baseline::read(Suite::CuratorFramework.name()).unwrap());
         for flaky in &FLAKY {
             assert_eq!(
                 record.get(flaky.test),
