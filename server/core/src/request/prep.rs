@@ -116,7 +116,10 @@ pub(crate) fn prepare(
         }),
         Write::CloseSession => match prep.close_session() {
             Some(body) => Ok(body),
-            None => return Prepared::UnlistedClose,
+            None => {
+                prep.outstanding.release_savepoint();
+                return Prepared::UnlistedClose;
+            }
         },
         Write::Refused(code) => Err(*code),
         Write::Client(Request::Multi(ops)) => prep.multi(ops, |prep, op, bodies| {
