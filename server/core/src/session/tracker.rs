@@ -237,9 +237,10 @@ impl SessionTracker {
         self.expiry.next()
     }
 
-    /// Returns one session whose deadline has passed, and marks it as closing.
-    pub(crate) fn pop_expired(&mut self, now: Mono) -> Option<SessionId> {
-        self.expiry.pop_due(now).inspect(|id| self.set_closing(*id))
+    /// Removes one deadline that has passed, and returns its session and owner. The caller must close or renew the session.
+    pub(crate) fn pop_due(&mut self, now: Mono) -> Option<(SessionId, Option<Owner>)> {
+        let id = self.expiry.pop_due(now)?;
+        Some((id, self.sessions.get(&id).and_then(|session| session.owner)))
     }
 }
 
@@ -272,7 +273,11 @@ mod tests {
         assert_eq!(tracker.check(id, there), Err(ErrorCode::SessionMoved));
         assert!(tracker.reopen(id, 4000, there, now));
         assert_eq!(tracker.check(id, there), Ok(()));
-        assert_eq!(tracker.pop_expired(Mono::from_ms(6000)), Some(id));
+        assert_eq!(
+            tracker.pop_due(Mono::from_ms(6000)),
+            Some((id, Some(there)))
+        );
+        tracker.set_closing(id);
         assert_eq!(tracker.check(id, there), Err(ErrorCode::SessionExpired));
         assert!(!tracker.reopen(id, 4000, here, now));
         assert!(!tracker.touch(id, 4000, now));

@@ -26,6 +26,7 @@ mod room;
 mod sessions;
 mod step_down;
 mod sync;
+mod touch_reports;
 mod transfer;
 mod write_request;
 
@@ -55,6 +56,7 @@ use late_promise::LatePromises;
 use lease_links::LeaseLink;
 use link::{Link, LinkState};
 pub(crate) use step_down::fail;
+use touch_reports::TouchReports;
 use transfer::Transfer;
 pub(crate) use transfer::TransferRefusal;
 
@@ -155,6 +157,7 @@ pub(crate) struct Leading {
     outpaced_since: Option<Mono>,
     /// The time of the last message from each learner whose link has closed.
     disconnected: BTreeMap<Sid, Mono>,
+    touch_reports: TouchReports,
     comparison: Option<DigestComparison>,
 }
 
@@ -208,6 +211,7 @@ impl Leading {
             lacks_quorum: false,
             outpaced_since: None,
             disconnected: BTreeMap::new(),
+            touch_reports: TouchReports::default(),
             comparison: None,
         }
     }
@@ -301,9 +305,10 @@ impl Leading {
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         self.lease_links.remove(&id);
-        let link = self.links.remove(&id);
-        self.disconnected
-            .extend(link.iter().filter_map(Link::last_contact));
+        if let Some(link) = self.links.remove(&id) {
+            self.disconnected.extend(link.last_contact());
+            self.touch_reports.remove(id);
+        }
         self.unpark(id, out);
         let deposed = self.stage.broadcast().and_then(Broadcast::deposed_until);
         if deposed.is_some() {

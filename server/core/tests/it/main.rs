@@ -46,6 +46,7 @@ mod scripted;
 mod session_moves;
 mod sessions;
 mod shared_reads;
+mod silent_learners;
 mod slow_sync;
 mod stray_packets;
 mod superseded_links;

@@ -152,8 +152,15 @@ impl Leading {
         let mut spent = 0;
         while spent < 2 * INPUT_BUDGET
             && let Stage::Broadcast(b) = &mut self.stage
-            && let Some(session) = b.sessions.pop_expired(now.mono)
+            && let Some((session, owner)) = b.sessions.pop_due(now.mono)
         {
+            if owner.is_some_and(|owner| self.touch_reports.is_overdue(owner, local, now.mono)) {
+                // The session is due again at the next half tick.
+                b.sessions.renew(session, 0, now.mono);
+                spent += CHANGE;
+                continue;
+            }
+            b.sessions.set_closing(session);
             let ephemerals = local
                 .db
                 .ephemeral_path_lens(session)
@@ -212,6 +219,13 @@ impl Leading {
                 }
                 for (session, timeout_ms) in touched {
                     b.sessions.touch(session, timeout_ms, now.mono);
+                }
+                if self
+                    .links
+                    .get(&id)
+                    .is_some_and(|link| !link.has_extensions())
+                {
+                    self.touch_reports.record(id, local, now.mono);
                 }
                 match probe_round(zxid) {
                     Some(round) => self.probe_answered(id, round, local, now, out),
