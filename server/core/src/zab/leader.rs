@@ -486,6 +486,9 @@ impl Leading {
                 if let (LinkState::Serving, Some((last, committed))) = (link.state, sent) {
                     let behind = if link.observer { committed } else { last };
                     link.lag.pinged(zxid, behind, now.mono);
+                    if !link.has_extensions() {
+                        self.touch_reports.record_ping(*id, local, now.mono);
+                    }
                 }
             }
         }

@@ -33,6 +33,19 @@ fn after_silence(learner: LearnerInfo) -> (ScriptedServer, LinkId) {
     (s, links[0])
 }
 
+fn report(touched: Vec<(SessionId, i32)>) -> Packet {
+    let zxid = Zxid::ZERO;
+    Packet::PingReply { zxid, touched }
+}
+
+#[test]
+fn a_constant_delay_of_the_reports_does_not_prevent_expiry() {
+    let (mut s, _) = after_silence(older(1));
+    s.mute.clear();
+    s.run(5 * TICK_MS);
+    assert_eq!(s.reported("SessionExpired"), 1);
+}
+
 #[test]
 fn a_session_on_a_silent_apache_learner_lasts_until_the_learner_has_timed_out() {
     let (mut s, link) = after_silence(older(1));
@@ -44,11 +57,20 @@ fn a_session_on_a_silent_apache_learner_lasts_until_the_learner_has_timed_out() 
 }
 
 #[test]
-fn the_next_report_decides_whether_the_session_expires() {
+fn the_delayed_reports_decide_whether_the_session_expires() {
     for (touched, expired) in [(vec![(SESSION, TIMEOUT_MS)], 0), (vec![], 1)] {
         let (mut s, link) = after_silence(older(1));
-        let zxid = Zxid::ZERO;
-        s.hears(link, Packet::PingReply { zxid, touched });
+        s.hears(link, report(vec![]));
+        s.run(TICK_MS);
+        assert_eq!(
+            s.reported("SessionExpired"),
+            0,
+            "one report covers only half a tick"
+        );
+        s.hears(link, report(touched));
+        for _ in 0..8 {
+            s.hears(link, report(vec![]));
+        }
         s.run(TICK_MS);
         assert_eq!(s.reported("SessionExpired"), expired);
     }

@@ -154,7 +154,7 @@ impl Leading {
             && let Stage::Broadcast(b) = &mut self.stage
             && let Some((session, owner)) = b.sessions.pop_due(now.mono)
         {
-            if owner.is_some_and(|owner| self.touch_reports.is_overdue(owner, local, now.mono)) {
+            if owner.is_some_and(|owner| self.touch_reports.is_overdue(owner, now.mono)) {
                 // The session is due again at the next half tick.
                 b.sessions.renew(session, 0, now.mono);
                 spent += CHANGE;
@@ -220,16 +220,12 @@ impl Leading {
                 for (session, timeout_ms) in touched {
                     b.sessions.touch(session, timeout_ms, now.mono);
                 }
-                if self
-                    .links
-                    .get(&id)
-                    .is_some_and(|link| !link.has_extensions())
-                {
-                    self.touch_reports.record(id, local, now.mono);
-                }
                 match probe_round(zxid) {
                     Some(round) => self.probe_answered(id, round, local, now, out),
-                    None => self.reject_duplicate(id, zxid, out),
+                    None => {
+                        self.touch_reports.record_reply(id);
+                        self.reject_duplicate(id, zxid, out);
+                    }
                 }
                 Ok(())
             }
