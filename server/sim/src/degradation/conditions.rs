@@ -217,13 +217,13 @@ impl Conditions {
     }
 
     /// Whether a client's path is healthy. Its writes, behind which its pings wait, take at most a sixth of its session
-    /// timeout. So does a lease renewal, unless the client has no lock and replication keeps its session alive.
+    /// timeout. A lease renewal takes at most a fifth, unless the client has no lock and replication keeps its session alive.
     pub(super) fn is_healthy(&self, params: &Parameters, client: &ClientPlan) -> bool {
-        let is_quick = |us| us + self.throttle_us <= client.timeout_us / 6;
+        let is_quick = |us, parts: u64| us + self.throttle_us <= client.timeout_us / parts;
         let touch_us = params.tick_ms * 500 + self.round_trip_us() + self.backlog_us();
         let needs_no_lease = !client.holds_lock && touch_us <= client.timeout_us / 2;
-        (!client.profile.writes() || is_quick(self.write_us()))
-            && (needs_no_lease || is_quick(self.renewal_us(params, client.server)))
+        (!client.profile.writes() || is_quick(self.write_us(), 6))
+            && (needs_no_lease || is_quick(self.renewal_us(params, client.server), 5))
     }
 
     /// Whether a client that has lost its session can open another and take its lock before it times out.
