@@ -152,8 +152,15 @@ impl Leading {
         let mut spent = 0;
         while spent < 2 * INPUT_BUDGET
             && let Stage::Broadcast(b) = &mut self.stage
-            && let Some(session) = b.sessions.pop_expired(now.mono)
+            && let Some((session, owner)) = b.sessions.pop_due(now.mono)
         {
+            if owner.is_some_and(|owner| self.touch_reports.is_overdue(owner, now.mono)) {
+                // The session is due again at the next half tick.
+                b.sessions.renew(session, 0, now.mono);
+                spent += CHANGE;
+                continue;
+            }
+            b.sessions.set_closing(session);
             let ephemerals = local
                 .db
                 .ephemeral_path_lens(session)
@@ -215,7 +222,10 @@ impl Leading {
                 }
                 match probe_round(zxid) {
                     Some(round) => self.probe_answered(id, round, local, now, out),
-                    None => self.reject_duplicate(id, zxid, out),
+                    None => {
+                        self.touch_reports.record_reply(id);
+                        self.reject_duplicate(id, zxid, out);
+                    }
                 }
                 Ok(())
             }
