@@ -141,8 +141,19 @@ impl ConditionInputs<'_> {
         let group = if votes { "voters" } else { "observers" };
         if let Some(id) = &server.foreign_ensemble_id {
             let name = &self.ensemble.name;
+            let caution = match self
+                .observed
+                .voters
+                .values()
+                .any(|voter| voter.report.is_some())
+            {
+                true => format!(
+                    "To keep the data of the running voters, give {pod} a new claim, and skip the rest. "
+                ),
+                false => String::new(),
+            };
             return format!(
-                "the volumes are from an earlier ensemble. If they are copies from another namespace or name, give their \
+                "the volumes are from an earlier ensemble. {caution}If they are copies from another namespace or name, give their \
                  claims the annotations of the original's claims. Only if they are not, continue with their data: \
                  kubectl patch zke {name} -n {namespace} --subresource=status --type merge -p \
                  '{{\"status\":{{\"ensembleId\":\"{id}\"}}}}'"

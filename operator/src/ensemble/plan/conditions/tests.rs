@@ -82,6 +82,7 @@ fn a_volume_of_an_earlier_ensemble_is_named_with_the_way_to_use_it() {
     let patch = "kubectl patch zke demo -n default --subresource=status --type merge -p \
                  '{\"status\":{\"ensembleId\":\"0f-1e\"}}'";
     says(&three, &observed, DEGRADED, patch);
+    says(&three, &observed, DEGRADED, "give demo-voter-2 a new claim");
     let odd = words.replace("0f-1e", "$(reboot)");
     observed.voter_mut(3).foreign_ensemble_id = foreign_ensemble_id(&odd);
     observed.voter_mut(3).problem = Some(odd);
