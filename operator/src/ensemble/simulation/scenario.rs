@@ -251,6 +251,9 @@ fn lasting(object: &Value) -> Value {
         return object;
     }
     object["status"] = Value::Null;
+    if object["metadata"]["annotations"].is_null() {
+        object["metadata"]["annotations"] = json!({});
+    }
     // Drop the annotations that vary between runs, such as the hashes that depend on the operator's random key.
     for annotations in [
         "/metadata/annotations",
