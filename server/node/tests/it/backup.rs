@@ -128,7 +128,9 @@ fn a_server_under_writes_comes_back_as_it_was_at_each_point() {
         for (how, point) in [("--zxid", zxid), ("--at", &time.to_string())] {
             let home = dir.path().join(format!("{n}{how}"));
             let said = restore(&url, &home.join("data"), &[how, point]);
-            assert!(said.contains(&format!("after {zxid}, ")), "{said}");
+            // A state that comes from a snapshot alone is reported without the time of its transaction.
+            let names_zxid = |next| said.contains(&format!("after {zxid}{next}"));
+            assert!(names_zxid(", ") || names_zxid(" to "), "{said}");
             let now = started(&home);
             assert_eq!(
                 (&now["digest"], &now["nodes"]),
