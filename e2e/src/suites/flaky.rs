@@ -29,7 +29,7 @@ pub struct Flaky {
 }
 
 /// The known flaky tests, which are all from Curator.
-pub const FLAKY: [Flaky; 8] = [
+pub const FLAKY: [Flaky; 10] = [
     Flaky {
         test: "org.apache.curator.framework.imps.TestReconfiguration#testBasicGetConfig()",
         why: "compares the connection string before a background callback has updated it",
@@ -93,6 +93,19 @@ pub const FLAKY: [Flaky; 8] = [
         is_expected: |reason| {
             lists(reason).is_some_and(|[read, written]| one_apart(&read, &written))
         },
+    },
+    Flaky {
+        test: "org.apache.curator.framework.recipes.shared.TestSharedCount\
+               #testDisconnectReconnectEventDoesNotFireValueWatcher()",
+        why: "counts notifications after its own read, which can overtake the read that Curator starts for a watch",
+        late: "org.apache.curator.framework.recipes.shared.SharedValue#readValueAndNotifyListenersInBackground:300",
+        is_expected: |reason| reason == "expected: <true> but was: <false>",
+    },
+    Flaky {
+        test: "org.apache.curator.framework.recipes.leader.TestLeaderLatch#testNoServerAtStart()",
+        why: "has a listener that wakes the test before it increments the counter that the test checks",
+        late: "org.apache.curator.framework.recipes.leader.TestLeaderLatch$15#isLeader>incrementAndGet:300",
+        is_expected: |reason| reason == "Elected too many times ==> expected: <0> but was: <1>",
     },
 ];
 

@@ -1,8 +1,11 @@
 import java.lang.instrument.Instrumentation;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicInteger;
 import net.bytebuddy.agent.builder.AgentBuilder;
 import net.bytebuddy.asm.Advice;
+import net.bytebuddy.asm.AsmVisitorWrapper;
+import net.bytebuddy.asm.MemberSubstitution;
 import net.bytebuddy.matcher.ElementMatchers;
 
 /**
@@ -10,22 +13,30 @@ import net.bytebuddy.matcher.ElementMatchers;
  * races against its own client loses the race.
  *
  * <p>An agent of the JVM; its argument is a list of {@code class#method:milliseconds} with commas
- * between them.
+ * between them. With {@code class#method>incrementAndGet}, the method pauses before it increments an
+ * {@link AtomicInteger} instead.
  */
 public final class Late {
     private static final Map<String, Long> PAUSES = new ConcurrentHashMap<>();
 
     private Late() {}
 
-    public static void premain(String pauses, Instrumentation jvm) {
+    public static void premain(String pauses, Instrumentation jvm) throws NoSuchMethodException {
         for (String pause : pauses.split(",")) {
             String[] parts = pause.split("[#:]");
-            PAUSES.put(parts[0] + "." + parts[1], Long.parseLong(parts[2]));
+            String[] methods = parts[1].split(">");
+            boolean atCall = methods.length > 1;
+            PAUSES.put(atCall ? methods[1] : parts[0] + "." + parts[1], Long.parseLong(parts[2]));
+            AsmVisitorWrapper change = atCall
+                ? MemberSubstitution.relaxed()
+                    .method(ElementMatchers.named(methods[1]))
+                    .replaceWith(Late.class.getMethod(methods[1], AtomicInteger.class))
+                    .on(ElementMatchers.named(methods[0]))
+                : Advice.to(Before.class).on(ElementMatchers.named(methods[0]));
             new AgentBuilder.Default()
                 .with(AgentBuilder.Listener.StreamWriting.toSystemError().withErrorsOnly())
                 .type(ElementMatchers.named(parts[0]))
-                .transform((builder, type, loader, module) ->
-                    builder.visit(Advice.to(Before.class).on(ElementMatchers.named(parts[1]))))
+                .transform((builder, type, loader, module) -> builder.visit(change))
                 .installOn(jvm);
         }
     }
@@ -37,6 +48,12 @@ public final class Late {
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }
+    }
+
+    /** Replaces a call of the counter's own method. */
+    public static int incrementAndGet(AtomicInteger counter) {
+        pause("incrementAndGet");
+        return counter.incrementAndGet();
     }
 
     static final class Before {
