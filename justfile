@@ -115,7 +115,7 @@ alias walks := planner
 # Run the model of backups with SEEDS seeds, and measure their cost over DAYS simulated days.
 backup-model seeds="2000" days="400":
     QUORATE_BACKUP_SEEDS={{ seeds }} QUORATE_BACKUP_DAYS={{ days }} {{ nextest }} --lib --success-output final \
-        -E 'package(quorate-backup) & test(/^tests::(model|days)::/)'
+        -E 'package(quorate-backup) & test(/^tests::(model|daily_cost)::/)'
 
 # Replay one seed of the simulator with its trace: just replay 8731 --servers 3
 replay seed *args:

@@ -1,6 +1,7 @@
 //! Writes a backup incrementally: each pass of the agent uploads the transactions committed since the previous pass.
 
 mod audit;
+mod expiry;
 mod ownership;
 
 use std::collections::BTreeSet;
@@ -11,6 +12,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};
+use zk_storage::inspect::newest_log;
 use zk_wire::Zxid;
 
 use crate::catalog::{BackupEnd, Catalog};
@@ -19,6 +21,7 @@ use crate::error::BackupError;
 use crate::format::{AgentLocation, Checkpoint, Continuity, Entry, History, Snapshot, Writer};
 use crate::journal::Journal;
 use crate::keys::Keys;
+use crate::purge_hold::PurgeHold;
 use crate::server_dir::{Batch, LogTail, ReplayedState, ServerDir};
 use crate::store::Store;
 use crate::upload::{Placement, Uploader};
@@ -45,8 +48,8 @@ pub struct BackupOptions {
     pub snapshot_every: Duration,
     /// The interval between two audits, which list the store to find lost and expired objects.
     pub audit_every: Duration,
-    /// The retention period: how far back a point-in-time restore must be possible.
-    pub keep: Duration,
+    /// The retention period: how far back a point-in-time restore must be possible. `None` keeps the backup's.
+    pub keep: Option<Duration>,
     /// Whether the ensemble was restored from this backup and replaces the ensemble that wrote it.
     pub after_restore: bool,
 }
@@ -71,6 +74,7 @@ pub struct Archive {
     journal: Journal,
     uploader: Uploader,
     dir: ServerDir,
+    hold: PurgeHold,
     data_dir: PathBuf,
     options: BackupOptions,
     writer: Writer,
@@ -91,6 +95,8 @@ pub struct Archive {
     irreplaceable: BTreeSet<String>,
     /// Whether a new snapshot is needed to make the newest state restorable.
     is_broken: bool,
+    /// The path of an object that the last audit found not to belong to the backup.
+    stray: Option<String>,
 }
 
 /// Whether `last` and `now` are at least `every` apart, in either direction, so that a clock set back cannot stall the
@@ -103,15 +109,24 @@ impl Archive {
     /// Opens a backup by reading its metadata. Writes nothing.
     ///
     /// # Errors
-    /// Fails if a request to the store fails, or if the backup has a newer format.
+    /// Fails if a request to the store fails, if the backup has a newer format, or if the folder has data but no backup.
     pub async fn open(
         store: Store,
         keys: Option<Arc<Keys>>,
         server: BackupSource,
         options: BackupOptions,
     ) -> Result<Self, BackupError> {
+        let journal = Journal::load(&store).await?;
+        let is_new = journal.next == 0 && journal.catalog.end().is_none();
+        if let Some(object) = journal.catalog.unrecorded_tail().filter(|_| is_new) {
+            return Err(BackupError::FolderInUse {
+                url: store.url().to_owned(),
+                name: object.path.clone(),
+            });
+        }
         Ok(Self {
-            journal: Journal::load(&store).await?,
+            journal,
+            hold: PurgeHold::new(store.url()),
             uploader: Uploader::new(store, keys, server.process.clone()),
             dir: ServerDir::new(&server.data_dir, server.log_dir.as_deref()),
             options,
@@ -123,6 +138,7 @@ impl Archive {
                 },
                 process: server.process,
                 every_ms: u64::try_from(options.log_every.as_millis()).unwrap_or(u64::MAX),
+                keep_ms: None,
                 ended: false,
             },
             data_dir: server.data_dir,
@@ -134,6 +150,7 @@ impl Archive {
             damaged: BTreeSet::new(),
             irreplaceable: BTreeSet::new(),
             is_broken: false,
+            stray: None,
         })
     }
 
@@ -156,6 +173,40 @@ impl Archive {
         self.store().abort_uploads().await;
         self.prepare_pass(seen).await?;
         let stored = self.audit().await?;
+        let mut outcome = self.upload(seen).await;
+        // Expire data even if the upload has failed, because the store may be full.
+        if let Some(stored) = stored.filter(|_| self.is_owner)
+            && !outcome.as_ref().is_err_and(BackupError::is_fatal)
+        {
+            self.find_stray(&stored, seen.committed);
+            outcome = outcome.and(self.expire(&stored).await);
+        }
+        self.is_journal_current = outcome.is_ok();
+        outcome
+    }
+
+    /// Returns the first zxid of the server's newest log file. A new file shows that older ones may soon be purged.
+    ///
+    /// # Errors
+    /// Fails if the log directory cannot be listed.
+    pub async fn newest_log_file(&self) -> Result<Option<Zxid>, BackupError> {
+        let dir = self.dir.clone();
+        spawn_blocking(move || Ok(newest_log(&dir.log_dir()?)?)).await?
+    }
+
+    /// Lets the server purge as it did before this agent started. For an agent that will not run again.
+    pub async fn release_hold(&self) {
+        self.hold.release(&self.dir).await;
+    }
+
+    async fn hold_from_end(&mut self) {
+        if let Some(end) = self.catalog().end() {
+            self.hold.move_to(&self.dir, end.zxid).await;
+        }
+    }
+
+    /// Uploads new transactions, lost objects and a snapshot as needed, and records the recovery point.
+    async fn upload(&mut self, seen: &Observation) -> Result<(), BackupError> {
         let is_checkpointed = self.upload_logs(seen).await?;
         self.repair().await?;
         if self.needs_snapshot() && !self.take_snapshot().await? {
@@ -173,10 +224,6 @@ impl Archive {
         if self.snapshot_is_due() && !self.take_snapshot().await? {
             return Err(BackupError::NoSnapshot(self.dir.snapshot_dir()?));
         }
-        if let Some(stored) = stored {
-            self.expire(&stored).await?;
-        }
-        self.is_journal_current = true;
         Ok(())
     }
 
@@ -272,6 +319,7 @@ impl Archive {
             ..Entry::default()
         })
         .await?;
+        self.hold_from_end().await;
         Ok(is_complete)
     }
 
@@ -282,6 +330,11 @@ impl Archive {
         seen: &Observation,
         is_anchored: bool,
     ) -> Result<(), BackupError> {
+        let (dir, committed) = (self.dir.clone(), seen.committed);
+        let base = spawn_blocking(move || dir.snapshot_before(committed)).await??;
+        self.hold
+            .move_to(&self.dir, base.unwrap_or(committed))
+            .await;
         let end = self.catalog().end();
         let sample = NodeSample::looking_for(self.catalog().fingerprints());
         let (dir, observed) = (self.dir.clone(), seen.clone());
@@ -292,6 +345,10 @@ impl Archive {
             (self.candidate(seen)).decide_continuity(self.catalog(), is_anchored, &state.sample);
         let start = judged.map_err(|refusal| self.refusal_error(refusal))?;
         self.acquire(start == Continuity::Fork).await?;
+        // Claim the folder first, so that the snapshot of an agent that is killed does not pass for foreign data.
+        if end.is_none() && self.journal.next == 0 {
+            self.append(Entry::default()).await?;
+        }
         let mut history = self.history();
         if start == Continuity::Fork {
             history = History {

@@ -2,6 +2,7 @@
 //! to reach a given state. Does no I/O.
 
 use std::collections::{BTreeMap, HashSet};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use zk_storage::inspect::follows;
@@ -34,6 +35,8 @@ pub struct Catalog {
     pub(crate) damaged: Vec<String>,
     pub(crate) retained: RetentionHorizon,
     pub(crate) writer: Option<Writer>,
+    /// The last retention period that any agent recorded, in milliseconds.
+    pub(crate) keep_ms: Option<u64>,
     pub(crate) ensemble_id: Option<String>,
     pub(crate) last_read_back: Option<ReadBack>,
 }
@@ -92,6 +95,7 @@ impl Catalog {
         if ensemble.is_some() || entry.snapshot.as_ref().is_some_and(is_fork) {
             self.ensemble_id.clone_from(ensemble);
         }
+        self.keep_ms = record.writer.keep_ms.or(self.keep_ms);
         self.writer = Some(record.writer);
         if let Some(snapshot) = entry.snapshot {
             self.add_snapshot(snapshot, Some(number));
@@ -261,6 +265,52 @@ impl Catalog {
     pub(crate) fn highest_zxid(&self) -> Option<Zxid> {
         let unrecorded = self.unrecorded.last().map(|piece| piece.first_zxid);
         self.last_recorded_zxid().max(unrecorded)
+    }
+
+    /// Returns the newest object without a journal record, if it lies after everything that the journal describes.
+    pub(crate) fn unrecorded_tail(&self) -> Option<&DataObject> {
+        (self.unrecorded.last())
+            .filter(|object| Some(object.first_zxid) > self.last_recorded_zxid())
+    }
+
+    /// Returns a log without a journal record that starts inside a recorded log. Restores ignore it, but a server that
+    /// starts from a copy of the folder would not.
+    pub(crate) fn overlapping_log(&self) -> Option<&DataObject> {
+        let mut logs = self
+            .unrecorded
+            .iter()
+            .filter(|object| object.name().starts_with("log."));
+        logs.find(|object| {
+            let at = self
+                .logs
+                .partition_point(|log| log.piece.last_zxid < object.first_zxid);
+            // Replacements in `extra/` and the logs of format 1 can overlap the agent's own objects.
+            self.logs.get(at).is_some_and(|log| {
+                log.piece.first_zxid < object.first_zxid
+                    && !log.piece.is_in_extra()
+                    && log.observed.is_some()
+            })
+        })
+    }
+
+    pub(crate) fn stray_error(&self, path: &str) -> BackupError {
+        BackupError::StrayObject {
+            name: path.to_owned(),
+            last: self.last_recorded_zxid().unwrap_or_default(),
+        }
+    }
+
+    /// Returns the retention period that the last agent recorded.
+    #[must_use]
+    pub fn retention(&self) -> Option<Duration> {
+        self.writer.as_ref()?.keep_ms.map(Duration::from_millis)
+    }
+
+    /// Returns each gap as the last zxid before it and the snapshot after it, oldest first.
+    pub fn gaps(&self) -> impl Iterator<Item = (Zxid, &Snapshot)> {
+        let ends = self.chains().map(|chain| chain.end());
+        ends.zip(self.snapshots.iter().skip(1))
+            .filter(|(end, next)| next.start == Continuity::Gap && *end < next.piece.first_zxid)
     }
 
     /// Returns the time of the last logged transaction or of the last snapshot upload, whichever is later.

@@ -205,8 +205,9 @@ fn apply_log(
             continue;
         }
         // If a log without a journal record starts a new epoch, only a digest can show that the previous epoch is
-        // complete.
-        let is_proven = after.is_some() || last.next() == Some(zxid) || txn.digest.is_some();
+        // complete. A log that lacks the digests of its predecessors may be another ensemble's.
+        let is_next = last.next() == Some(zxid) && replay.compared == 0;
+        let is_proven = after.is_some() || is_next || txn.digest.is_some();
         if !follows(last, zxid) || !is_proven {
             return Err(gap);
         }

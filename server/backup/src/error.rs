@@ -8,6 +8,7 @@ use zk_storage::StorageError;
 use zk_wire::Zxid;
 
 use crate::continuation::ContinuationRefusal;
+use crate::deletion::DeletionDoubt;
 use crate::keeper::KeeperError;
 
 /// An error while writing, verifying or restoring a backup.
@@ -148,16 +149,41 @@ pub enum BackupError {
         /// The path of the znode.
         path: String,
     },
-    /// The recursive delete that `--before-delete` refers to may have started in a gap, or before the oldest log.
+    /// The logs do not show which state `--before-delete` refers to.
     #[error(
-        "the deletion of {path:?} may have begun where the backup has no log; the state before its first known delete \
-         is {before}, which you can give as --zxid"
+        "the state before the last known deletion of {path:?}, at {time}, is --zxid {before}, but {doubt}; choose a zxid \
+         with quorate backup history"
     )]
-    DeleteStartInGap {
-        /// The root of the deleted subtree.
+    AmbiguousDeletion {
+        /// The path of the znode.
         path: String,
-        /// The zxid just before the earliest deletion that was found.
+        /// The time of the first known delete.
+        time: Timestamp,
+        /// The zxid before the first known delete.
         before: Zxid,
+        /// The reason why another state may be meant.
+        doubt: DeletionDoubt,
+    },
+    /// The folder for a new backup already has snapshots or logs.
+    #[error(
+        "{url} has files such as {name}, but no backup that describes them; use another folder, or move its version-2 away"
+    )]
+    FolderInUse {
+        /// The address of the folder.
+        url: String,
+        /// The path of one of the files.
+        name: String,
+    },
+    /// An object without a journal record overlaps the backup, or lies after its end and does not continue it.
+    #[error(
+        "{name} does not fit into the backup, whose newest state is --zxid {last}; move it away, with any other files \
+         that were copied there"
+    )]
+    StrayObject {
+        /// The path of the object.
+        name: String,
+        /// The last zxid that the journal describes.
+        last: Zxid,
     },
     /// `--before-delete` was used with a server's data directory, but works only with a backup.
     #[error(
@@ -312,6 +338,7 @@ impl BackupError {
         matches!(
             self,
             Self::InvalidUrl { .. }
+                | Self::FolderInUse { .. }
                 | Self::OtherAgent { .. }
                 | Self::OtherEnsemble { .. }
                 | Self::OtherKey { .. }

@@ -233,6 +233,9 @@ pub(crate) struct Writer {
     /// The interval between the agent's uploads in milliseconds. Other agents derive from it how long to wait before
     /// they presume this agent dead.
     pub(crate) every_ms: u64,
+    /// The retention period in milliseconds. Agents of earlier releases do not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) keep_ms: Option<u64>,
     /// Whether the agent wrote this record at shutdown, to release the backup folder.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) ended: bool,

@@ -1,17 +1,14 @@
 //! Searches a backup's logs, newest first, for changes to a subtree. Used by `backup history` and `--before-delete`.
 
 use futures::StreamExt;
-use jiff::{SignedDuration, Timestamp};
-use zk_wire::txn::{Txn, TxnBody};
+use jiff::Timestamp;
+use zk_wire::txn::{CreateKind, Txn, TxnBody};
 use zk_wire::{SessionId, Zxid};
 
 use crate::catalog::Catalog;
 use crate::download::Reader;
 use crate::error::BackupError;
 use crate::format::{Log, timestamp};
-
-/// The maximum time between two deletions that still count as part of the same recursive delete.
-const DELETE_PAUSE_MAX: SignedDuration = SignedDuration::from_secs(60);
 
 /// The kind of change that a transaction made to a znode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,6 +40,7 @@ pub struct Change {
     pub operation: Operation,
     /// The path of the changed znode.
     pub path: String,
+    pub(crate) creates_ephemeral: bool,
 }
 
 fn is_within(path: &str, root: &str) -> bool {
@@ -50,14 +48,19 @@ fn is_within(path: &str, root: &str) -> bool {
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-fn operations(body: &TxnBody) -> Vec<(Operation, &str)> {
+/// Returns each change that a transaction makes, with its path and whether it creates an ephemeral node.
+fn operations(body: &TxnBody) -> Vec<(Operation, &str, bool)> {
     match body {
-        TxnBody::Create(create) => vec![(Operation::Create, &create.path)],
-        TxnBody::SetData { path, .. } => vec![(Operation::SetData, path)],
-        TxnBody::SetAcl { path, .. } => vec![(Operation::SetAcl, path)],
-        TxnBody::Delete { path, .. } => vec![(Operation::Delete, path)],
+        TxnBody::Create(create) => vec![(
+            Operation::Create,
+            &create.path,
+            create.kind == CreateKind::Ephemeral,
+        )],
+        TxnBody::SetData { path, .. } => vec![(Operation::SetData, path, false)],
+        TxnBody::SetAcl { path, .. } => vec![(Operation::SetAcl, path, false)],
+        TxnBody::Delete { path, .. } => vec![(Operation::Delete, path, false)],
         TxnBody::CloseSession { paths } => (paths.iter().flatten())
-            .map(|path| (Operation::SessionEnd, path.as_str()))
+            .map(|path| (Operation::SessionEnd, path.as_str(), false))
             .collect(),
         TxnBody::Multi(ops) if !ops.iter().any(|op| matches!(op, TxnBody::Error { .. })) => {
             ops.iter().flat_map(operations).collect()
@@ -74,14 +77,15 @@ fn changes_in<'a>(log: &Log, txns: impl Iterator<Item = &'a Txn>, root: &str) ->
     let (mut found, mut before) = (Vec::new(), log.after);
     for Txn { header, body, .. } in txns {
         let within = operations(body).into_iter();
-        let within = within.filter(|(_, path)| is_within(path, root));
-        found.extend(within.map(|(operation, path)| Change {
+        let within = within.filter(|(_, path, _)| is_within(path, root));
+        found.extend(within.map(|(operation, path, creates_ephemeral)| Change {
             zxid: header.zxid,
             before,
             time: timestamp(header.time_ms),
             session: header.session,
             operation,
             path: path.to_owned(),
+            creates_ephemeral,
         }));
         before = header.zxid;
     }
@@ -90,7 +94,7 @@ fn changes_in<'a>(log: &Log, txns: impl Iterator<Item = &'a Txn>, root: &str) ->
 }
 
 /// Downloads the logs, newest first, and passes each log's changes to the subtree to `visit` until that returns false.
-async fn search(
+pub(crate) async fn search(
     reader: &Reader,
     logs: &[&Log],
     root: &str,
@@ -136,89 +140,4 @@ pub async fn changes(
     found.truncate(limit);
     found.reverse();
     Ok(found)
-}
-
-/// A run of deletions that ends with the root of a subtree. Clients delete a subtree in many transactions, leaves
-/// first.
-#[derive(Debug)]
-pub(crate) struct RecursiveDelete {
-    pub(crate) first: Change,
-    pub(crate) nodes: u64,
-    /// Whether the backward search has found the start of the recursive delete.
-    is_start_found: bool,
-}
-
-impl RecursiveDelete {
-    /// Extends the recursive delete backwards with the next older change, or marks its start as found. The run consists
-    /// of one session's deletions. It stops at a long pause, at another change by that session, or at the creation of
-    /// the root.
-    fn extend(&mut self, change: Change, root: &str) {
-        self.stop_at_pause(change.time);
-        let creates_root = change.operation == Operation::Create && change.path == root;
-        self.is_start_found |= creates_root && change.zxid != self.first.zxid;
-        if self.is_start_found || change.session != self.first.session {
-            return;
-        }
-        if change.operation == Operation::Delete {
-            (self.first, self.nodes) = (change, self.nodes + 1);
-        } else if change.zxid != self.first.zxid {
-            self.is_start_found = true;
-        }
-    }
-
-    fn stop_at_pause(&mut self, time: Timestamp) {
-        self.is_start_found |= self.first.time.duration_since(time) > DELETE_PAUSE_MAX;
-    }
-}
-
-/// Finds the most recent deletion of a subtree's root, and traces the recursive delete back to its first transaction.
-pub(crate) async fn last_recursive_delete(
-    reader: &Reader,
-    catalog: &Catalog,
-    root: &str,
-) -> Result<RecursiveDelete, BackupError> {
-    let root = root.trim_end_matches('/');
-    let (mut sweep, mut reached) = (None::<RecursiveDelete>, None);
-    let logs: Vec<&Log> = catalog.logs.iter().collect();
-    search(reader, &logs, root, |log, changes| {
-        if sweep.is_some() && reached != Some(log.piece.last_zxid) {
-            return false;
-        }
-        for change in changes {
-            match &mut sweep {
-                Some(sweep) => sweep.extend(change, root),
-                None if change.operation == Operation::Delete && change.path == root => {
-                    sweep = Some(RecursiveDelete {
-                        first: change,
-                        nodes: 1,
-                        is_start_found: false,
-                    });
-                }
-                None => {}
-            }
-        }
-        reached = Some(log.after);
-        sweep.as_mut().is_none_or(|sweep| {
-            sweep.stop_at_pause(log.earliest);
-            !sweep.is_start_found
-        })
-    })
-    .await?;
-    let path = root.to_owned();
-    let Some(sweep) = sweep else {
-        return Err(BackupError::NotDeleted { path });
-    };
-    // If the search ran out of logs, the recursive delete may have started before the oldest log searched. That is
-    // ruled out if a checkpoint shows that the zxid just before that log was already committed long before the first
-    // deletion found.
-    let is_quiet = |time| sweep.first.time.duration_since(time) > DELETE_PAUSE_MAX;
-    let mut at_start = catalog
-        .checkpoints
-        .iter()
-        .filter(|c| Some(c.zxid) == reached);
-    if sweep.is_start_found || reached == Some(Zxid::ZERO) || at_start.any(|c| is_quiet(c.time)) {
-        return Ok(sweep);
-    }
-    let before = sweep.first.before;
-    Err(BackupError::DeleteStartInGap { path, before })
 }

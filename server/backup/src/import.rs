@@ -6,7 +6,7 @@ use std::path::Path;
 
 use jiff::Timestamp;
 use tracing::warn;
-use zk_storage::inspect::{read_snapshot, replay, snapshots, zxid_in_name};
+use zk_storage::inspect::{LoggedTxn, read_snapshot, replay, snapshots, zxid_in_name};
 use zk_storage::{RecoverySink, StdFs};
 use zk_wire::Zxid;
 use zk_wire::snapshot::SnapshotItem;
@@ -89,7 +89,7 @@ fn find_time(dir: &ServerDir, at: Timestamp, last: Zxid) -> Result<Zxid, BackupE
     'holes: loop {
         for record in dir.records(successor(reached), last)? {
             match record {
-                Ok((txn, _)) => {
+                Ok(LoggedTxn { txn, .. }) => {
                     reached = txn.header.zxid;
                     cut.push(reached, timestamp(txn.header.time_ms) > at);
                 }

@@ -162,6 +162,7 @@ pub(crate) fn parse_agent(raw: &[u8]) -> Option<(Writer, Option<Checkpoint>)> {
         place: agent.place,
         process: agent.process,
         every_ms: agent.every_seconds.saturating_mul(1000),
+        keep_ms: None,
         ended: agent.ended,
     };
     Some((writer, checkpoint))

@@ -26,7 +26,10 @@
 //! 2. Uploads the newly committed transactions, once `server_dir` has proven that they continue the backup.
 //! 3. Uploads lost objects again from the server's files, and a new snapshot if the newest state needs one.
 //! 4. Records a checkpoint. The last checkpoint is the recovery point.
-//! 5. Uploads a snapshot if one is due and, after a listing, deletes the expired objects.
+//! 5. Uploads a snapshot if one is due.
+//! 6. After a listing, deletes the expired objects, even if an upload has failed.
+//!
+//! The agent moves a purge hold along with the end of the backup, so that a Quorate server keeps the files after it.
 //!
 //! If the server's log cannot be proven to continue the backup, the `continuation` module decides who may continue it
 //! with a new snapshot: the same ensemble resumes after a gap, a restored ensemble may fork a new history, and an
@@ -34,7 +37,7 @@
 //! replaying it, after each snapshot and once a day.
 //!
 //! # Restoring
-//! [`restore()`] first resolves its target to a zxid: `timeline` maps a time to a transaction, and `history` finds the
+//! [`restore()`] first resolves its target to a zxid: `timeline` maps a time to a transaction, and `deletion` finds the
 //! start of a recursive delete. The restore then loads the newest snapshot at or before that zxid, or an older one if
 //! that snapshot is unreadable, and replays the logs while checking their checksums and tree digests. Finally it closes
 //! all sessions, raises the epoch, and writes a data directory. The source can also be a server's files (`import`), or
@@ -63,6 +66,7 @@
 mod archive;
 mod catalog;
 mod continuation;
+mod deletion;
 mod download;
 mod error;
 mod format;
@@ -72,6 +76,7 @@ mod journal;
 pub mod keeper;
 mod keys;
 mod legacy;
+mod purge_hold;
 mod replay;
 mod restore;
 mod retention;
@@ -86,6 +91,7 @@ mod verify;
 pub use archive::{Archive, BackupOptions, BackupSource, Observation};
 pub use catalog::{Catalog, Chain};
 pub use continuation::ContinuationRefusal;
+pub use deletion::DeletionDoubt;
 pub use download::{Progress, Reader};
 pub use error::BackupError;
 pub use format::{AgentLocation, Continuity, DataObject, History, Log, ReadBack, Snapshot};

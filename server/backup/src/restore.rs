@@ -25,7 +25,7 @@ use crate::keeper::KeeperSummary;
 use crate::replay::Replay;
 use crate::server_dir::ServerDir;
 use crate::timeline::{TimePosition, TimeSplit};
-use crate::{history, import};
+use crate::{deletion, import};
 
 /// The subdirectory of `version-2` in which restored files are written before they are renamed into place.
 const STAGING: &str = "quorate-restore.tmp";
@@ -176,21 +176,44 @@ pub(crate) async fn resolve_target(
             }
         },
         RestoreTarget::BeforeDelete(path) => {
-            let sweep = history::last_recursive_delete(reader, catalog, &path).await?;
-            let (first, nodes) = (sweep.first, sweep.nodes);
-            let reason = format!(
-                "session {} began to delete {path} with {} at {}, {nodes} nodes in all",
-                first.session, first.zxid, first.time
-            );
-            (first.before, Some(reason))
+            let (zxid, reason) = deletion::before_last_deletion(reader, catalog, &path).await?;
+            (zxid, Some(reason))
         }
     };
     reader.progress.target_resolved(zxid, reason.as_deref());
     Ok(Some(zxid))
 }
 
-/// Replays a backup from the newest usable snapshot, falling back to older ones if a snapshot is unreadable. Blocks.
+/// Loads the state at `zxid`, or else the newest one. Blocks.
 pub(crate) fn from_backup(
+    reader: &Reader,
+    catalog: &Catalog,
+    zxid: Option<Zxid>,
+) -> Result<LoadedState, BackupError> {
+    replay_backup(reader, catalog, zxid).map_err(|error| {
+        if let (
+            BackupError::Gap {
+                until: failed_at, ..
+            }
+            | BackupError::NoSuchZxid {
+                zxid: failed_at, ..
+            }
+            | BackupError::DigestMismatch {
+                zxid: failed_at, ..
+            },
+            None,
+        ) = (&error, zxid)
+            && Some(*failed_at) > catalog.last_recorded_zxid()
+            && let Some(object) = catalog.unrecorded_tail()
+        {
+            return catalog.stray_error(&object.path);
+        }
+        error
+    })
+}
+
+/// Replays a backup from the newest usable snapshot, falling back to older ones if a snapshot is unreadable.
+fn replay_backup(
     reader: &Reader,
     catalog: &Catalog,
     zxid: Option<Zxid>,

@@ -1,8 +1,9 @@
 //! The retention policy: decides which objects of a backup have expired. Does no I/O.
 
 use std::collections::HashSet;
+use std::time::Duration;
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
 use crate::catalog::{Catalog, Inventory};
 use crate::format::{
@@ -14,21 +15,40 @@ use crate::legacy;
 /// retention period divided by this number. Thus neither a clock jump nor a long outage expires the whole backup.
 const STEP_DIVISOR: i32 = 4;
 
+const DEFAULT_DAYS: u64 = 14;
+
+pub(crate) fn signed(period: Duration) -> SignedDuration {
+    SignedDuration::try_from(period).unwrap_or(SignedDuration::MAX)
+}
+
+/// The retention period if the last agent recorded none: the longest of the default, an earlier agent's period, and
+/// the days that the backup covers at `now`.
+pub(crate) fn default_period(catalog: &Catalog, now: Timestamp) -> Duration {
+    let oldest = catalog
+        .checkpoints
+        .iter()
+        .map(|c| c.time)
+        .fold(now, Timestamp::min);
+    let days = now.duration_since(oldest).as_hours().unsigned_abs() / 24 + 1;
+    Duration::from_hours(24 * days.max(DEFAULT_DAYS))
+        .max(Duration::from_millis(catalog.keep_ms.unwrap_or(0)))
+}
+
 /// Computes the oldest snapshot and journal record to retain, so that every moment of the retention period `keep` can
 /// be restored from a snapshot that passes `is_sound`.
 pub(crate) fn horizon(
     catalog: &Catalog,
+    now: Timestamp,
     keep: SignedDuration,
     is_sound: impl Fn(&Snapshot) -> bool,
 ) -> RetentionHorizon {
-    let mut age = SignedDuration::ZERO;
-    let newer = catalog.checkpoints.iter().rev();
-    let oldest = newer.clone().skip(1).zip(newer).find(|(older, newer)| {
-        let step = newer.time.duration_since(older.time);
+    let (mut age, mut newer) = (SignedDuration::ZERO, now);
+    let oldest = catalog.checkpoints.iter().rfind(|older| {
+        let step = std::mem::replace(&mut newer, older.time).duration_since(older.time);
         age = age.saturating_add(step.clamp(SignedDuration::ZERO, keep / STEP_DIVISOR));
         age >= keep
     });
-    let Some((oldest, _)) = oldest else {
+    let Some(oldest) = oldest else {
         return catalog.retained;
     };
     let mut snapshots = catalog.snapshots.iter();

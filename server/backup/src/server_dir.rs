@@ -20,9 +20,10 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use tracing::warn;
 use zk_core::db::Database;
 use zk_storage::inspect::{
-    encode_record, file_header, follows, replay, snapshots, transactions, version_dir,
+    LogPosition, LoggedTxn, encode_record, file_header, follows, replay, snapshots, transactions,
+    version_dir,
 };
-use zk_storage::{RecoverySink, StdFs, TxnIter};
+use zk_storage::{RecoverySink, StdFs, StorageError};
 use zk_wire::Zxid;
 use zk_wire::snapshot::SnapshotItem;
 use zk_wire::txn::{CreateKind, Txn, TxnBody};
@@ -164,6 +165,9 @@ pub(crate) struct ServerDir {
     /// The last zxid of the most recently checked epoch, if that zxid was proven committed. Cached to avoid scanning
     /// the log again.
     proven_epoch_end: Option<Zxid>,
+    /// The positions of the record before the latest batch, and of its last record. The next read starts at one of them,
+    /// depending on whether the batch was uploaded.
+    positions: Vec<LogPosition>,
 }
 
 impl ServerDir {
@@ -174,6 +178,7 @@ impl ServerDir {
             tree_lock: TreeLock::default(),
             anchor: None,
             proven_epoch_end: None,
+            positions: Vec::new(),
         }
     }
 
@@ -185,8 +190,18 @@ impl ServerDir {
         Ok(version_dir(self.log.as_ref().unwrap_or(&self.data))?)
     }
 
-    pub(crate) fn records(&self, first: Zxid, last: Zxid) -> Result<TxnIter<StdFs>, BackupError> {
-        Ok(transactions(&StdFs, &self.log_dir()?, first, last)?)
+    pub(crate) fn records(
+        &self,
+        first: Zxid,
+        last: Zxid,
+    ) -> Result<impl Iterator<Item = Result<LoggedTxn, StorageError>> + use<>, BackupError> {
+        Ok(transactions(
+            &StdFs,
+            &self.log_dir()?,
+            first,
+            last,
+            &self.positions,
+        )?)
     }
 
     /// Whether the log directory can be trusted to be the right one: it was given explicitly, or it contains
@@ -211,9 +226,12 @@ impl ServerDir {
             return Ok(LogTail::UpToDate);
         }
         let mut records = self.records(end.zxid, committed)?.peekable();
-        let is_end = |(txn, _): &(Txn, Bytes)| txn.header.zxid == end.zxid;
-        let logged = records.next_if(|record| record.as_ref().is_ok_and(is_end));
-        let by_log = logged.and_then(|record| matches_end(&record.ok()?.0, end));
+        let is_end = |record: &LoggedTxn| record.txn.header.zxid == end.zxid;
+        let logged = records
+            .next_if(|record| record.as_ref().is_ok_and(is_end))
+            .transpose()?;
+        self.positions = logged.iter().map(|record| record.position).collect();
+        let by_log = logged.and_then(|record| matches_end(&record.txn, end));
         if by_log.is_none() {
             records = self.records(successor(end.zxid), committed)?.peekable();
         }
@@ -229,7 +247,7 @@ impl ServerDir {
         }
         self.anchor = Some(end.zxid);
         let gap = LogTail::Gap { is_anchored: true };
-        let (txn, raw) = match records.next() {
+        let first = match records.next() {
             Some(Ok(first)) => first,
             Some(Err(e)) if e.is_damage() && self.has_snapshot_after(end.zxid, committed)? => {
                 return Ok(gap);
@@ -245,10 +263,11 @@ impl ServerDir {
                     .map(|()| LogTail::UpToDate);
             }
         };
-        if !self.continues(end.zxid, &txn, committed)? {
+        if !self.continues(end.zxid, &first.txn, committed)? {
             return Ok(gap);
         }
-        let batch = collect_batch(&txn, &raw, records, committed);
+        let (batch, last) = collect_batch(&first, records);
+        self.positions.push(last);
         match self.is_committed(batch.last, committed)? {
             EpochBoundary::Proven => {
                 self.anchor = Some(batch.last);
@@ -319,7 +338,7 @@ impl ServerDir {
         }
         let (mut last, mut next) = (zxid, None);
         for record in self.records(successor(zxid), committed)? {
-            match record.map(|(txn, _)| txn.header.zxid) {
+            match record.map(|record| record.txn.header.zxid) {
                 Ok(later) if later.epoch() == zxid.epoch() => last = later,
                 Ok(later) => {
                     next = Some(later);
@@ -362,8 +381,16 @@ impl ServerDir {
     }
 
     fn has_snapshot_after(&self, last: Zxid, committed: Zxid) -> Result<bool, BackupError> {
+        Ok(self.snapshot_before(committed)? > Some(last))
+    }
+
+    /// Returns the zxid of the newest snapshot at or before `zxid`.
+    pub(crate) fn snapshot_before(&self, zxid: Zxid) -> Result<Option<Zxid>, BackupError> {
         let all = snapshots(&self.snapshot_dir()?)?;
-        Ok(all.iter().any(|s| s.zxid > last && s.zxid <= committed))
+        Ok(all
+            .iter()
+            .map(|snapshot| snapshot.zxid)
+            .find(|first| *first <= zxid))
     }
 
     fn digest_at(&self, zxid: Zxid) -> Result<Option<u64>, BackupError> {
@@ -372,8 +399,7 @@ impl ServerDir {
 
     /// Replays the server's files up to exactly `zxid`. Returns `None` if they can no longer produce that state.
     pub(crate) fn exact_state(&self, zxid: Zxid) -> Result<Option<ReplayedState>, BackupError> {
-        let all = snapshots(&self.snapshot_dir()?)?;
-        if all.iter().all(|snapshot| snapshot.zxid > zxid) {
+        if self.snapshot_before(zxid)?.is_none() {
             return Ok(None);
         }
         match self.state_until(zxid, NodeSample::default()) {
@@ -414,7 +440,8 @@ impl ServerDir {
     /// Rebuilds the content of a log object from the server's log. Returns `None` if the server no longer has it.
     pub(crate) fn reread(&self, log: &Log) -> Result<Option<Batch>, BackupError> {
         let (first, last) = (log.piece.first_zxid, log.piece.last_zxid);
-        let batch = Batch::from_records(self.records(first, last)?.map_while(Result::ok));
+        let records = self.records(first, last)?.map_while(Result::ok);
+        let batch = Batch::from_records(records.map(|record| (record.txn, record.raw)));
         Ok(batch.filter(|batch| {
             (batch.first, batch.last, batch.time) == (first, last, log.time)
                 && batch.bytes.len() as u64 == log.piece.plain_size
@@ -433,23 +460,21 @@ fn matches_end(txn: &Txn, end: BackupEnd) -> Option<bool> {
     by_time.into_iter().chain(by_digest).reduce(|a, b| a && b)
 }
 
-/// Collects consecutive committed transactions into a batch. A read error only ends the batch; the next read reports
-/// it.
+/// Collects consecutive transactions into a batch, and returns it with the position of its last record. A read error
+/// only ends the batch; the next read reports it.
 fn collect_batch<E>(
-    txn: &Txn,
-    raw: &[u8],
-    mut rest: impl Iterator<Item = Result<(Txn, Bytes), E>>,
-    committed: Zxid,
-) -> Batch {
-    let mut batch = Batch::starting_with(txn, raw);
+    first: &LoggedTxn,
+    mut rest: impl Iterator<Item = Result<LoggedTxn, E>>,
+) -> (Batch, LogPosition) {
+    let (mut batch, mut last) = (Batch::starting_with(&first.txn, &first.raw), first.position);
     while batch.bytes.len() < BATCH_LEN
-        && batch.last < committed
-        && let Some(Ok((txn, raw))) = rest.next()
-        && batch.last.next() == Some(txn.header.zxid)
+        && let Some(Ok(record)) = rest.next()
+        && batch.last.next() == Some(record.txn.header.zxid)
     {
-        batch.push(&txn, &raw);
+        batch.push(&record.txn, &record.raw);
+        last = record.position;
     }
-    batch
+    (batch, last)
 }
 
 /// A `Replay` that also samples the fingerprints of persistent znodes.

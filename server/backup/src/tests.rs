@@ -2,6 +2,7 @@
 
 mod agents;
 mod daily_cost;
+mod deletions;
 mod fake_ensemble;
 mod faulty_store;
 mod format_1;
@@ -9,6 +10,7 @@ mod keeper_sources;
 mod model;
 mod restore_points;
 mod restoring;
+mod retention;
 mod stores;
 
 use std::path::Path;

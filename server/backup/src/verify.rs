@@ -6,6 +6,7 @@ use crate::catalog::{Catalog, ReplayPlan};
 use crate::download::Reader;
 use crate::error::BackupError;
 use crate::format::{Continuity, Snapshot};
+use crate::restore::from_backup;
 
 /// The result of verifying one snapshot with its logs, or a report of a damaged metadata object.
 #[derive(Debug)]
@@ -63,14 +64,15 @@ impl ChainCheck {
     }
 }
 
-/// Verifies a whole backup, and calls `report` for each snapshot and each damaged metadata object.
+/// Verifies a whole backup, and calls `report` for each snapshot and each damaged metadata object. Returns the
+/// catalog that it verified.
 ///
 /// # Errors
 /// Fails if the backup is empty or its metadata cannot be read.
 pub async fn verify(
     reader: &Reader,
     mut report: impl FnMut(VerifyResult),
-) -> Result<(), BackupError> {
+) -> Result<Catalog, BackupError> {
     let catalog = Catalog::read(&reader.store).await?;
     for name in &catalog.damaged {
         let result = Err(BackupError::damaged(name, "it is missing or unreadable"));
@@ -90,5 +92,21 @@ pub async fn verify(
             result: tokio::task::spawn_blocking(move || check?.run(&reader)).await?,
         });
     }
-    Ok(())
+    if let Some(object) = catalog.overlapping_log() {
+        report(VerifyResult {
+            name: object.name().to_owned(),
+            result: Err(catalog.stray_error(&object.path)),
+        });
+    }
+    // A restore of the newest state also uses the objects after the last record.
+    if let Some(object) = catalog.unrecorded_tail() {
+        let (reader, catalog) = (reader.clone(), catalog.clone());
+        let state =
+            tokio::task::spawn_blocking(move || from_backup(&reader, &catalog, None)).await?;
+        report(VerifyResult {
+            name: object.name().to_owned(),
+            result: state.map(|state| state.database.last_applied()),
+        });
+    }
+    Ok(catalog)
 }

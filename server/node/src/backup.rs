@@ -195,7 +195,7 @@ fn describe_chain(chain: Chain<'_>) -> String {
 async fn verify(arguments: VerifyArguments) -> Result<(), BackupCommandError> {
     let reader = reader(&arguments.url, arguments.key_file.as_ref())?;
     let mut faults = 0;
-    quorate_backup::verify(&reader, |VerifyResult { name, result }| match result {
+    let catalog = quorate_backup::verify(&reader, |VerifyResult { name, result }| match result {
         Ok(zxid) => print(&format!("{name}: all is well up to {zxid}")),
         Err(error) => {
             faults += 1;
@@ -203,6 +203,10 @@ async fn verify(arguments: VerifyArguments) -> Result<(), BackupCommandError> {
         }
     })
     .await?;
+    for (after, snapshot) in catalog.gaps() {
+        let (until, time) = (snapshot.piece.first_zxid, snapshot.uploaded);
+        eprintln!("gap before {time}: the states between {after} and {until} cannot be restored");
+    }
     match faults {
         0 => Ok(()),
         _ => Err(BackupCommandError::Unverified(faults)),

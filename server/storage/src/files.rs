@@ -23,13 +23,17 @@ pub(crate) fn logs<F: Fs>(fs: &F, dir: &Path) -> Result<Vec<Zxid>, StorageError>
 
 /// Lists the snapshots in `dir`, newest first.
 pub(crate) fn snapshots<F: Fs>(fs: &F, dir: &Path) -> Result<Vec<SnapshotName>, StorageError> {
-    let names = fs.list(dir).on("list", dir)?;
+    Ok(snapshots_among(&fs.list(dir).on("list", dir)?))
+}
+
+/// Picks the snapshots from the listing of a directory, newest first.
+pub(crate) fn snapshots_among(names: &[String]) -> Vec<SnapshotName> {
     let mut snapshots: Vec<_> = names
         .iter()
         .filter_map(|name| snap_format::parse_name(name))
         .collect();
     snapshots.sort_unstable_by(|a, b| b.zxid.cmp(&a.zxid).then_with(|| a.file.cmp(&b.file)));
-    Ok(snapshots)
+    snapshots
 }
 
 /// Whether `dir` exists and has a snapshot or a log file.

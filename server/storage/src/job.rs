@@ -131,8 +131,7 @@ impl<F: Fs> SnapshotJob<F> {
         }
         self.generation.set_verdict(Some(zxid).zip(is_readable));
         durable::publish(&self.fs, &tmp, &format::path(&self.dirs.snap, zxid))?;
-        let Dirs { snap, log } = &self.dirs;
-        let purged = retention::purge(&self.fs, snap, log, self.retain)?;
+        let purged = retention::purge(&self.fs, &self.dirs, self.retain)?;
         Ok(SnapshotOutcome::Written { purged })
     }
 

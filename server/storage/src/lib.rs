@@ -7,6 +7,7 @@
 //! <data>/version-2/acceptedEpoch, currentEpoch
 //! <data>/version-2/quorate.mark             how far the history is durable and committed, see `mark`
 //! <data>/version-2/quorate.timeline         the identity of the history
+//! <data>/version-2/quorate.hold.*           delays purges for a backup agent, see `hold`
 //! <log>/version-2/log.<hex zxid>            transactions
 //! <data>/version-2/quorate*                 markers and temporary files, see `install`
 //! <log>/version-2/quorate.log-dir           marks a separate log directory, see `log_dir`
@@ -38,6 +39,7 @@ mod error;
 mod evidence;
 mod files;
 mod fs;
+pub mod hold;
 mod identity;
 pub mod inspect;
 mod install;

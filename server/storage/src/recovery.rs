@@ -151,6 +151,8 @@ pub(crate) struct ScanOptions {
     pub(crate) limit: Option<Zxid>,
     /// Whether a log that starts at the first transaction may be replayed without a snapshot (`snapshot.trust.empty`).
     pub(crate) trusts_log_alone: bool,
+    /// Whether a server may be appending to the log.
+    pub(crate) is_live: bool,
 }
 
 /// Loads the newest valid snapshot and replays the log into `sink`, up to the limit if one is set. Never writes.
@@ -174,7 +176,12 @@ pub(crate) fn scan<F: Fs>(
     let logs = files::logs(fs, &dirs.log)?;
     let start = base.unwrap_or(Zxid::ZERO);
     let chain = || {
-        let chain = LogChain::new(fs, dirs.log.clone(), &logs, start).uncached();
+        let chain = LogChain::new(fs, dirs.log.clone(), &logs, start);
+        let chain = if options.is_live {
+            chain.live()
+        } else {
+            chain.uncached()
+        };
         chain.up_to(options.limit.unwrap_or(Zxid::from_u64(u64::MAX)))
     };
     if base.is_none() {

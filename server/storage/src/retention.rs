@@ -9,25 +9,21 @@ use crate::durable;
 use crate::error::{IoContext, StorageError};
 use crate::files;
 use crate::fs::Fs;
+use crate::hold;
 use crate::recovery::{self, Dirs, Discard, ScanOptions};
 use crate::snapshot::compressed::Compression;
 use crate::snapshot::{format as snap_format, reader};
 use crate::txnlog::format as log_format;
 
-/// Removes the files that are not needed to recover from any of the newest `keep` complete snapshots. Returns how many
-/// were removed.
-pub(crate) fn purge<F: Fs>(
-    fs: &F,
-    snap_dir: &Path,
-    log_dir: &Path,
-    keep: usize,
-) -> Result<usize, StorageError> {
-    let snapshots = files::snapshots(fs, snap_dir)?;
+/// Removes the files that are not needed to recover from any of the newest `keep` complete snapshots, and that no
+/// [`hold`] keeps. Returns how many were removed.
+pub(crate) fn purge<F: Fs>(fs: &F, dirs: &Dirs, keep: usize) -> Result<usize, StorageError> {
+    let names = fs.list(&dirs.snap).on("list", &dirs.snap)?;
     let mut oldest: Option<Zxid> = None;
     let mut valid = 0;
-    for snapshot in &snapshots {
+    for snapshot in files::snapshots_among(&names) {
         if snapshot.compression.is_some()
-            || reader::looks_complete(fs, &snap_dir.join(&snapshot.file))?
+            || reader::looks_complete(fs, &dirs.snap.join(&snapshot.file))?
         {
             valid += 1;
             oldest = Some(snapshot.zxid);
@@ -37,7 +33,8 @@ pub(crate) fn purge<F: Fs>(
         }
     }
     oldest.map_or(Ok(0), |oldest| {
-        remove_before(fs, snap_dir, log_dir, oldest, durable::remove_large)
+        let oldest = hold::oldest_kept(fs, dirs, &names, oldest)?;
+        remove_before(fs, &dirs.snap, &dirs.log, oldest, durable::remove_large)
     })
 }
 

@@ -3,8 +3,10 @@
 mod crash;
 mod damage;
 mod edge_cases;
+mod hold;
 mod inspect;
 mod learners;
+mod live_log;
 mod log_dir;
 mod lost_data;
 mod purge;

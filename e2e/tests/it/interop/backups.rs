@@ -1,5 +1,6 @@
 //! Tests backup and restore with real servers and real object stores.
 
+mod full_rate;
 mod histories;
 mod link;
 mod stores;
@@ -28,13 +29,19 @@ impl Backup {
     }
 
     /// An agent for a server of either kind.
-    fn agent(&self, server: &Server, options: &[&str]) -> Result<Command> {
+    fn default_agent(&self, server: &Server) -> Result<Command> {
         let mut command = self.command(&["backup", "run"])?;
         command.arg("--data-dir").arg(server.data_directory());
         command.arg(match server.kind {
             Kind::Apache => format!("--server={}", server.client_address()),
             Kind::Quorate => format!("--admin=http://{}", server.admin_address()),
         });
+        Ok(command)
+    }
+
+    /// An agent that uploads every second.
+    fn agent(&self, server: &Server, options: &[&str]) -> Result<Command> {
+        let mut command = self.default_agent(server)?;
         command.arg("--log-every=1s").args(options);
         Ok(command)
     }

@@ -40,7 +40,7 @@ fn client_selector(world: &World) -> Value {
     world.cluster().store.get("services", OLD_CLIENTS).unwrap()["spec"]["selector"].clone()
 }
 
-/// Runs operator processes until two in a row have ended with the migration in `state`, or else `PROCESSES_MAX`.
+/// Restarts the operator, at most `PROCESSES_MAX` times, until the migration is in `state` after two consecutive runs.
 async fn operate(world: &World, state: &str, failpoints: &Failpoints) {
     let mut was_there = false;
     for _ in 0..PROCESSES_MAX {

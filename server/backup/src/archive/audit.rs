@@ -1,10 +1,8 @@
-//! Backup maintenance: detects and replaces lost objects, verifies data by reading it back, and deletes expired
-//! objects.
+//! Backup maintenance: detects and replaces lost objects, and verifies data by reading it back.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use jiff::SignedDuration;
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 use zk_wire::Zxid;
@@ -16,18 +14,15 @@ use crate::error::BackupError;
 use crate::format::{
     BLOCK_LEN, DataObject, Entry, Log, ReadBack, Snapshot, index_path, manifest_path, record_path,
 };
+use crate::journal;
 use crate::upload::Placement;
 use crate::verify::ChainCheck;
-use crate::{journal, retention};
 
 /// The interval at which even an unchanged backup is read back, to detect bit rot.
 const READ_BACK_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// The maximum number of lost snapshots, and also of lost logs, that one pass uploads again.
 const REPAIRS_MAX: usize = 64;
-
-/// The maximum number of expired objects of each kind (manifests, data, journal) that one audit deletes.
-const DELETES_MAX: usize = 10_000;
 
 impl Archive {
     /// Returns the number of the backup's objects that are known to be missing or damaged.
@@ -188,32 +183,33 @@ impl Archive {
         self.irreplaceable.insert(path);
     }
 
-    /// Records the new retention horizon, then deletes the expired objects. A failed deletion is only logged.
-    pub(super) async fn expire(&mut self, stored: &Inventory) -> Result<(), BackupError> {
-        let keep = SignedDuration::try_from(self.options.keep).unwrap_or(SignedDuration::MAX);
-        // Never expire the last snapshot that was verified by downloading and replaying it.
-        let proven = self.catalog().last_read_back.map(|proof| proof.snapshot);
-        let is_sound = |s: &Snapshot| {
-            !self.lost.contains(&s.piece.path)
-                && (!self.can_read_back() || Some(s.piece.first_zxid) <= proven)
-        };
-        let retained = retention::horizon(self.catalog(), keep, is_sound);
-        if retained != self.catalog().retained {
-            let entry = Entry::default();
-            self.journal.append(&self.writer, retained, entry).await?;
+    /// Looks for an object that overlaps a log of the backup, or lies beyond the server's history.
+    pub(super) fn find_stray(&mut self, stored: &Inventory, committed: Zxid) {
+        let catalog = &mut self.journal.catalog;
+        catalog.find_unrecorded(stored);
+        let beyond = catalog
+            .unrecorded_tail()
+            .filter(|object| object.first_zxid > committed);
+        self.stray = beyond
+            .or(catalog.overlapping_log())
+            .map(|object| object.path.clone());
+        if self.stray.is_some() {
+            // List the store in each pass, so that the report ends as soon as the object is gone.
+            self.audited_at = None;
         }
-        for mut paths in retention::expired_objects(self.catalog(), stored, self.journal.next) {
-            paths.truncate(DELETES_MAX);
-            if !paths.is_empty()
-                && let Err(e) = self.store().delete(&paths).await
-            {
-                warn!("expired objects stay until the store allows their deletion: {e}");
-            }
-        }
-        Ok(())
     }
 
-    fn can_read_back(&self) -> bool {
+    /// Checks the last listing of the store for foreign files. They do not stop uploads, but can block a restore.
+    ///
+    /// # Errors
+    /// Fails with [`BackupError::StrayObject`].
+    pub fn check_strays(&self) -> Result<(), BackupError> {
+        self.stray
+            .as_ref()
+            .map_or(Ok(()), |path| Err(self.catalog().stray_error(path)))
+    }
+
+    pub(super) fn can_read_back(&self) -> bool {
         (self.uploader.keys.as_ref()).is_none_or(|keys| keys.can_decrypt())
     }
 

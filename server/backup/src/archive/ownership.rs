@@ -57,6 +57,7 @@ impl Archive {
         if !self.is_owner {
             self.check_keys().await?;
         }
+        self.hold_from_end().await;
         Ok(())
     }
 
@@ -149,6 +150,7 @@ impl Archive {
                 .await?);
         }
         self.is_owner = true;
+        self.adopt_retention();
         Ok(())
     }
 

@@ -59,6 +59,81 @@ async fn the_backup_of_another_ensemble_is_left_alone() {
     }
 }
 
+/// Puts a log of an unrelated ensemble that starts at `first` into the bucket, and returns its path.
+fn copy_foreign_log(bucket: &FaultyStore, first: u32, has_digests: bool) -> String {
+    let mut other = FakeEnsemble::new(77);
+    other.has_digests = has_digests;
+    other.write(first - 1);
+    other.roll();
+    other.write(3);
+    let path = format!("version-2/log.{:x}", z(1, first).as_u64());
+    let content = std::fs::read(other.path().join(&path)).unwrap();
+    bucket.bucket().objects.insert(path.clone(), content.into());
+    path
+}
+
+#[tokio::test]
+async fn no_backup_starts_among_foreign_files() {
+    let (fake, bucket) = (FakeEnsemble::new(0), FaultyStore::default());
+    copy_foreign_log(&bucket, 1, true);
+    let refused = Archive::open(bucket.store(), None, fake.server(), OPTIONS).await;
+    assert!(
+        matches!(refused, Err(BackupError::FolderInUse { .. })),
+        "{refused:?}"
+    );
+}
+
+#[tokio::test]
+async fn a_foreign_file_after_the_end_is_named_by_agent_verification_and_restore() {
+    for (first, has_digests) in [(11, true), (11, false), (50, true)] {
+        let (mut fake, bucket, mut agent) = backed_up(None).await;
+        let (store, path) = (
+            bucket.store(),
+            copy_foreign_log(&bucket, first, has_digests),
+        );
+        fake.write(1);
+        fake.back_up(&mut agent).await;
+        for error in [
+            agent.check_strays().unwrap_err().to_string(),
+            faults(&bucket.reader()).await.concat(),
+            restored(&store, RestoreTarget::Newest)
+                .await
+                .unwrap_err()
+                .to_string(),
+        ] {
+            assert!(error.contains(&path), "{error}");
+        }
+        assert_eq!(
+            restored(&store, RestoreTarget::Zxid(z(1, 10)))
+                .await
+                .unwrap(),
+            z(1, 10)
+        );
+        bucket.bucket().objects.remove(&path);
+        fake.back_up(&mut agent).await;
+        agent.check_strays().unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_foreign_file_within_the_backup_is_named_and_never_expires() {
+    let (mut fake, bucket, mut agent) = backed_up(None).await;
+    let path = copy_foreign_log(&bucket, 4, true);
+    for _ in 0..9 {
+        fake.write(1);
+        fake.now_ms += 1000 * DAY_MS;
+        fake.back_up(&mut agent).await;
+    }
+    assert!(
+        agent
+            .check_strays()
+            .unwrap_err()
+            .to_string()
+            .contains(&path)
+    );
+    assert!(faults(&bucket.reader()).await.concat().contains(&path));
+}
+
 #[tokio::test]
 async fn a_gap_is_reported_and_the_backup_continues_after_a_large_delete() {
     let (mut fake, bucket, mut agent) = backed_up(None).await;
@@ -74,6 +149,11 @@ async fn a_gap_is_reported_and_the_backup_continues_after_a_large_delete() {
     fake.rejoin_by_snapshot();
     fake.write(6);
     fake.back_up(&mut agent).await;
+    let gaps = agent
+        .catalog()
+        .gaps()
+        .map(|(after, next)| (after, next.piece.first_zxid));
+    assert_eq!(gaps.collect::<Vec<_>>(), [(z(1, 21), z(1, 29))]);
     let store = bucket.store();
     for counter in [9, 21, 29, 35] {
         let zxid = z(1, counter);

@@ -17,7 +17,7 @@ const KEEP_DAYS: u64 = 2;
 /// Runs a pass every 30 s, with a write before each or without any.
 async fn run(has_writes: bool) {
     let options = BackupOptions {
-        keep: Duration::from_hours(24 * KEEP_DAYS),
+        keep: Some(Duration::from_hours(24 * KEEP_DAYS)),
         audit_every: Duration::from_hours(12),
         ..OPTIONS
     };

@@ -31,7 +31,7 @@ pub(super) const OPTIONS: BackupOptions = BackupOptions {
     log_every: Duration::from_millis(1),
     snapshot_every: Duration::from_hours(24),
     audit_every: Duration::ZERO,
-    keep: Duration::from_hours(24 * 1000),
+    keep: Some(Duration::from_hours(24 * 1000)),
     after_restore: false,
 };
 

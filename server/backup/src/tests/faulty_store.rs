@@ -24,6 +24,8 @@ pub(super) struct Bucket {
     pub(super) writes_left: Option<usize>,
     /// Whether the first failing write takes effect anyway, as if only its response were lost.
     pub(super) loses_answer: bool,
+    /// The number of objects at which the bucket is full.
+    pub(super) objects_max: Option<usize>,
     pub(super) lacks_conditional_put: bool,
     pub(super) demands_checksums: bool,
     /// Whether the bucket refuses deletions.
@@ -93,6 +95,12 @@ impl FaultyStore {
     /// Panics if the object exists: nothing may ever be replaced.
     fn write(&self, path: &Path, content: Bytes) -> Result<PutResult> {
         let mut bucket = self.bucket();
+        if bucket
+            .objects_max
+            .is_some_and(|max| bucket.objects.len() >= max)
+        {
+            return Err(failure("507 Insufficient Storage"));
+        }
         let fails = bucket.writes_left == Some(0);
         if !fails || std::mem::take(&mut bucket.loses_answer) {
             bucket.uploaded += content.len() as u64;

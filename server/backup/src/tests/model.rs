@@ -81,7 +81,7 @@ impl<'a> World<'a> {
         (world.has_clock_jumps, world.has_losses) = (world.one_in(3), world.one_in(2));
         world.options.snapshot_every = Duration::from_mins(5 << world.below(8));
         if !world.has_clock_jumps && world.one_in(3) {
-            world.options.keep = Duration::from_hours(1);
+            world.options.keep = Some(Duration::from_hours(1));
         }
         if world.one_in(4) {
             world.keys.push(new_key());
@@ -292,7 +292,7 @@ impl<'a> World<'a> {
     }
 
     fn retained(&self) -> Vec<Report> {
-        let keep = i64::try_from(self.options.keep.as_millis()).unwrap();
+        let keep = i64::try_from(self.options.keep.unwrap().as_millis()).unwrap();
         let is_kept = |report: &&Report| self.fake.now_ms - report.true_ms <= keep;
         self.promised.iter().filter(is_kept).copied().collect()
     }

@@ -7,7 +7,7 @@ use super::fake_ensemble::{FakeEnsemble, HOUR_MS, SESSION, create, delete};
 use super::faulty_store::FaultyStore;
 use super::{restored, z};
 use crate::format::timestamp;
-use crate::{BackupError, Catalog, Operation, RestoreTarget, changes};
+use crate::{BackupError, Catalog, DeletionDoubt, Operation, RestoreTarget, changes};
 
 const OTHER: SessionId = SessionId(0x0800);
 
@@ -146,7 +146,13 @@ async fn a_deletion_that_may_have_begun_in_a_gap_is_refused() {
     fake.back_up(&mut agent).await;
     let refused = restored(&bucket.store(), RestoreTarget::BeforeDelete("/app".into())).await;
     assert!(
-        matches!(refused, Err(BackupError::DeleteStartInGap { .. })),
+        matches!(
+            refused,
+            Err(BackupError::AmbiguousDeletion {
+                doubt: DeletionDoubt::StartsInGap,
+                ..
+            })
+        ),
         "{refused:?}"
     );
 }

@@ -185,6 +185,12 @@ async fn a_large_snapshot_passes_a_store_that_demands_checksums_and_breaks_downl
         );
     }
     fake.snapshot();
+    // An earlier agent has claimed the folder, so the snapshot is the next agent's first write.
+    let mut killed = fake.agent(&bucket.store()).await;
+    bucket.bucket().writes_left = Some(1);
+    killed.pass(&fake.observe()).await.unwrap_err();
+    killed.close(None).await.unwrap_err();
+    bucket.bucket().writes_left = None;
     bucket.bucket().demands_checksums = true;
     bucket.bucket().lacks_conditional_put = true;
     bucket.bucket().breaks_after = Some(100_000);
@@ -217,7 +223,7 @@ async fn a_large_snapshot_passes_a_store_that_demands_checksums_and_breaks_downl
 async fn expired_objects_wait_for_a_lock_and_a_clock_jump_expires_little() {
     let (mut fake, bucket) = (FakeEnsemble::new(0), FaultyStore::default());
     let options = BackupOptions {
-        keep: Duration::from_hours(24 * 8),
+        keep: Some(Duration::from_hours(24 * 8)),
         ..OPTIONS
     };
     let mut agent = fake.agent_with(&bucket.store(), None, options).await;

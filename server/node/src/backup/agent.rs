@@ -16,6 +16,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{info, warn};
 use zk_storage::{Fs, StdFs, StorageError};
+use zk_wire::Zxid;
 
 use super::server::ServerEndpoint;
 use super::status_api::{self, AgentState, UploadQueues, UploadRequest};
@@ -39,6 +40,8 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum time to wait for the server's log files to catch up with its committed zxid before an upload pass fails.
 const LOG_LAG_TIMEOUT: Duration = Duration::from_secs(4);
 const LOG_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The interval at which the agent looks for a new log file, which starts a pass early.
+const ROLL_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The interval between two listings of the object store, which find missing, damaged and expired backup objects.
 const AUDIT_EVERY: Duration = Duration::from_secs(600);
 /// The maximum number of attempts with `--once`, which retries after a transient error or after finding a backup object
@@ -69,9 +72,9 @@ pub struct RunArguments {
     /// Time between two snapshots, if there were writes
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = arguments::duration)]
     snapshot_every: Duration,
-    /// Retention period: how far back any point in time can be restored
-    #[arg(long, value_name = "TIME", default_value = "14d", value_parser = arguments::duration)]
-    keep: Duration,
+    /// Retention period: how far back any point in time can be restored. The backup remembers it; a new one has 14d
+    #[arg(long, value_name = "TIME", value_parser = arguments::duration)]
+    keep: Option<Duration>,
     /// Encrypt for the age keys in this file
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
@@ -102,6 +105,8 @@ struct Agent {
     read_back_error: Option<String>,
     /// The backoff delay to use after the next failed upload pass.
     retry_pause: Duration,
+    /// The server's newest log file at the start of the last pass, if that pass succeeded.
+    log_file: Option<Zxid>,
 }
 
 pub(super) async fn run(arguments: RunArguments) -> Result<(), BackupCommandError> {
@@ -156,12 +161,14 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), BackupCommandErro
         next_read_back: Instant::now(),
         read_back_error: None,
         retry_pause: RETRY_PAUSE,
+        log_file: None,
     };
     if !arguments.once {
         // Pass the sender too, so that the request channel stays open even without an HTTP listener.
         return agent.run(starting, joining, requests).await;
     }
     let outcome = until_interrupted(agent.once()).await;
+    agent.release_hold().await;
     agent.stop(None).await;
     outcome
 }
@@ -197,6 +204,8 @@ impl Agent {
                 none.insert(opened)
             }
         };
+        self.log_file = None;
+        let log_file = archive.newest_log_file().await?;
         let seen = self.endpoint.query().await?;
         let end = Instant::now() + LOG_LAG_TIMEOUT;
         loop {
@@ -207,7 +216,10 @@ impl Agent {
                     sleep(LOG_POLL_INTERVAL).await
                 }
                 Err(error) => return Err(error.into()),
-                Ok(()) => return Ok(archive),
+                Ok(()) => {
+                    self.log_file = Some(log_file.unwrap_or_default());
+                    return Ok(archive);
+                }
             }
         }
     }
@@ -219,14 +231,21 @@ impl Agent {
         let may_prove = self.read_back.is_none() && began >= self.next_read_back;
         let (error, next) = match self.pass().await {
             Ok(archive) => {
+                let stray = archive.check_strays().err().map(|e| e.to_string());
                 let proof = may_prove.then(|| archive.read_back_if_due()).flatten();
                 if let Some(proof) = proof {
                     self.read_back = Some(tokio::spawn(proof));
                 }
                 self.retry_pause = RETRY_PAUSE;
-                (self.read_back_error.clone(), began + self.options.log_every)
+                (
+                    self.read_back_error.clone().or(stray),
+                    began + self.options.log_every,
+                )
             }
-            Err(BackupCommandError::Backup(e)) if e.is_fatal() => return Err(e.into()),
+            Err(BackupCommandError::Backup(e)) if e.is_fatal() => {
+                self.release_hold().await;
+                return Err(e.into());
+            }
             // Retry without backoff: when the query to the ZooKeeper server fails, no requests go to the object store.
             Err(e @ BackupCommandError::Server(_)) => {
                 (Some(e.to_string()), Instant::now() + RETRY_PAUSE)
@@ -259,6 +278,7 @@ impl Agent {
             tokio::select! {
                 stopped = &mut stop => break stopped?,
                 () = sleep_until(next) => {}
+                () = wait_for_roll(self.archive.as_ref().zip(self.log_file)) => {}
                 Some(request) = requests.recv() => waiting.push(request),
                 proof = join_read_back(&mut self.read_back) => {
                     self.read_back = None;
@@ -295,6 +315,12 @@ impl Agent {
             Ok(Ok(())) => {}
             Ok(Err(e)) => warn!("{e}; the next start uploads the rest"),
             Err(_) => warn!("the store did not answer in time; the next start uploads the rest"),
+        }
+    }
+
+    async fn release_hold(&self) {
+        if let Some(archive) = &self.archive {
+            archive.release_hold().await;
         }
     }
 
@@ -341,10 +367,28 @@ impl Agent {
         if let Some(proof) = archive.read_back_if_due() {
             archive.record_read_back(proof.await).await?;
         }
+        archive.check_strays()?;
         if let Some((_, zxid)) = archive.catalog().recovery_point() {
             print(&format!("{url} is complete up to {zxid}"));
         }
         Ok(())
+    }
+}
+
+/// Waits until the server starts a log file after the given one. An error ends the wait too, so that a pass reports it.
+async fn wait_for_roll(after: Option<(&Archive, Zxid)>) {
+    let Some((archive, known)) = after else {
+        return std::future::pending().await;
+    };
+    loop {
+        sleep(ROLL_POLL_INTERVAL).await;
+        if !archive
+            .newest_log_file()
+            .await
+            .is_ok_and(|newest| newest <= Some(known))
+        {
+            return;
+        }
     }
 }
 

@@ -33,6 +33,9 @@ struct AgentStatus {
     since: Instant,
     /// The number of missing or damaged objects; `None` until the backup's metadata has been read.
     lost_objects: Option<u64>,
+    gaps: u64,
+    /// The time at which the backup resumed after its newest gap.
+    gap_at: Option<Timestamp>,
     passes: u64,
     failed_passes: u64,
 }
@@ -60,6 +63,8 @@ impl AgentState {
             age: Duration::ZERO,
             since: Instant::now(),
             lost_objects: None,
+            gaps: 0,
+            gap_at: None,
             passes: 0,
             failed_passes: 0,
         }))
@@ -82,6 +87,8 @@ impl AgentState {
         page.proven_zxid = catalog.last_read_back().map(|proof| proof.zxid.to_string());
         page.proven_at = catalog.last_read_back().map(|proof| proof.at);
         state.lost_objects = Some(archive.lost_objects() as u64);
+        state.gaps = catalog.gaps().count() as u64;
+        state.gap_at = catalog.gaps().last().map(|(_, snapshot)| snapshot.uploaded);
     }
 
     /// Counts one upload pass of the agent and publishes its error, if any. Returns true if the published error
@@ -145,6 +152,18 @@ impl AgentState {
                 "gauge",
                 "Objects of the backup that are missing or damaged",
                 state.lost_objects,
+            ),
+            (
+                "zk_backup_gaps",
+                "gauge",
+                "Ranges of transactions that are missing from the backup",
+                if_read(state.gaps),
+            ),
+            (
+                "zk_backup_gap_timestamp_seconds",
+                "gauge",
+                "Time when the backup resumed after its newest gap",
+                second(state.gap_at),
             ),
             (
                 "zk_backup_uploads_total",

@@ -363,3 +363,41 @@ fn what_a_leader_sends_replaces_a_restored_state() {
         (gone && servers[2].status()?["restored"].is_null()).then_some(())
     });
 }
+
+#[test]
+fn a_server_keeps_its_log_for_a_stopped_agent_but_not_after_a_single_run() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::alone(dir.path(), "snapCount=10\nautopurge.purgeInterval=1\n");
+    let url = format!("file://{}/backup", dir.path().display());
+    let command = |option: &str| {
+        let mut command = quorate();
+        command
+            .args(["backup", "run", &url, option, "--data-dir"])
+            .arg(dir.path().join("data"));
+        command.arg(format!("--admin=http://{}", server.admin));
+        command
+    };
+    let is_held = |zxid: u32| {
+        let files = std::fs::read_dir(dir.path().join("data/version-2")).unwrap();
+        let mut names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
+        names.any(|name| name.starts_with("quorate.hold.") && name.ends_with(&format!(".{zxid:x}")))
+    };
+    write(&server, 0..1);
+    status_at(&server, 3);
+    done(command("--once").output().unwrap());
+    assert!(!is_held(3));
+    let agent = Agent::start(command("--log-every=1h"));
+    wait_for("the hold", || is_held(3).then_some(()));
+    write(&server, 1..31);
+    wait_for("an upload after a new log file", || {
+        (!is_held(3)).then_some(())
+    });
+    agent.stop();
+    write(&server, 31..231);
+    status_at(&server, 237);
+    done(command("--once").output().unwrap());
+    assert!(is_held(237));
+    for zxid in ["0x10", "0x30", "0xe0"] {
+        restore(&url, &dir.path().join(zxid), &["--zxid", zxid]);
+    }
+}

@@ -2,17 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
 use zk_wire::Zxid;
 use zk_wire::recovery::RecoverySink;
+use zk_wire::txn::Txn;
 
 use crate::error::{IoContext, StorageError};
 use crate::fs::{Fs, StdFs};
 use crate::recovery::{self, Dirs, ScanOptions};
 use crate::snapshot::format as snap_format;
 use crate::snapshot::reader::looks_complete;
-use crate::storage::TxnIter;
 use crate::txnlog::format as log_format;
-use crate::txnlog::recover::LogChain;
+use crate::txnlog::recover::{LogChain, LogPosition, LogRecord};
 use crate::{files, inspect::SnapshotFile};
 
 /// The zxids at which a replay started and ended.
@@ -42,6 +43,7 @@ pub fn replay<F: Fs>(
     };
     let extent = ScanOptions {
         limit,
+        is_live: true,
         ..ScanOptions::default()
     };
     let scan = recovery::scan(fs, &dirs, extent, sink)?;
@@ -69,9 +71,14 @@ pub fn snapshots(dir: &Path) -> Result<Vec<SnapshotFile>, StorageError> {
     let mut found = Vec::new();
     for name in files::snapshots(&StdFs, dir)? {
         let path = dir.join(name.file);
+        let complete = match looks_complete(&StdFs, &path) {
+            // A running server has purged it since the listing.
+            Err(_) if StdFs.len(&path).on("access", &path)?.is_none() => continue,
+            other => other?,
+        };
         found.push(SnapshotFile {
             len: StdFs.len(&path).on("access", &path)?.unwrap_or(0),
-            complete: name.compression.is_none() && looks_complete(&StdFs, &path)?,
+            complete: name.compression.is_none() && complete,
             compressed: name.compression.is_some(),
             zxid: name.zxid,
             path,
@@ -80,23 +87,66 @@ pub fn snapshots(dir: &Path) -> Result<Vec<SnapshotFile>, StorageError> {
     Ok(found)
 }
 
-/// Iterates over the logged transactions from `first` through `last`. Starts later than `first` if the log does.
+/// A transaction that was read from the log.
+#[derive(Debug)]
+pub struct LoggedTxn {
+    /// The decoded transaction.
+    pub txn: Txn,
+    /// The serialized transaction.
+    pub raw: Bytes,
+    /// The start of its record.
+    pub position: LogPosition,
+}
+
+/// Iterates over the logged transactions from `first` through `last`, and ends after an error. Starts later than `first`
+/// if the log does. The server may be running; transactions that it has not written yet are then missing.
 ///
-/// The server may be running. Transactions that it has not written yet are then missing, and a write in progress can
-/// look like corruption.
+/// Reading starts at the nearest of the `known` positions from earlier reads, or else at the start of a file.
 ///
 /// # Errors
-/// Fails if the directory cannot be listed.
+/// Fails on an I/O error.
 pub fn transactions<F: Fs>(
     fs: &F,
     log: &Path,
     first: Zxid,
     last: Zxid,
-) -> Result<TxnIter<F>, StorageError> {
+    known: &[LogPosition],
+) -> Result<impl Iterator<Item = Result<LoggedTxn, StorageError>> + use<F>, StorageError> {
     let names = files::logs(fs, log)?;
     let base = Zxid::from_u64(first.as_u64().saturating_sub(1));
-    let chain = LogChain::new(fs, log.to_owned(), &names, base);
-    Ok(TxnIter::new(chain.unanchored().up_to(last)))
+    let mut chain = LogChain::new(fs, log.to_owned(), &names, base)
+        .unanchored()
+        .live()
+        .up_to(last);
+    if let Some(nearest) = known.iter().filter(|position| position.zxid <= first).max() {
+        chain.skip_to(*nearest)?;
+    }
+    let mut remaining = Some(chain);
+    Ok(std::iter::from_fn(move || {
+        let chain = remaining.as_mut()?;
+        let LogRecord { txn, raw } = match chain.next() {
+            Ok(record) => record?,
+            Err(error) => {
+                remaining = None;
+                return Some(Err(error));
+            }
+        };
+        let (file, end) = chain.position()?;
+        let position = LogPosition {
+            zxid: txn.header.zxid,
+            file,
+            offset: end - log_format::record_len(&raw),
+        };
+        Some(Ok(LoggedTxn { txn, raw, position }))
+    }))
+}
+
+/// Returns the first zxid of the newest log file in `dir`.
+///
+/// # Errors
+/// Fails if the directory cannot be listed.
+pub fn newest_log(dir: &Path) -> Result<Option<Zxid>, StorageError> {
+    Ok(files::logs(&StdFs, dir)?.pop())
 }
 
 /// Whether `dir` exists and contains a snapshot or a log file.

@@ -97,6 +97,7 @@ impl<F: Fs> Storage<F> {
         let extent = ScanOptions {
             limit: None,
             trusts_log_alone: self.config.trust_log_alone,
+            is_live: false,
         };
         let scan = recovery::scan(&self.fs, &self.dirs, extent, sink)?;
         log_dir::check(&self.fs, &self.dirs)?;

@@ -45,6 +45,8 @@ pub(crate) enum Source {
     Cached,
     /// Bypass the page cache for the part of the file that is not known to be durable.
     Disk,
+    /// Read through the page cache, while another process may be appending.
+    Live,
 }
 
 /// The result of reading the next record of a log file.
@@ -87,7 +89,7 @@ impl<F: Fs> LogReader<F> {
     pub(crate) fn open(fs: &F, path: PathBuf, source: Source) -> Result<Self, StorageError> {
         let file_len = fs.len(&path).on("access", &path)?.unwrap_or(0);
         let disk_from = match source {
-            Source::Cached => u64::MAX,
+            Source::Cached | Source::Live => u64::MAX,
             // The watermark (the offset known to be synced) may itself be read from the page cache: the data before it
             // was synced before the watermark was written.
             Source::Disk => watermark_of(fs, &path)?.unwrap_or(0),
@@ -107,6 +109,16 @@ impl<F: Fs> LogReader<F> {
     /// Returns the file offset of the next record.
     pub(crate) fn offset(&self) -> u64 {
         self.offset
+    }
+
+    /// Continues at the record that starts at `offset`, without any buffered bytes.
+    pub(crate) fn seek(&mut self, offset: u64) -> Result<(), StorageError> {
+        let (fs, path) = (&self.fs, &self.path);
+        self.file_len = fs.len(path).on("access", path)?.unwrap_or(0);
+        self.watermark = watermark_of(fs, path)?;
+        self.input = input(fs, path, offset, self.disk_from)?;
+        self.offset = offset;
+        Ok(())
     }
 
     /// Reads the next record. Must not be called again after it returns `Step::End`.

@@ -7,8 +7,8 @@ use zk_wire::Zxid;
 use zk_wire::txn::Txn;
 
 use super::format::{self, follows};
-use super::reader::{LogReader, Source, Step};
-use crate::error::StorageError;
+use super::reader::{LogReader, Source, Step, fill};
+use crate::error::{IoContext, StorageError};
 use crate::fs::Fs;
 
 /// A log write that a crash interrupted. It was never synced, and so never acknowledged.
@@ -27,6 +27,15 @@ pub struct TornTail {
 pub(crate) struct LogRecord {
     pub(crate) txn: Txn,
     pub(crate) raw: Bytes,
+}
+
+/// The place of a record in the log, at which a later read can start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogPosition {
+    pub(crate) zxid: Zxid,
+    /// The zxid in the name of the log file.
+    pub(crate) file: Zxid,
+    pub(crate) offset: u64,
 }
 
 /// The valid end of the log, known once all files have been read.
@@ -72,6 +81,18 @@ enum Skipped {
 }
 
 impl<F: Fs> OpenLogFile<F> {
+    fn read(&mut self, source: Source) -> Result<Step, StorageError> {
+        match self.reader.next() {
+            // A record that was buffered before it was complete looks damaged once later records follow it. By then
+            // it has been written, so damage that a second read finds is real.
+            Err(damage) if damage.is_corrupt() && source == Source::Live => {
+                self.reader.seek(self.reader.offset())?;
+                self.reader.next()
+            }
+            other => other,
+        }
+    }
+
     /// Skips damage after the record `last` if the snapshot at `base` contains every affected transaction. Otherwise
     /// returns `None`.
     fn skip_covered_damage(
@@ -139,6 +160,41 @@ impl<F: Fs> LogChain<F> {
         self
     }
 
+    /// Reads the log of a server that may be running. Looks at no byte after the limit, which may be half written.
+    pub(crate) fn live(mut self) -> Self {
+        self.source = Source::Live;
+        self
+    }
+
+    /// Skips ahead to `position`, if the first file to read still has that record. Call this before any read.
+    pub(crate) fn skip_to(&mut self, position: LogPosition) -> Result<(), StorageError> {
+        let LogPosition {
+            zxid,
+            file: name,
+            offset,
+        } = position;
+        if self.remaining_files.last() != Some(&name) {
+            return Ok(());
+        }
+        let path = format::path(&self.dir, name);
+        let mut start = [0; format::PREFIX_LEN + Txn::HEADER_LEN];
+        let input = self.fs.open_read(&path, offset);
+        input
+            .and_then(|mut input| fill(&mut input, &mut start))
+            .on("read", &path)?;
+        if Txn::zxid_of(start.split_at(format::PREFIX_LEN).1).is_ok_and(|found| found == zxid) {
+            let mut reader = LogReader::open(&self.fs, path, self.source)?;
+            reader.seek(offset)?;
+            self.remaining_files.pop();
+            self.open = Some(OpenLogFile {
+                name,
+                reader,
+                has_records: true,
+            });
+        }
+        Ok(())
+    }
+
     /// Stops before the first record after `limit`.
     pub(crate) fn up_to(mut self, limit: Zxid) -> Self {
         self.limit = limit;
@@ -170,7 +226,22 @@ impl<F: Fs> LogChain<F> {
         self.end.last
     }
 
+    /// Closes the open file if its rest is not needed, to avoid reading megabytes of preallocated space.
+    fn close_finished_file(&mut self) {
+        if self.last() >= self.limit {
+            self.open = None;
+            self.remaining_files.clear();
+        } else if let Some(next) = self.last.and_then(Zxid::next)
+            && self.remaining_files.last() == Some(&next)
+        {
+            self.open = None;
+        }
+    }
+
     fn next_unfiltered(&mut self) -> Result<Option<(Txn, Bytes)>, StorageError> {
+        if self.source == Source::Live {
+            self.close_finished_file();
+        }
         loop {
             let Some(open) = &mut self.open else {
                 let Some(name) = self.remaining_files.pop() else {
@@ -184,7 +255,7 @@ impl<F: Fs> LogChain<F> {
                 continue;
             };
             let start = open.reader.offset().max(format::HEADER_LEN as u64);
-            let step = match open.reader.next() {
+            let step = match open.read(self.source) {
                 Err(damage) if damage.is_corrupt() && self.anchored => {
                     let Some(skipped) = open.skip_covered_damage(self.last, self.base)? else {
                         return Err(damage);
