@@ -113,6 +113,18 @@ fn line_matches(shown: &str, came: &str) -> bool {
     })
 }
 
+/// Replaces each whole number of `from` by the one at its index in `to`. A free port may contain the digits of a
+/// documented one, so a replacement is never scanned again.
+fn replace_numbers(text: &str, from: &[&str], to: &[&str]) -> String {
+    let is_separator = |c: char| !c.is_ascii_digit();
+    let pieces = text.split_inclusive(is_separator).flat_map(|piece| {
+        let (number, separator) = piece.split_at(piece.find(is_separator).unwrap_or(piece.len()));
+        let index = from.iter().position(|port| *port == number);
+        [index.map_or(number, |index| to[index]), separator]
+    });
+    pieces.collect()
+}
+
 /// The process groups that a page's commands started. They are killed on drop.
 #[derive(Default)]
 struct ProcessGroups(Vec<rustix::process::Pid>);
@@ -135,17 +147,11 @@ struct Page {
 
 impl Page {
     fn with_real_ports(&self, text: &str) -> String {
-        let pairs = PORTS.iter().zip(&self.ports);
-        pairs.fold(text.to_owned(), |text, (shown, real)| {
-            text.replace(shown, real)
-        })
+        replace_numbers(text, &PORTS, &self.ports.each_ref().map(String::as_str))
     }
 
     fn with_shown_ports(&self, text: &str) -> String {
-        let pairs = PORTS.iter().zip(&self.ports);
-        pairs.fold(text.to_owned(), |text, (shown, real)| {
-            text.replace(real, shown)
-        })
+        replace_numbers(text, &self.ports.each_ref().map(String::as_str), &PORTS)
     }
 
     /// Runs a command to its end; its output goes through a file, so that what it leaves in the
@@ -258,6 +264,15 @@ fn a_page_is_taken_apart() {
             run(9, "cat <<E\none\nE", "one\n> two\n"),
             run(14, "true", "")
         ]
+    );
+}
+
+#[test]
+fn a_free_port_that_contains_a_documented_one_is_not_replaced_again() {
+    let free = ["18441", "18442", "18443", "18444"];
+    assert_eq!(
+        replace_numbers("port=2281 and :8443, not 22810", &PORTS, &free),
+        "port=18443 and :18444, not 22810"
     );
 }
 
