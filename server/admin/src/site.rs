@@ -30,6 +30,26 @@ pub struct Registry {
     /// The most recent disruptive step of any site. Evidence from the servers shows whether it is still in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease: Option<Lease>,
+    /// The sites that were removed, oldest first, and at most [`Tombstone::COUNT_MAX`]. An entry stays if its site returns.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removed: Vec<Tombstone>,
+}
+
+/// The record of a site's removal. A forced recovery among its servers, from data without this record, has no authority.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Tombstone {
+    /// Name of the site.
+    pub site: String,
+    /// The ids of the site's servers that could vote.
+    pub servers: Vec<u8>,
+    /// The version of the registry that the removal replaced, which distinguishes two removals of one name.
+    pub version: i32,
+}
+
+impl Tombstone {
+    /// Maximum number of tombstones in a registry.
+    pub const COUNT_MAX: usize = 64;
 }
 
 /// A site's description of itself.

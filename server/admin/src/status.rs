@@ -129,16 +129,20 @@ pub mod instance_id {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BlockerPage {
-    /// [`Self::CONFLICT`], [`Self::MISSING_WITNESS`] or [`Self::DUPLICATE_ID`].
+    /// One of the constants of this type.
     pub reason: String,
     /// The cause and the remedies, as in the server's log.
     pub message: String,
-    /// The shell command that accepts the loss, with this server's data directory. Empty for a duplicate id.
+    /// The shell command that accepts the loss, with this server's data directory. Empty if it does not apply.
     pub command: String,
     /// In a conflict, the id of the refused leader. For a duplicate id, that of the refusing leader.
     pub leader: Option<i64>,
     /// In a conflict, the last transaction that this server knows to be committed.
     pub zxid_committed: Option<String>,
+    /// In a conflict with the leader of a forced recovery, the last zxid that both histories share.
+    pub zxid_forked: Option<String>,
+    /// The server of another site that this one has yielded to or waits for, if it is known.
+    pub other_server: Option<i64>,
     /// If a witness is missing, the running voters that are empty or damaged.
     pub incomplete: Vec<i64>,
     /// If a witness is missing, the voters that do not take part in the election.
@@ -152,6 +156,10 @@ impl BlockerPage {
     pub const MISSING_WITNESS: &str = "missing-witness";
     /// The leader has refused the server, because another running process has its id.
     pub const DUPLICATE_ID: &str = "duplicate-id";
+    /// The server's forced config has no authority, because another side of the ensemble serves clients.
+    pub const YIELDED: &str = "yielded";
+    /// The server does not start, because another site may have continued the history without it.
+    pub const AWAITING_SITE: &str = "awaiting-site";
 
     /// Whether the server refuses its leader, and so may have the only copy of committed transactions.
     #[must_use]

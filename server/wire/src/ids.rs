@@ -90,6 +90,16 @@ impl Epoch {
     /// already have used some of the skipped epochs, and no epoch may be used twice.
     pub const RECOVERY_GAP: u32 = 1 << 16;
 
+    /// Returns the epoch at which a history forks, given that `self` is the highest known one; `None` if the epochs are
+    /// exhausted. `entropy` selects one of 4,096 epochs that are 64 apart, so that two forks of one state do not share zxids.
+    #[must_use]
+    pub fn fork(self, entropy: u64) -> Option<Self> {
+        let spread = u32::try_from(entropy % 4096).ok()? * 64;
+        let epoch = self.0.checked_add(Self::RECOVERY_GAP + spread)?;
+        // Apache ZooKeeper treats zxids as signed integers.
+        i32::try_from(epoch).is_ok().then_some(Self(epoch))
+    }
+
     /// Whether this epoch is at least [`Epoch::RECOVERY_GAP`] above `before`, which indicates a restore or a forced
     /// recovery in between.
     #[must_use]

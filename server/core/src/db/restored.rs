@@ -14,9 +14,6 @@ use zk_wire::{Epoch, SessionId, Xid, Zxid};
 
 use super::{CONFIG_PATH, Database};
 
-/// Number of epochs that a restore skips, because the old ensemble may have held elections after the backup.
-const EPOCH_GAP: u32 = Epoch::RECOVERY_GAP;
-
 /// 2026-01-01T00:00:00Z as Unix time in seconds. After a restore, the first leader's Zab epoch is derived from the
 /// seconds since this date, which fit into an epoch number until 2093.
 const CLOCK_ORIGIN_S: i64 = 1_767_225_600;
@@ -32,8 +29,8 @@ const EPOCH_MAX: u32 = i32::MAX.unsigned_abs();
 /// exhausted.
 #[must_use]
 pub fn restored_epoch(highest: Zxid) -> Option<Epoch> {
-    let epoch = highest.epoch().0.checked_add(EPOCH_GAP)?;
-    (epoch <= EPOCH_MAX).then_some(Epoch(epoch))
+    // Each server must get the same result, so the first leader makes the epoch unique.
+    highest.epoch().fork(0)
 }
 
 /// Describes a database restored from a backup, to which no transaction has been applied since.
@@ -160,7 +157,10 @@ mod tests {
             i64::MAX,
             (CLOCK_ORIGIN_S + i64::from(EPOCH_MAX)) * 1000,
         ] {
-            assert_eq!(state.first_epoch(wall_ms), Epoch(5 + EPOCH_GAP + 1));
+            assert_eq!(
+                state.first_epoch(wall_ms),
+                Epoch(5 + Epoch::RECOVERY_GAP + 1)
+            );
         }
     }
 }
