@@ -141,7 +141,7 @@ pub struct BlockerPage {
     pub zxid_committed: Option<String>,
     /// In a conflict with the leader of a forced recovery, the last zxid that both histories share.
     pub zxid_forked: Option<String>,
-    /// The server of another site that this one has yielded to or waits for, if it is known.
+    /// The server of another site that this one waits for.
     pub other_server: Option<i64>,
     /// If a witness is missing, the running voters that are empty or damaged.
     pub incomplete: Vec<i64>,

@@ -20,6 +20,8 @@ pub struct PeerConfig {
     /// transactions that it acknowledged, it votes for no candidate, even if other servers already count it as a voter.
     /// A joining observer simply observes.
     pub joining: Option<Role>,
+    /// The interval in ms at which the shell exchanges statements with the servers of all sites; `None` outside a site.
+    pub site_round_ms: Option<u64>,
     /// `tickTime` in ms: the unit of `initLimit`, `syncLimit` and the session expiry buckets.
     pub tick_ms: u64,
     /// `initLimit` in ticks: the timeout for a learner to connect to the leader and synchronize.

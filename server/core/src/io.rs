@@ -16,6 +16,7 @@ use crate::db::{Database, LogEntry, RecentTxn, Recovery};
 use crate::ensemble::Configs;
 use crate::reply_frame::ReplyFrame;
 use crate::sasl::{NONCE_LEN, SaslOutcome};
+use crate::site::SiteInput;
 use crate::status::{ElectionCause, PeerEvent};
 use crate::virtual_nodes::VirtualNodes;
 
@@ -154,6 +155,8 @@ pub enum Input {
     Bootstrap,
     /// A person accepts the loss of data that keeps this server out of service. The reply is the event `LossAccepted`.
     AcceptLoss,
+    /// A result of the exchange with the servers of all sites. The reply may be the event `NewerConfig`.
+    Site(SiteInput),
     /// This server is about to stop. The reply is the event `MayLeave`, once its leader has a quorum without it. There
     /// is no reply if the leader does not support this request.
     Leave,

@@ -37,9 +37,11 @@ pub mod report;
 mod request;
 pub mod sasl;
 mod session;
+pub mod site;
 pub mod status;
 pub mod time;
 mod virtual_nodes;
+pub mod vote_move;
 mod watch;
 mod zab;
 

@@ -41,6 +41,7 @@ use crate::heartbeat::LivenessClock;
 use crate::io::{ConnId, Discarded, DiskOp, DiskSeq, LinkId, MemoryPressure, Output, Outputs};
 use crate::request::clients::Clients;
 use crate::session::{LocalSessions, MoveTable, SessionIds};
+use crate::site::Fence;
 use crate::status::{PeerEvent, Phase};
 use crate::time::{Mono, Now};
 
@@ -99,6 +100,7 @@ pub(crate) struct Local {
     /// candidates that were also restored from a backup.
     pub(crate) restored: Option<RestoredState>,
     pub(crate) duplicate: DuplicateRefusal,
+    pub(crate) fence: Fence,
     pub(crate) session_ids: SessionIds,
     pub(crate) local_sessions: LocalSessions,
     /// Error codes to send to clients instead of the one in the leader's failed transaction, by request.
@@ -151,6 +153,7 @@ impl Local {
                 ensemble.propose(seen);
             }
         }
+        let fence = Fence::at_start(&cfg, &recovery, now.mono);
         let is_alone = cfg.membership.is_none();
         let restored = recovery
             .database
@@ -160,6 +163,7 @@ impl Local {
         let committed = restored.map_or(recovery.committed, |_| Zxid::ZERO);
         let mut local = Self {
             ensemble,
+            fence,
             custody: Custody::new(recovery.timeline, committed),
             moves: MoveTable::default(),
             keeper_support: KeeperSupport::default(),
@@ -465,6 +469,7 @@ impl Local {
         assert!(self.has_vote(), "an incomplete history is served");
         self.custody.commit_history(self.last_logged);
         self.serving = true;
+        self.fence.has_served = true;
         self.duplicate = DuplicateRefusal::default();
         self.ballot.failed_attempts = 0;
         for entry in self.tail.take() {

@@ -21,6 +21,7 @@ mod report;
 mod role;
 mod role_change;
 mod shared_read;
+mod site;
 mod suspension;
 
 use std::collections::VecDeque;
@@ -75,6 +76,8 @@ impl Peer {
         } else {
             let configs = self.local.configs();
             out.extend(configs.map(|c| Output::Configs(Box::new(c))));
+            let blocker = self.local.fence.blocker();
+            out.extend(blocker.map(PeerEvent::Blocked).map(Output::Event));
             self.elect_when_drained(now, out);
         }
     }
@@ -92,6 +95,7 @@ impl Peer {
             role,
             self.local.local_sessions.next_deadline(),
             self.local.clients.suspension_deadline(),
+            self.local.fence.deadline(),
             self.renewal_deadline(),
             self.local.clients.lease_deadline(),
             self.local.resuming.isolation_check_at,
@@ -261,6 +265,10 @@ impl Peer {
                 self.accept_loss(now, out);
                 Ok(())
             }
+            Input::Site(input) => {
+                self.site_input(input, now, out);
+                Ok(())
+            }
             Input::Leave => {
                 if let Role::Learner(learner) = &self.role {
                     learner.announce_shutdown(out);
@@ -316,6 +324,7 @@ impl Peer {
         self.run_deferred(now, out)?;
         self.vote_again_if_due(now, out);
         self.retry_duplicate_if_due(now, out);
+        self.advance_fence_if_due(now, out);
         let outcome = match &mut self.role {
             Role::Draining => None,
             Role::Looking(looking) => looking.tick(&self.local.ensemble, now.mono, out),

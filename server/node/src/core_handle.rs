@@ -12,6 +12,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use zk_core::{ElectionCause, Input, Status};
 use zk_wire::Sid;
+use zk_wire::membership::Membership;
 
 use crate::clock::{Clock, ms};
 use crate::disk::LoadProgress;
@@ -32,6 +33,17 @@ pub type TransferResult = Result<Sid, String>;
 /// the right to vote is durable or if the server already had it, otherwise the reason for the refusal.
 pub type BootstrapResult = Result<(), String>;
 
+/// A config of another site's server, with which this server must restart.
+#[derive(Debug, Clone)]
+pub struct NewerConfig {
+    /// The server that has reported the config.
+    pub from: Sid,
+    /// The committed config.
+    pub config: Membership,
+    /// Whether it comes from a forced recovery.
+    pub is_forced: bool,
+}
+
 /// The channels to and from the core, and its published status.
 #[derive(Debug)]
 pub struct CoreHandle {
@@ -43,6 +55,8 @@ pub struct CoreHandle {
     pub bootstrap_result: watch::Sender<Option<BootstrapResult>>,
     /// The core's reply to the last request to accept a loss of data.
     pub loss_result: watch::Sender<Option<Result<&'static str, &'static str>>>,
+    /// The last config with which the core has asked to restart. A forced one is never replaced.
+    pub newer_config: watch::Sender<Option<NewerConfig>>,
     /// Becomes true when the shutdown begins and the client ports close.
     pub is_stopping: AtomicBool,
     /// Becomes true during shutdown, once the leader is known to have a quorum without this server, so that this server
@@ -64,6 +78,7 @@ impl CoreHandle {
         let handle = Self {
             queries,
             transfers: watch::Sender::new(None),
+            newer_config: watch::Sender::new(None),
             bootstrap_result: watch::Sender::new(None),
             loss_result: watch::Sender::new(None),
             is_stopping: AtomicBool::new(false),

@@ -1,12 +1,7 @@
 //! Moves the vote from a stopped old server to its replacement, and back for a rollback. See
-//! [`crate::config::Migration`].
-//!
-//! In both directions, a server takes over an id without knowing which transactions were acknowledged under that id. A
-//! barrier therefore comes first: a write that the other voters commit while no server votes under that id. Afterwards
-//! those voters have every committed transaction, and so does the server that submitted the write.
+//! [`crate::config::Migration`]. [`VoteMove`] decides, and this module writes the barrier and the marker file.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorate_admin::status::{MigrationPage, RESTARTING};
@@ -14,6 +9,7 @@ use serde::Deserialize;
 use thiserror::Error;
 use tokio::time::{sleep, timeout};
 use tracing::info;
+use zk_core::vote_move::{VoteAction, VoteMove, VoteRefusal, VoteStep};
 use zk_core::{Configs, Peer, Status};
 use zk_wire::client::{MultiOp, Request};
 
@@ -28,20 +24,12 @@ const BARRIER_MAX: Duration = Duration::from_secs(4);
 /// server's disk.
 const DISK_POLL: Duration = Duration::from_millis(2);
 
-/// Sentinel for "no generation". The operator's requests carry the `metadata.generation` of the `ZkEnsemble`, which is
-/// never negative.
-const NONE: i64 = -1;
-
-/// A migration step that the operator requests from a new server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Action {
-    /// Start voting in place of the old server, which has been stopped.
+/// The name of a [`VoteAction`] in a request.
+#[derive(Debug, Deserialize)]
+#[serde(remote = "VoteAction", rename_all = "lowercase")]
+pub(crate) enum ActionName {
     Vote,
-    /// Stop voting, as the first step of a rollback.
     Withdraw,
-    /// Commit a no-op write while neither the old nor the new server votes. The other voters then have every committed
-    /// transaction, so the old server can safely start again with its outdated disk.
     Release,
 }
 
@@ -52,14 +40,8 @@ pub(crate) enum MigrationActionError {
         "this server takes part in no migration: it has no quorate.migration lines, or its ensemble has their addresses"
     )]
     NoMigration,
-    #[error("a request of generation {0} came before this one")]
-    Outdated(i64),
-    #[error("this server is about to restart; read its status again")]
-    Restarting,
-    #[error("this server votes; withdraw its vote first")]
-    Votes,
-    #[error("{0}")]
-    Unfit(String),
+    #[error(transparent)]
+    Refused(#[from] VoteRefusal),
     #[error("the ensemble did not commit a write through this server: {0}")]
     Barrier(#[from] CallError),
     #[error("{0}; repair the disk, and restart this server")]
@@ -67,24 +49,16 @@ pub(crate) enum MigrationActionError {
 }
 
 /// The state of the migration requests that this process has received.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct MigrationRequests {
-    /// The highest `metadata.generation` of the `ZkEnsemble` seen in a request. Requests with a lower one are stale and
-    /// are refused. The lock is held while a request executes.
-    generation: tokio::sync::Mutex<i64>,
-    /// Set before the marker file that makes this server a voter is written or removed. From then on the process must
-    /// restart, and refuses further requests.
-    restarts: AtomicBool,
-    released: AtomicI64,
+    /// Held while a request executes.
+    running: tokio::sync::Mutex<()>,
+    state: Mutex<VoteMove>,
 }
 
-impl Default for MigrationRequests {
-    fn default() -> Self {
-        Self {
-            generation: tokio::sync::Mutex::new(NONE),
-            restarts: AtomicBool::new(false),
-            released: AtomicI64::new(NONE),
-        }
+impl MigrationRequests {
+    fn state(&self) -> MutexGuard<'_, VoteMove> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -109,13 +83,14 @@ pub(crate) fn page(
     status: &Status,
 ) -> Option<MigrationPage> {
     let migration = active_migration(settings, status)?;
-    let released = requests.released.load(Ordering::SeqCst);
-    let restarts = requests.restarts.load(Ordering::SeqCst);
+    let state = requests.state();
+    // The flag is set before the marker file changes, so a server that could restart as a voter never shows as non-voting.
+    let restarts = state.restarts();
     let restarting = restarts.then(|| RESTARTING.to_owned());
     Some(MigrationPage {
         server_id: migration.id.0,
         votes: migration.votes || restarts,
-        released: Some(released).filter(|generation| *generation != NONE),
+        released: state.released(),
         problem: restarting.or_else(|| vote_blocker(migration, status)),
     })
 }
@@ -143,77 +118,65 @@ fn vote_blocker(migration: &Migration, status: &Status) -> Option<String> {
 pub(crate) async fn execute_action(
     port: &Arc<ClientPort>,
     requests: &MigrationRequests,
-    action: Action,
+    action: VoteAction,
     generation: i64,
 ) -> Result<bool, MigrationActionError> {
-    let mut highest = requests.generation.lock().await;
+    let _running = requests.running.lock().await;
     let status = &port.core.published().status;
     let migration = active_migration(&port.context.settings, status)
         .ok_or(MigrationActionError::NoMigration)?;
-    if generation < *highest {
-        return Err(MigrationActionError::Outdated(*highest));
+    let mut step = requests
+        .state()
+        .request(action, generation, migration.votes)?;
+    if step == VoteStep::WriteBarrier {
+        let passed = timeout(BARRIER_MAX, pass_barrier(port, requests, migration)).await;
+        step = passed.map_err(|_| CallError::Timeout)??;
     }
-    *highest = generation;
-    if requests.restarts.load(Ordering::SeqCst) {
-        return Err(MigrationActionError::Restarting);
-    }
-    match (action, migration.votes) {
-        (Action::Vote, true) | (Action::Withdraw, false) => return Ok(false),
-        (Action::Release, true) => return Err(MigrationActionError::Votes),
-        (Action::Release, false) => {
-            barrier(port).await?;
-            requests.released.store(generation, Ordering::SeqCst);
+    let VoteStep::Restart { votes } = step else {
+        if action == VoteAction::Release {
             info!("migration: the old server {} may start", migration.id);
-            return Ok(false);
         }
-        (Action::Vote, false) => {
-            requests.released.store(NONE, Ordering::SeqCst);
-            let status = barrier(port).await?;
-            if let Some(why) = vote_blocker(migration, &status) {
-                return Err(MigrationActionError::Unfit(why));
-            }
-            info!(
-                "migration: voting as server {} from zxid {} and digest {:016x} on",
-                migration.id, status.zxid_applied, status.digest
-            );
-        }
-        (Action::Withdraw, true) => {
-            info!("migration: withdrawing the vote of server {}", migration.id);
-        }
+        return Ok(false);
+    };
+    let (id, status) = (migration.id, &port.core.published().status);
+    match votes {
+        true => info!(
+            "migration: voting as server {id} from zxid {} and digest {:016x} on",
+            status.zxid_applied, status.digest
+        ),
+        false => info!("migration: withdrawing the vote of server {id}"),
     }
-    // Set the flag before changing the marker file that makes this server a voter: the status must never show a server
-    // as non-voting if it could restart as a voter.
-    requests.restarts.store(true, Ordering::SeqCst);
     let migration = migration.clone();
-    let written = tokio::task::spawn_blocking(move || migration.set_vote(!migration.votes));
+    let written = tokio::task::spawn_blocking(move || migration.set_vote(votes));
     written.await.map_err(std::io::Error::other)??;
     Ok(true)
 }
 
-/// Commits a no-op write through this server, and waits until it is durable on the local disk. Returns the status after
-/// that write.
-async fn barrier(port: &Arc<ClientPort>) -> Result<Status, CallError> {
-    let queries = &port.core.queries;
-    let stops = || CallError::Closed("the server is shutting down".to_owned());
-    let pass = async {
-        let mut session = Superuser::connect(port).await?;
-        let check = MultiOp::Check {
-            path: "/".to_owned(),
-            version: -1,
-        };
-        session.call(&Request::Multi(vec![check])).await?;
-        session.close().await;
-        let issued = queries.inspect(Peer::disk_issued).await.ok_or_else(stops)?;
-        while queries
-            .inspect(Peer::disk_durable)
-            .await
-            .ok_or_else(stops)?
-            < issued
-        {
-            sleep(DISK_POLL).await;
-        }
-        queries.inspect(Peer::status).await.ok_or_else(stops)
+/// Commits a no-op write through this server, and waits until it is durable on the local disk. Returns the next step.
+async fn pass_barrier(
+    port: &Arc<ClientPort>,
+    requests: &MigrationRequests,
+    migration: &Migration,
+) -> Result<VoteStep, MigrationActionError> {
+    let mut session = Superuser::connect(port).await?;
+    let check = MultiOp::Check {
+        path: "/".to_owned(),
+        version: -1,
     };
-    let passed = timeout(BARRIER_MAX, pass).await;
-    passed.map_err(|_| CallError::Timeout)?
+    session.call(&Request::Multi(vec![check])).await?;
+    session.close().await;
+    loop {
+        let progress = |peer: &Peer| (peer.disk_issued(), peer.disk_durable(), peer.status());
+        let answer = port.core.queries.inspect(progress).await;
+        let (issued, durable, status) =
+            answer.ok_or_else(|| CallError::Closed("the server is shutting down".to_owned()))?;
+        requests.state().barrier_committed(issued);
+        let step = requests
+            .state()
+            .poll(durable, vote_blocker(migration, &status))?;
+        if step != VoteStep::AwaitDisk {
+            return Ok(step);
+        }
+        sleep(DISK_POLL).await;
+    }
 }

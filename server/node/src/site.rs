@@ -1,40 +1,34 @@
 //! The server's side of sites: joining an ensemble from seeds, fencing, and the queries that an operator cannot make.
 //!
 //! Servers of sites call each other on the admin port, and sign both the request and the reply with a shared secret
-//! (`message`). Both carry the sender's committed config and the identity of its history (`identity`). One working
-//! direction therefore tells either server that its config is outdated.
+//! (`message`). Both carry the sender's statement about itself (`statement`), so one working direction informs either
+//! server. This module only carries the statements: `zk_core::site` decides.
 //!
 //! ```text
-//!   start --> first round --> no members --> ask the seeds, re-read zoo.cfg ---+--> persist the config, restart
-//!             (3 s at most)   members ----> compare configs every 2 s --------+
+//!   start --> no members --> ask the seeds, re-read zoo.cfg --------------------+--> persist the config, restart
+//!             members ----> a statement from each server, every 2 s --> core ---+
 //! ```
 //!
-//! A server changes its config here only by restarting, so the core needs no second way to learn one. If the new config
-//! comes from a forced recovery, the server is no voter in it. It then sees the fork in the leader's timeline, fetches a
-//! snapshot and sets its own files aside.
-//!
-//! The decisions are pure: `fence` decides when to adopt a config, `join` which one the seeds agree on, and `targets`
-//! which servers to ask. Nothing here can stop a site that is cut off from all others.
+//! A server changes its config here only by restarting, so the core needs no second way to learn one.
 
 mod address;
 mod exchange;
 mod external;
-mod fence;
-mod identity;
-mod join;
+mod joining;
 mod known;
 mod message;
 mod reachability;
 mod registry;
 mod rounds;
+mod statement;
 mod survey;
 mod targets;
 
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio::sync::watch;
 use zk_core::Configs;
+use zk_core::site::{RegistryView, Standing};
 use zk_wire::Sid;
 use zk_wire::membership::{Membership, ServerSpec};
 
@@ -42,14 +36,15 @@ use crate::config::{Seed, SiteSettings};
 use crate::net::client_port::ClientPort;
 use crate::net::election_port::ElectionPort;
 
-use fence::Fence;
-use identity::Identity;
-use known::KnownServers;
+use known::{KnownServers, registry_view};
 use reachability::PortTests;
 use targets::Target;
 
 pub use message::{PEER_PATH, Refusal, RefusalBody, Signed};
 pub use registry::RegistryError;
+
+/// Interval between rounds, in ms.
+pub const ROUND_MS: u64 = 2_000;
 
 /// The reason for which a server of a site must restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,9 +65,6 @@ pub struct Site {
     sid: Sid,
     /// The registry's id and the registered servers, from the tree or else from their file.
     known: Mutex<KnownServers>,
-    /// False until the data directory is loaded. No config is adopted before, because the lineage may be unknown.
-    has_loaded: AtomicBool,
-    fence: Mutex<Fence>,
     /// The reasons why the last attempt to join failed.
     join_problems: Mutex<Vec<String>>,
     /// The version of the last config that this server could not adopt, and the reason.
@@ -93,8 +85,6 @@ impl Site {
             settings: settings.site.clone()?,
             sid: settings.own_id()?,
             known: Mutex::new(KnownServers::load(&settings.data_dir)),
-            has_loaded: AtomicBool::new(false),
-            fence: Mutex::default(),
             join_problems: Mutex::default(),
             refused_config: Mutex::default(),
             election: OnceLock::new(),
@@ -128,9 +118,22 @@ impl Site {
         listed.unwrap_or(&self.settings.own).clone()
     }
 
-    fn identity(&self) -> Identity {
-        let registry = lock(&self.known).lineage.clone();
-        Identity::new(registry, &self.port.core.published().status)
+    fn registry_view(&self) -> RegistryView {
+        let known = lock(&self.known);
+        registry_view(known.lineage.clone(), &known.removed)
+    }
+
+    fn standing(&self) -> Standing {
+        Standing::new(&self.port.core.published().status, self.registry_view())
+    }
+
+    /// Requests a restart with `change`. Returns false if one was already requested.
+    fn request(&self, change: MembershipChange) -> bool {
+        self.change.send_if_modified(|requested| {
+            let is_first = requested.is_none();
+            requested.get_or_insert(change);
+            is_first
+        })
     }
 
     fn seeds(&self) -> Vec<Seed> {

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zk_core::{HistoryState, Recovery};
+use zk_wire::membership::Membership;
 
 use crate::checks::Checks;
 use crate::coverage::Coverage;
@@ -93,6 +94,8 @@ pub(crate) struct Context {
     /// The machine that currently runs with another server's id, if any.
     pub clone: Option<ClonedServer>,
     pub forced: Option<ForcedConfig>,
+    /// The config with which each server of a site has asked to restart.
+    pub newer_configs: BTreeMap<u8, Membership>,
     /// The coverage recorded so far; `None` unless this run is part of a coverage-guided search.
     pub coverage: Option<Coverage>,
 }

@@ -99,6 +99,13 @@ impl World {
             .check_files(&self.durable_writes(&self.sids(), |_| true))
     }
 
+    /// Records that a person has deleted disks, and with them any write that no other disk has.
+    pub(crate) fn forgive_destroyed_copies(&mut self) {
+        let sids: Vec<u8> = self.servers.keys().copied().collect();
+        let copies = self.durable_writes(&sids, |_| true);
+        self.cx.checks.ledger.on_damage(&copies, None);
+    }
+
     /// Records the losses that the damage to the disk of server `sid` permits.
     pub(crate) fn assess_damage(&mut self, sid: u8, detection: Detection) {
         let (durability, voters) = (&self.cx.checks.durability, self.cx.voters());

@@ -33,6 +33,7 @@
 //!   administrator mistakes (`admin_mistakes.rs`).
 //! - Disasters: disk faults on a majority, unrelated ensembles and forced recoveries (`disasters.rs`), with a person who
 //!   accepts the losses that they justify (`person.rs`).
+//! - Sites that are lost, promoted, restored, removed and created again (`sites.rs`).
 //! - ClickHouse Keeper's extensions on all or some servers (`keeper_rollout.rs`), and clients that behave like
 //!   ClickHouse (`client/keeper.rs`, `workload/keeper.rs`).
 //!
@@ -81,6 +82,7 @@ mod search;
 mod seed;
 mod server;
 mod sim_bug;
+mod sites;
 mod snapshots;
 mod storage_options;
 mod trace;

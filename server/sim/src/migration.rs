@@ -1,7 +1,7 @@
 //! Simulates a migration under faults: the vote of each server id moves from an old machine to a new one and back.
 //!
-//! With N voters, the new machine for id K runs as the non-voting server N + K. A vote moves as in the `migration`
-//! module of `quorate-server`: the voter is stopped, a barrier write is committed through the new machine, and then one
+//! With N voters, the new machine for id K runs as the non-voting server N + K. The shipped
+//! [`zk_core::vote_move`] decides each move: the voter is stopped, a barrier write is committed through the new machine, and then one
 //! of the two machines starts as server K. The simulator identifies servers by id, so it models the move by swapping
 //! their disks.
 //!
@@ -10,6 +10,7 @@
 use std::collections::BTreeSet;
 use std::mem;
 
+use zk_core::vote_move::{VoteAction, VoteStep};
 use zk_wire::client::{MultiOp, Request};
 
 use crate::client::Client;
@@ -87,43 +88,44 @@ impl World {
     /// Submits or polls the barrier write. Returns true once the write is durable and the vote can move.
     fn poll_barrier(&mut self, vacancy: VoteMove) -> bool {
         let (sid, now) = (self.non_voter(vacancy.id), self.cx.q.now());
-        let Some(server) = self.servers.get(&sid).filter(|server| !server.paused) else {
+        let client = self.clients.get(&BARRIER_CLIENT);
+        let is_written = client.is_some_and(Client::has_written);
+        let server = self.servers.get_mut(&sid).filter(|server| !server.paused);
+        let Some((incarnation, process)) =
+            server.and_then(|s| Some((s.incarnation, s.process.as_mut()?)))
+        else {
             return false;
         };
-        let Some(peer) = server.process.as_ref().map(|process| &process.peer) else {
-            return false;
+        let (peer, state) = (&process.peer, &mut process.vote_move);
+        let (action, skips) = match vacancy.to_old_machine {
+            true => (VoteAction::Release, SimBug::VoteReturnsWithoutBarrier),
+            false => (VoteAction::Vote, SimBug::VoteMovesWithoutBarrier),
         };
-        let skips = match vacancy.to_old_machine {
-            true => self.bug == Some(SimBug::VoteReturnsWithoutBarrier),
-            false => self.bug == Some(SimBug::VoteMovesWithoutBarrier),
-        };
-        let incarnation = server.incarnation;
+        let is_serving = peer.status().serving;
+        if self.bug == Some(skips) {
+            return is_serving;
+        }
         let barrier = vacancy.barrier;
         let barrier = barrier.filter(|b| b.incarnation == incarnation && now < b.until);
-        let is_durable = |issued| peer.disk_durable() >= issued;
-        if skips || barrier.and_then(|b| b.issued).is_some_and(is_durable) {
-            return peer.status().serving;
+        if barrier.is_some() && is_written {
+            state.barrier_committed(peer.disk_issued());
         }
-        let client = self.clients.get(&BARRIER_CLIENT);
-        let written = client.is_some_and(Client::has_written);
-        let barrier = match barrier {
-            Some(barrier) => Barrier {
-                issued: barrier.issued.or(written.then(|| peer.disk_issued())),
-                ..barrier
-            },
-            None => {
-                self.write_barrier(sid);
-                Barrier {
-                    incarnation,
-                    until: now + BARRIER_TIMEOUT_US,
-                    issued: None,
-                }
-            }
+        let step = match barrier {
+            Some(_) => state.poll(peer.disk_durable(), (!is_serving).then(String::new)),
+            None => state.request(action, 0, false),
         };
-        self.vote_move = Some(VoteMove {
-            barrier: Some(barrier),
-            ..vacancy
-        });
+        let barrier = match step {
+            Ok(VoteStep::Done | VoteStep::Restart { .. }) => return true,
+            Ok(VoteStep::WriteBarrier | VoteStep::AwaitDisk) if barrier.is_some() => barrier,
+            Ok(VoteStep::WriteBarrier | VoteStep::AwaitDisk) => {
+                self.write_barrier(sid);
+                let until = now + BARRIER_TIMEOUT_US;
+                Some(Barrier { incarnation, until })
+            }
+            // The operator repeats a refused request.
+            Err(_) => None,
+        };
+        self.vote_move = Some(VoteMove { barrier, ..vacancy });
         false
     }
 

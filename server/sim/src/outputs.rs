@@ -17,6 +17,7 @@ use crate::invariants::ledger::{Exception, writes_of};
 use crate::invariants::{CheckResult, Violation, damage_reports, ensure, protocol_errors};
 use crate::leader_stream::signature;
 use crate::net::SLOT_US;
+use crate::seed::Operation;
 use crate::server::Process;
 use crate::server::sockets::SocketState;
 
@@ -520,6 +521,11 @@ impl Process {
                 let to = u8::try_from(to.0).unwrap_or(0);
                 cx.checks.on_transfer(sid, to, self.peer.status().epoch)
             }
+            PeerEvent::NewerConfig { config, .. } => {
+                cx.newer_configs.insert(sid, *config);
+                Ok(())
+            }
+            PeerEvent::ConfigActivated { .. } if cx.params.operation == Operation::Sites => Ok(()),
             PeerEvent::ConfigActivated { version, members } => {
                 let checks = &mut cx.checks;
                 checks
@@ -542,7 +548,9 @@ impl Process {
             | PeerEvent::RequestRefused { .. }
             | PeerEvent::DiskTooSlow { .. }
             | PeerEvent::Abstains
-            | PeerEvent::Blocked(Blocker::MissingWitness { .. })
+            | PeerEvent::Blocked(
+                Blocker::MissingWitness { .. } | Blocker::Yielded | Blocker::AwaitingSite { .. },
+            )
             | PeerEvent::LossAccepted(_)
             | PeerEvent::ContinuesAfterLoss { .. }
             | PeerEvent::Audited(_)

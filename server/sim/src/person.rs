@@ -69,7 +69,7 @@ impl World {
                     // Usually wait for the absent voters.
                     if absent.is_empty() { 20 } else { 3 }
                 }
-                Some(Blocker::MissingWitness { .. } | Blocker::Duplicate { .. }) | None => continue,
+                Some(_) | None => continue,
             };
             if self.operation_dice.percent(percent) {
                 let text = || format!("accepts the loss: {:?}", status.blocker);

@@ -28,6 +28,8 @@ pub enum Operation {
     Degradation,
     /// Fill small disks and memories with data, rewrites and foreign files.
     Exhaustion,
+    /// Lose, cut off, promote, restore, remove and recreate the sites of an ensemble, instead of injecting random faults.
+    Sites,
 }
 
 /// The caller's configuration of a simulation run.
@@ -224,6 +226,9 @@ impl Parameters {
                 Operation::Degradation
             }
             54..60 if is_free && config.keeper != Some(true) => Operation::Exhaustion,
+            60..66 if is_free && config.keeper != Some(true) && config.servers.is_none() => {
+                Operation::Sites
+            }
             _ => Operation::None,
         };
         let operation = config.operation.unwrap_or(drawn);
@@ -238,6 +243,9 @@ impl Parameters {
         }
         if operation == Operation::Exhaustion {
             return self.for_exhaustion(&mut dice);
+        }
+        if operation == Operation::Sites {
+            return self.for_sites();
         }
         if operation == Operation::Degradation {
             return self.for_degradation(&mut dice);
@@ -308,6 +316,25 @@ impl Parameters {
             },
             disk_backlog_bytes: self.disk_backlog_bytes.max(600_000),
             ..self.for_disasters(dice)
+        }
+    }
+
+    /// Adjusts the parameters for sites: three voters and four servers that join, with the operator's storage settings.
+    fn for_sites(mut self) -> Self {
+        let policy = &mut self.storage.policy;
+        (policy.db_autocreate, policy.vote_after_data_loss) = (false, false);
+        Self {
+            operation: Operation::Sites,
+            servers: 3,
+            spares: 4,
+            observers: 0,
+            clients: 0,
+            think_us: 200_000,
+            first_version: true,
+            observer_masters: false,
+            limits: (10, 5),
+            keeper: Rollout::Off,
+            ..self.for_drills()
         }
     }
 

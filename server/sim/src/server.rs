@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use bytes::Bytes;
+use zk_core::vote_move::VoteMove;
 use zk_core::{HistoryState, Input, Now, Peer};
 use zk_disk::Executor;
 use zk_storage::Storage;
@@ -40,6 +41,7 @@ pub(crate) struct Process {
     pub sockets: Sockets,
     pub contacts: Contacts,
     pub snapshots: Snapshots,
+    pub vote_move: VoteMove,
     /// Large reads that the core has handed off and that have not completed yet.
     pub reads: VecDeque<Box<zk_core::LargeRead>>,
     /// The time of the earliest scheduled `Tick` event, if any.
@@ -154,6 +156,7 @@ impl Server {
             sockets: Sockets::default(),
             contacts,
             snapshots: Snapshots::new(bug),
+            vote_move: VoteMove::default(),
             reads: VecDeque::new(),
             tick_at: None,
         }));

@@ -1,7 +1,5 @@
 //! The state of a migration step, which moves one vote between two machines (`migration.rs`).
 
-use zk_core::DiskSeq;
-
 use crate::queue::Us;
 
 /// A vote move in progress. No machine votes under `id` until the move completes.
@@ -18,6 +16,4 @@ pub(crate) struct Barrier {
     /// The incarnation of the server process through which the barrier write is submitted.
     pub(crate) incarnation: u64,
     pub(crate) until: Us,
-    /// Set once the barrier write is acknowledged: the disk operation that must be durable before the vote moves.
-    pub(crate) issued: Option<DiskSeq>,
 }

@@ -88,7 +88,7 @@ impl World {
         let servers = params.servers;
         let may_fork = matches!(
             params.operation,
-            Operation::Disasters | Operation::Exhaustion
+            Operation::Disasters | Operation::Exhaustion | Operation::Sites
         );
         let mut cx = Context {
             q: Queue::new(),
@@ -99,7 +99,8 @@ impl World {
             disk_dice: Parameters::disk_dice(config.seed),
             keeper_dice: Parameters::keeper_dice(config.seed),
             keeper_switches: KeeperSwitches::new(params.keeper),
-            has_crash_points: !params.drills && params.operation != Operation::Degradation,
+            has_crash_points: !params.drills
+                && !matches!(params.operation, Operation::Degradation | Operation::Sites),
             params,
             up: BTreeSet::new(),
             open_quorum_ports: BTreeSet::new(),
@@ -113,6 +114,7 @@ impl World {
             blackout_armed: false,
             clone: None,
             forced: None,
+            newer_configs: BTreeMap::new(),
             coverage: None,
         };
         cx.net.faults = cx.params.link_faults;
@@ -169,6 +171,9 @@ impl World {
             let event = Event::ClientWake { client, wake: 0 };
             self.cx.q.after(50_000, event);
         }
+        if self.cx.params.operation == Operation::Sites {
+            return self.run_sites();
+        }
         match self.cx.params.operation == Operation::Degradation {
             true => self.run_degraded()?,
             false => self.run_faults()?,
@@ -191,7 +196,7 @@ impl World {
         }
         let first_us = self.operation_dice.between(800_000, 3_000_000);
         match self.cx.params.operation {
-            Operation::None | Operation::Degradation => {}
+            Operation::None | Operation::Degradation | Operation::Sites => {}
             Operation::Migration => self.cx.q.after(first_us, Event::Migrate),
             Operation::Restore => {
                 self.cx.q.after(first_us, Event::BackUp);

@@ -48,6 +48,7 @@ fn bulk_requests(cx: &mut Context) -> Vec<Request> {
 #[derive(Debug, Default)]
 pub(crate) struct Writer {
     stream: Option<StreamId>,
+    server: u8,
     has_session: bool,
     last_received: Us,
 }
@@ -84,6 +85,18 @@ impl Writer {
         }
     }
 
+    /// Sends a request that the ledger does not track, if this client has a session on one of `servers`.
+    pub(crate) fn send_untracked(&self, cx: &mut Context, servers: &[u8], request: &Request) {
+        if let Some(stream) = self
+            .stream
+            .filter(|_| self.has_session && servers.contains(&self.server))
+        {
+            let frame = request.encode_with_header(BULK_XID);
+            cx.net
+                .send(&mut cx.q, &mut cx.dice, stream, End::Dialer, frame);
+        }
+    }
+
     fn connect(&mut self, cx: &mut Context, host: Host) {
         let up: Vec<u8> = cx.up.iter().copied().collect();
         let Some(sid) = cx.dice.pick(&up) else { return };
@@ -104,6 +117,7 @@ impl Writer {
             request.encode(),
         );
         (self.stream, self.last_received) = (Some(stream), cx.q.now());
+        self.server = sid;
     }
 
     fn disconnect(&mut self, cx: &mut Context) {

@@ -93,6 +93,8 @@ pub struct Timeline {
     pub forks: Vec<Fork>,
     /// Invariant: strictly ordered by `base`.
     pub terms: Vec<Term>,
+    /// The config version with which this server has yielded to another side of a fork. A leader never sends it.
+    pub yielded: Option<Zxid>,
 }
 
 /// A leader's history, as the leader or an observer master describes it before LEADERINFO.
@@ -201,6 +203,27 @@ impl Timeline {
         }
     }
 
+    /// Whether a forced recovery of this history has left out the state at `zxid`.
+    #[must_use]
+    pub fn has_abandoned(&self, zxid: Zxid) -> bool {
+        self.forced_forks()
+            .any(|fork| fork.at < zxid && zxid.epoch() < fork.epoch)
+    }
+
+    /// Returns the last zxid that this history shares with `other`, if forced recoveries have separated them.
+    #[must_use]
+    pub fn fork_point(&self, other: &Self) -> Option<Zxid> {
+        let forks = self.forced_forks().chain(other.forced_forks());
+        let separating =
+            forks.filter(|fork| self.forks.contains(fork) != other.forks.contains(fork));
+        separating.map(|fork| fork.at).min()
+    }
+
+    fn forced_forks(&self) -> impl Iterator<Item = &Fork> {
+        let forks = self.forks.iter();
+        forks.filter(|fork| fork.kind == ForkKind::ForcedRecovery)
+    }
+
     /// The last term that started before `zxid`.
     fn term_before(&self, zxid: Zxid) -> Option<&Term> {
         self.terms.iter().rfind(|term| term.base < zxid)
@@ -227,6 +250,9 @@ impl Timeline {
         }
         for term in &self.terms {
             entry(term.id, term.epoch, term.base, tag::TERM);
+        }
+        if let Some(version) = self.yielded {
+            entry(0, Epoch(0), version, tag::YIELDED);
         }
         entry(0, self.epoch, Zxid::ZERO, tag::END);
     }
@@ -259,6 +285,7 @@ impl Timeline {
                     epoch,
                     base: at,
                 }),
+                tag::YIELDED => timeline.yielded = Some(at),
                 _ => {}
             }
         }
@@ -273,6 +300,7 @@ mod tag {
     pub(super) const RESTORE: i32 = 3;
     pub(super) const FORCED_RECOVERY: i32 = 4;
     pub(super) const TERM: i32 = 5;
+    pub(super) const YIELDED: i32 = 6;
 }
 
 /// Whether a history that goes from `base` directly to `epoch` leaves out the transaction `zxid`.
@@ -382,6 +410,7 @@ mod tests {
             (ForkKind::ForcedRecovery, Some(epoch)),
         ] {
             timeline.lineage = Some(Lineage { id, confirmed });
+            timeline.yielded = confirmed.map(|_| at);
             timeline.push_fork(Fork {
                 id,
                 kind,

@@ -54,6 +54,8 @@ pub(super) const MEMBERS: &[Key] = &[
     key("quorate.site.adminPort.N", Prefixed, custom("integer", ""))
         .effective_default("8080")
         .doc("admin port of server N"),
+    key("quorate.site.requireContact", Prefixed, Boolean(false))
+        .doc("`true`: a starting server waits until every other site answers, or until its own side serves"),
     key("quorate.ensembleId", Prefixed, TEXT)
         .doc("id of the ensemble. The server refuses a data directory that belongs to another ensemble"),
     key("standaloneEnabled", Field, Boolean(true))

@@ -8,8 +8,9 @@
 //! | has all local transactions | the replaced files are deleted |
 //! | has the committed ones | the rest of the log is set aside |
 //! | cannot be compared (an Apache leader, or a gap in the terms) | the state is set aside |
-//! | lacks committed ones, after a forced recovery | all files are set aside |
-//! | lacks committed ones otherwise | this server refuses, until a person accepts the loss |
+//! | lacks committed ones | this server refuses, until a person accepts the loss |
+//!
+//! After a forced recovery, all logged transactions count as committed: no quorum has ruled out that they were acknowledged.
 
 use zk_wire::recovery::SetAside;
 use zk_wire::timeline::{ForkKind, LeaderHistory, LineageClaim, Presence, Timeline};
@@ -17,7 +18,7 @@ use zk_wire::{Epoch, Sid, Zxid};
 
 use super::Local;
 use super::ballot::Abstention;
-use crate::db::{Database, HistoryState};
+use crate::db::Database;
 use crate::io::{DiskOp, Output, Outputs};
 use crate::status::{Blocker, PeerEvent};
 use crate::time::Mono;
@@ -36,6 +37,8 @@ pub(crate) struct Custody {
     pub(super) committed: Zxid,
     /// The leader that this server refuses, and the time before which it does not contact a leader again.
     refused: Option<(Sid, Mono)>,
+    /// The last zxid that the refused leader shares, if a forced recovery separates the histories.
+    forked: Option<Zxid>,
     /// True after a refusal. An unrelated leader's zxids eventually overtake the local ones, so from then on a
     /// history that cannot be compared is refused as well.
     needs_proof: bool,
@@ -71,6 +74,7 @@ impl Custody {
             timeline,
             committed,
             refused: None,
+            forked: None,
             needs_proof: false,
             knows_tail: false,
         }
@@ -104,8 +108,11 @@ impl Custody {
 
     /// Describes the current refusal of a leader, if any.
     pub(crate) fn conflict(&self) -> Option<Blocker> {
-        let (leader, committed) = (self.refused?.0, self.committed);
-        Some(Blocker::Conflict { leader, committed })
+        Some(Blocker::Conflict {
+            leader: self.refused?.0,
+            committed: self.committed,
+            forked: self.forked,
+        })
     }
 
     /// Whether this server has refused a leader too recently to contact one again.
@@ -144,20 +151,12 @@ impl Custody {
             (None, None) => Presence::Unknown,
         }
     }
-
-    /// Whether a person has abandoned this history by a forced recovery, and has not forced this one too.
-    fn is_superseded_by(&self, other: &Timeline) -> bool {
-        let epoch = self.committed.epoch();
-        let mut own = self.timeline.forks.iter();
-        let mut forks = other.forks.iter();
-        forks.any(|fork| fork.kind == ForkKind::ForcedRecovery && fork.epoch > epoch)
-            && own.all(|fork| fork.epoch > epoch || other.forks.contains(fork))
-    }
 }
 
 impl Local {
-    /// Refuses `leader`, and reports the conflict if it is new.
-    pub(crate) fn refuse_leader(&mut self, leader: Sid, out: &mut Outputs) -> Refusal {
+    /// Refuses the leader of `offer`, and reports the conflict if it is new.
+    pub(crate) fn refuse_leader(&mut self, offer: Offer<'_>, out: &mut Outputs) -> Refusal {
+        let leader = offer.leader;
         // Let the others elect their next leader first: they would refuse this server in turn.
         self.ballot.abstention = Some(Abstention::Waiting);
         let custody = &mut self.custody;
@@ -165,6 +164,10 @@ impl Local {
             .refused
             .replace((leader, self.awake.now().plus(RETRY_MS)));
         custody.needs_proof = true;
+        let theirs = offer
+            .history
+            .filter(|_| !custody.is_foreign(offer.lineage()));
+        custody.forked = theirs.and_then(|history| custody.timeline.fork_point(&history.timeline));
         if before.is_none_or(|(sid, _)| sid != leader) {
             out.extend(
                 custody
@@ -193,7 +196,7 @@ impl Local {
         let may_continue =
             !is_restored && custody.presence(offer, custody.committed, None) != Presence::Absent;
         if custody.is_foreign(offer.lineage()) && !may_continue {
-            return Err(self.refuse_leader(offer.leader, out));
+            return Err(self.refuse_leader(offer, out));
         }
         Ok(())
     }
@@ -209,12 +212,10 @@ impl Local {
         let has_diverged = offer.history.is_some_and(|leader| {
             let is_further = self.ballot.vote.epoch > Some(self.epochs.current)
                 || leader.last.counter() > 0 && leader.last >= custody.committed;
-            is_further
-                && !custody.is_superseded_by(&leader.timeline)
-                && custody.presence(offer, custody.committed, None) == Presence::Absent
+            is_further && custody.presence(offer, custody.committed, None) == Presence::Absent
         });
         match has_diverged {
-            true => Err(self.refuse_leader(offer.leader, out)),
+            true => Err(self.refuse_leader(offer, out)),
             false => Ok(()),
         }
     }
@@ -255,21 +256,21 @@ impl Local {
             }
             Presence::Proven => custody.needs_proof && self.may_be_unrelated(offer),
         };
-        if !lacks_committed && !reuses_epoch {
-            return Ok(());
+        match lacks_committed || reuses_epoch || self.is_tail_abandoned(offer) {
+            true => Err(self.refuse_leader(offer, out)),
+            false => Ok(()),
         }
-        if !offer
-            .history
-            .is_some_and(|h| custody.is_superseded_by(&h.timeline))
-        {
-            return Err(self.refuse_leader(offer.leader, out));
-        }
-        if self.integrity.history_state == HistoryState::Damaged {
-            self.custody.committed = Zxid::ZERO;
-            return Ok(());
-        }
-        self.mark_outvoted(out);
-        Err(Refusal("a forced recovery has abandoned its history"))
+    }
+
+    /// Whether a forced recovery has left out logged transactions of this server. An incomplete history is set aside in
+    /// any case, also after a person has given it up.
+    fn is_tail_abandoned(&self, offer: Offer<'_>) -> bool {
+        let last = self.custody.timeline.last_txn(self.last_logged);
+        let is_intact = self.has_vote() && self.restored.is_none() && last.counter() > 0;
+        is_intact
+            && offer
+                .history
+                .is_some_and(|h| h.timeline.has_abandoned(last))
     }
 
     /// Whether another leader has used the offered epoch too. A leader has all transactions of its own epoch.
@@ -323,7 +324,7 @@ impl Local {
         // this server asks for a snapshot, which shows the real end of the leader's history.
         let committed = self.custody.floor();
         if to < committed && offer.history.is_none() && committed.epoch() != offer.epoch {
-            return Err(self.refuse_leader(offer.leader, out));
+            return Err(self.refuse_leader(offer, out));
         }
         self.admit_diff(offer, to, out)?;
         if self.is_tree_large() {
@@ -352,7 +353,7 @@ impl Local {
         let is_related = lineage.is_some() && lineage == self.custody.timeline.lineage
             || have_common_past(&self.db, snapshot);
         if !is_related && self.may_be_unrelated(offer) {
-            return Err(self.refuse_leader(offer.leader, out));
+            return Err(self.refuse_leader(offer, out));
         }
         let leader_has = |zxid| match self.custody.presence(offer, zxid, Some(end)) {
             // Two restores can give different states the same zxid.

@@ -22,6 +22,7 @@ impl Local {
     ) -> Timeline {
         let mut timeline = self.custody.timeline.clone();
         timeline.truncate(self.last_logged);
+        timeline.yielded = None;
         let (id, base) = (self.term_id(epoch), timeline.last_txn(self.last_logged));
         let is_final = self.custody.lineage().is_some_and(|claim| claim.is_final);
         let unconfirmed = |id| Lineage {

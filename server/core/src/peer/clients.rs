@@ -148,12 +148,24 @@ impl Peer {
             return;
         }
         // Check the password before registering the connection, so that a wrong one cannot evict the session's owner.
-        if request.password != session_password(session).as_slice() {
+        let refused = if request.password != session_password(session).as_slice() {
+            Some("wrong session password")
+        } else if local
+            .custody
+            .timeline()
+            .has_abandoned(request.last_zxid_seen)
+        {
+            // The client may believe that it holds a lock which this history lacks. Its session times out as usual.
+            Some("the session has seen transactions that a forced recovery lost, and expires")
+        } else {
+            None
+        };
+        if let Some(why) = refused {
             let frame = ConnectResponse::refusal(request.read_only).encode().into();
             out.push(Output::ToClient { conn, frame });
             out.push(Output::CloseClient {
                 conn,
-                cause: "wrong session password".into(),
+                cause: why.into(),
             });
             return;
         }

@@ -16,9 +16,8 @@ const ABSENT_MS: u64 = 7_000;
 impl Peer {
     /// Returns the reason for which this server waits for another server or for a person, if any.
     pub(super) fn blocker(&self) -> Option<Blocker> {
-        self.local
-            .custody
-            .conflict()
+        (self.local.fence.blocker())
+            .or_else(|| self.local.custody.conflict())
             .or_else(|| self.missing_witness())
             .or_else(|| self.local.duplicate.blocker())
     }
@@ -79,7 +78,9 @@ impl Peer {
     /// Handles a person's request to accept a loss of data. It applies to the current situation only.
     pub(super) fn accept_loss(&mut self, now: Now, out: &mut Outputs) {
         let is_looking = matches!(self.role, Role::Looking(_) | Role::Draining);
-        let result = if self.local.custody.has_just_refused(now.mono) {
+        let result = if !self.local.fence.is_open() {
+            Err("this server stays out because of another site; its status names the remedy")
+        } else if self.local.custody.has_just_refused(now.mono) {
             self.local.abandon_history(out);
             self.local.stop_read_only(out);
             self.end_role("its history was abandoned on request", true, now, out);

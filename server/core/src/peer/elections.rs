@@ -27,7 +27,8 @@ impl Peer {
     /// Leaves `Role::Draining` once the disk is idle: starts an election, or goes straight to the leader that a
     /// transfer or reconfiguration chose.
     pub(super) fn elect_when_drained(&mut self, now: Now, out: &mut Outputs) {
-        let is_paused = self.local.duplicate.stays_out() || self.local.is_unloaded;
+        let local = &self.local;
+        let is_paused = local.duplicate.stays_out() || local.is_unloaded || !local.fence.is_open();
         if !matches!(self.role, Role::Draining) || !self.local.disk.is_idle() || is_paused {
             return;
         }

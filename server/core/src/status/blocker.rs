@@ -23,6 +23,15 @@ pub enum Blocker {
         leader: Sid,
         /// The last transaction that this server knows to be committed.
         committed: Zxid,
+        /// The last zxid that both histories share, if a forced recovery separates them.
+        forked: Option<Zxid>,
+    },
+    /// This server's side of a fork has given way to another side, which served clients.
+    Yielded,
+    /// Another site may have continued the history without this server.
+    AwaitingSite {
+        /// A server of that site.
+        other: Sid,
     },
     /// The leader has refused this server, because another running process has its id.
     Duplicate {
@@ -64,6 +73,28 @@ impl fmt::Display for Blocker {
                     ". To continue without those writes, run `{ACCEPT_LOSS}` on {incomplete}{in_order}"
                 )
             }
+            Self::Conflict {
+                leader,
+                forked: Some(forked),
+                ..
+            } => write!(
+                f,
+                "this server refuses the leader, server {leader}, because a forced recovery has left out its \
+                 transactions after {forked}, which may have been acknowledged. To read them, run `quorate inspect log \
+                 --after {forked}` on its log directory. To set them aside and take the leader's data, run \
+                 `{ACCEPT_LOSS}` on this server"
+            ),
+            Self::Yielded => f.write_str(
+                "this server comes from a forced recovery, and has yielded to another side of the ensemble that served \
+                 clients without it. It keeps its data. To keep the other side's history, create this site again as a \
+                 standby with empty volumes. To keep this one, stop the other side, and force another recovery here",
+            ),
+            Self::AwaitingSite { other } => write!(
+                f,
+                "this server does not serve, because the site of server {other} may have been promoted. If that site \
+                 has another secret or does not answer, correct that. If it was promoted, bring its quorum back; to \
+                 abandon it instead, stop it and restart this server"
+            ),
             Self::Conflict { leader, .. } => write!(
                 f,
                 "this server refuses the leader, server {leader}, whose history lacks transactions that are \

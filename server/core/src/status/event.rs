@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use zk_wire::client::EventKind;
 use zk_wire::election::ServerState;
+use zk_wire::membership::Membership;
 use zk_wire::{SessionId, Sid, Zxid};
 
 use super::{ElectionStatus, Phase, Synchronization};
@@ -397,6 +398,15 @@ pub enum PeerEvent {
     ForeignHistory,
     /// This server stays out of service to protect data. Repeated at growing intervals.
     Blocked(super::Blocker),
+    /// A server of a site has a config with which this server must restart.
+    NewerConfig {
+        /// The server that has reported the config.
+        from: Sid,
+        /// The committed config.
+        config: Box<Membership>,
+        /// Whether it comes from a forced recovery. This server then takes no role until it has restarted.
+        is_forced: bool,
+    },
     /// The reply to `Input::AcceptLoss`: its effect, or the reason why it has none.
     LossAccepted(Result<&'static str, &'static str>),
     /// This server leads with the readable part of a damaged history.

@@ -15,7 +15,7 @@ use zk_core::{
     ReconfigSettings, RecoveryBuilder, SessionModes,
 };
 use zk_wire::membership::{Membership, Role};
-use zk_wire::{Id, SessionId, Sid};
+use zk_wire::{Id, SessionId, Sid, Zxid};
 
 pub(crate) use disk::{Disk, body_of, load};
 
@@ -27,6 +27,7 @@ pub(crate) fn plain_config(sid: Sid, membership: Membership) -> PeerConfig {
     PeerConfig {
         sid,
         joining: None,
+        site_round_ms: None,
         membership: Some(membership),
         proposed: None,
         tick_ms: 1000,
@@ -103,6 +104,8 @@ pub(crate) struct Cluster {
     pub(crate) auth: AuthSettings,
     /// The `readOnly` flag in the connect requests of new clients.
     pub(crate) wants_read_only: bool,
+    /// The last zxid that connecting clients claim to have seen.
+    pub(crate) last_zxid_seen: Zxid,
     /// Identities that new clients have from the transport, in addition to their IP address.
     pub(crate) proven: Vec<Id>,
     /// Whether members that start later support leadership transfer and report moved sessions.
@@ -179,6 +182,7 @@ impl Cluster {
             kinds: NodeSettings::default(),
             auth: AuthSettings::default(),
             wants_read_only: false,
+            last_zxid_seen: Zxid::ZERO,
             proven: Vec::new(),
             transfer: true,
             observer_masters: false,

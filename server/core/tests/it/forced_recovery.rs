@@ -2,6 +2,7 @@
 //! only voter.
 
 use zk_core::{Blocker, Input};
+use zk_wire::Sid;
 use zk_wire::client::Request;
 use zk_wire::client::request::ReconfigRequest;
 
@@ -21,6 +22,19 @@ fn ask(c: &mut Cluster, sid: i64, request: Request) -> i32 {
     c.run(100);
     let answers = c.headers(conn);
     answers.first().expect("an answer").1
+}
+
+/// Checks that server `sid` keeps its data and names the fork, and then lets it give that data up.
+#[track_caller]
+fn accept_loss(c: &mut Cluster, sid: i64) {
+    let (status, fork) = (c.status(sid), c.status(3).forks[0]);
+    let Some(Blocker::Conflict { forked, .. }) = status.blocker else {
+        panic!("{status:?}");
+    };
+    assert_eq!((forked, status.serving), (Some(fork.at), false));
+    assert!(c.durable(sid) > fork.at);
+    c.deliver((Sid(sid), Input::AcceptLoss));
+    c.run(LONG_MS);
 }
 
 /// The third has `/tail`, which nobody else got; the others went on in epoch 2 with `/b`, and are away.
@@ -55,11 +69,11 @@ fn forced_members_go_on_with_the_history_of_the_survivor() {
     assert!(c.status(3).epoch.0 > 0x1_0001, "later than the config");
     assert_eq!(ask(&mut c, 3, create("/c", 0)), 0);
 
-    // Those that were away have more, and no vote: what they have beyond the survivor is given up.
     for sid in [1, 2] {
         c.start(sid);
+        c.run(LONG_MS);
+        accept_loss(&mut c, sid);
     }
-    c.run(LONG_MS);
     assert_eq!(c.leader(), Some(3));
     for sid in [1, 2, 3] {
         assert!(c.status(sid).serving, "server {sid}");
@@ -98,6 +112,7 @@ fn who_was_left_behind_and_looks_takes_the_forced_members_from_the_leader() {
     c.start(3);
     c.run(LONG_MS);
     assert_eq!(c.leader(), Some(3));
+    accept_loss(&mut c, 1);
     assert!(c.status(1).serving && !c.status(1).has_vote);
     assert_eq!(c.status(1).digest, c.status(3).digest);
     // Even with its old volume and without the list it cannot win with what it has more.
@@ -107,6 +122,7 @@ fn who_was_left_behind_and_looks_takes_the_forced_members_from_the_leader() {
     c.start(1);
     c.run(LONG_MS);
     assert_eq!(c.leader(), Some(3));
+    accept_loss(&mut c, 1);
     assert_eq!(ask(&mut c, 1, exists("/b", false)), -101);
 }
 
@@ -133,6 +149,7 @@ fn the_members_follow_a_survivor_without_transactions() {
         }
         c.start(1);
         c.run(LONG_MS);
+        accept_loss(&mut c, 1);
         assert_eq!(c.status(1).blocker, None, "{starts} starts");
         assert_eq!(ask(&mut c, 1, exists("/a", false)), -101);
     }
@@ -151,4 +168,52 @@ fn the_members_refuse_a_survivor_whose_disk_was_replaced() {
         Some(Blocker::Conflict { .. })
     ));
     assert_eq!(c.durable(1), c.durable(2));
+}
+
+#[test]
+fn only_a_session_that_has_seen_a_lost_transaction_expires() {
+    let mut c = three();
+    let [(_, reader), (conn, holder)] = [1, 1].map(|sid| c.connect(sid, None));
+    c.run(100);
+    let shared = c.status(3).zxid_applied;
+    c.kill(3);
+    c.run(3_000);
+    c.send(1, conn, 1, create("/lock", 1));
+    c.run(100);
+    let lost = c.status(1).zxid_applied;
+    assert!(lost > shared);
+    c.power_fails(&[1, 2]);
+    c.set_file(FORCED);
+    c.start(3);
+    c.run(1_000);
+    for (session, seen, survives) in [(holder, lost, false), (reader, shared, true)] {
+        c.last_zxid_seen = seen;
+        let (_, response) = c.connect(3, Some(&session));
+        assert_eq!(response.timeout_ms > 0, survives, "{seen}");
+    }
+}
+
+#[test]
+fn a_tail_that_a_forced_recovery_lacks_needs_a_person_and_a_prefix_does_not() {
+    let mut c = three();
+    assert_eq!(ask(&mut c, 1, create("/a", 0)), 0);
+    let (conn, _) = c.connect(3, None);
+    c.run(100);
+    c.kill(2);
+    let survivor = c.disk(3);
+    c.send(3, conn, 1, create("/tail", 0));
+    c.run(100);
+    c.power_fails(&[1, 3]);
+    // Without its mark, server 1 does not know that the write is committed.
+    let unmarked = c.disk(1).unmarked();
+    c.put_disk(1, unmarked);
+    c.put_disk(3, survivor);
+    c.set_file(FORCED);
+    for sid in [3, 1, 2] {
+        c.start(sid);
+        c.run(LONG_MS);
+    }
+    assert!(c.status(2).serving);
+    accept_loss(&mut c, 1);
+    assert!(c.status(1).serving);
 }

@@ -184,6 +184,7 @@ fn plain_config() -> PeerConfig {
     PeerConfig {
         sid: Sid(1),
         joining: None,
+        site_round_ms: None,
         membership: None,
         proposed: None,
         tick_ms: 1000,

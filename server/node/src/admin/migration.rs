@@ -8,16 +8,18 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
+use zk_core::vote_move::VoteAction;
 
 use super::failure::failure;
 use super::instance::InstanceParams;
 use super::state::AdminContext;
-use crate::migration::{self, Action, MigrationActionError};
+use crate::migration::{self, ActionName, MigrationActionError};
 
 /// Query parameters of `POST /v1/migration`.
 #[derive(Debug, Deserialize)]
 pub(super) struct MigrationParams {
-    action: Action,
+    #[serde(with = "ActionName")]
+    action: VoteAction,
 
     #[serde(default)]
     generation: u32,

@@ -89,17 +89,17 @@ pub(super) async fn peer(State(admin): State<Arc<AdminContext>>, body: Bytes) ->
     };
     let answer = match &admin.site {
         Some(site) => site.answer(&body, status).await,
-        None => Err(Refusal::NoSite),
+        None => Err(Refusal::NoSite.body()),
     };
     let refusal = match answer {
         Ok(signed) => return Json(signed).into_response(),
         Err(refusal) => refusal,
     };
-    let status = match refusal {
+    let status = match refusal.refusal {
         Refusal::NoSite => StatusCode::NOT_IMPLEMENTED,
         Refusal::NoSecret => StatusCode::SERVICE_UNAVAILABLE,
         Refusal::OtherSecret => StatusCode::FORBIDDEN,
         Refusal::Malformed => StatusCode::BAD_REQUEST,
     };
-    (status, Json(refusal.body())).into_response()
+    (status, Json(refusal)).into_response()
 }

@@ -37,6 +37,8 @@ pub struct SiteSettings {
     pub own: ServerSpec,
     /// The admin ports that differ from the default, by server id (`quorate.site.adminPort.N`).
     pub admin_ports: BTreeMap<Sid, u16>,
+    /// Whether silence of another site keeps this server from starting (`quorate.site.requireContact`).
+    pub requires_contact: bool,
     secret_file: PathBuf,
     members_file: PathBuf,
     halted_file: PathBuf,
@@ -58,6 +60,7 @@ impl SiteSettings {
         data_dir: &Path,
         pod: Option<&PodIdentity>,
     ) -> Result<Option<Self>, ConfigError> {
+        let requires_contact = r.boolean("quorate.site.requireContact")?;
         let Some(secret_file) = r.absolute_path(SECRET_KEY, "/etc/quorate/site/password")? else {
             return match r.text(SEEDS_KEY) {
                 Some(_) => Err(r.invalid(SEEDS_KEY, format!("{SECRET_KEY} is missing; add it"))),
@@ -78,6 +81,7 @@ impl SiteSettings {
         Ok(Some(Self {
             own: own_line(r, host, pod.observes)?,
             admin_ports: admin_ports(r)?,
+            requires_contact,
             secret_file,
             members_file,
             halted_file,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use zk_core::PeerEvent;
 
 use crate::context::ServerContext;
-use crate::core_handle::CoreHandle;
+use crate::core_handle::{CoreHandle, NewerConfig};
 use crate::net::peer_failures::PeerFailures;
 use crate::observability::history::Election;
 use crate::shutdown::RestartSignal;
@@ -37,6 +37,17 @@ impl Subscribers {
             PeerEvent::BootstrapRefused { reason } => end_bootstrap(Err(reason.clone())),
             PeerEvent::LossAccepted(result) => {
                 self.core.loss_result.send_replace(Some(*result));
+            }
+            PeerEvent::NewerConfig {
+                from,
+                config,
+                is_forced,
+            } => {
+                self.core.newer_config.send_replace(Some(NewerConfig {
+                    from: *from,
+                    config: (**config).clone(),
+                    is_forced: *is_forced,
+                }));
             }
             PeerEvent::MayLeave => {
                 self.core.may_leave.send_replace(true);

@@ -251,6 +251,7 @@ impl Core {
                     | Input::SnapshotWanted
                     | Input::CheckpointWanted { .. }
                     | Input::AcceptLoss
+                    | Input::Site(_)
                     | Input::ClientConnect { .. }
                     | Input::ClientFrame { .. }
                     | Input::ClientClosed { .. } => true,

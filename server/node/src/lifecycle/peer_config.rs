@@ -50,6 +50,7 @@ pub(crate) fn peer_config(clock: Clock, s: &Settings) -> PeerConfig {
         membership,
         proposed: s.proposed.clone(),
         joining: s.joining.as_ref().map(|line| line.role),
+        site_round_ms: s.site.as_ref().map(|_| crate::site::ROUND_MS),
         tick_ms: s.tick_ms,
         init_limit: s.init_limit,
         sync_limit: s.sync_limit,

@@ -31,6 +31,8 @@ pub(crate) fn blocker_reason(blocker: &Blocker) -> &'static str {
         Blocker::MissingWitness { .. } => BlockerPage::MISSING_WITNESS,
         Blocker::Conflict { .. } => BlockerPage::CONFLICT,
         Blocker::Duplicate { .. } => BlockerPage::DUPLICATE_ID,
+        Blocker::Yielded => BlockerPage::YIELDED,
+        Blocker::AwaitingSite { .. } => BlockerPage::AWAITING_SITE,
     }
 }
 
@@ -53,7 +55,21 @@ pub(crate) fn blocker_page(blocker: &Blocker, data_dir: &Path) -> BlockerPage {
             command: String::new(),
             ..page
         },
-        Blocker::Conflict { leader, committed } => BlockerPage {
+        Blocker::Yielded => BlockerPage {
+            command: String::new(),
+            ..page
+        },
+        Blocker::AwaitingSite { other } => BlockerPage {
+            other_server: Some(other.0),
+            command: String::new(),
+            ..page
+        },
+        Blocker::Conflict {
+            leader,
+            committed,
+            forked,
+        } => BlockerPage {
+            zxid_forked: forked.map(|zxid| zxid.to_string()),
             leader: Some(leader.0),
             zxid_committed: Some(committed.to_string()),
             ..page

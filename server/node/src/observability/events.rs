@@ -251,6 +251,8 @@ pub fn record(metrics: &Metrics, data_dir: &Path, event: &PeerEvent) {
             ),
         ),
         PeerEvent::Blocked(blocker) => error!("{}", blocker_message(blocker, data_dir)),
+        // The site logs the restart.
+        PeerEvent::NewerConfig { .. } => {}
         PeerEvent::LossAccepted(Ok(effect)) => {
             warn!("a loss of data was accepted on request: {effect}")
         }

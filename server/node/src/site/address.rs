@@ -1,38 +1,16 @@
-//! Compares the hosts of server lines, and connects to them.
+//! Connects to the hosts of server lines.
 
 use std::io;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
+use zk_core::site::hosts::is_wildcard;
 use zk_wire::membership::HostPort;
 
 use crate::net::connect;
 
 /// Timeout for connecting to one address. It allows for one retransmitted SYN.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
-
-/// Whether two hosts are the same name or address. Names are not resolved.
-pub(super) fn same_host(a: &str, b: &str) -> bool {
-    match (a.parse::<IpAddr>(), b.parse::<IpAddr>()) {
-        (Ok(a), Ok(b)) => a == b,
-        _ => a
-            .trim_end_matches('.')
-            .eq_ignore_ascii_case(b.trim_end_matches('.')),
-    }
-}
-
-pub(super) fn is_wildcard(host: &str) -> bool {
-    host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
-}
-
-/// Whether `host`, in the config of the server at `machine`, stands for that machine and is useless elsewhere.
-pub(super) fn is_local_to(host: &str, machine: &str) -> bool {
-    let is_loopback = |host: &str| {
-        same_host(host, "localhost") || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
-    };
-    is_wildcard(host) || is_loopback(host) && !is_loopback(machine)
-}
 
 pub(super) fn host_port(host: &str, port: u16) -> HostPort {
     HostPort {

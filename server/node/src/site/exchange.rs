@@ -15,7 +15,8 @@ use zk_wire::membership::HostPort;
 
 use super::address::{dial, within};
 use super::external::ExternalServer;
-use super::message::{Call, PEER_PATH, Question, Refusal, RefusalBody, Reply, ServerState, Signed};
+use super::message::{Call, PEER_PATH, Question, Refusal, RefusalBody, Reply, Signed};
+use super::statement::ServerState;
 use super::targets::{Registration, Target};
 use super::{Site, lock};
 use crate::net::nonce;
@@ -35,9 +36,9 @@ pub(super) enum CallFailure {
     /// No server of a site answered.
     #[error("{0}")]
     NoSite(String),
-    /// The two servers cannot authenticate or understand each other.
+    /// The two servers cannot authenticate or understand each other. The callee may have sent an unsigned statement.
     #[error("{0}")]
-    Refused(String),
+    Refused(String, Option<Box<ServerState>>),
 }
 
 /// The answer of a server that may or may not belong to a site.
@@ -57,12 +58,10 @@ impl Site {
     }
 
     fn own_state(&self) -> ServerState {
-        let (config, published) = (self.configs().committed, self.port.core.published());
+        let (standing, published) = (self.standing(), self.port.core.published());
         ServerState {
-            sid: self.sid,
-            line: self.own_line(&config),
-            identity: self.identity(),
-            config,
+            line: self.own_line(&standing.config),
+            standing,
             leads: published.status.serving && published.status.state == Role::Leading,
             probe_token: self
                 .election
@@ -77,7 +76,11 @@ impl Site {
         admin: &HostPort,
         question: Question,
     ) -> Result<Reply, CallFailure> {
-        let secret = self.secret().await.map_err(CallFailure::Refused)?;
+        // Without a secret, a call with a random one still obtains the unsigned statement.
+        let (secret, no_secret) = match self.secret().await {
+            Ok(secret) => (secret, None),
+            Err(why) => (nonce::text().into_bytes(), Some(why)),
+        };
         let call = Call {
             nonce: nonce::text(),
             from: self.own_state(),
@@ -92,19 +95,20 @@ impl Site {
         let response = within(limit, post(admin, &request)).await;
         let (status, body) = response.map_err(|why| CallFailure::NoSite(named(why)))?;
         let reply = match serde_json::from_slice::<Signed>(&body) {
-            Ok(signed) => signed.open(&secret, Some(&request)),
-            Err(_) => match serde_json::from_slice::<RefusalBody>(&body) {
-                Ok(body) => Err(body.refusal),
-                Err(_) => {
-                    let why = format!("status {status} is not the answer of a site");
-                    return Err(CallFailure::NoSite(named(why)));
-                }
-            },
+            Ok(signed) => signed.open(&secret, Some(&request)).map_err(Refusal::body),
+            Err(_) => Err(serde_json::from_slice(&body).map_err(|_| {
+                CallFailure::NoSite(named(format!(
+                    "status {status} is not the answer of a site"
+                )))
+            })?),
         };
-        reply.map_err(|refusal| match refusal {
-            Refusal::NoSite => CallFailure::NoSite(named(refusal.to_string())),
-            Refusal::NoSecret | Refusal::OtherSecret | Refusal::Malformed => {
-                CallFailure::Refused(named(refusal.to_string()))
+        reply.map_err(|RefusalBody { refusal, from, .. }| {
+            let why = named(refusal.to_string());
+            match refusal {
+                Refusal::NoSite => CallFailure::NoSite(why),
+                Refusal::NoSecret | Refusal::OtherSecret | Refusal::Malformed => {
+                    CallFailure::Refused(no_secret.unwrap_or(why), from)
+                }
             }
         })
     }
@@ -133,7 +137,7 @@ impl Site {
             (Ok(reply), _) => Ok(Contact::Site(Box::new(reply))),
             (Err(_), Ok(server)) if server.is_apache => external(server),
             // A server with another secret also answers four-letter words, which must not hide the mismatch.
-            (Err(CallFailure::Refused(why)), _) => Err(why),
+            (Err(CallFailure::Refused(why, _)), _) => Err(why),
             (Err(CallFailure::NoSite(_)), Ok(server)) => external(server),
             (Err(CallFailure::NoSite(admin)), Err(client)) => Err(format!("{client}; {admin}")),
         }
@@ -147,11 +151,20 @@ impl Site {
         &self,
         body: &[u8],
         status: impl Future<Output = Option<StatusPage>>,
-    ) -> Result<Signed, Refusal> {
-        let request: Signed = serde_json::from_slice(body).map_err(|_| Refusal::Malformed)?;
-        let secret = self.secret().await.map_err(|_| Refusal::NoSecret)?;
-        let call: Call = request.open(&secret, None)?;
-        self.compare_config(&call.from).await;
+    ) -> Result<Signed, RefusalBody> {
+        let request: Signed =
+            serde_json::from_slice(body).map_err(|_| Refusal::Malformed.body())?;
+        let refuse = |refusal: Refusal| {
+            let mut body = refusal.body();
+            body.from = Some(Box::new(ServerState {
+                probe_token: None,
+                ..self.own_state()
+            }));
+            body
+        };
+        let secret = self.secret().await.map_err(|_| refuse(Refusal::NoSecret))?;
+        let call: Call = request.open(&secret, None).map_err(refuse)?;
+        self.submit_statement(&call.from, true).await;
         let (mut page, mut registered, mut unreachable) = (None, Vec::new(), None);
         match call.question {
             Question::Config => {}

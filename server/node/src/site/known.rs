@@ -6,9 +6,11 @@
 use std::io;
 use std::path::Path;
 
-use quorate_admin::site::Registry;
+use quorate_admin::site::{Registry, Tombstone};
 use serde::{Deserialize, Serialize};
 use tracing::warn;
+use zk_core::site::{RegistryView, Removal};
+use zk_wire::Sid;
 
 use crate::config::{check_host, read_at_most, replace};
 
@@ -23,6 +25,8 @@ pub(super) struct KnownServers {
     /// The field `lineage` of the registry; `None` if this server has never seen a registry.
     pub(super) lineage: Option<String>,
     pub(super) servers: Vec<RegisteredServer>,
+    #[serde(default)]
+    pub(super) removed: Vec<Tombstone>,
 }
 
 /// A server that a site has entered in the registry.
@@ -31,6 +35,23 @@ pub(super) struct RegisteredServer {
     pub(super) site: String,
     pub(super) id: u8,
     pub(super) host: String,
+}
+
+/// Converts a registry's id and tombstones for the core.
+pub(super) fn registry_view(id: Option<String>, removed: &[Tombstone]) -> RegistryView {
+    let removals = removed
+        .iter()
+        .take(Tombstone::COUNT_MAX)
+        .map(|tombstone| Removal {
+            version: tombstone.version,
+            servers: (tombstone.servers.iter().take(KnownServers::SERVERS_MAX))
+                .map(|id| Sid((*id).into()))
+                .collect(),
+        });
+    RegistryView {
+        id,
+        removals: removals.collect(),
+    }
 }
 
 impl KnownServers {
@@ -49,6 +70,7 @@ impl KnownServers {
         Self {
             lineage: Some(registry.lineage.clone()),
             servers: servers.take(Self::SERVERS_MAX).collect(),
+            removed: (registry.removed.iter().take(Tombstone::COUNT_MAX).cloned()).collect(),
         }
     }
 

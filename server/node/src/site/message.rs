@@ -2,8 +2,10 @@
 //!
 //! A message travels as JSON text beside its HMAC-SHA256 under the shared secret. A request contains a nonce, and the
 //! signature of the reply also covers that of the request, so a reply cannot be replayed or reflected. A request can be
-//! replayed. That repeats a committed config, which has no effect on a server that has seen it, or a test of the
-//! original caller's ports.
+//! replayed. That repeats an earlier statement of the caller, or a test of its ports.
+//!
+//! A refusal carries the callee's statement without a signature, so that two sides of a fork notice each other even if
+//! their secrets differ. It has nothing that `/v1/status` does not show.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -13,11 +15,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use thiserror::Error;
-use zk_wire::membership::{Membership, ServerSpec};
-use zk_wire::{DecodeError, Sid};
 
-use super::identity::Identity;
 use super::known::RegisteredServer;
+use super::statement::ServerState;
 
 /// The route on which servers of sites call each other.
 pub const PEER_PATH: &str = "/v1/site/peer";
@@ -53,63 +53,6 @@ pub(super) struct Reply {
     pub(super) unreachable: Option<Vec<String>>,
 }
 
-/// The description of itself that a server includes in each message.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(into = "ServerStateText", try_from = "ServerStateText")]
-pub(super) struct ServerState {
-    pub(super) sid: Sid,
-    /// The addresses at which other servers reach the sender.
-    pub(super) line: ServerSpec,
-    pub(super) identity: Identity,
-    /// The committed config. Empty if the sender has not joined yet.
-    pub(super) config: Membership,
-    /// Whether the sender is the leader, and so listens on its quorum port.
-    pub(super) leads: bool,
-    /// The answer of the sender's election port to a probe; `None` while the sender is starting.
-    pub(super) probe_token: Option<String>,
-}
-
-/// The wire format of [`ServerState`].
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct ServerStateText {
-    server_id: i64,
-    line: String,
-    #[serde(flatten)]
-    identity: Identity,
-    config: String,
-    leads: bool,
-    probe_token: Option<String>,
-}
-
-impl From<ServerState> for ServerStateText {
-    fn from(state: ServerState) -> Self {
-        Self {
-            server_id: state.sid.0,
-            line: state.line.to_string(),
-            identity: state.identity,
-            config: state.config.to_text(),
-            leads: state.leads,
-            probe_token: state.probe_token,
-        }
-    }
-}
-
-impl TryFrom<ServerStateText> for ServerState {
-    type Error = DecodeError;
-
-    fn try_from(text: ServerStateText) -> Result<Self, DecodeError> {
-        Ok(Self {
-            sid: Sid(text.server_id),
-            line: ServerSpec::parse(&text.line)?,
-            identity: text.identity,
-            config: Membership::parse(&text.config)?,
-            leads: text.leads,
-            probe_token: text.probe_token,
-        })
-    }
-}
-
 /// The reason why a message is not accepted. The text describes the other server to the one that reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -130,11 +73,15 @@ pub enum Refusal {
     Malformed,
 }
 
-/// The unsigned body of a response that refuses a call. A caller reads only `refusal`.
+/// The unsigned body of a response that refuses a call. `error` is for people.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RefusalBody {
     error: String,
-    pub(super) refusal: Refusal,
+    /// The reason for the refusal.
+    pub refusal: Refusal,
+    /// `None` if the callee belongs to no site, runs an earlier release, or cannot read the call.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) from: Option<Box<ServerState>>,
 }
 
 impl Refusal {
@@ -144,6 +91,7 @@ impl Refusal {
         RefusalBody {
             error: self.to_string(),
             refusal: self,
+            from: None,
         }
     }
 }
@@ -192,31 +140,15 @@ fn mac(message: &str, secret: &[u8], request: Option<&Signed>) -> Hmac<Sha256> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::site::identity::tests::identity;
+    use crate::site::statement::tests::state;
 
     fn call(nonce: &str, config: &str) -> Call {
-        let from = ServerState {
-            sid: Sid(9),
-            line: ServerSpec::parse("[fd00::1]:1:2").unwrap(),
-            identity: identity("registry=l final=a restore=7 epoch=8"),
-            config: Membership::parse(config).unwrap(),
-            leads: false,
-            probe_token: None,
-        };
+        let from = state(config);
         Call {
             nonce: nonce.into(),
             from,
             question: Question::Status,
         }
-    }
-
-    #[test]
-    fn the_state_is_compatible_with_releases_without_a_timeline() {
-        let released = r#"{"serverId":9,"line":"a:1:2","lineage":"l","config":"","leads":false}"#;
-        let state: ServerState = serde_json::from_str(released).unwrap();
-        assert_eq!(state.identity, identity("registry=l"));
-        let written = serde_json::to_value(call("n", "").from).unwrap();
-        assert_eq!(written["lineage"], "l");
     }
 
     #[test]

@@ -15,7 +15,8 @@ use zk_wire::Sid;
 use zk_wire::membership::{HostPort, ServerSpec};
 
 use super::address::{dial, host_port, within};
-use super::message::{Question, ServerState};
+use super::message::Question;
+use super::statement::ServerState;
 use super::targets::Target;
 use super::{Site, lock};
 
@@ -76,7 +77,7 @@ impl Site {
             Ok(reverse) => failures.extend(reverse),
             Err(why) => failures.push(format!(
                 "server {} cannot ask server {} to test the other direction: {why}",
-                self.sid, other.sid
+                self.sid, other.standing.sid
             )),
         }
         failures
@@ -106,9 +107,10 @@ impl Site {
         };
         let (election, quorum) = tokio::join!(
             within(TIMEOUT, probe),
-            self.test_quorum_port(other.sid, line, other.leads)
+            self.test_quorum_port(other.standing.sid, line, other.leads)
         );
-        let election = election.map_err(|why| self.failure(other.sid, "election", &address, &why));
+        let election =
+            election.map_err(|why| self.failure(other.standing.sid, "election", &address, &why));
         election.err().into_iter().chain(quorum.err()).collect()
     }
 

@@ -3,10 +3,10 @@
 use futures::future::join_all;
 use quorate_admin::site::{Answer, Survey, SurveyRequest, SurveyedServer};
 use quorate_admin::status::StatusPage;
+use zk_core::site::Standing;
 use zk_wire::Sid;
 
 use super::exchange::Contact;
-use super::identity::Identity;
 use super::targets::Target;
 use super::{Site, lock};
 
@@ -61,7 +61,7 @@ impl Site {
         let host = target.admin.host.clone();
         let contact = self.contact(target).await;
         let identified = contact.and_then(|contact| {
-            let (sid, answer) = identify(target, &contact, &self.identity())?;
+            let (sid, answer) = identify(target, &contact, &self.standing())?;
             Ok((sid, answer, contact))
         });
         let (sid, answer, unreachable) = match (identified, target.sid) {
@@ -110,17 +110,24 @@ impl Site {
 }
 
 /// Checks that the server that answered is the one that was asked, and not foreign to `own`. Returns its id and answer.
-fn identify(target: &Target, contact: &Contact, own: &Identity) -> Result<(Sid, Answer), String> {
+fn identify(target: &Target, contact: &Contact, own: &Standing) -> Result<(Sid, Answer), String> {
     let (port, claimed, answer) = match contact {
         Contact::Site(reply) => {
             let port = format!("admin port {}", target.admin);
-            if own.is_foreign(&reply.from.identity) {
+            let other = &reply.from.standing;
+            if own.identity.is_foreign(&other.identity) {
                 return Err(format!(
                     "{port}: the server belongs to another ensemble; check the address"
                 ));
             }
+            if other.config.version > own.config.version && !own.identity.trusts(&other.identity) {
+                return Err(format!(
+                    "{port}: the server has a newer config, but cannot show that it belongs to this ensemble; it may \
+                     have been restored from a backup"
+                ));
+            }
             let page = site_page(reply.status.as_ref()).map_err(|why| format!("{port}: {why}"))?;
-            (port, Some(reply.from.sid), Answer::Site(Box::new(page)))
+            (port, Some(other.sid), Answer::Site(Box::new(page)))
         }
         Contact::External(server, client) => {
             let answer = Answer::External(server.status.clone());

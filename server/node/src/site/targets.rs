@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_admin::ADMIN_PORT;
 use zk_core::Configs;
+use zk_core::site::hosts::{is_local_to, same_host};
 use zk_wire::Sid;
 use zk_wire::membership::{HostPort, ServerSpec};
 
-use super::address::{host_port, is_local_to, same_host};
+use super::address::host_port;
 use super::known::RegisteredServer;
 use crate::config::{CLIENT_PORT, Seed};
 
@@ -45,7 +46,7 @@ impl Target {
         }
     }
 
-    fn site(&self) -> Option<&str> {
+    pub(super) fn site(&self) -> Option<&str> {
         match &self.registration {
             Registration::Site(site) => Some(site),
             Registration::Unregistered(_) => None,

@@ -2,6 +2,7 @@
 //!
 //! One server of the second site has a lower id than the voters of the first, and the other a higher one.
 
+mod forks;
 mod world;
 
 use std::fs;
@@ -50,19 +51,6 @@ fn wait_fenced(server: &Server, epoch: u64) {
 
 fn reports_conflict(server: &Server) -> bool {
     page(&server.admin, "/metrics").contains("zk_blocked{reason=\"conflict\"} 1")
-}
-
-/// Whether a log that the server has set aside contains `path`.
-fn has_set_aside(world: &World, id: u8, path: &str) -> bool {
-    let entries = |dir| {
-        fs::read_dir(dir)
-            .unwrap()
-            .map(|entry| entry.unwrap().path())
-    };
-    let mut files = entries(world.home(id).join("data/version-2"))
-        .filter(|dir| dir.to_string_lossy().contains("quorate-set-aside"))
-        .flat_map(entries);
-    files.any(|file| String::from_utf8_lossy(&fs::read(file).unwrap()).contains(path))
 }
 
 #[test]
@@ -287,88 +275,6 @@ fn votes_move_to_the_standby_and_back_without_a_restart_or_a_lost_connection() {
         }
     }
     assert_eq!(instances(), before);
-}
-
-#[test]
-fn an_old_primary_that_returns_after_a_promotion_serves_only_the_new_history() {
-    let world = World::new();
-    let (mut east, west) = primary_and_standby(&world);
-    let lost_in = epoch(&west[1]);
-    west.into_iter().for_each(Server::kill);
-    // Further elections leave less than a whole recovery gap between the two histories.
-    for _ in 0..2 {
-        east.into_iter().for_each(Server::kill);
-        east = world.start_voters(&EAST, "");
-    }
-    create(&east[0], "/only-east");
-    east.into_iter().for_each(Server::kill);
-
-    let mut promoted = world.start(21, &world.forced(21, lost_in));
-    promoted.wait_serving();
-    create(&promoted, "/only-west");
-    let sibling = world.start(1, "");
-    wait_fenced(&sibling, lost_in);
-
-    let east = EAST.map(|id| {
-        fs::remove_file(world.home(id).join("zoo.log")).unwrap();
-        world.start(id, &world.members(&EAST))
-    });
-    for server in &east {
-        wait_fenced(server, lost_in);
-        let log = server.log_text();
-        let (first_start, _) = log.split_once("starting again").unwrap();
-        assert!(!first_start.contains("clients connect to"), "{log}");
-    }
-    for server in east.iter().chain([&promoted, &sibling]) {
-        let found = ["/before", "/only-west", "/only-east"].map(|path| has(server, path));
-        assert_eq!(found, [true, true, false]);
-    }
-    wait_for(
-        "the lost write in the files that a quorum set aside",
-        || {
-            let kept = EAST
-                .iter()
-                .filter(|id| has_set_aside(&world, **id, "/only-east"));
-            (kept.count() >= 2).then_some(())
-        },
-    );
-}
-
-#[test]
-fn a_serving_old_primary_is_fenced_if_only_the_promoted_site_can_call() {
-    let world = World::new();
-    let (east, west) = primary_and_standby(&world);
-    let lost_in = epoch(&west[1]);
-    east.into_iter().chain(west).for_each(Server::kill);
-    // Server 1 stays down, so the old primary's calls to server 21 are refused at its admin port.
-    let blocked = format!("quorate.site.adminPort.21={}\n", world.ports[&1].admin);
-    let east = world.start_voters(&EAST, &blocked);
-    create(&east[0], "/only-east");
-    let client = Client::connect(&east[0].client, None).unwrap();
-
-    let mut promoted = world.start(21, &world.forced(21, lost_in));
-    promoted.wait_serving();
-    assert!(client.ends());
-    for server in &east {
-        wait_fenced(server, lost_in);
-        assert!(has(server, "/before") && !has(server, "/only-east"));
-    }
-}
-
-#[test]
-fn a_superseded_server_whose_id_is_taken_does_not_start_again() {
-    let world = World::new();
-    let old = world.start_voters(&[11], &world.seeds(&[21]));
-    let taken = world
-        .line(11)
-        .replacen("127.0.0.1", "127.0.0.2", 1)
-        .replace(';', ":observer;");
-    let _promoted = world.start(21, &format!("{}{taken}\n", world.forced(21, 1)));
-    wait_for("the refusal to start", || {
-        let log = old[0].log_text();
-        (log.contains("quorate.halted") && log.contains("the id 11 belongs to")).then_some(())
-    });
-    assert_eq!(old[0].status(), None);
 }
 
 #[test]

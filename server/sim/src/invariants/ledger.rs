@@ -89,6 +89,10 @@ impl Ledger {
         self.acknowledged.push((write, zxid));
     }
 
+    pub(crate) fn is_acknowledged(&self, write: u32) -> bool {
+        self.acknowledged.iter().any(|(other, _)| *other == write)
+    }
+
     /// Whether all servers have agreed since the last disk fault.
     pub(crate) fn is_settled(&self) -> bool {
         self.incident.is_none()
@@ -137,9 +141,7 @@ impl Ledger {
             return;
         }
         let incident = self.incident.get_or_insert_default();
-        incident.is_excepted = true;
-        // After a forced recovery, the other members set their histories aside by themselves.
-        incident.may_need_person |= exception != Exception::ForcedRecovery;
+        (incident.is_excepted, incident.may_need_person) = (true, true);
     }
 
     pub(crate) fn on_elected(&mut self, sid: u8) {

@@ -20,6 +20,33 @@ use crate::seed::Operation;
 const COMMITTED_FILE: &str = "/conf/members";
 const PROPOSED_FILE: &str = "/conf/members.next";
 
+/// The interval between two exchanges of statements in a run with sites.
+pub(crate) const SITE_ROUND_MS: u64 = 200;
+
+/// Atomically replaces the config files with a committed config, or with an empty one for a server that must join.
+pub(crate) fn write_committed(fs: &MemFs, committed: &Membership) {
+    let configs = Configs {
+        committed: committed.clone(),
+        proposed: None,
+    };
+    write_configs(fs, &configs);
+}
+
+pub(crate) fn server_spec(sid: u8, observes: bool) -> ServerSpec {
+    ServerSpec {
+        host: format!("s{sid}"),
+        quorum_port: 2888,
+        election_port: 3888,
+        extra_addresses: Vec::new(),
+        role: if observes {
+            Role::Observer
+        } else {
+            Role::Participant
+        },
+        client: None,
+    }
+}
+
 /// Atomically replaces the config files.
 pub(crate) fn write_configs(fs: &MemFs, configs: &Configs) {
     fs.put(COMMITTED_FILE, configs.committed.to_text().as_bytes());
@@ -51,22 +78,10 @@ fn membership(cx: &Context, sid: u8) -> Membership {
         cx.params.all_servers()
     };
     let observes = |sid: u8| sid > voters && sid <= first;
-    let spec = |sid: u8| ServerSpec {
-        host: format!("s{sid}"),
-        quorum_port: 2888,
-        election_port: 3888,
-        extra_addresses: Vec::new(),
-        role: if observes(sid) {
-            Role::Observer
-        } else {
-            Role::Participant
-        },
-        client: None,
-    };
     Membership {
         version: 0,
         servers: (1..=servers)
-            .map(|sid| (Sid(i64::from(sid)), spec(sid)))
+            .map(|sid| (Sid(i64::from(sid)), server_spec(sid, observes(sid))))
             .collect(),
         ..Membership::default()
     }
@@ -85,7 +100,13 @@ fn client_limits(cx: &Context) -> ClientLimits {
 }
 
 pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -> PeerConfig {
-    let mut committed = read_config(fs, COMMITTED_FILE).unwrap_or_else(|| membership(cx, sid));
+    let has_sites = cx.params.operation == Operation::Sites;
+    let mut committed = read_config(fs, COMMITTED_FILE).unwrap_or_else(|| {
+        match has_sites && sid > cx.params.servers {
+            true => Membership::default(),
+            false => membership(cx, sid),
+        }
+    });
     if let Some(forced) = cx.forced {
         committed
             .servers
@@ -99,7 +120,8 @@ pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -
     PeerConfig {
         sid: Sid(i64::from(cx.server_id(sid))),
         membership: Some(committed),
-        joining: migrates.then_some(Role::Participant),
+        joining: (migrates || has_sites).then_some(Role::Participant),
+        site_round_ms: has_sites.then_some(SITE_ROUND_MS),
         proposed,
         tick_ms,
         init_limit: cx.params.limits.0,
@@ -116,7 +138,7 @@ pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -
         // Differs at every start, like a seed taken from the clock.
         seed: cx.now_ms() + incarnation * 1_000_003 + (u64::from(sid) << 40),
         auth: AuthSettings {
-            skip_acl: cx.params.reconfigs,
+            skip_acl: cx.params.reconfigs || has_sites,
             ..AuthSettings::default()
         },
         session_modes: SessionModes {

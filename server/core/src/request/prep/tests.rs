@@ -29,6 +29,7 @@ fn settings() -> PeerConfig {
     PeerConfig {
         sid: Sid(1),
         joining: None,
+        site_round_ms: None,
         membership: None,
         proposed: None,
         tick_ms: 2000,

@@ -99,7 +99,7 @@ impl Learner {
             Packet::ForeignHistory
                 if local.restored.is_none() && local.last_logged > Zxid::ZERO =>
             {
-                return Err(local.refuse_leader(self.leader, out).into());
+                return Err(local.refuse_leader(self.offer(Epoch(0)), out).into());
             }
             Packet::ForeignHistory => {
                 out.push(Output::Event(PeerEvent::ForeignHistory));

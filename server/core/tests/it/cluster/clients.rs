@@ -5,7 +5,7 @@ use bytes::Bytes;
 use zk_core::{ClientFrame, ConnId, Input, NONCE_LEN};
 use zk_wire::client::{ConnectRequest, ConnectResponse, ReplyHeader, Request};
 use zk_wire::jute::Reader;
-use zk_wire::{Sid, Xid, Zxid};
+use zk_wire::{Sid, Xid};
 
 impl Cluster {
     /// A client connects to `sid`, with an old session if given; gives the connection's number.
@@ -29,7 +29,7 @@ impl Cluster {
         let conn = ConnId(self.next_conn);
         self.next_conn += 1;
         let request = ConnectRequest {
-            last_zxid_seen: Zxid::ZERO,
+            last_zxid_seen: self.last_zxid_seen,
             timeout_ms: self.session_timeout_ms,
             session: old.map(|o| o.session),
             password: old.map_or(Bytes::new(), |o| Bytes::copy_from_slice(&o.password)),

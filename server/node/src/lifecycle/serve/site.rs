@@ -10,22 +10,19 @@ use crate::driver::PeerPorts;
 use crate::shutdown::ShutdownReason;
 use crate::site::{MembershipChange, Site};
 
-/// Compares this server's config with those of the other sites. Returns a change if the server must not start.
-pub(super) async fn before_first_election(
-    site: Option<&Arc<Site>>,
-    peer: &Peer,
-) -> Option<MembershipChange> {
-    site?.first_round(peer.database().site_registry()).await
-}
-
-/// Spawns the task that joins the ensemble, and then keeps comparing configs.
+/// Spawns the tasks that join the ensemble, and then exchange statements with the other servers.
 pub(super) fn start(
     site: Option<&Arc<Site>>,
+    peer: &Peer,
     ports: Option<&PeerPorts>,
     pod: Option<&PodIdentity>,
 ) {
     if let Some((site, ports)) = site.zip(ports) {
-        site.start(ports.election.clone(), pod.cloned());
+        site.start(
+            peer.database().site_registry(),
+            ports.election.clone(),
+            pod.cloned(),
+        );
     }
 }
 

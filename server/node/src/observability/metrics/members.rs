@@ -100,6 +100,8 @@ fn blocked(s: &Status) -> Sample<'static> {
         BlockerPage::CONFLICT,
         BlockerPage::MISSING_WITNESS,
         BlockerPage::DUPLICATE_ID,
+        BlockerPage::YIELDED,
+        BlockerPage::AWAITING_SITE,
     ]
     .map(|reason| Series::new(&[("reason", reason)], u64::from(current == Some(reason))));
     Sample::Gauges("zk_blocked", series.into())

@@ -9,33 +9,41 @@ use std::collections::BTreeSet;
 use zk_wire::Sid;
 use zk_wire::membership::{Membership, ServerSpec};
 
-use super::address::{is_local_to, is_wildcard, same_host};
-use super::identity::Identity;
-use super::known::{KnownServers, RegisteredServer};
+use super::hosts::{is_local_to, is_wildcard, same_host};
+use super::standing::Identity;
 
 /// The server that is to run with a config.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Joiner<'a> {
-    pub(super) sid: Sid,
+pub struct Joiner<'a> {
+    /// The server's id.
+    pub sid: Sid,
     /// The hosts that denote this server: the advertised one, and the one in its current config.
-    pub(super) hosts: [&'a str; 2],
+    pub hosts: [&'a str; 2],
     /// `multiAddress.enabled`.
-    pub(super) multi_address: bool,
+    pub multi_address: bool,
 }
 
 /// The membership according to one seed.
 #[derive(Debug, Clone)]
-pub(super) struct SeedView {
-    pub(super) host: String,
-    pub(super) config: Membership,
+pub struct SeedView {
+    /// The host at which the seed was asked.
+    pub host: String,
+    /// The seed's committed config.
+    pub config: Membership,
+    /// Whether the seed serves clients.
+    pub serves: bool,
     /// Empty unless the seed belongs to a site.
-    pub(super) identity: Identity,
-    pub(super) registered: Vec<RegisteredServer>,
+    pub identity: Identity,
+    /// The host that the seed's registry lists for the id of the joining server.
+    pub owner: Option<String>,
 }
 
 impl Joiner<'_> {
     /// Checks that the server can start with `config`, and would not take over the id of another server.
-    pub(super) fn check(&self, config: &Membership) -> Result<(), String> {
+    ///
+    /// # Errors
+    /// Fails with the cause and the remedy.
+    pub fn check(&self, config: &Membership) -> Result<(), String> {
         if config.voters().next().is_none() {
             return Err("the config has no voter".into());
         }
@@ -63,9 +71,15 @@ impl Joiner<'_> {
         ))
     }
 
-    /// Chooses the membership from the seeds that answered. Returns it with the registered servers of its ensemble.
-    pub(super) fn choose(&self, views: &[SeedView]) -> Result<(Membership, KnownServers), String> {
-        let newest = views.iter().max_by_key(|view| view.config.version);
+    /// Chooses the membership from the seeds that answered. Returns it with the index of the seed whose registry applies.
+    ///
+    /// # Errors
+    /// Fails with the cause and the remedy if the seeds disagree, or if this server cannot follow them.
+    pub fn choose(&self, views: &[SeedView]) -> Result<(Membership, Option<usize>), String> {
+        // A seed that does not serve may have the config of an abandoned forced recovery.
+        let newest = views
+            .iter()
+            .max_by_key(|view| (view.serves, view.config.version));
         let newest = newest.ok_or("no seed has reported the members")?;
         let is_foreign =
             |view: &SeedView| views.iter().any(|v| v.identity.is_foreign(&view.identity));
@@ -79,7 +93,10 @@ impl Joiner<'_> {
             0 => view.config.voters().eq(newest.config.voters()),
             _ => view.config.version < version || view.config.same_members(&newest.config),
         };
-        if let Some(other) = views.iter().find(|view| !agrees(view)) {
+        if let Some(other) = views
+            .iter()
+            .find(|view| view.serves == newest.serves && !agrees(view))
+        {
             return Err(format!(
                 "the seeds {} and {} have different members; list only the servers of one ensemble, and give them the \
                  same server lines",
@@ -92,18 +109,13 @@ impl Joiner<'_> {
         };
         check_addressable(&config)?;
         self.check(&config)?;
-        let registries = views.iter().filter(|view| view.identity.registry.is_some());
-        let registry = registries.max_by_key(|view| view.config.version);
-        let known = registry.map_or_else(KnownServers::default, |view| KnownServers {
-            lineage: view.identity.registry.clone(),
-            servers: view.registered.clone(),
-        });
-        let mut same_id = known
-            .servers
-            .iter()
-            .filter(|server| i64::from(server.id) == self.sid.0);
-        same_id.try_for_each(|server| self.check_owner(&server.host))?;
-        Ok((config, known))
+        let registries = (0..)
+            .zip(views)
+            .filter(|(_, view)| view.identity.registry.id.is_some());
+        let source = registries.max_by_key(|(_, view)| (view.serves, view.config.version));
+        let owner = source.and_then(|(_, view)| view.owner.as_deref());
+        owner.map_or(Ok(()), |host| self.check_owner(host))?;
+        Ok((config, source.map(|(index, _)| index)))
     }
 }
 
@@ -172,7 +184,7 @@ fn merge(base: &Membership, views: &[SeedView]) -> Membership {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::site::identity::tests::identity;
+    use crate::site::standing::tests::standing;
 
     const JOINER: Joiner<'static> = Joiner {
         sid: Sid(9),
@@ -188,8 +200,9 @@ mod tests {
         SeedView {
             host: host.into(),
             config: Membership::parse(&format!("{lines}version={version}")).unwrap(),
+            serves: true,
             identity: Identity::default(),
-            registered: Vec::new(),
+            owner: None,
         }
     }
 
@@ -246,9 +259,19 @@ mod tests {
     }
 
     #[test]
+    fn a_serving_seed_outranks_a_higher_config_that_is_not_served() {
+        let abandoned = SeedView {
+            serves: false,
+            ..view("b 1000100000000 2=b")
+        };
+        let (config, _) = JOINER.choose(&[view("a 5 1=a"), abandoned]).unwrap();
+        assert_eq!(config.version, 5);
+    }
+
+    #[test]
     fn seeds_of_two_lineages_are_refused_without_a_registry() {
         let seed = |text| SeedView {
-            identity: identity(text),
+            identity: standing(text).identity,
             ..view("a 5 1=a")
         };
         JOINER.choose(&["final=a", "open=b"].map(seed)).unwrap();
@@ -260,22 +283,13 @@ mod tests {
 
     #[test]
     fn the_registries_of_the_seeds_must_agree_and_leave_the_id_to_this_server() {
-        let registered = |lineage: &str, host: &str| {
-            let server = RegisteredServer {
-                site: "s".into(),
-                id: 9,
-                host: host.into(),
-            };
-            SeedView {
-                identity: identity(&format!("registry={lineage}")),
-                registered: vec![server],
-                ..view("a 5 1=a")
-            }
+        let registered = |id: &str, host: &str| SeedView {
+            identity: standing(&format!("registry={id}")).identity,
+            owner: Some(host.into()),
+            ..view("a 5 1=a")
         };
-        let (_, known) = JOINER
-            .choose(&[registered("l", "own"), view("b 5 1=a")])
-            .unwrap();
-        assert_eq!(known.lineage.as_deref(), Some("l"));
+        let views = [registered("l", "own"), view("b 5 1=a")];
+        assert_eq!(JOINER.choose(&views).unwrap().1, Some(0));
         let why = JOINER.choose(&[registered("l", "other")]).unwrap_err();
         assert!(why.contains("belongs to the server on other"), "{why}");
         let why = JOINER

@@ -1,0 +1,190 @@
+//! Tests which side of a forced promotion serves, and that neither loses data by itself.
+
+use std::fs;
+
+use quorate_admin::site::REGISTRY_PATH;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::world::{EAST, World, create, has, post, survey, version};
+use super::{epoch, primary_and_standby, wait_fenced};
+use crate::process::{Server, quorate, wait_for};
+use crate::raw_client::Client;
+
+/// Whether a log that the server has set aside contains `path`.
+fn has_set_aside(world: &World, id: u8, path: &str) -> bool {
+    let entries = |dir| {
+        fs::read_dir(dir)
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+    };
+    let mut files = entries(world.home(id).join("data/version-2"))
+        .filter(|dir| dir.to_string_lossy().contains("quorate-set-aside"))
+        .flat_map(entries);
+    files.any(|file| String::from_utf8_lossy(&fs::read(file).unwrap()).contains(path))
+}
+
+fn wait_blocked(server: &Server, reason: &str) -> Value {
+    let status = wait_for(reason, || {
+        server.status().filter(|s| s["blocker"]["reason"] == reason)
+    });
+    assert_eq!(status["serving"], false);
+    status
+}
+
+/// Stops both sites, and promotes server 21. Returns it with the epoch in which the primary was lost.
+fn promote(world: &World) -> (Server, u64) {
+    let (east, west) = primary_and_standby(world);
+    let lost_in = epoch(&west[1]);
+    assert!(has(&west[1], "/before"));
+    west.into_iter().chain(east).for_each(Server::kill);
+    let mut promoted = world.start(21, &world.forced(21, lost_in));
+    promoted.wait_serving();
+    create(&promoted, "/only-west");
+    (promoted, lost_in)
+}
+
+/// Returns the settings that send the calls to the servers `ids` to the admin port of server 1, which is down.
+fn unreachable(world: &World, ids: &[u8]) -> String {
+    let port = world.ports[&1].admin;
+    let line = |id| format!("quorate.site.adminPort.{id}={port}\n");
+    ids.iter().map(line).collect()
+}
+
+#[test]
+fn an_old_primary_with_further_writes_keeps_them_until_a_person_decides() {
+    let world = World::new();
+    let (east, west) = primary_and_standby(&world);
+    let lost_in = epoch(&west[1]);
+    west.into_iter().for_each(Server::kill);
+    create(&east[0], "/only-east");
+    assert!(east.iter().all(|server| has(server, "/only-east")));
+    east.into_iter().for_each(Server::kill);
+    let mut promoted = world.start(21, &world.forced(21, lost_in));
+    let fork = promoted.wait_serving()["forks"][0].clone();
+    create(&promoted, "/only-west");
+
+    for id in EAST {
+        let server = world.start(id, &world.members(&EAST));
+        let status = wait_blocked(&server, "conflict");
+        assert_eq!(status["blocker"]["zxidForked"], fork["zxid"]);
+        assert!(!has_set_aside(&world, id, "/only-east"));
+        let data = world.home(id).join("data");
+        let accepted = quorate().arg("accept-loss").arg(data).output().unwrap();
+        assert!(accepted.status.success(), "{accepted:?}");
+        wait_fenced(&server, lost_in);
+        let found = ["/before", "/only-west", "/only-east"].map(|path| has(&server, path));
+        assert_eq!(found, [true, true, false]);
+        assert!(has_set_aside(&world, id, "/only-east"));
+    }
+}
+
+#[test]
+fn a_serving_old_primary_is_fenced_if_only_the_promoted_site_can_call() {
+    let world = World::new();
+    let (promoted, _) = promote(&world);
+    promoted.signal(Signal::STOP);
+    let east = world.start_voters(&EAST, &unreachable(&world, &[21]));
+    create(&east[0], "/only-east");
+    let client = Client::connect(&east[0].client, None).unwrap();
+    promoted.signal(Signal::CONT);
+    assert!(client.ends());
+    for server in &east {
+        wait_blocked(server, "conflict");
+    }
+    assert!(has(&promoted, "/only-west"));
+}
+
+#[test]
+fn an_abandoned_promotion_yields_to_the_primary_also_after_restarts() {
+    let world = World::new();
+    promote(&world).0.kill();
+    let east = world.start_voters(&EAST, "");
+    create(&east[0], "/only-east");
+    let before = version(&east[0].status().unwrap());
+
+    let abandoned = world.start(21, "");
+    wait_blocked(&abandoned, "yielded");
+    east.into_iter().for_each(Server::kill);
+    assert!(abandoned.terminate().success());
+    let abandoned = world.start(21, "");
+    let east = world.start_voters(&EAST, "");
+    let status = wait_blocked(&abandoned, "yielded");
+    assert!(has(&east[0], "/only-east"));
+    assert_eq!(version(&east[0].status().unwrap()), before);
+
+    // Another forced recovery, while the primary is stopped, chooses the abandoned history after all.
+    east.into_iter().chain([abandoned]).for_each(Server::kill);
+    let mut chosen = world.start(21, &world.forced(21, status["epoch"].as_u64().unwrap()));
+    chosen.wait_serving();
+    assert!(has(&chosen, "/only-west"));
+}
+
+#[test]
+fn a_removed_site_yields_even_if_it_serves() {
+    let world = World::new();
+    let (promoted, _) = promote(&world);
+    promoted.signal(Signal::STOP);
+    let east = world.start_voters(&EAST, "");
+    let stored = survey(&east[0], false).registry.unwrap();
+    let mut registry = json!(stored.registry);
+    registry["sites"].as_object_mut().unwrap().remove("west");
+    registry["removed"] = json!([{"site": "west", "servers": [1, 21], "version": stored.version}]);
+    let write = json!({"fromVersion": stored.version, "registry": registry});
+    assert_eq!(post(&east[0], REGISTRY_PATH, &write).0, 200);
+    assert!(east.iter().all(|server| has(server, "/before")));
+
+    promoted.signal(Signal::CONT);
+    wait_blocked(&promoted, "yielded");
+    assert!(east.iter().all(|server| !has(server, "/only-west")));
+}
+
+#[test]
+fn an_old_primary_with_another_secret_stays_out_until_the_secrets_match() {
+    let world = World::new();
+    let (_promoted, lost_in) = promote(&world);
+    world.set_secret(21, "rotated");
+    let east = EAST.map(|id| world.start(id, &world.members(&EAST)));
+    for (server, id) in east.iter().zip(EAST) {
+        let status = wait_blocked(server, "awaiting-site");
+        assert_eq!(status["blocker"]["otherServer"], 21);
+        world.set_secret(id, "rotated");
+        wait_for("the forced config", || {
+            let status = server.status();
+            status.filter(|s| version(s) == super::forced_version(lost_in))
+        });
+    }
+}
+
+#[test]
+fn a_primary_that_requires_contact_starts_only_with_an_answer_of_the_standby() {
+    let world = World::new();
+    let (east, west) = primary_and_standby(&world);
+    west.into_iter().chain(east).for_each(Server::kill);
+    let lines = world.members(&EAST) + "quorate.site.requireContact=true\n";
+    let mut east = EAST.map(|id| world.start(id, &lines));
+    for server in &east {
+        wait_blocked(server, "awaiting-site");
+    }
+    let _standby = world.start(21, "");
+    for server in &mut east {
+        server.wait_serving();
+    }
+}
+
+#[test]
+fn a_superseded_server_whose_id_is_taken_does_not_start_again() {
+    let world = World::new();
+    let taken = world
+        .line(11)
+        .replacen("127.0.0.1", "127.0.0.2", 1)
+        .replace(';', ":observer;");
+    let mut promoted = world.start(21, &format!("{}{taken}\n", world.forced(21, 1)));
+    promoted.wait_serving();
+    let old = world.start(11, &(world.members(&[11]) + &world.seeds(&[21])));
+    wait_for("the refusal to start", || {
+        let log = old.log_text();
+        (log.contains("quorate.halted") && log.contains("the id 11 belongs to")).then_some(())
+    });
+    assert_eq!(old.status(), None);
+}

@@ -1,0 +1,162 @@
+//! The invariants of a run with sites.
+//!
+//! - `one side`: two connected leaders of one lineage do not both keep serving.
+//! - `kept writes`: a server gives up an acknowledged write only after a command for that server.
+//! - `live side`: a site that was abandoned, restored or removed does not stop a side that serves.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zk_core::Status;
+use zk_wire::Epoch;
+
+use super::{SETTLE_US, Sites, site_of, voters_of};
+use crate::invariants::ledger::writes_of;
+use crate::invariants::{CheckResult, ensure};
+use crate::queue::Us;
+
+/// The writes of a server, as last seen.
+#[derive(Debug)]
+struct Holding {
+    /// The process, and the epoch in which it served. The tree is read again only when this changes.
+    seen: (u64, Option<Epoch>),
+    /// `None` after a command that lets the server give up its data.
+    writes: Option<BTreeSet<u32>>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Oracles {
+    /// The time since which each pair of leaders has been serving while connected.
+    rivals: BTreeMap<(u8, u8), Us>,
+    holdings: BTreeMap<u8, Holding>,
+    /// A leader that must keep serving until the next event.
+    protected: Option<u8>,
+    last_event: Us,
+}
+
+impl Oracles {
+    /// Ends the protection of the last event. Returns whether its consequences have had time to settle.
+    pub(super) fn begin_event(&mut self, now: Us) -> bool {
+        self.protected = None;
+        now >= std::mem::replace(&mut self.last_event, now) + SETTLE_US
+    }
+
+    /// Permits server `sid` to give up its writes once.
+    pub(super) fn release(&mut self, sid: u8) {
+        self.holdings
+            .entry(sid)
+            .and_modify(|held| held.writes = None);
+    }
+}
+
+impl Sites<'_> {
+    /// Protects the only leader, if the site that is about to start can reach it and has none of its votes.
+    pub(super) fn protect_against_start(&mut self, site: usize, was_settled: bool) {
+        if let [(leader, status)] = self.leaders().as_slice()
+            && was_settled
+            && self.isolated.is_none()
+            && voters_of(status).into_iter().all(|sid| site_of(sid) != site)
+            // A starting site could also complete the quorum of a third side.
+            && (0..super::SITES.len()).all(|other| other == site || self.is_down(other) || self.follows(other, *leader))
+        {
+            self.oracles.protected = Some(*leader);
+        }
+    }
+
+    fn follows(&self, site: usize, leader: u8) -> bool {
+        let mut statuses = super::servers_of(site).map(|sid| self.status(sid));
+        statuses.all(|s| {
+            s.is_some_and(|s| s.serving && s.leader.is_some_and(|sid| sid.0 == i64::from(leader)))
+        })
+    }
+
+    /// Before a partition ends, protects the one of two leaders that alone has removed the other's site.
+    pub(super) fn protect_remover(&mut self, was_settled: bool) {
+        let has_removed = |a: u8, b: u8| {
+            let (known, removals) = (self.registry(b).removals, self.registry(a).removals);
+            let mut new = removals.iter().filter(|removal| !known.contains(removal));
+            new.any(|removal| removal.servers.iter().any(|sid| sid.0 == i64::from(b)))
+        };
+        if let [(a, _), (b, _)] = self.leaders().as_slice()
+            && was_settled
+            && has_removed(*a, *b) != has_removed(*b, *a)
+        {
+            self.oracles.protected = Some(if has_removed(*a, *b) { *a } else { *b });
+        }
+    }
+
+    pub(super) fn check_oracles(&mut self) -> CheckResult {
+        let leaders = self.leaders();
+        if let Some(protected) = self.oracles.protected {
+            let serves = leaders
+                .iter()
+                .any(|(sid, _)| site_of(*sid) == site_of(protected));
+            let stays = |s: Status| voters_of(&s).contains(&protected) && s.blocker.is_none();
+            ensure(
+                serves || self.status(protected).is_some_and(stays),
+                "live side",
+                || {
+                    format!(
+                        "the side of server {protected} has stopped: {}",
+                        self.world.describe()
+                    )
+                },
+            )?;
+        }
+        self.check_one_side(&leaders)?;
+        (self.world.cx.up.clone().into_iter()).try_for_each(|sid| self.check_kept_writes(sid))
+    }
+
+    fn check_one_side(&mut self, leaders: &[(u8, Status)]) -> CheckResult {
+        let (now, mut rivals) = (self.now(), BTreeMap::new());
+        let lineage = |status: &Status| status.lineage.map(|claim| claim.id);
+        for ((a, first), (b, second)) in leaders
+            .iter()
+            .flat_map(|a| leaders.iter().map(move |b| (a, b)))
+        {
+            if a < b && self.are_connected(*a, *b) && lineage(first) == lineage(second) {
+                let since = self.oracles.rivals.get(&(*a, *b)).copied().unwrap_or(now);
+                ensure(now < since + SETTLE_US / 2, "one side", || {
+                    format!(
+                        "the connected servers {a} and {b} both keep leading: {}",
+                        self.world.describe()
+                    )
+                })?;
+                rivals.insert((*a, *b), since);
+            }
+        }
+        self.oracles.rivals = rivals;
+        Ok(())
+    }
+
+    /// Compares the tree of a server that begins to serve with its earlier one. A restart may lose unsynced writes, so it
+    /// begins a new comparison.
+    fn check_kept_writes(&mut self, sid: u8) -> CheckResult {
+        let checks = &self.world.cx.checks;
+        let server = self.world.servers.get(&sid);
+        let Some((incarnation, process)) =
+            server.and_then(|s| Some((s.incarnation, s.process.as_ref()?)))
+        else {
+            return Ok(());
+        };
+        let seen = (incarnation, checks.serving.get(&sid).copied());
+        let before = self.oracles.holdings.get(&sid);
+        if before.is_some_and(|held| held.seen == seen) {
+            return Ok(());
+        }
+        let tree = writes_of(process.peer.database());
+        let held = before
+            .filter(|held| held.seen.0 == incarnation)
+            .and_then(|held| held.writes.as_ref());
+        let lost = held.and_then(|held| {
+            held.difference(&tree)
+                .find(|write| checks.ledger.is_acknowledged(**write))
+        });
+        ensure(lost.is_none() || seen.1.is_none(), "kept writes", || {
+            format!("server {sid} has given up the acknowledged write {lost:?} without a command")
+        })?;
+        let is_released = seen.1.is_none() && before.is_some_and(|held| held.writes.is_none());
+        let writes = (!is_released).then_some(tree);
+        self.oracles.holdings.insert(sid, Holding { seen, writes });
+        Ok(())
+    }
+}
