@@ -451,6 +451,8 @@ impl Process {
                     "server {sid} finds digest {found:#x} at {zxid}, its leader {expected:#x}"
                 ),
             }),
+            // A site that is restored beside a live one has only a copy of the backup.
+            PeerEvent::ForeignHistory if cx.params.operation == Operation::Sites => Ok(()),
             PeerEvent::ForeignHistory if cx.checks.may_fork => cx
                 .checks
                 .ledger

@@ -68,9 +68,13 @@ impl World {
     /// Runs a random sequence of disasters and commands, and then requires that the documented remedies reunite the sites.
     pub(crate) fn run_sites(&mut self) -> CheckResult {
         self.cx.checks.ledger.except(Exception::ForcedRecovery);
+        let registry = RegistryView {
+            id: Some("first".into()),
+            removals: Vec::new(),
+        };
         let mut sites = Sites {
             world: self,
-            registries: BTreeMap::new(),
+            registries: servers_of(0).map(|sid| (sid, registry.clone())).collect(),
             secrets: [0; 3],
             isolated: None,
             serial: 0,

@@ -76,7 +76,7 @@ pub(crate) struct Fence {
     state: State,
     /// The interval between the shell's rounds, in ms.
     round_ms: u64,
-    /// Whether this process has served. Its side has then been live, and does not yield for being late.
+    /// Whether this process has served. As a voter, it then does not yield while its side holds an election.
     pub(crate) has_served: bool,
     /// The own config version with which this server was first found to be behind, and the time.
     behind: Option<(i64, Mono)>,
@@ -207,24 +207,31 @@ impl Fence {
         let relation = own.identity.relation(&other.identity);
         match own.compare_forks(other, relation) {
             Ordering::Less if other.is_removed_by(own) => None,
+            Ordering::Less | Ordering::Equal if own.is_stranded_beside(other) => {
+                self.meet_predecessor((own, other), is_signed, now);
+                None
+            }
             Ordering::Less => self.meet_successor((own, other), relation, is_signed, now),
             Ordering::Greater => {
                 self.meet_predecessor((own, other), is_signed, now);
                 None
             }
             Ordering::Equal if is_signed => {
-                if other.serves {
-                    if self.has_yielded() {
-                        self.begin_round(now);
-                    }
-                    self.record(other.sid, Some(Finding::Ally));
-                }
+                self.meet_own_side(other, now);
                 let is_proven = relation != Relation::SameLineage || other.has_joined_config();
                 let is_newer = is_proven && other.config.version > own.config.version;
                 (is_newer && self.stays_behind(own, awaits_config, now)).then_some(Effect::Outdated)
             }
             Ordering::Equal => None,
         }
+    }
+
+    /// Handles a server of this server's side. If that side serves, a yield is reconsidered in a new round.
+    fn meet_own_side(&mut self, other: &Standing, now: Mono) {
+        if other.serves && self.has_yielded() {
+            self.begin_round(now);
+        }
+        self.record(other.sid, other.serves.then_some(Finding::Ally));
     }
 
     /// Handles a server with a later fork.
@@ -238,6 +245,9 @@ impl Fence {
         let is_newer = other.config.version > own.config.version;
         if !is_newer && own.fork_unknown_to(other, relation).is_none() {
             // This server has the fork's config already, and its leader has the history.
+            if is_signed {
+                self.meet_own_side(other, now);
+            }
             return None;
         }
         match (other.serves, is_signed) {
@@ -252,7 +262,7 @@ impl Fence {
         None
     }
 
-    /// Handles a server that lacks this server's fork.
+    /// Handles a server that lacks this server's fork, or the config of that fork.
     fn meet_predecessor(
         &mut self,
         (own, other): (&Standing, &Standing),
@@ -263,7 +273,7 @@ impl Fence {
             (false, ..) => {}
             (true, true, true) => self.state = State::Yielded,
             (true, true, false) => self.close(other.sid, Finding::UnverifiedSuccessor, now),
-            (true, false, _) if self.has_served => {}
+            (true, false, _) if own.serves || self.has_served && own.votes() => {}
             (true, false, true) => self.close(other.sid, Finding::Rival, now),
             (true, false, false) => self.close(other.sid, Finding::Suspect, now),
         }

@@ -167,6 +167,15 @@ impl Standing {
         own.cmp(&other.fork_unknown_to(self, relation))
     }
 
+    /// Whether this server has no vote, and a config that neither leads to the leader of `other` nor gives way to its
+    /// config. It has adopted the config of another fork, whose history it may lack.
+    pub(super) fn is_stranded_beside(&self, other: &Self) -> bool {
+        let is_shared = |sid| other.config.voters().any(|voter| voter == sid);
+        !self.votes()
+            && self.config.version >= other.config.version
+            && !self.config.voters().any(is_shared)
+    }
+
     /// Whether the side of `other` has removed all voters of this server's config, and not also the other way round.
     pub(super) fn is_removed_by(&self, other: &Self) -> bool {
         self.has_only_voters_removed_by(other) && !other.has_only_voters_removed_by(self)

@@ -1,6 +1,6 @@
 //! The events of a run with sites, and the commands with which operators and an administrator react to them.
 
-use zk_core::site::Removal;
+use zk_core::site::{Removal, Standing};
 use zk_core::{Blocker, HistoryState, Input, Status};
 use zk_storage::mem_fs::MemFs;
 use zk_wire::client::Request;
@@ -179,22 +179,22 @@ impl Sites<'_> {
             return false;
         }
         self.stop(site);
-        for server in self
-            .world
-            .servers
-            .values_mut()
-            .filter(|s| site_of(s.sid) == site)
-        {
+        servers_of(site).for_each(|sid| self.replace_disk(sid));
+        true
+    }
+
+    fn replace_disk(&mut self, sid: u8) {
+        self.world.crash(sid, Crash::Process, Some(20_000));
+        if let Some(server) = self.world.servers.get_mut(&sid) {
             server.fs = MemFs::default();
             write_committed(&server.fs, &Membership::default());
-            let checks = &mut self.world.cx.checks;
-            checks.on_disk_damaged(server.sid);
-            checks.epochs.forget(server.sid);
-            self.registries.remove(&server.sid);
-            self.oracles.release(server.sid);
         }
+        let checks = &mut self.world.cx.checks;
+        checks.on_disk_damaged(sid);
+        checks.epochs.forget(sid);
+        self.registries.remove(&sid);
+        self.oracles.release(sid);
         self.world.forgive_destroyed_copies();
-        true
     }
 
     fn recreate(&mut self, site: usize) {
@@ -245,7 +245,7 @@ impl Sites<'_> {
         Ok(())
     }
 
-    /// Follows the advice of the servers' blockers, and deletes the sites that have become another ensemble.
+    /// Follows the advice of the servers' blockers, and empties the servers of other ensembles.
     pub(super) fn apply_remedies(&mut self) -> CheckResult {
         self.oracles.begin_event(self.world.cx.q.now());
         let Some((leader, _)) = self.leaders().into_iter().next() else {
@@ -254,21 +254,14 @@ impl Sites<'_> {
             return Ok(());
         };
         self.accept_losses()?;
-        let Some(kept) = self.standing(leader) else {
-            return Ok(());
-        };
-        for site in (0..SITES.len()).filter(|site| *site != site_of(leader)) {
-            let mut standings = servers_of(site).filter_map(|sid| self.standing(sid));
-            let lineage = kept.identity.lineage.map(|claim| claim.id);
-            // A server without data needs no blocker: it has joined a side that is gone.
-            if standings.any(|s| {
-                s.has_yielded
-                    || !s.serves && s.identity.lineage.is_none()
-                    || s.identity
-                        .lineage
-                        .is_some_and(|claim| Some(claim.id) != lineage)
-            }) {
-                self.recreate(site);
+        let lineage = |s: &Standing| s.identity.lineage.map(|claim| claim.id);
+        let kept = self.standing(leader).as_ref().and_then(lineage);
+        // An empty server that does not serve has joined a side that is gone.
+        let is_stray = |s: Standing| s.has_yielded || lineage(&s) != kept;
+        for sid in all_servers() {
+            if self.standing(sid).is_some_and(is_stray) {
+                self.note(site_of(sid), "replace a disk");
+                self.replace_disk(sid);
             }
         }
         Ok(())
@@ -290,7 +283,7 @@ impl Sites<'_> {
                 .find(|sid| synced.contains(sid) && !voters.contains(sid));
             if let Some(sid) = joining.filter(|_| self.world.operation_dice.percent(3)) {
                 let request = Request::Reconfig(ReconfigRequest {
-                    joining: Some(format!("server.{sid}={}", server_spec(sid, false))),
+                    joining: Some(format!("server.{sid}={};2181", server_spec(sid, false))),
                     leaving: None,
                     new_members: None,
                     from_config: status

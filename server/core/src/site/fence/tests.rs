@@ -76,6 +76,14 @@ fn a_starting_fork_yields_to_a_serving_side_unless_its_own_serves() {
 }
 
 #[test]
+fn a_server_with_only_the_config_of_a_fork_yields_unless_that_fork_serves() {
+    let (fenced, east) = ((PENDING, "id=1"), (EAST, "id=2 serves"));
+    check(fenced, &[east], "yields");
+    check(fenced, &[east, (WEST, "serves")], "runs");
+    check((PENDING, "id=1 yielded"), &[(WEST, "serves")], "runs");
+}
+
+#[test]
 fn exactly_one_of_two_forks_with_equal_epochs_keeps_serving() {
     check((WEST, "serves"), &[(RECOVERED, "serves")], "runs");
     check((RECOVERED, "serves"), &[(WEST, "serves")], "yields");
