@@ -8,8 +8,8 @@ use std::str::FromStr;
 /// Annotation on a `ZkEnsemble` that holds a recovery request. Written by `kubectl quorate recover`.
 pub const RECOVER_ANNOTATION: &str = "quorate.dev/recover";
 
-/// Length limit of a request, in characters. Enough for seven pods with long names.
-const REQUEST_LEN_MAX: usize = 1024;
+/// Length limit of a request, in characters. Enough for forty pods with long names.
+const REQUEST_LEN_MAX: usize = 4096;
 
 /// A request to recover the ensemble from the data of one pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,7 +18,8 @@ pub struct Request {
     pub from: String,
     /// The last zxid that the user saw on the pod named in `from`.
     pub zxid: u64,
-    /// Unreachable servers that the user declares permanently lost: pods, or `server.ID` for a voter outside this site.
+    /// The servers whose data the user does without: pods, or `server.ID` for a server outside this site. A bare name
+    /// declares an unreachable server permanently lost. A server that answers is named by [`abandoned_at`].
     pub abandoned: BTreeSet<String>,
     /// An arbitrary token, such as a timestamp, that distinguishes this request from an otherwise identical earlier
     /// one.
@@ -87,6 +88,12 @@ pub fn parse_zxid(text: &str) -> Option<u64> {
     u64::from_str_radix(digits, 16).ok().filter(|_| plain)
 }
 
+/// Returns the entry of [`Request::abandoned`] for a server that answers and has more than the survivor. It includes the
+/// server's last zxid, so that a server that returns after the user has looked is not abandoned with unseen data.
+pub fn abandoned_at(server: &str, zxid: u64) -> String {
+    format!("{server}@{zxid:#x}")
+}
+
 /// Truncates an annotation value to the request length limit, for recording in the status.
 pub fn clip(text: &str) -> String {
     text.chars().take(REQUEST_LEN_MAX).collect()
@@ -130,7 +137,7 @@ mod tests {
 
     #[test]
     fn anything_else_is_refused_with_an_example() {
-        let long = format!("from=a zxid=0x1 at={}", "x".repeat(2000));
+        let long = format!("from=a zxid=0x1 at={}", "x".repeat(REQUEST_LEN_MAX));
         for (text, part) in [
             ("", "from is missing"),
             ("from=a at=1", "zxid must be"),

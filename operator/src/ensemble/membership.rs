@@ -8,10 +8,6 @@ use crate::members::{ConfigVersion, ReportedConfig};
 /// Highest server id of a voter; observer ids start above it.
 pub const VOTER_ID_MAX: u8 = 31;
 
-/// Number of epochs that a recovery skips. A server treats a leader whose epoch is this far ahead as having a different
-/// history, and fetches a full snapshot from it.
-pub const EPOCH_LEAP: u64 = 1 << 16;
-
 /// One version of the ensemble's dynamic config: its voters and server lines.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {

@@ -30,6 +30,7 @@
 //! 8. Delete the volume of a removed voter (`retention.rs`).
 //!
 //! There is no step while the ensemble is suspended, and only rule 1 applies while TLS lacks a usable certificate.
+//! A site that has yielded to another side takes no step until the user requests a recovery.
 //! Paused updates, a closed update window or rejected settings (`settings.rs`) can hold back a restart. A held
 //! restart of rule 5 gives way to the next proposal, but a held recovery blocks all later rules. `conditions.rs` then
 //! reports the step, or the reason for waiting.
@@ -48,6 +49,7 @@
 //!   in sync, and the replica count always covers every voter of the current config.
 //! - Empty servers are allowed to vote only by the bootstrap, which never runs again once a leader is recorded.
 //! - A voter is not removed for being unreachable, unless the user has set `replaceUnavailableAfter`.
+//! - The membership of another side of a fork is recorded only while that side serves and this one does not (`sides.rs`).
 //! - A server that refuses its leader keeps its vote and its data until a person decides (`custody.rs`).
 //! - A lost quorum is overridden only on request, and only if the voters that have data, together with the unreachable
 //!   servers that the user has not abandoned, are fewer than a quorum.
@@ -89,6 +91,7 @@ mod rollout;
 mod safeguards;
 mod scale;
 mod settings;
+mod sides;
 mod site;
 mod startup;
 mod step;
@@ -282,7 +285,7 @@ fn plan_towards(
     let restarts = restarts.flatten().filter(is_allowed);
     let of_site = site.as_ref().map(|site| site.proposals(&rollout));
     let of_site = of_site.unwrap_or_default();
-    let mut proposals = (recovery.step.into_iter().chain(form))
+    let routine = (form.into_iter())
         .chain(of_site.removal)
         .chain(order_steps(restarts, of_site.readdress, may_add, &scale))
         .chain(of_site.external)
@@ -295,6 +298,8 @@ fn plan_towards(
             &quorum,
             &retired_claims,
         ))
+        .filter(|_| !sides::has_yielded(ensemble, observed));
+    let mut proposals = (recovery.step.into_iter().chain(routine))
         .take_while(|step| startable && !ensemble.suspend && is_allowed(step));
     let (step, site) = match &site {
         Some(site) => {

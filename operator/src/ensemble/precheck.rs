@@ -65,6 +65,9 @@ impl From<AdoptionBlocker> for Blocked {
             AdoptionBlocker::AmbiguousVolumes(message) => {
                 Self::new("VolumesUnclear", message, requeue::INVALID)
             }
+            AdoptionBlocker::PromotedVolumes(message) => {
+                Self::new("VolumesPromoted", message, requeue::REJECTED)
+            }
         }
     }
 }

@@ -6,9 +6,12 @@ use std::fmt;
 use quorate_admin::capacity::CapacityPage;
 use quorate_admin::status::{BlockerPage, LearnerPage, MigrationPage, SettingsPage, StatusPage};
 use quorate_crd::MemberRole;
+use quorate_crd::recovery_request::parse_zxid;
 use serde::Deserialize;
 use serde::de::Error as _;
 use serde::de::value::{Error, StrDeserializer};
+use sha2::{Digest, Sha256};
+use zk_wire::Epoch;
 
 /// Version of a dynamic config: the zxid of the reconfiguration that created it, or 0 for the initial config.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,6 +27,20 @@ impl ConfigVersion {
     /// Parses the hexadecimal form, without a `0x` prefix, that servers and the status use.
     pub fn parse(text: &str) -> Option<Self> {
         u64::from_str_radix(text, 16).ok().map(Self)
+    }
+
+    /// Returns the version of a forced config, given the highest known epoch; `None` if the epochs are exhausted.
+    /// `origin` must be unique to the fork, and the same in every reconcile that plans it.
+    pub fn forked(highest: u64, origin: &str) -> Option<Self> {
+        let entropy = u64::from_be_bytes(*Sha256::digest(origin).first_chunk()?);
+        let epoch = Epoch(highest.try_into().ok()?).fork(entropy)?;
+        Some(Self(u64::from(epoch.0) << 32))
+    }
+
+    /// Whether a fork lies between the config `before` and this one. The side that forked may have missed some epochs,
+    /// so the distance can be a little less than the leap.
+    pub fn is_forked_since(self, before: Self) -> bool {
+        self.epoch() > before.epoch() + u64::from(Epoch::RECOVERY_GAP / 2)
     }
 
     /// Returns the epoch in which the config was created.
@@ -127,9 +144,30 @@ impl MemberReport {
         migration.map_or(self.server_id, |migration| migration.server_id)
     }
 
+    /// Whether the server claims to lead, or runs standalone.
+    pub fn leads(&self) -> bool {
+        matches!(self.role, ReportedRole::Leader | ReportedRole::Standalone)
+    }
+
     /// Whether the server refuses a leader that lacks its committed transactions.
     pub fn refuses_leader(&self) -> bool {
         self.blocker.as_ref().is_some_and(BlockerPage::is_conflict)
+    }
+
+    /// Whether the server's blocker has `reason`, one of the constants of [`BlockerPage`].
+    pub fn is_blocked_by(&self, reason: &str) -> bool {
+        self.blocker.as_ref().is_some_and(|b| b.reason == reason)
+    }
+
+    /// Whether the server has given way to another side of the ensemble, so that its config has no authority.
+    pub fn has_yielded(&self) -> bool {
+        self.is_blocked_by(BlockerPage::YIELDED)
+    }
+
+    /// Returns the highest epoch in the server's history or config.
+    pub fn highest_epoch(&self) -> u64 {
+        let logged = parse_zxid(&self.zxid_logged).unwrap_or(0) >> 32;
+        (logged.max(self.epoch.into())).max(self.config.version.epoch())
     }
 
     /// Whether the server's volume has no data, not even damaged files.

@@ -19,7 +19,7 @@ fn awaits(object: &Object, finalizer: &str) -> bool {
 
 impl Cluster {
     /// Handles each object with the probability `percent`. A deletion cascades by one level per call.
-    pub(super) fn collect_garbage(&mut self, zab: &mut Zab, percent: u64) {
+    pub(crate) fn collect_garbage(&mut self, zab: &mut Zab, percent: u64) {
         let all = self.store.everything();
         let by_uid: BTreeMap<&str, &Object> = all
             .iter()

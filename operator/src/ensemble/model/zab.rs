@@ -1,13 +1,14 @@
 //! An abstract model of Zab: each server's disk, process and leader, and the acknowledged transactions.
 //!
-//! It covers partially replicated proposals, reconfigurations, lost disks, observers, partitions between sites, servers
-//! that fence themselves, Apache servers that ignore reconfigurations, and the votes of a migration. An election and a
+//! It covers partially replicated proposals, reconfigurations, lost disks, observers, partitions between sites, the
+//! sides of a fork, Apache servers that ignore reconfigurations, and the votes of a migration. An election and a
 //! synchronization are atomic.
 //!
 //! Servers are keyed by their ids. The old server of a migration shares its id with a new one, so its key is `OLD_BASE`
 //! plus the id.
 
 mod admin;
+mod forks;
 mod invariants;
 mod protocol;
 
@@ -18,6 +19,7 @@ use quorate_admin::site::VersionedRegistry;
 use super::journal::Journal;
 use super::now_s;
 use crate::ensemble::membership::Membership;
+use crate::members::ConfigVersion;
 use crate::seeded_rng::SeededRng;
 
 /// Offset of the keys of a migration's old servers. No test has an observer in this range.
@@ -65,6 +67,8 @@ pub(crate) struct Disk {
     has_backup: bool,
     /// Whether the server has taken over the vote of an old server.
     pub(crate) has_moved_vote: bool,
+    /// The config with which the server has yielded. A later one ends that state.
+    yielded: Option<ConfigVersion>,
 }
 
 impl Disk {
@@ -99,6 +103,10 @@ struct Process {
     /// The highest spec generation in a migration request, and the one for which the old server may start.
     generation: i64,
     released: Option<i64>,
+    /// Whether the server has compared itself with the other sites, and may take part in Zab.
+    is_admitted: bool,
+    /// The blocker `conflict` or `awaiting-site`.
+    blocker: Option<&'static str>,
 }
 
 /// A server, whether or not it runs.
@@ -165,6 +173,8 @@ pub(crate) struct Zab {
     /// The last number given to a process or a transaction.
     serial: u32,
     pub(crate) is_founded: bool,
+    /// The epochs of all forced configs.
+    forks: BTreeSet<u64>,
 }
 
 impl Zab {
@@ -182,6 +192,7 @@ impl Zab {
             survivor: None,
             serial: 0,
             is_founded: false,
+            forks: BTreeSet::new(),
         }
     }
 
@@ -199,7 +210,10 @@ impl Zab {
             started_s: now_s(),
             generation: 0,
             released: None,
+            is_admitted: !launch.compares_configs || self.server(id).kind != Kind::Quorate,
+            blocker: None,
         };
+        self.note_fork(launch.list.version);
         let server = self.server(id);
         // Only a server that has had a leader has stored a config.
         if server.disk.epoch == 0 && !launch.list.voters.is_empty() {
@@ -295,9 +309,10 @@ impl Zab {
             .collect()
     }
 
-    /// Returns the newest committed config on any disk.
+    /// Returns the newest committed config on the disk of any server that has not yielded.
     pub(crate) fn config(&self) -> Membership {
-        let disks = self.servers.values().map(|server| &server.disk);
+        let servers = self.servers.values().filter(|server| !server.has_yielded());
+        let disks = servers.map(|server| &server.disk);
         let newest =
             disks.max_by_key(|disk| (disk.config.version, disk.epoch, disk.config.voters.len()));
         newest.map(|disk| disk.config.clone()).unwrap_or_default()

@@ -2,6 +2,7 @@
 
 use quorate_crd::condition_type;
 
+use super::custody::refuses_leader;
 use super::{RestartReason, Step};
 use crate::ensemble::build::ServerGroup;
 use crate::ensemble::condition::{Condition, ConditionStatus};
@@ -23,7 +24,7 @@ pub(super) fn restart(
         .backup
         .pod
         .as_ref()
-        .filter(|pod| !pod.terminating)?;
+        .filter(|pod| !pod.terminating && !refuses_leader(pod))?;
     let absent = pod.ready_since.is_none();
     (pod.revision.as_ref() != Some(revision)).then(|| Step::Restart {
         server_id: ensemble.backup_id(),

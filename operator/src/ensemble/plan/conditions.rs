@@ -19,6 +19,7 @@ use quorate_crd::condition_type;
 pub(super) use self::data_loss::history_conflict;
 pub(in crate::ensemble) use self::faults::is_unhealthy;
 use self::faults::is_unready_too_long;
+use super::custody::refuses_leader;
 use super::directory::name_of;
 use super::site::SiteOutcome;
 use super::wording::{counted, join_truncated};
@@ -141,6 +142,9 @@ impl ConditionInputs<'_> {
                 forming_reason(why),
                 self.with_faults(&why.to_string()),
             );
+        }
+        if let Some(standstill) = self.standstill(condition_type::QUORUM_AVAILABLE) {
+            return standstill;
         }
         if let Some(lost) = self.data_lost() {
             return condition(False, DATA_LOST, lost);
@@ -332,8 +336,9 @@ impl ConditionInputs<'_> {
         let condition = |status, reason, message: String| {
             Condition::new(condition_type::DEGRADED, status, reason, message)
         };
-        if let Some(conflict) = history_conflict(self.ensemble, self.observed) {
-            return conflict;
+        let of_fork = self.fork_fault();
+        if let Some(fault) = of_fork.or_else(|| history_conflict(self.ensemble, self.observed)) {
+            return fault;
         }
         // `Issuing` is not a fault: a certificate that the operator issues itself exists by the next reconcile.
         let bad = certificates.filter(|c| c.status != True && c.reason != "Issuing");
@@ -408,7 +413,7 @@ impl ConditionInputs<'_> {
     }
 
     /// Finds a pod that does not serve and has been unready for more than `PROGRESS_DEADLINE_S`. A pod that is
-    /// restoring a backup is exempt, and so is a site that has not joined an ensemble.
+    /// restoring a backup or refuses its leader is exempt, and so is a site that has not joined an ensemble.
     fn stalled(&self) -> Option<&ServerPod> {
         if matches!(self.forming, BootstrapState::Waiting(Wait::NotJoined(_))) {
             return None;
@@ -418,7 +423,7 @@ impl ConditionInputs<'_> {
             .map(|(_, server)| server)
             .find(|server| {
                 let late = self.is_older(server.unready_since, PROGRESS_DEADLINE_S);
-                !serves(server) && late && !server.restoring
+                !serves(server) && late && !server.restoring && !refuses_leader(server)
             })
     }
 

@@ -1,7 +1,8 @@
 //! Protects the data of a server that refuses its leader, which may be the only copy of committed transactions.
 //!
 //! Until a person decides, such a server keeps its pod and its volume. It also keeps its vote, which a recovery from its
-//! data needs. A voter may still be restarted, but not an observer, whose `emptyDir` ends with its pod.
+//! data needs. A voter may still be restarted, but not an observer or the backup server, whose `emptyDir` ends with its
+//! pod. Without a vote, such a server delays neither the voters' rollout nor the votes of other servers.
 
 use std::collections::BTreeSet;
 

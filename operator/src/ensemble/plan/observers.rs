@@ -38,6 +38,7 @@ pub(crate) struct ObserverRollout {
 impl ObserverRollout {
     /// Returns why the voters' rollout must wait for the observers; `None` once the observers are updated. A stuck
     /// observer, such as an unschedulable one, is ignored if another observer proves that the template works.
+    /// Observers that wait for a person to resolve a conflict are ignored too.
     pub(super) fn voter_wait(&self) -> Option<Wait> {
         if self.objects_pending {
             return Some(Wait::ObserverSets);
@@ -45,7 +46,7 @@ impl ObserverRollout {
         if let Some(failed) = &self.failed {
             return Some(Wait::NewSpecRuns(failed.clone()));
         }
-        if self.outdated > 0 {
+        if self.outdated > 0 && !matches!(self.wait, Some(Wait::Conflict(_))) {
             return Some(Wait::ObserversRestarted(self.outdated));
         }
         self.starting.clone().map(Wait::Serving)

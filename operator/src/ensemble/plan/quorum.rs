@@ -1,9 +1,9 @@
 //! Derives the leader, the in-sync voters and the current membership from the servers' status reports. In a
-//! site, the reports of the members elsewhere count like those of the site's own servers.
+//! site, the reports of the members elsewhere count like those of the site's own servers, unless `sides.rs` rejects them.
 
 use std::collections::BTreeSet;
 
-use super::joining;
+use super::{joining, sides};
 use crate::ensemble::membership::{Membership, VOTER_ID_MAX};
 use crate::ensemble::observe::{Observed, SurveyedState};
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -35,19 +35,19 @@ impl Quorum {
         if joining::is_barred(ensemble, observed) {
             return Self::default();
         }
-        let reports = || all_reports(observed);
+        let credible = sides::credible_reports(ensemble, observed);
+        let reports = || credible.iter().copied();
         let recorded = ensemble.recorded_membership.clone();
         let recorded = recorded.unwrap_or_else(|| joining::first_membership(ensemble, observed));
         // A config that any server reports as active is committed, even if there is no leader now.
         let known = reports()
-            .filter(|report| !report.refuses_leader())
             .map(|report| Membership::from(&report.config))
             .filter(|config| config.version > recorded.version || recorded.voters.is_empty())
             .filter(|config| !config.voters.is_empty())
             .max_by_key(|config| config.version)
             .unwrap_or(recorded);
         let led = reports()
-            .filter(|report| report.serving && leads(report))
+            .filter(|report| report.serving && report.leads())
             .filter_map(|claim| ConfirmedLeader::from_claim(claim, observed, &known))
             // Ignore a stale leader whose config predates the latest known reconfiguration.
             .filter(|led| led.members.version >= known.version)
@@ -60,7 +60,7 @@ impl Quorum {
             .count();
         let changing = led.as_ref().is_some_and(|led| led.is_reconfiguring);
         // A voter that has not learned of a removal yet still needs the removed servers for its quorum.
-        let needs = reports()
+        let needs = all_reports(observed)
             .filter(|report| members.voters.contains(&report.server_id))
             .flat_map(|report| report.config.voters.union(&report.config.proposed_voters));
         let needs = members.voters.iter().chain(needs).copied();
@@ -81,10 +81,6 @@ impl Quorum {
     pub(crate) fn absent(&self) -> BTreeSet<u8> {
         &self.members.voters - &self.synced_voters
     }
-}
-
-fn leads(report: &MemberReport) -> bool {
-    matches!(report.role, ReportedRole::Leader | ReportedRole::Standalone)
 }
 
 /// Returns the report of server `id`, which is in the voters' StatefulSet or outside this site.
@@ -127,7 +123,7 @@ pub(super) fn follows(observed: &Observed, report: &MemberReport, leader: &Membe
         true if is_unsigned(observed, leader.server_id)
             || report.role == ReportedRole::Observer =>
         {
-            !leads(report) && report.epoch <= leader.epoch
+            !report.leads() && report.epoch <= leader.epoch
         }
         true => (leader.learners.iter()).any(|learner| learner.server_id == id && learner.synced),
     };

@@ -2,28 +2,27 @@
 //! gets a config in which it is the only voter, with a version above all earlier ones. The other servers rejoin through
 //! normal scaling.
 //!
-//! Writes that only the other servers had are lost. So a recovery runs only on request, once per request, and never
-//! while a quorum could still come back.
+//! The ensemble loses the writes that only the other servers had. So a recovery runs only on request, once per request,
+//! never while a quorum could still come back, and not while a server that answers has more, unless the user abandons it.
 //!
-//! In a site this is the forced promotion. The survivor need not have had a vote, and a member elsewhere is abandoned
+//! The survivor need not have had a vote. In a site this is the forced promotion, and a server elsewhere is abandoned
 //! under the name `server.ID`.
 
 use std::collections::BTreeSet;
 
 use quorate_crd::Recovery;
-use quorate_crd::recovery_request::{ParseRequestError, Request, parse_zxid};
+use quorate_crd::recovery_request::{ParseRequestError, Request, abandoned_at, parse_zxid};
 
-use super::data_loss::{self, VotersByData};
+use super::custody::refuses_leader;
+use super::data_loss::VotersByData;
 use super::directory::{Directory, name_of};
 use super::quorum::{all_reports, report_of};
-use super::{Quorum, RestartReason, Step, Wait};
-use crate::ensemble::membership::{EPOCH_LEAP, Membership};
+use super::wording::join_truncated;
+use super::{Quorum, RestartReason, Step, Wait, sides};
+use crate::ensemble::membership::Membership;
 use crate::ensemble::observe::{Observed, ServerPod};
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::{ConfigVersion, MemberReport, ReportedHistory};
-
-/// Exclusive limit on the epoch before a recovery, so that the new config version still fits a signed 64-bit zxid.
-const EPOCH_MAX: u64 = (1 << 31) - EPOCH_LEAP;
 
 /// The recovery record for the status, and the resulting membership and step.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,21 +48,10 @@ enum RecoveryRefusal {
     Serving(String),
     #[error("the epochs are used up; restore a backup into a new ensemble")]
     EpochsExhausted,
-    #[error("{from} is not a voter; the voters are {voters}")]
-    NotAVoter { from: String, voters: String },
-    #[error("{0} is not a server of this site; choose a pod of its voters' StatefulSet")]
-    NotOfSite(String),
+    #[error("{0} is not a server of this ZkEnsemble; choose a pod of its voters' StatefulSet")]
+    NotOwn(String),
     #[error("the state of the members elsewhere is unknown: {0}")]
     NotSurveyed(Wait),
-    #[error(
-        "{server} has more: its last transaction is {logged} in epoch {epoch}; promote its site, or stop that server \
-         and abandon it"
-    )]
-    NewerHistoryElsewhere {
-        server: String,
-        logged: String,
-        epoch: u32,
-    },
     #[error("{0} does not answer; wait until its server runs, and try again")]
     Unreachable(String),
     #[error("the volume of {0} is empty or damaged; choose a voter that has data")]
@@ -76,13 +64,16 @@ enum RecoveryRefusal {
         logged: String,
         requested: u64,
     },
-    #[error("{pod} has more: its last transaction is {logged} in epoch {epoch}; recover from it")]
-    NewerHistory {
-        pod: String,
-        logged: String,
-        epoch: u32,
-    },
-    #[error("{0} is not a voter that does not answer; repeat the request without --abandon {0}")]
+    #[error(
+        "{}; recover from the newest data or promote its site, or, to do without those writes, repeat the request with \
+         --abandon {}",
+        join_truncated(.0.iter().map(|copy| copy.description.clone()).collect()),
+        Vec::from_iter(.0.iter().map(|copy| copy.entry.as_str())).join(" --abandon ")
+    )]
+    NewerCopies(Vec<NewerCopy>),
+    #[error(
+        "{0} is neither a server that does not answer nor one that has more; repeat the request without --abandon {0}"
+    )]
     NotAbandonable(String),
     #[error("the voters that have data are a quorum; wait until they elect a leader")]
     QuorumHasData,
@@ -93,6 +84,14 @@ enum RecoveryRefusal {
         .0.join(" --abandon ")
     )]
     QuorumMayReturn(Vec<String>),
+}
+
+/// A server that answers and has a newer history than the survivor.
+#[derive(Debug)]
+struct NewerCopy {
+    /// The entry of a request that abandons this copy.
+    entry: String,
+    description: String,
 }
 
 /// Accepts or refuses a new recovery request, and restarts servers that still use a config from before the last
@@ -152,9 +151,9 @@ fn decide(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
-    request: &str,
+    text: &str,
 ) -> Result<(String, u64, Membership), RecoveryRefusal> {
-    let request = request.parse::<Request>()?;
+    let mut request = text.parse::<Request>()?;
     if ensemble.suspend {
         return Err(RecoveryRefusal::Suspended);
     }
@@ -166,25 +165,26 @@ fn decide(
             ensemble, observed, leader,
         )));
     }
-    let mut voters = VotersByData::classify(observed, &quorum.members);
-    voters
-        .unreachable
-        .extend(unreachable_non_members(ensemble, observed, quorum));
-    if ensemble.site.is_some() {
-        if observed.site.surveyor.is_none() {
-            let problems = observed.site.problems.clone();
-            return Err(RecoveryRefusal::NotSurveyed(Wait::Survey(problems)));
-        }
-        let serving = all_reports(observed).find(|report| report.serving);
-        voters.serving = serving.map(|report| report.server_id);
+    if ensemble.site.is_some() && observed.site.surveyor.is_none() {
+        let problems = observed.site.problems.clone();
+        return Err(RecoveryRefusal::NotSurveyed(Wait::Survey(problems)));
     }
-    if let Some(id) = voters.serving {
-        return Err(RecoveryRefusal::Serving(name_of(ensemble, observed, id)));
+    if let Some(report) = all_reports(observed).find(|report| report.serving) {
+        let name = name_of(ensemble, observed, report.server_id);
+        return Err(RecoveryRefusal::Serving(name));
     }
-    let (id, report) = survivor(ensemble, observed, quorum, &request)?;
-    check_newest_history(ensemble, observed, &voters, (id, report))?;
-    check_quorum_cannot_return(ensemble, observed, quorum, &voters, &request)?;
-    let version = next_version(observed, quorum).ok_or(RecoveryRefusal::EpochsExhausted)?;
+    let (id, report) = survivor(ensemble, observed, &request)?;
+    let newer = newer_copies(ensemble, observed, report);
+    if (newer.iter()).any(|copy| !request.abandoned.contains(&copy.entry)) {
+        return Err(RecoveryRefusal::NewerCopies(newer));
+    }
+    (request.abandoned).retain(|entry| newer.iter().all(|copy| copy.entry != *entry));
+    check_quorum_cannot_return(ensemble, observed, quorum, &request.abandoned)?;
+    // The leap puts the version above any that was ever committed, even on unreachable servers.
+    let epochs = copies(ensemble, observed).map(|(_, report)| report.highest_epoch());
+    let highest = epochs.fold(quorum.members.version.epoch(), u64::max);
+    let version = ConfigVersion::forked(highest, &format!("{} {text}", ensemble.owner.uid))
+        .ok_or(RecoveryRefusal::EpochsExhausted)?;
     let own = format!("server.{id}=");
     let lines = quorum.members.lines.iter();
     let forced = Membership {
@@ -198,27 +198,18 @@ fn decide(
     Ok((request.from, request.zxid, forced))
 }
 
-/// Returns the voter that the request names, if it is reachable, has intact data, and is still at the zxid in the
+/// Returns the server that the request names, if it is reachable, has intact data, and is still at the zxid in the
 /// request.
 fn survivor<'a>(
     ensemble: &ValidatedEnsemble,
     observed: &'a Observed,
-    quorum: &Quorum,
     request: &Request,
 ) -> Result<(u8, &'a MemberReport), RecoveryRefusal> {
     let from = request.from.clone();
-    let candidates: BTreeSet<u8> = match ensemble.site {
-        Some(_) => ensemble.own_ids().collect(),
-        None => quorum.members.voters.clone(),
+    let Some(id) = ensemble.own_ids().find(|id| ensemble.pod_of(*id) == from) else {
+        return Err(RecoveryRefusal::NotOwn(from));
     };
-    let Some(id) = candidates.iter().find(|id| ensemble.pod_of(**id) == from) else {
-        if ensemble.site.is_some() {
-            return Err(RecoveryRefusal::NotOfSite(from));
-        }
-        let voters = data_loss::server_names(ensemble, observed, &candidates);
-        return Err(RecoveryRefusal::NotAVoter { from, voters });
-    };
-    let Some(report) = report_of(observed, *id) else {
+    let Some(report) = report_of(observed, id) else {
         return Err(RecoveryRefusal::Unreachable(from));
     };
     if report.history != ReportedHistory::Whole {
@@ -231,7 +222,7 @@ fn survivor<'a>(
             requested: request.zxid,
         });
     }
-    Ok((*id, report))
+    Ok((id, report))
 }
 
 /// Returns the unreachable servers that are not known voters. Any of them may have become a voter in a reconfiguration
@@ -252,59 +243,70 @@ fn unreachable_non_members(
         .collect()
 }
 
-/// Fails if another reachable voter, or another server of a site, has a newer history than the chosen survivor.
-fn check_newest_history(
-    ensemble: &ValidatedEnsemble,
-    observed: &Observed,
-    voters: &VotersByData,
-    (id, report): (u8, &MemberReport),
-) -> Result<(), RecoveryRefusal> {
-    let history = |report: &MemberReport| (report.epoch, parse_zxid(&report.zxid_logged));
-    let is_whole =
-        |id: &&u8| report_of(observed, **id).is_some_and(|r| r.history == ReportedHistory::Whole);
-    let of_site = ensemble.site.iter().flat_map(|_| observed.voters.keys());
-    let others = of_site.filter(is_whole).chain(&voters.with_data);
-    let others = others.filter(|other| **other != id);
-    let mut others = others.filter_map(|other| Some((*other, report_of(observed, *other)?)));
-    match others.find(|(_, other)| history(other) > history(report)) {
-        Some((other, has)) if !ensemble.manages(other) => {
-            Err(RecoveryRefusal::NewerHistoryElsewhere {
-                server: name_of(ensemble, observed, other),
-                logged: has.zxid_logged.clone(),
-                epoch: has.epoch,
-            })
-        }
-        Some((other, has)) => Err(RecoveryRefusal::NewerHistory {
-            pod: ensemble.pod_of(other),
-            logged: has.zxid_logged.clone(),
-            epoch: has.epoch,
-        }),
-        None => Ok(()),
+/// Returns the name of the server `id` in a request.
+fn request_name(ensemble: &ValidatedEnsemble, id: u8) -> String {
+    match ensemble.manages(id) {
+        true => ensemble.pod_of(id),
+        false => format!("server.{id}"),
     }
 }
 
+/// Iterates over all servers that answer, with or without a vote, each with its name in a request.
+fn copies<'a>(
+    ensemble: &'a ValidatedEnsemble,
+    observed: &'a Observed,
+) -> impl Iterator<Item = (String, &'a MemberReport)> {
+    let own = observed.all_pods();
+    let own = own.map(|(_, server)| (server.pod.clone(), &server.report));
+    let remote = observed.site.remote.iter();
+    let remote = remote.map(|(id, server)| (request_name(ensemble, *id), &server.report));
+    own.chain(remote)
+        .filter_map(|(name, report)| Some((name, report.as_ref()?)))
+}
+
+/// Returns the intact copies that are newer than `survivor`, in the order that an election uses.
+fn newer_copies(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    survivor: &MemberReport,
+) -> Vec<NewerCopy> {
+    let history = |r: &MemberReport| (r.epoch, parse_zxid(&r.zxid_logged).unwrap_or(0));
+    copies(ensemble, observed)
+        .filter(|(_, report)| report.history == ReportedHistory::Whole)
+        .map(|(name, report)| (name, history(report)))
+        .filter(|(_, other)| *other > history(survivor))
+        .map(|(name, (epoch, zxid))| NewerCopy {
+            entry: abandoned_at(&name, zxid),
+            description: format!(
+                "{name} has more: its last transaction is {zxid:#x} in epoch {epoch}"
+            ),
+        })
+        .collect()
+}
+
 /// Fails if a quorum could still come back. An unreachable voter may have data, or even follow a leader, so it counts
-/// towards that quorum unless the user has declared it lost with `--abandon`.
+/// towards that quorum unless the user has declared it lost with `--abandon`. A voter that has yielded never votes again.
 fn check_quorum_cannot_return(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     quorum: &Quorum,
-    voters: &VotersByData,
-    request: &Request,
+    abandoned: &BTreeSet<String>,
 ) -> Result<(), RecoveryRefusal> {
-    let name = |id: &u8| match ensemble.manages(*id) {
-        true => ensemble.pod_of(*id),
-        false => format!("server.{id}"),
-    };
-    let silent: BTreeSet<String> = voters.unreachable.iter().map(name).collect();
+    let mut voters = VotersByData::classify(observed, &quorum.members);
+    (voters.with_data)
+        .retain(|id| !report_of(observed, *id).is_some_and(MemberReport::has_yielded));
+    let name = |id: u8| request_name(ensemble, id);
+    let silent = voters.unreachable.into_iter();
+    let silent = silent.chain(unreachable_non_members(ensemble, observed, quorum));
+    let silent: BTreeSet<String> = silent.map(name).collect();
     let remote = observed.site.remote.iter();
     let remote = remote.filter(|(_, server)| server.report.is_none());
     let mut abandonable = silent.clone();
-    abandonable.extend(remote.map(|(id, _)| name(id)));
-    if let Some(pod) = request.abandoned.difference(&abandonable).next() {
+    abandonable.extend(remote.map(|(id, _)| name(*id)));
+    if let Some(pod) = abandoned.difference(&abandonable).next() {
         return Err(RecoveryRefusal::NotAbandonable(pod.clone()));
     }
-    let hoped_for: Vec<String> = silent.difference(&request.abandoned).cloned().collect();
+    let hoped_for: Vec<String> = silent.difference(abandoned).cloned().collect();
     if voters.with_data.len() + hoped_for.len() < quorum.members.quorum() {
         return Ok(());
     }
@@ -314,24 +316,9 @@ fn check_quorum_cannot_return(
     Err(RecoveryRefusal::QuorumMayReturn(hoped_for))
 }
 
-/// Returns a config version above any that was ever committed, even on unreachable servers; `None` if the epochs are
-/// exhausted.
-fn next_version(observed: &Observed, quorum: &Quorum) -> Option<ConfigVersion> {
-    let epochs = all_reports(observed).flat_map(|report| {
-        let last = parse_zxid(&report.zxid_logged).unwrap_or(0);
-        [
-            u64::from(report.epoch),
-            last >> 32,
-            report.config.version.0 >> 32,
-        ]
-    });
-    let epoch = epochs.chain([quorum.members.version.0 >> 32]).max()?;
-    (epoch < EPOCH_MAX).then_some(ConfigVersion((epoch + EPOCH_LEAP) << 32))
-}
-
 /// Restarts a server whose config predates the last recovery, if it is the chosen survivor or still serves clients in a
 /// partition. Servers that are looking for a leader get the new config from the new leader and need no restart,
-/// except in a site, where their config may not list that leader.
+/// except in a site, where their config may not list that leader. A server that refuses the leader has found it.
 fn restart_stale_server(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
@@ -346,12 +333,10 @@ fn restart_stale_server(
             report.config.version < version && !follows
         })
     };
-    let matters = |id: u8, voter: &ServerPod| {
-        super::serves(voter)
-            || match quorum.leader {
-                None => quorum.members.voters.contains(&id),
-                Some(_) => ensemble.site.is_some(),
-            }
+    let matters = |id: u8, voter: &ServerPod| match quorum.leader {
+        None if quorum.members.voters.contains(&id) => true,
+        None => super::serves(voter) && !sides::has_yielded(ensemble, observed),
+        Some(_) => super::serves(voter) || (ensemble.site.is_some() && !refuses_leader(voter)),
     };
     let mut voters = observed
         .voters

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
 
+use super::custody::check_no_conflict;
 use super::health::check_member_stable;
 use super::quorum::reported_leader;
 use super::wait::split;
@@ -141,7 +142,8 @@ fn check_updated_standby_stable(
     let voteless = &ensemble.desired_voter_ids() - &quorum.members.voters;
     let mut updated = voteless
         .into_iter()
-        .filter(|id| outdated.iter().all(|(other, _)| other != id));
+        .filter(|id| outdated.iter().all(|(other, _)| other != id))
+        .filter(|id| check_no_conflict(observed, *id).is_ok());
     updated
         .try_for_each(|id| check_voter_stable(observed.voters.get(&id), &ensemble.pod_of(id), now))
 }

@@ -80,7 +80,8 @@ pub(super) fn plan(
     if quorum.leader.is_none() {
         return without_leader(ensemble, kept, to_prune.len(), missing.len());
     }
-    if let Some(next) = missing.first().filter(|_| !to_prune.is_empty()) {
+    let next = (missing.iter()).min_by_key(|id| check_no_conflict(observed, **id).is_err());
+    if let Some(next) = next.filter(|_| !to_prune.is_empty()) {
         let chosen = choose_replacement(ensemble, observed, quorum, (*next, &to_prune), now);
         let (wait, step) = split(chosen);
         let number = missing.len().min(to_prune.len());
@@ -103,7 +104,7 @@ pub(super) fn plan(
             step,
         };
     }
-    if let Some(next) = missing.first() {
+    if let Some(next) = next {
         let (wait, step) = split(choose_addition(ensemble, observed, quorum, *next, now));
         let missing = missing.len();
         return ScalePlan {
@@ -315,6 +316,7 @@ fn check_in_sync(
     now: Timestamp,
 ) -> Result<(), Wait> {
     let pod = ensemble.pod_of(id);
+    check_no_conflict(observed, id)?;
     check_voter_stable(observed.voters.get(&id), &pod, now)?;
     let whole = report_of(observed, id).is_some_and(|r| r.history == ReportedHistory::Whole);
     let level = match quorum

@@ -13,7 +13,7 @@
 //! 2. `members.rs` proposes the steps that concern other members, addresses and the leadership.
 //! 3. `votes.rs` holds back each change of the membership until there is evidence that it is safe.
 //! 4. `lease.rs` takes the first proposal that the lease allows, and plans the compare-and-set that must precede it.
-//! 5. `summary.rs` builds `status.site`.
+//! 5. `summary.rs` builds `status.site`, and `forks.rs` describes the states after a fork that need a person.
 //!
 //! # Invariants
 //!
@@ -29,6 +29,7 @@
 //! - Requests that arrive after their timeout. A holder may release its lease while such a request is still in flight.
 //! - Sites whose specs contradict each other, such as two roles for the same external server.
 
+mod forks;
 mod lease;
 mod members;
 mod summary;
@@ -74,6 +75,10 @@ pub(super) struct SiteOutcome {
     pub(super) pending: Option<String>,
     /// A conflict with another site, or the fencing of this site.
     pub(super) fault: Option<Blocker>,
+    /// The reason why own servers stay out of service because of another side of a fork.
+    pub(super) standstill: Option<Blocker>,
+    /// The servers elsewhere that serve clients on another side of a fork.
+    pub(super) split_brain: Option<Blocker>,
     /// The message of the condition `VotesMovable`, or the reason why it is false.
     pub(super) movable: Result<&'static str, Blocker>,
     /// Id of the voter whose restart holds the lease.
@@ -151,6 +156,8 @@ impl<'a> SiteView<'a> {
             withheld,
             pending: unregistered.or(pending),
             fault: self.check_no_fault().err(),
+            standstill: self.standstill(),
+            split_brain: self.split_brain(),
             movable: self.check_movable(),
             restarting: self.restarting_voter(),
         };

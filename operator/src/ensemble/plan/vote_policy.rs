@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use quorate_crd::{ExternalRole, SiteRole};
 
 use super::directory::Directory;
+use super::sides::is_of_later_side;
 use super::wording::counted;
 use super::{Quorum, Wait};
-use crate::ensemble::membership::EPOCH_LEAP;
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 
@@ -47,10 +47,8 @@ pub(super) fn is_fenced(ensemble: &ValidatedEnsemble, quorum: &Quorum) -> bool {
     };
     let has_own = |voters: &BTreeSet<u8>| voters.iter().any(|id| ensemble.manages(*id));
     let was_fenced = site.recorded.as_ref().is_some_and(|status| status.fenced);
-    // The promoted site may have missed some epochs, so the distance can be a little less than the leap.
     let is_overtaken = ensemble.recorded_membership.as_ref().is_some_and(|before| {
-        has_own(&before.voters)
-            && quorum.members.version.epoch() > before.version.epoch() + EPOCH_LEAP / 2
+        has_own(&before.voters) && is_of_later_side(quorum.members.version, before.version)
     });
     (was_fenced || is_overtaken) && !has_own(&quorum.members.voters)
 }

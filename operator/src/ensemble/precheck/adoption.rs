@@ -8,8 +8,8 @@
 use std::collections::BTreeSet;
 
 use quorate_crd::{
-    Formation, ObserverCounts, ObserverZoneStatus, PeerTlsMode, SiteStatus, ZkEnsemble,
-    ZkEnsembleStatus,
+    ENSEMBLE_LABEL, Formation, ObserverCounts, ObserverZoneStatus, PeerTlsMode, SiteRole,
+    SiteStatus, ZkEnsemble, ZkEnsembleStatus,
 };
 
 use crate::ensemble::membership::Membership;
@@ -18,6 +18,7 @@ use crate::ensemble::observe::{
     ServerVolume,
 };
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::members::ConfigVersion;
 
 /// Maximum length, in bytes, of a `server.N=...` line adopted from a claim annotation.
 const LINE_LEN_MAX: usize = 1024;
@@ -29,6 +30,8 @@ pub(super) enum AdoptionBlocker {
     Terminating(String),
     /// The retained volumes have conflicting, missing or invalid annotations, which a user must resolve.
     AmbiguousVolumes(String),
+    /// The spec asks for a standby, but the volumes are those of a promoted site.
+    PromotedVolumes(String),
 }
 
 /// Returns the status with which the ensemble continues on its volumes; `None` if it is new.
@@ -70,12 +73,37 @@ pub(super) fn adopt(
             ensemble, observed,
         )));
     }
+    if let Some(members) = &members {
+        check_not_promoted(ensemble, observed, members)?;
+    }
     Ok(Some(rebuilt_status(
         object,
         ensemble,
         observed,
         ensemble_id.to_owned(),
         members,
+    )))
+}
+
+/// Checks that a new standby does not start on volumes whose forced config gives it all votes. Its servers would elect a
+/// leader, and fence a primary that has resumed since the promotion.
+fn check_not_promoted(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    members: &Membership,
+) -> Result<(), AdoptionBlocker> {
+    let role = ensemble.site.as_ref().map(|site| site.role);
+    let is_promoted = members.version.is_forked_since(ConfigVersion::default())
+        && members.voters.iter().all(|id| ensemble.manages(*id));
+    if role != Some(SiteRole::Standby) || !is_promoted || !observed.is_new() {
+        return Ok(());
+    }
+    let (name, namespace) = (&ensemble.name, &ensemble.namespace);
+    Err(AdoptionBlocker::PromotedVolumes(format!(
+        "spec.site.role is Standby, but the volumes are from a promotion that gave this site all votes, so no server \
+         starts. If this site has the current data, set the role to Voter. If another site has continued instead, \
+         give up the writes since the promotion and start empty: kubectl delete pvc -n {namespace} -l \
+         {ENSEMBLE_LABEL}={name}"
     )))
 }
 

@@ -6,18 +6,15 @@
 
 use kube::ResourceExt;
 use quorate_crd::{CLONE_ANNOTATION, ZkEnsemble, ZkEnsembleStatus};
+use zk_wire::Epoch;
 
 use super::adoption::{home_of_members, home_of_volume, newest_members, rebuilt_status};
 use crate::ensemble::build::server_line;
-use crate::ensemble::membership::{EPOCH_LEAP, Membership};
+use crate::ensemble::membership::Membership;
 use crate::ensemble::observe::Observed;
 use crate::ensemble::record::backup_url;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::ConfigVersion;
-
-/// Epochs that a clone skips. A volume can be ahead of its annotations by elections and even by forced recoveries.
-/// Servers accept a leap of up to 16 times `EPOCH_LEAP`.
-const CLONE_LEAP: u64 = 4 * EPOCH_LEAP;
 
 /// Returns `NAMESPACE/NAME` of the original if the volumes are copies that have not been cloned yet.
 pub(super) fn original(ensemble: &ValidatedEnsemble, observed: &Observed) -> Option<String> {
@@ -118,12 +115,14 @@ fn forced_config(
             "none of them is from a voter; copy a voter's volume, and keep its ordinal".to_owned(),
         );
     }
-    let epoch = copied.version.epoch() + CLONE_LEAP;
-    if i32::try_from(epoch).is_err() {
-        return Err("their epochs are used up; restore a backup instead".to_owned());
-    }
+    // A volume can be ahead of its annotations by a forced recovery, so assume the widest one.
+    let annotated = copied.version.epoch().try_into().ok();
+    let highest = annotated.and_then(|epoch| Epoch(epoch).fork(u64::MAX));
+    let version = highest
+        .and_then(|highest| ConfigVersion::forked(highest.0.into(), &ensemble.owner.uid))
+        .ok_or("their epochs are used up; restore a backup instead")?;
     let members = Membership {
-        version: ConfigVersion(epoch << 32),
+        version,
         lines: voters.iter().map(|id| server_line(ensemble, *id)).collect(),
         voters,
     };

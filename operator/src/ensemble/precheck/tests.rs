@@ -1,12 +1,12 @@
 //! Tests how an ensemble without a status continues on retained, restored or copied volumes.
 
 use kube::ResourceExt;
-use quorate_crd::{CLONE_ANNOTATION, PeerTlsPhase};
+use quorate_crd::{CLONE_ANNOTATION, PeerTlsPhase, SiteRole};
 use serde_json::{from_value, json};
 
 use super::*;
 use crate::ensemble::build::server_line;
-use crate::ensemble::membership::{EPOCH_LEAP, Membership};
+use crate::ensemble::membership::Membership;
 use crate::ensemble::observe::{ServerVolume, VolumeOrigin};
 use crate::ensemble::record::Record;
 use crate::ensemble::validate::validate;
@@ -214,6 +214,30 @@ fn a_recreated_site_adopts_foreign_voters_and_cannot_found() {
 }
 
 #[test]
+fn only_a_new_standby_is_kept_from_the_volumes_of_a_promotion() {
+    let volumes = |version, voters: &[u8]| {
+        let mut origin = origin(OLD, version, voters);
+        origin.site = Some("east".to_owned());
+        left(&[(9, origin)])
+    };
+    let forced = ConfigVersion::forked(5, "a").unwrap().0;
+    let why = blocked(new_site(), &volumes(forced, &[9]), "VolumesPromoted");
+    assert!(why.contains("set the role to Voter") && why.contains("delete pvc"));
+    let mut voter = new_site();
+    voter.spec.site.as_mut().unwrap().role = SiteRole::Voter;
+    let mut running = volumes(forced, &[9]);
+    running.voter_set = healthy(&valid(3), 1).voter_set;
+    for (object, observed) in [
+        (voter, volumes(forced, &[9])),
+        (new_site(), volumes(forced + 2, &[1, 9])),
+        (new_site(), volumes(5 << 32, &[9])),
+        (new_site(), running),
+    ] {
+        assert!(adopt(object, &observed).unwrap().formation.complete);
+    }
+}
+
+#[test]
 fn the_volumes_of_a_site_are_adopted_only_by_that_site() {
     let why = unclear(3, &of_standby("east"));
     assert!(why.contains("is from the site \"east\""), "{why}");
@@ -340,9 +364,10 @@ fn a_clone_forces_a_config_of_the_copied_voters_with_its_own_hosts() {
                 .into_iter()
                 .eq(voters.iter().map(|id| server_line(&valid(3), *id)))
         );
-        assert!(
-            members.version.epoch() > 5 + EPOCH_LEAP && !members.version.is_of_reconfiguration()
-        );
+        // Above any one recovery that the annotations have missed, and within the leap that servers accept.
+        let leap = members.version.epoch() - 5;
+        assert!(((6 << 16) - 64..=1 << 20).contains(&leap), "{leap}");
+        assert!(!members.version.is_of_reconfiguration());
     }
 }
 

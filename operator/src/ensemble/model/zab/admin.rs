@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quorate_admin::site::{
     Answer, ExternalStatus, RegistryWrite, Survey, SurveyedServer, VersionedRegistry,
 };
-use quorate_admin::status::{ConfigPage, LearnerPage, MigrationPage, StatusPage};
+use quorate_admin::status::{BlockerPage, ConfigPage, LearnerPage, MigrationPage, StatusPage};
 
 use super::{BACKUP_EPOCH, Entry, Kind, OLD_BASE, Zab, now_s};
 use crate::ensemble::membership::ServerLine;
@@ -55,6 +55,10 @@ impl Zab {
                     .then(|| "it is not in sync with a leader".to_owned()),
             }),
             role: role.to_owned(),
+            blocker: server.blocker().map(|reason| BlockerPage {
+                reason: reason.to_owned(),
+                ..BlockerPage::default()
+            }),
             serving: server.leader.is_some(),
             history: if disk.is_whole { "whole" } else { "lost" }.to_owned(),
             leader: server.leader.map(|key| key % OLD_BASE),

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use quorate_admin::status::BlockerPage;
+
 use super::{Entry, Zab};
-use crate::ensemble::membership::{EPOCH_LEAP, Membership};
+use crate::ensemble::membership::Membership;
 use crate::members::ConfigVersion;
 
 impl Zab {
@@ -24,6 +26,9 @@ impl Zab {
             if self.servers[&id].launch.compares_configs {
                 self.learn_config(id);
             }
+            if !self.admit(id) {
+                continue;
+            }
             // The election comes first, which is the worst case: a server may find its peers before the leader.
             if self.leader_of(id).is_none() {
                 self.elect(id);
@@ -35,28 +40,32 @@ impl Zab {
                         .into_iter()
                         .find(|leader| self.may_follow(id, *leader))
                 };
-                if let Some(leader) = server.leader.or_else(found) {
-                    self.follow(id, leader);
+                match server.leader.or_else(found) {
+                    Some(leader) if self.conflicts_with(id, leader) => {
+                        self.block(id, Some(BlockerPage::CONFLICT));
+                    }
+                    Some(leader) => self.follow(id, leader),
+                    None => {}
                 }
             }
         }
         self.note_returns();
     }
 
-    /// A server without a leader learns the newest config of its peers. Any server fences itself after a promotion.
+    /// A server without a leader learns the newest config of its peers. A fork that serves fences any server.
     fn learn_config(&mut self, id: u8) {
         let own = &self.servers[&id].disk.config;
         let is_news = |config: &Membership| {
             !config.voters.is_empty() && (own.voters.is_empty() || config.version > own.version)
         };
-        let peers = self.servers.iter();
-        let peers =
-            peers.filter(|(key, peer)| is_news(&peer.disk.config) && self.are_connected(id, **key));
-        let configs = peers.map(|(_, peer)| &peer.disk.config);
+        let peers = self.peers(id).filter(|peer| self.may_adopt(id, peer));
+        let configs = peers
+            .map(|peer| &peer.disk.config)
+            .filter(|config| is_news(config));
         let Some(newest) = configs.max_by_key(|config| config.version).cloned() else {
             return;
         };
-        if is_promotion(own, &newest) {
+        if !own.voters.is_empty() && self.side_of(own) != self.side_of(&newest) {
             self.restart(id);
         }
         if self.leader_of(id).is_none() {
@@ -66,7 +75,9 @@ impl Zab {
 
     fn may_follow(&self, id: u8, leader: u8) -> bool {
         let [own, of_leader] = [id, leader].map(|id| &self.servers[&id].disk.config);
-        self.are_connected(id, leader) && !own.voters.is_empty() && !is_promotion(of_leader, own)
+        self.are_connected(id, leader)
+            && !own.voters.is_empty()
+            && self.side_of(own) <= self.side_of(of_leader)
     }
 
     fn follow(&mut self, id: u8, leader: u8) {
@@ -80,6 +91,7 @@ impl Zab {
             (of_leader.log, of_leader.epoch, of_leader.registry);
         (disk.is_whole, disk.has_backup, disk.proposed) = (true, false, None);
         server.leader = Some(leader);
+        self.block(id, None);
     }
 
     /// Makes `id` the leader if a quorum of its committed and of its proposed config supports it.
@@ -94,6 +106,7 @@ impl Zab {
         let supports = |key: &u8| {
             let other = &self.servers[key];
             self.are_connected(id, *key)
+                && other.takes_part()
                 && other.leader.is_none()
                 && other.disk.is_whole
                 && other.disk.history() <= disk.history()
@@ -203,9 +216,4 @@ impl Zab {
         self.drop_broken_links();
         is_committed
     }
-}
-
-/// Whether a forced recovery lies between the two configs.
-fn is_promotion(old: &Membership, new: &Membership) -> bool {
-    !old.voters.is_empty() && new.version.epoch() > old.version.epoch() + EPOCH_LEAP / 2
 }

@@ -31,11 +31,14 @@ pub(in crate::ensemble::plan) fn history_conflict(
     let pods: Vec<String> = refusing(observed)
         .map(|server| server.pod.clone())
         .collect();
-    let command = accept_loss_command(ensemble, pods.first()?);
+    if pods.is_empty() {
+        return None;
+    }
+    let target = format!("{} -n {}", ensemble.name, ensemble.namespace);
     let message = format!(
-        "the leader lacks committed writes, and is refused by the servers that have them: {}. Do not delete these pods \
-         or their volumes. To keep the writes, see the runbook ZkMemberBlocked; to give them up, run for each pod: \
-         {command}",
+        "the leader lacks writes, and is refused by the servers that have them: {}. Do not delete these pods or their \
+         volumes. To save the writes, run kubectl quorate export-diff {target}; to give them up, run kubectl quorate \
+         accept-loss {target}; see the runbook ZkMemberBlocked",
         join_truncated(pods)
     );
     Some(Condition::new(DEGRADED, True, "HistoryConflict", message))

@@ -9,7 +9,6 @@ use quorate_crd::{MemberState, condition_type};
 use super::{ConditionInputs, join_truncated};
 use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::observe::{Fault, ServerPod};
-use crate::ensemble::plan::custody::refuses_leader;
 use crate::ensemble::plan::{START_GRACE_S, member_state, seconds_since};
 use crate::ensemble::validate::{RESTORE_CONTAINER, SERVER_CONTAINER};
 
@@ -24,16 +23,13 @@ pub(in crate::ensemble) fn is_unhealthy(server: &ServerPod, now: Timestamp) -> b
         || is_unready_too_long(server, now)
 }
 
-fn is_duplicate(server: &ServerPod) -> bool {
-    let blocker = server.report.as_ref().and_then(|r| r.blocker.as_ref());
-    blocker.is_some_and(|blocker| blocker.reason == BlockerPage::DUPLICATE_ID)
-}
-
 /// Describes a missing or unhealthy server. Returns `None` for a healthy one.
 fn describe_unhealthy(pod: &str, server: Option<&ServerPod>, now: Timestamp) -> Option<String> {
     if server.is_some_and(|server| !is_unhealthy(server, now)) {
         return None;
     }
+    let report = server.and_then(|server| server.report.as_ref());
+    let is_blocked_by = |reason| report.is_some_and(|report| report.is_blocked_by(reason));
     let what = match member_state(server) {
         MemberState::Serving => "serves clients, but its pod is not ready",
         _ if server.is_some_and(|server| server.terminating) => "is stopping",
@@ -41,8 +37,14 @@ fn describe_unhealthy(pod: &str, server: Option<&ServerPod>, now: Timestamp) -> 
         MemberState::Pending => "is not running yet",
         MemberState::Crashing => "crashes",
         MemberState::Unreachable => "does not answer",
-        MemberState::Joining if server.is_some_and(refuses_leader) => "refuses the leader",
-        MemberState::Joining if server.is_some_and(is_duplicate) => {
+        MemberState::Joining if is_blocked_by(BlockerPage::CONFLICT) => "refuses the leader",
+        MemberState::Joining if is_blocked_by(BlockerPage::YIELDED) => {
+            "has yielded to another side"
+        }
+        MemberState::Joining if is_blocked_by(BlockerPage::AWAITING_SITE) => {
+            "waits for another site"
+        }
+        MemberState::Joining if is_blocked_by(BlockerPage::DUPLICATE_ID) => {
             "is refused because another running server has its id"
         }
         MemberState::Joining => "is looking for a leader or synchronizing",

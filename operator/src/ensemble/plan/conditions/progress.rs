@@ -21,6 +21,9 @@ impl ConditionInputs<'_> {
         if let Some(step) = step {
             return condition(ConditionStatus::True, step.reason(), step.text());
         }
+        if let Some(standstill) = self.standstill(condition_type::PROGRESSING) {
+            return standstill;
+        }
         if let Some(lost) = self.data_lost() {
             return condition(ConditionStatus::False, DATA_LOST, lost);
         }

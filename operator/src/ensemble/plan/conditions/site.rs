@@ -11,6 +11,10 @@ use crate::ensemble::plan::site::describe_state;
 use crate::ensemble::plan::vote_policy::Blocker;
 use crate::ensemble::plan::{PROGRESS_DEADLINE_S, Wait, serves};
 
+fn degraded(Blocker { reason, message }: &Blocker) -> Condition {
+    Condition::new(condition_type::DEGRADED, True, reason, message)
+}
+
 impl ConditionInputs<'_> {
     /// Returns the two conditions of a site; none without `spec.site`.
     pub(super) fn site_conditions(&self) -> Vec<Condition> {
@@ -137,13 +141,21 @@ impl ConditionInputs<'_> {
 
     /// Returns a true `Degraded` condition if the site has a conflict with another one, or is fenced.
     pub(super) fn site_fault(&self) -> Option<Condition> {
-        let Blocker { reason, message } = self.site?.fault.as_ref()?;
-        Some(Condition::new(
-            condition_type::DEGRADED,
-            True,
-            reason,
-            message,
+        Some(degraded(self.site?.fault.as_ref()?))
+    }
+
+    /// Returns a true `Degraded` condition if two sides of a fork serve clients, or this site gives way to another one.
+    pub(super) fn fork_fault(&self) -> Option<Condition> {
+        let site = self.site?;
+        Some(degraded(
+            site.split_brain.as_ref().or(site.standstill.as_ref())?,
         ))
+    }
+
+    /// Returns a false condition `kind` if the site has no leader because of another side of a fork.
+    pub(super) fn standstill(&self, kind: &'static str) -> Option<Condition> {
+        let Blocker { reason, message } = self.site?.standstill.as_ref()?;
+        (self.quorum.leader.is_none()).then(|| Condition::new(kind, False, reason, message))
     }
 
     /// Returns a true `Degraded` condition if a voter elsewhere is not in sync. A restart under the lease is expected,

@@ -8,7 +8,9 @@ use quorate_crd::condition_type::{
 use super::*;
 use crate::ensemble::plan::tests::{condition, without_data};
 use crate::ensemble::plan::{Plan, Step, plan};
-use crate::fixtures::{healthy, now, seconds_ago, valid, valid_with_observers, volume, voter};
+use crate::fixtures::{
+    healthy, now, seconds_ago, valid, valid_with_backup, valid_with_observers, volume, voter,
+};
 use crate::members::{ConfigVersion, ReportedHistory, ReportedRole};
 
 fn report(observed: &mut Observed, id: u8) -> &mut MemberReport {
@@ -49,7 +51,10 @@ fn a_refusing_voter_is_reported_and_stops_the_rollout_of_the_others() {
     let three = valid(3);
     let plan = plan(&three, &in_conflict(&three, 2).outdated(&[1, 3]), now());
     assert_eq!(plan.step, None);
-    check(&plan, DEGRADED, "HistoryConflict", ACCEPT);
+    for command in ["export-diff", "accept-loss"] {
+        let command = format!("kubectl quorate {command} demo -n default");
+        check(&plan, DEGRADED, "HistoryConflict", &command);
+    }
     check(&plan, READY, "VotersNotServing", "demo-voter-1 refuses");
     check(&plan, DISRUPTION_SAFE, "NoVoterMayLeave", "demo-voter-1");
 }
@@ -128,6 +133,43 @@ fn a_refusing_observer_keeps_its_pod_and_its_stateful_set() {
     check(&plan, DEGRADED, "HistoryConflict", &pod);
     assert!(condition(&plan, PROGRESSING).message.contains(&pod));
     assert_eq!(protected_sets(&observed), [set.as_str()].into());
+    let step = super::super::plan(&ensemble, &observed.outdated(&[2]), now()).step;
+    assert!(
+        matches!(step, Some(Step::Restart { server_id: 2, .. })),
+        "{step:?}"
+    );
+}
+
+#[test]
+fn a_refusing_backup_server_keeps_its_pod() {
+    let ensemble = valid_with_backup();
+    let mut observed = healthy(&ensemble, 1);
+    let report = observed.voters[&2].report.clone();
+    let backup = observed.backup.pod.as_mut().unwrap();
+    (backup.revision, backup.report) = (Some("old".into()), report);
+    refuse(backup);
+    assert_eq!(plan(&ensemble, &observed, now()).step, None);
+}
+
+#[test]
+fn a_refusing_server_does_not_keep_the_next_one_from_its_vote() {
+    let three = valid(3);
+    let mut observed = in_conflict(&three, 2);
+    for id in 1..=3 {
+        let config = &mut report(&mut observed, id).config;
+        (config.version, config.voters) = (ConfigVersion(7), [1].into());
+    }
+    let step = plan(&three, &observed, now()).step;
+    assert!(
+        matches!(step, Some(Step::AddVoter { server_id: 3, .. })),
+        "{step:?}"
+    );
+    let without_3 = ValidatedEnsemble {
+        replicas: 2,
+        ..three
+    };
+    let plan = plan(&without_3, &observed, now());
+    check(&plan, PROGRESSING, "ScalingUp", "demo-voter-1 refuses");
 }
 
 /// Plans for three voters without a leader, of which `incomplete` have `history` and `absent` are down.

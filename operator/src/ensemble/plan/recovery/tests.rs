@@ -5,7 +5,7 @@ use quorate_crd::condition_type::QUORUM_AVAILABLE;
 use super::*;
 use crate::ensemble::plan::Plan;
 use crate::ensemble::plan::tests::{condition, without_data};
-use crate::fixtures::{healthy, now, valid};
+use crate::fixtures::{healthy, now, valid, valid_with_observers};
 
 const FROM_2: &str = "from=demo-voter-1 zxid=0x100000005 at=1";
 
@@ -69,7 +69,12 @@ fn the_survivor_gets_the_only_vote_and_is_restarted_once_that_is_on_record() {
     let first = planned(&ensemble, &lost());
     assert_eq!(first.step, None, "it is on record first");
     assert_eq!(first.members.voters, [2].into());
-    assert_eq!(first.members.version.0, 0x1_0001_0000_0000);
+    assert!(
+        first
+            .members
+            .version
+            .is_forked_since(ConfigVersion(1 << 32))
+    );
     assert_eq!(first.voter_replicas, 3, "the others keep their pods");
     let record = first.recovery.clone().unwrap();
     assert_eq!(record.from.as_deref(), Some("demo-voter-1"));
@@ -157,8 +162,8 @@ fn it_is_for_what_the_person_has_seen() {
         ("from=demo-voter-1 zxid=0x100000004 at=1", "is 0x100000005"),
         ("from=demo-voter-0 zxid=0x0 at=1", "is empty or damaged"),
         (
-            "from=demo-voter-7 zxid=0x0 at=1",
-            "the voters are demo-voter-0",
+            "from=other-voter-0 zxid=0x0 at=1",
+            "is not a server of this ZkEnsemble",
         ),
         (
             "from=demo-voter-1 zxid=0x100000005 abandon=demo-voter-0 at=1",
@@ -235,8 +240,49 @@ fn who_asks_again_does_not_stop_the_recovery() {
 }
 
 #[test]
-fn the_leap_is_the_one_that_servers_know() {
-    assert_eq!(EPOCH_LEAP, u64::from(zk_wire::Epoch::RECOVERY_GAP));
+fn the_epoch_depends_on_the_object_and_the_request_only() {
+    let version = |ensemble: &ValidatedEnsemble| planned(ensemble, &lost()).members.version;
+    let mut other_object = asking(FROM_2);
+    other_object.owner.uid = "another".to_owned();
+    let other_request = asking(&FROM_2.replace("at=1", "at=2"));
+    let versions = [asking(FROM_2), asking(FROM_2), other_object, other_request];
+    assert_eq!(BTreeSet::from_iter(versions.iter().map(version)).len(), 3);
+}
+
+#[test]
+fn an_observer_that_has_more_must_be_abandoned_at_its_zxid() {
+    let ensemble = valid_with_observers(3);
+    let mut observed = lost();
+    observed.observers = healthy(&ensemble, 1).observers;
+    let group = observed.observers.values_mut().next().unwrap();
+    let observer = group.pods.values_mut().next().unwrap();
+    observer.report.as_mut().unwrap().zxid_logged = "0x100000009".to_owned();
+    let pod = observer.pod.clone();
+    for unseen in [pod.clone(), format!("{pod}@0x100000008")] {
+        let said = refused(&format!("{FROM_2} abandon={unseen}"), &observed);
+        assert!(
+            said.ends_with(&format!("--abandon {pod}@0x100000009")),
+            "{said}"
+        );
+    }
+    let seen = asking(&format!("{FROM_2} abandon={pod}@0x100000009"));
+    assert_eq!(planned(&seen, &observed).members.voters, [2].into());
+}
+
+#[test]
+fn a_server_without_a_vote_can_be_the_survivor() {
+    let mut observed = lost();
+    let mut spare = observed.voters[&2].clone();
+    spare.pod = "demo-voter-3".to_owned();
+    let report = spare.report.as_mut().unwrap();
+    (report.server_id, report.zxid_logged) = (4, "0x100000009".to_owned());
+    observed.voters.insert(4, spare);
+    assert!(refused(FROM_2, &observed).contains("demo-voter-3 has more"));
+    let plan = planned(
+        &asking("from=demo-voter-3 zxid=0x100000009 at=1"),
+        &observed,
+    );
+    assert_eq!(plan.members.voters, [4].into());
 }
 
 #[test]
@@ -259,9 +305,12 @@ fn a_survivor_that_has_the_new_members_is_not_restarted_again() {
 
 #[test]
 fn no_recovery_leaps_beyond_the_last_epoch() {
-    for (epoch, is_refused) in [(EPOCH_MAX - 1, false), (EPOCH_MAX, true)] {
+    for (epoch, is_refused) in [
+        ((1 << 31) - (5 << 16), false),
+        ((1 << 31) - (1 << 16), true),
+    ] {
         let mut observed = lost();
-        observed.voter_mut(2).report.as_mut().unwrap().epoch = epoch.try_into().unwrap();
+        observed.voter_mut(2).report.as_mut().unwrap().epoch = epoch;
         let record = planned(&asking(FROM_2), &observed).recovery.unwrap();
         assert_eq!(record.refused.is_some(), is_refused, "{record:?}");
     }

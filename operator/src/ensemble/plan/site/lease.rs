@@ -10,7 +10,8 @@
 
 use std::net::IpAddr;
 
-use quorate_admin::site::{Lease, LeasedStep, Registry, RegistryWrite};
+use quorate_admin::site::{Lease, LeasedStep, Registry, RegistryWrite, Tombstone};
+use quorate_crd::SITE_ID_COUNT;
 
 use super::SiteView;
 use crate::ensemble::observe::ServerPod;
@@ -171,11 +172,28 @@ impl SiteView<'_> {
         {
             if site.ids.is_disjoint(&self.quorum.members.voters) && self.live_server(site).is_none()
             {
-                registry.sites.remove(&site.name);
-                registry.lease.take_if(|lease| lease.site == site.name);
+                self.remove_record(&mut registry, &site.name);
             }
         }
         registry
+    }
+
+    /// Replaces the record of the site `name` with a tombstone, and ends its lease.
+    fn remove_record(&self, registry: &mut Registry, name: &str) {
+        registry.lease.take_if(|lease| lease.site == name);
+        let record = registry.sites.remove(name);
+        let Some((record, found)) = record.zip(self.observed.site.registry.as_ref()) else {
+            return;
+        };
+        // The whole range, because a site that was cut off may have added servers.
+        let servers = record.first_id..record.first_id.saturating_add(SITE_ID_COUNT - 1);
+        registry.removed.push(Tombstone {
+            site: name.to_owned(),
+            servers: servers.collect(),
+            version: found.version,
+        });
+        let excess = registry.removed.len().saturating_sub(Tombstone::COUNT_MAX);
+        registry.removed.drain(..excess);
     }
 
     /// Returns the write that makes the registry `desired`, if one is needed and possible.

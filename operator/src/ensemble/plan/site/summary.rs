@@ -100,10 +100,10 @@ impl SiteView<'_> {
         };
         let has_other_leader = quorum.leader.is_some() && !follows_leader(observed, quorum, id);
         if !report.serving || has_other_leader {
-            return (
-                SiteServerState::NotServing,
-                report.peer_failure.as_deref().map(printable),
-            );
+            let blocker = report.blocker.as_ref();
+            let blocker = blocker.map(|blocker| format!("it has the blocker {}", blocker.reason));
+            let why = blocker.as_ref().or(report.peer_failure.as_ref());
+            return (SiteServerState::NotServing, why.map(|why| printable(why)));
         }
         match is_lagging(observed, quorum, id) {
             true => (SiteServerState::Lagging, None),

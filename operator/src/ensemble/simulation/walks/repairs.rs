@@ -1,6 +1,6 @@
 //! The end of a walk: the user takes back the mistakes, follows the remedies that the status names, and waits.
 
-use quorate_crd::recovery_request::{RECOVER_ANNOTATION, Request};
+use quorate_crd::recovery_request::{RECOVER_ANNOTATION, Request, abandoned_at};
 use quorate_crd::{CLONE_ANNOTATION, RESTARTED_AT_ANNOTATION};
 use serde_json::{Value, json};
 
@@ -20,7 +20,8 @@ const ROUNDS_MAX: u32 = 100;
 /// Number of rounds without any action of the operator after which the user gives up.
 const PATIENCE: u32 = 12;
 
-/// Asks to continue from the voter with the newest history, and abandons only voters that have no data.
+/// Asks to continue from the voter with the newest history, and abandons only voters that have no data,
+/// and servers without a vote that have more.
 pub(super) fn request_recovery(walk: &mut Walk) {
     let request = walk.world.with(|cluster, zab| {
         let with_data = zab.voters_with_data();
@@ -30,10 +31,19 @@ pub(super) fn request_recovery(walk: &mut Walk) {
         let voters = zab.config().voters.into_iter();
         let abandoned =
             voters.filter(|id| cluster.report(zab, *id).is_none() && !with_data.contains(id));
+        let newer = cluster.pods.iter().filter_map(|(name, pod)| {
+            cluster.report(zab, pod.server_id)?;
+            let disk = &zab.servers[&pod.server_id].disk;
+            let is_newer = disk.is_whole && disk.history() > zab.servers[best].disk.history();
+            is_newer.then(|| abandoned_at(name, disk.zxid()))
+        });
         Some(Request {
             from: cluster.pod_of(*best),
             zxid: zab.servers[best].disk.zxid(),
-            abandoned: abandoned.map(|id| cluster.pod_of(id)).collect(),
+            abandoned: abandoned
+                .map(|id| cluster.pod_of(id))
+                .chain(newer)
+                .collect(),
             at: clock().as_second().to_string(),
         })
     });
@@ -167,7 +177,7 @@ impl Walk {
         }
         match self.degraded_reason().as_str() {
             "VolumesUnclear" if is_stalled => self.world.with(identify_volumes),
-
+            "HistoryConflict" => self.world.zab().accept_losses(),
             "VolumesCopied" => self.request_clone(),
             "VolumesDeleted" if is_stalled => {
                 let replicas = self.site().manifest.voters.replicas.max(3);

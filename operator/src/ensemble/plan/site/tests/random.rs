@@ -1,5 +1,5 @@
 //! Seeded runs with two to four sites. Operators act on stale views and crash at any point, sites are cut off, lost and
-//! recreated, servers and nodes fail, and users change the specs and force promotions.
+//! recreated, servers and nodes fail, and users change the specs, force promotions and abandon them.
 //!
 //! The invariants:
 //!
@@ -41,7 +41,7 @@ enum Theme {
     Apache,
     /// Sites are lost, and then recreated or removed.
     Losses,
-    /// A site is promoted by force.
+    /// A site is promoted by force, and may then be created again on its volumes.
     Promotion,
 }
 
@@ -228,6 +228,10 @@ fn disturb_theme(world: &mut Harness, theme: Theme, index: usize) {
                 .extend((!is_recreated).then_some(name));
         }
         Theme::Promotion if !world.zab().is_forced && index == 1 => promote(world),
+        Theme::Promotion if index == 1 && world.zab().side(9) > 0 => {
+            let role = any_role(&mut world.dice);
+            world.recreate(1, role);
+        }
         Theme::Hosts | Theme::Losses | Theme::Promotion => {}
     }
 }
@@ -257,6 +261,28 @@ fn promote(world: &mut Harness) {
     world.sites[1].spec().role = SiteRole::Voter;
 }
 
+/// Follows the remedies for the states after a fork. If the old side serves, the user keeps it and rebuilds every site
+/// of the promoted one.
+fn resolve_fork(world: &mut Harness, roles: &mut [SiteRole]) {
+    let has = |reason| world.sites.iter().any(|s| s.degraded_reason() == reason);
+    let (has_conflict, has_yielded) = (has("HistoryConflict"), has("Yielded"));
+    let is_stopped = world.sites[1].degraded_reason() == "VolumesPromoted";
+    let old_side_serves = world.with(|_, zab| zab.leaders().iter().any(|id| zab.side(*id) == 0));
+    if has_conflict {
+        world.zab().accept_losses();
+    }
+    if has_yielded || (is_stopped && old_side_serves) {
+        for index in 0..world.sites.len() {
+            let mut ids = world.sites[index].ensemble().own_ids();
+            if index == 1 || ids.any(|id| world.zab().side(id) > 0) {
+                world.rebuild(index);
+            }
+        }
+    } else if is_stopped {
+        roles[1] = SiteRole::Voter;
+    }
+}
+
 /// Ends all faults, gives the first site three votes so that all others can give up theirs, and checks the end state.
 fn finish(world: &mut Harness, theme: Theme) -> Result<(), String> {
     heal(world);
@@ -265,12 +291,13 @@ fn finish(world: &mut Harness, theme: Theme) -> Result<(), String> {
     }
     world.sites[0].manifest.voters.replicas = 3;
     world.sites[0].spec().role = SiteRole::Voter;
-    let roles: Vec<SiteRole> = world
+    let mut roles: Vec<SiteRole> = world
         .sites
         .iter_mut()
         .map(|site| site.spec().role)
         .collect();
     world.converge(|world| {
+        resolve_fork(world, &mut roles);
         for (site, role) in world.sites.iter_mut().zip(&roles) {
             let is_fenced = site.world.cluster().ensemble()["status"]["site"]["fenced"] == true;
             site.spec().role = if is_fenced { SiteRole::Standby } else { *role };

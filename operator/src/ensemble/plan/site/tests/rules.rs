@@ -21,7 +21,7 @@ use crate::ensemble::plan::{Plan, Step, plan};
 use crate::ensemble::simulation::harness::Harness;
 use crate::ensemble::status::compose;
 
-const DYNAMIC: Kind = Kind::Apache {
+pub(super) const DYNAMIC: Kind = Kind::Apache {
     is_dynamic: true,
     shows_config: true,
 };
@@ -511,7 +511,7 @@ fn static_members_are_converted_one_by_one_before_any_vote_moves() {
 }
 
 /// Asks for the promotion of the second site from `from`, and returns the refusal.
-fn promote(world: &mut Harness, from: &str, abandon: &str) -> Option<String> {
+pub(super) fn promote(world: &mut Harness, from: &str, abandon: &str) -> Option<String> {
     let zxid = world.zab().report(9).unwrap().zxid_logged;
     let request = format!(
         "from={from} zxid={zxid} {abandon} at={}",
@@ -533,7 +533,7 @@ fn a_promotion_is_unsupported_while_a_quorum_serves_or_could_return() {
             "abandon=server.1",
             "--abandon server.2 --abandon server.3",
         ),
-        (cut, "demo-voter-0", all, "not a server of this site"),
+        (cut, "demo-voter-0", all, "not a server of this ZkEnsemble"),
         (
             cut,
             "demo-voter-8",
@@ -572,6 +572,8 @@ fn a_forced_promotion_fences_the_old_primary_until_it_has_been_a_standby() {
     assert_eq!(world.voters(), [9, 10, 11]);
     world.zab().isolated.clear();
     world.rounds(20);
+    world.zab().accept_losses();
+    world.rounds(10);
     let plan = world.look(0);
     check(
         &plan,

@@ -72,6 +72,10 @@ impl Site {
             .count()
     }
 
+    pub(super) fn degraded_reason(&self) -> String {
+        text(self.world.cluster().condition("Degraded"), "/reason").to_owned()
+    }
+
     pub(super) fn fail_node(&self, id: u8) {
         self.world.with(|cluster, zab| cluster.fail_node(zab, id));
     }
@@ -206,6 +210,30 @@ impl Harness {
         if let Err(why) = self.converge(|_| {}) {
             panic!("{}", self.explain(&why));
         }
+    }
+
+    /// Deletes a site's `ZkEnsemble` with its pods, and creates it again with `role` on the retained volumes.
+    pub(super) fn recreate(&mut self, index: usize, role: SiteRole) {
+        self.record(format!("site {index} is created again as {role:?}"));
+        let site = &mut self.sites[index];
+        site.kill_operator();
+        site.world.with(|cluster, zab| {
+            cluster.delete_as_user("zkensembles", &cluster.name.clone(), "Background");
+            for pod in cluster.store.list("pods") {
+                cluster.lose_pod(zab, pod.name());
+            }
+            (0..2).for_each(|_| cluster.collect_garbage(zab, 100));
+        });
+        site.spec().role = role;
+        site.apply();
+    }
+
+    /// Deletes a site with its volumes, and creates it again as a standby.
+    pub(super) fn rebuild(&mut self, index: usize) {
+        self.record(format!("site {index} is rebuilt"));
+        self.sites[index].spec().role = SiteRole::Standby;
+        self.lose(index);
+        self.sites[index].is_lost = false;
     }
 
     /// Destroys a site with its volumes and its operator. Only a new `ZkEnsemble` and its Secret remain.

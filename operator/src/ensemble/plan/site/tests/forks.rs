@@ -1,0 +1,258 @@
+//! Tests of the states after a forced promotion: abandoned promotions, removed sites, returning servers and two leaders.
+
+use quorate_admin::site::Tombstone;
+use quorate_crd::SiteRole::{Standby, Voter};
+use quorate_crd::condition_type::{DEGRADED, PROGRESSING, QUORUM_AVAILABLE, READY};
+use quorate_crd::recovery_request::RECOVER_ANNOTATION;
+
+use super::rules::{DYNAMIC, check, plan_with, promote};
+use super::world::MACHINES;
+use crate::ensemble::observe::Observed;
+use crate::ensemble::plan::sides::is_of_later_side;
+use crate::ensemble::simulation::harness::Harness;
+use crate::members::{ConfigVersion, ReportedRole};
+
+/// Cuts off the second site and promotes it, abandoning `abandon`.
+fn promote_apart(world: &mut Harness, abandon: &str) {
+    world.zab().isolate(1);
+    world.sites[1].spec().role = Voter;
+    assert_eq!(promote(world, "demo-voter-8", abandon), None);
+    world.rounds(20);
+}
+
+/// Returns a primary whose standby was promoted, and has been created again on its volumes with `role`.
+fn after_drill(role: quorate_crd::SiteRole) -> Harness {
+    let mut world = Harness::founded(&[(Voter, 1), (Standby, 1)]);
+    promote_apart(&mut world, "abandon=server.1");
+    world.recreate(1, role);
+    world.zab().isolated.clear();
+    world.rounds(20);
+    let primary = world.look(0);
+    check(&primary, READY, "True Converged", "");
+    assert_eq!(primary.members.voters, [1].into());
+    world
+}
+
+#[test]
+fn a_standby_does_not_start_on_promoted_volumes_and_can_be_rebuilt() {
+    let mut world = after_drill(Standby);
+    assert_eq!(world.sites[1].degraded_reason(), "VolumesPromoted");
+    assert!(world.sites[1].pods().is_empty());
+    world.rebuild(1);
+    world.settle();
+    assert_eq!(world.zab().leader_of(9), Some(1));
+}
+
+#[test]
+fn a_site_that_has_yielded_takes_no_step_until_it_is_recovered() {
+    let mut world = after_drill(Voter);
+    world.sites[1].template += 1;
+    world.rounds(10);
+    assert_eq!(world.sites[1].updated_pods(), 0);
+    let plan = world.look(1);
+    check(&plan, DEGRADED, "True Yielded", "recover demo -n default");
+    check(&plan, QUORUM_AVAILABLE, "False Yielded", "with its volumes");
+    check(&plan, PROGRESSING, "False Yielded", "");
+    let refusal = promote(&mut world, "demo-voter-8", "").unwrap();
+    assert!(refusal.contains("serves clients"), "{refusal}");
+
+    world.sites[0].fail_node(1);
+    world.pass(3);
+    assert_eq!(
+        promote(&mut world, "demo-voter-8", "abandon=server.1"),
+        None
+    );
+    world.rounds(20);
+    check(&world.look(1), READY, "True Converged", "");
+}
+
+/// Gives the surveyed server 9 a forced config in which it is the only voter.
+fn force_9(observed: &mut Observed, serving: bool) {
+    let report = observed
+        .site
+        .remote
+        .get_mut(&9)
+        .unwrap()
+        .report
+        .as_mut()
+        .unwrap();
+    let version = ConfigVersion::forked(1, "drill").unwrap();
+    (report.config.version, report.config.voters) = (version, [9].into());
+    (report.serving, report.leader) = (serving, serving.then_some(9));
+    if serving {
+        (report.role, report.epoch) = (ReportedRole::Leader, version.epoch().try_into().unwrap());
+    }
+}
+
+#[test]
+fn another_side_is_followed_only_if_it_serves_this_one_does_not_and_it_was_not_removed() {
+    let mut world = Harness::founded(&[(Voter, 1), (Standby, 1)]);
+    for (other_serves, own_serves, is_removed, has_returned, is_followed) in [
+        (true, false, false, false, true),
+        (false, false, false, false, false),
+        (true, true, false, false, false),
+        (true, false, true, false, false),
+        (true, false, true, true, true),
+    ] {
+        let plan = plan_with(&mut world, 0, |observed| {
+            force_9(observed, other_serves);
+            observed.voter_mut(1).report.as_mut().unwrap().serving = own_serves;
+            let registry = &mut observed.site.registry.as_mut().unwrap().registry;
+            registry
+                .sites
+                .retain(|name, _| name == "a" || !is_removed || has_returned);
+            registry.removed.extend(is_removed.then(|| Tombstone {
+                servers: vec![9],
+                ..Tombstone::default()
+            }));
+        });
+        let found = (
+            plan.members.voters.contains(&9),
+            plan.site.unwrap().status.fenced,
+        );
+        assert_eq!(
+            found,
+            (is_followed, is_followed),
+            "{other_serves} {own_serves} {is_removed}"
+        );
+    }
+}
+
+#[test]
+fn the_nearest_fork_of_the_same_state_is_another_side() {
+    let at = |epoch: u64| ConfigVersion(epoch << 32);
+    assert!(is_of_later_side(at(0x1_0041), at(0x1_0001)));
+    assert!(!is_of_later_side(at(0x1_0004), at(0x1_0001)));
+    assert!(!is_of_later_side(at(0x41), at(1)));
+}
+
+#[test]
+fn a_removed_site_leaves_a_tombstone_and_its_promotion_has_no_effect() {
+    let mut world = Harness::founded(&[(Voter, 1), (Standby, 1)]);
+    promote_apart(&mut world, "abandon=server.1");
+    let version = world.zab().registry(1).unwrap().version;
+    world.sites[0].spec().removed_sites.push("b".to_owned());
+    world.rounds(5);
+    let tombstone = Tombstone {
+        site: "b".to_owned(),
+        servers: (9..=15).collect(),
+        version,
+    };
+    assert_eq!(
+        world.zab().registry(1).unwrap().registry.removed,
+        [tombstone]
+    );
+    world.zab().isolated.clear();
+    world.rounds(10);
+    check(&world.look(0), READY, "True Converged", "");
+    assert_eq!(world.sites[1].degraded_reason(), "Yielded");
+}
+
+#[test]
+fn the_oldest_tombstone_makes_room() {
+    let mut world = Harness::founded(&[(Voter, 1), (Standby, 1)]);
+    world.zab().isolate(1);
+    world.sites[0].spec().removed_sites.push("b".to_owned());
+    let plan = plan_with(&mut world, 0, |observed| {
+        let registry = &mut observed.site.registry.as_mut().unwrap().registry;
+        registry.removed = vec![Tombstone::default(); Tombstone::COUNT_MAX];
+    });
+    let removed = plan.site.unwrap().upkeep.unwrap().write.registry.removed;
+    assert_eq!(
+        (removed.len(), &*removed.last().unwrap().site),
+        (Tombstone::COUNT_MAX, "b")
+    );
+}
+
+#[test]
+fn a_promotion_is_refused_while_another_standby_has_more() {
+    let mut world = Harness::founded(&[(Voter, 1), (Standby, 1), (Standby, 1)]);
+    world.zab().isolate(1);
+    assert!(world.zab().write());
+    world.sites[0].fail_node(1);
+    world.zab().isolated.clear();
+    let refusal = promote(&mut world, "demo-voter-8", "abandon=server.1").unwrap();
+    let entry = format!("server.17@{}", world.zab().report(17).unwrap().zxid_logged);
+    assert!(
+        refusal.ends_with(&format!("--abandon {entry}")),
+        "{refusal}"
+    );
+    let abandon = format!("abandon=server.1,{entry}");
+    assert_eq!(promote(&mut world, "demo-voter-8", &abandon), None);
+    world.rounds(20);
+    assert_eq!(world.sites[2].degraded_reason(), "HistoryConflict");
+}
+
+#[test]
+fn a_returning_primary_keeps_its_pods_and_its_writes_until_a_person_decides() {
+    let mut world = Harness::founded(&[(Voter, 3), (Standby, 1)]);
+    promote_apart(&mut world, "abandon=server.1,server.2,server.3");
+    assert!(world.zab().write());
+    let (pods, zxid) = world.with(|cluster, zab| {
+        (
+            Vec::from_iter(cluster.pods.values().map(|pod| pod.uid.clone())),
+            zab.servers[&1].disk.zxid(),
+        )
+    });
+    world.zab().isolated.clear();
+    world.sites[0].spec().role = Standby;
+    world.rounds(30);
+    world.with(|cluster, zab| {
+        assert!(cluster.pods.values().map(|pod| &pod.uid).eq(&pods));
+        assert_eq!(zab.servers[&1].disk.zxid(), zxid);
+    });
+    check(
+        &world.look(0),
+        DEGRADED,
+        "True HistoryConflict",
+        "export-diff",
+    );
+    check(&world.look(1), DEGRADED, "False AsExpected", "");
+    world.zab().accept_losses();
+    world.settle();
+}
+
+#[test]
+fn a_server_that_refuses_the_leader_is_not_restarted_for_its_old_config() {
+    let mut world = Harness::founded(&[(Voter, 1), (Standby, 2)]);
+    promote_apart(&mut world, "abandon=server.1");
+    for (blocker, is_restarted) in [("conflict", false), ("", true)] {
+        let plan = plan_with(&mut world, 1, |observed| {
+            let report = observed.voter_mut(10).report.as_mut().unwrap();
+            (report.serving, report.leader, report.config.version) =
+                (false, None, ConfigVersion(1));
+            report.blocker.get_or_insert_default().reason = blocker.to_owned();
+        });
+        assert_eq!(plan.step.is_some(), is_restarted, "{:?}", plan.step);
+    }
+}
+
+#[test]
+fn a_primary_that_waits_for_a_fork_says_so_and_keeps_its_membership() {
+    let mut world = Harness::founded(&[(Voter, 1), (Standby, 1)]);
+    let plan = plan_with(&mut world, 0, |observed| {
+        force_9(observed, false);
+        let report = observed.voter_mut(1).report.as_mut().unwrap();
+        report.serving = false;
+        report.blocker.get_or_insert_default().reason = "awaiting-site".to_owned();
+    });
+    check(&plan, READY, "False AwaitingSite", "demo-voter-0 waits");
+    check(&plan, DEGRADED, "True AwaitingSite", "");
+    assert_eq!(plan.members.voters, [1].into());
+}
+
+#[test]
+fn an_apache_primary_that_serves_after_a_promotion_is_reported() {
+    let mut world = Harness::beside_apache(Standby, DYNAMIC);
+    world.settle();
+    world.zab().isolate(MACHINES);
+    let zxid = world.zab().report(1).unwrap().zxid_logged;
+    let abandon = "abandon=server.101,server.102,server.103";
+    let request = format!("from=demo-voter-0 zxid={zxid} {abandon} at=1");
+    world.sites[0].annotate(RECOVER_ANNOTATION, request);
+    world.rounds(30);
+    check(&world.look(0), DEGRADED, "False AsExpected", "");
+    world.zab().isolated.clear();
+    world.rounds(3);
+    check(&world.look(0), DEGRADED, "True SplitBrain", "server 10");
+}
