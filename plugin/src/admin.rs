@@ -1,5 +1,5 @@
-//! HTTP calls over a port-forward: status and leadership transfer on a server's admin port, and uploads on the backup
-//! agent's port.
+//! HTTP calls over a port-forward: status, surveys and leadership transfer on a server's admin port, and uploads on the
+//! backup agent's port.
 
 use std::time::Duration;
 
@@ -7,6 +7,7 @@ use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::header::{AUTHORIZATION, HOST};
 use hyper::{Method, Request, StatusCode};
+use quorate_admin::site::{SURVEY_PATH, Survey};
 use quorate_admin::{ADMIN_PORT, BACKUP_PORT, BackupPage, http};
 use serde::Deserialize;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -22,6 +23,9 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Added to the deadline of a leadership transfer to give the timeout of the HTTP request.
 const TRANSFER_MARGIN: Duration = Duration::from_secs(5);
+
+/// Timeout for a server to query the servers of all sites.
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Timeout for the backup agent to upload the latest writes to the object store.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
@@ -88,30 +92,58 @@ pub async fn transfer(
     if let Some(target) = target {
         path = format!("{path}&target={target}");
     }
+    let timeout = Duration::from_millis(deadline_ms) + TRANSFER_MARGIN;
+    let (status, body) = post_as_local(cluster, (namespace, pod), &path, timeout).await?;
+    read_transfer(status, &body).map_err(|why| Failure::Refused {
+        pod: pod.to_owned(),
+        why,
+    })
+}
+
+/// Asks the server in `pod` for the state of the servers of all sites.
+///
+/// # Errors
+/// Fails if the server is unreachable, is not part of a site or does not respond in time.
+pub async fn survey(cluster: &Cluster, pod: &str) -> Result<Survey, Failure> {
+    let server = (cluster.namespace.as_str(), pod);
+    let (status, body) = post_as_local(cluster, server, SURVEY_PATH, SURVEY_TIMEOUT).await?;
+    let survey = serde_json::from_slice(&body).ok();
+    (survey.filter(|_| status == StatusCode::OK)).ok_or_else(|| Failure::Refused {
+        pod: pod.to_owned(),
+        why: format!(
+            "{status}: {}",
+            sanitize(String::from_utf8_lossy(&body).trim())
+        ),
+    })
+}
+
+/// Sends a `POST` without a body to a route that only local callers may use.
+async fn post_as_local(
+    cluster: &Cluster,
+    (namespace, pod): (&str, &str),
+    path: &str,
+    timeout: Duration,
+) -> Result<(StatusCode, Bytes), Failure> {
     let silent = |why| Failure::NoResponse {
         pod: pod.to_owned(),
         why,
     };
-    let timeout = Duration::from_millis(deadline_ms) + TRANSFER_MARGIN;
     let post = async |token: Option<&str>| {
         let mut forwarded = forward::connect(&cluster.client, namespace, pod, ADMIN_PORT).await?;
-        let exchange = send_request(&mut forwarded.stream, Method::POST, &path, token);
+        let exchange = send_request(&mut forwarded.stream, Method::POST, path, token);
         let answer = tokio::time::timeout(timeout, exchange).await;
         answer
             .map_err(|_| silent(format!("no answer within {} s", timeout.as_secs())))?
             .map_err(silent)
     };
-    let (mut status, mut body) = post(None).await?;
+    let answer = post(None).await?;
     // Fetch the admin token only after a 401: servers that trust loopback need none, so the user needs no permission
     // for pods/exec.
-    if status == StatusCode::UNAUTHORIZED {
-        let token = exec::run(cluster, pod, CONTAINER, &PRINT_TOKEN.map(str::to_owned)).await?;
-        (status, body) = post(Some(token.trim())).await?;
+    if answer.0 != StatusCode::UNAUTHORIZED {
+        return Ok(answer);
     }
-    read_transfer(status, &body).map_err(|why| Failure::Refused {
-        pod: pod.to_owned(),
-        why,
-    })
+    let token = exec::run(cluster, pod, CONTAINER, &PRINT_TOKEN.map(str::to_owned)).await?;
+    post(Some(token.trim())).await
 }
 
 fn read_transfer(status: StatusCode, body: &[u8]) -> Result<u8, String> {

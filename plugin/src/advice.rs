@@ -25,11 +25,17 @@ pub fn next_steps(view: &View) -> Vec<String> {
                 .to_owned(),
         ];
     }
-    let conflicts = view
-        .members
-        .iter()
-        .filter_map(|member| conflict_advice(member, view));
-    let mut steps: Vec<String> = conflicts.take(MEMBERS_MAX).collect();
+    if has_reason("VolumesPromoted") {
+        return vec![
+            "the servers stay stopped, because their volumes are from a promotion: see the message of Ready"
+                .to_owned(),
+        ];
+    }
+    let mut steps = Vec::from_iter(conflict_advice(view));
+    if has_reason("SplitBrain") {
+        let step = "two sides serve clients, and can grant the same lock: stop one; see the message of Degraded";
+        steps.insert(0, step.to_owned());
+    }
     let are_volumes_deleted = has_reason("VolumesDeleted");
     if are_volumes_deleted {
         steps.push("do not delete or evict pods, because their volumes would go with them: see the message of Degraded".to_owned());
@@ -160,20 +166,28 @@ fn accept_loss_command(member: &Member, view: &View) -> String {
     format!("kubectl exec {pod} -n {namespace} -c quorate -- /quorate accept-loss /data")
 }
 
-/// Returns the advice for a member that refuses its leader.
-fn conflict_advice(member: &Member, view: &View) -> Option<String> {
-    let refuses = member
-        .blocker
-        .as_ref()
-        .is_some_and(BlockerPage::is_conflict);
-    refuses.then(|| {
-        format!(
-            "{} has committed writes that the leader lacks: do not delete its pod or its volume. To keep them, see \
-             the runbook ZkMemberBlocked; to give them up: {}",
-            member.pod,
-            accept_loss_command(member, view)
-        )
-    })
+/// Returns the pods whose blocker has `reason`, separated by commas; `None` if there are none.
+fn blocked_pods(view: &View, reason: &str) -> Option<String> {
+    let members = view.members.iter();
+    let blocked = members.filter(|m| m.blocker.as_ref().is_some_and(|b| b.reason == reason));
+    let pods: Vec<&str> = blocked.map(|member| member.pod.as_str()).collect();
+    (!pods.is_empty()).then(|| pods.join(", "))
+}
+
+/// Returns the advice for the servers that refuse their leader. Only the condition shows a refusing backup server.
+fn conflict_advice(view: &View) -> Option<String> {
+    let is_reported = view
+        .conditions
+        .iter()
+        .any(|c| c.reason == "HistoryConflict");
+    let pods = blocked_pods(view, BlockerPage::CONFLICT)
+        .or_else(|| is_reported.then(|| "the pods in the message of Degraded".to_owned()))?;
+    let target = format!("{} -n {}", view.name, view.namespace);
+    Some(format!(
+        "the leader lacks writes that exist on {pods}: do not delete these pods or their volumes; see the runbook \
+         ZkMemberBlocked. To save the writes: kubectl quorate export-diff {target}. To give them up: kubectl quorate \
+         accept-loss {target}"
+    ))
 }
 
 /// Returns the advice for an election that waits for absent voters, because running ones have lost data.
@@ -196,13 +210,26 @@ fn witness_advice(view: &View) -> Option<String> {
     ))
 }
 
-/// Returns the advice for a site without a leader; `None` if its own servers are the only voters.
+/// Returns the advice for a site without a leader; `None` if no other site is involved.
 fn site_advice(view: &View, site: &Site) -> Option<String> {
     let (name, namespace) = (&view.name, &view.namespace);
     if is_false_with_reason(view, condition_type::READY, "NotJoined") {
         return Some(format!(
             "this site has not joined an ensemble: see the message of Ready. Only if it is the first site of a new \
              ensemble: kubectl quorate site found {name} -n {namespace}"
+        ));
+    }
+    if let Some(pods) = blocked_pods(view, BlockerPage::YIELDED) {
+        return Some(format!(
+            "another side serves clients, and {pods} yielded to it. To keep that side, delete this ZkEnsemble with its \
+             volumes, and create it again as a standby. To keep this one, stop the other and run: kubectl quorate \
+             recover {name} -n {namespace}"
+        ));
+    }
+    if let Some(pods) = blocked_pods(view, BlockerPage::AWAITING_SITE) {
+        return Some(format!(
+            "another site may have continued without {pods}: see the message of Degraded, and run this command in \
+             the other sites"
         ));
     }
     if view.config_voters.iter().all(|id| site.owns(*id)) {
@@ -245,6 +272,7 @@ fn member_advice(member: &Member, view: &View) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::Report;
     use crate::view::fixtures::{healthy, standby};
 
     fn steps(kind: &str, reason: &str, looking: &[u8]) -> Vec<String> {
@@ -279,10 +307,6 @@ mod tests {
 
     #[test]
     fn a_blocked_server_gets_the_command_for_its_pod() {
-        let conflict = BlockerPage {
-            reason: BlockerPage::CONFLICT.into(),
-            ..BlockerPage::default()
-        };
         let witness = BlockerPage {
             reason: BlockerPage::MISSING_WITNESS.into(),
             incomplete: vec![1],
@@ -290,18 +314,37 @@ mod tests {
             ..BlockerPage::default()
         };
         let leaderless = healthy().looking(&[1, 2]).unresponsive(&[3]);
-        for (made, blocker, start) in [
+        let made = leaderless.with_report(1, |report| report.blocker = Some(witness.clone()));
+        let step = next_steps(&made.view()).remove(0);
+        let command = "exec orders-voter-0 -n shop -c quorate -- /quorate accept-loss /data";
+        assert!(
+            step.starts_with("start orders-voter-2,") && step.ends_with(command),
+            "{step}"
+        );
+    }
+
+    #[test]
+    fn each_state_after_a_fork_gets_its_remedy() {
+        let blocked = |reason: &str| {
+            let block =
+                |report: &mut Report| report.blocker.get_or_insert_default().reason = reason.into();
+            standby().primary_lost().with_report(9, block)
+        };
+        let degraded = |reason| standby().condition("Degraded", "True", reason, "so it is");
+        for (made, part) in [
+            (blocked(BlockerPage::CONFLICT), "exist on orders-voter-8:"),
+            (blocked(BlockerPage::CONFLICT), "export-diff orders -n shop"),
+            (degraded("HistoryConflict"), "accept-loss orders -n shop"),
+            (blocked(BlockerPage::YIELDED), "recover orders -n shop"),
             (
-                healthy().looking(&[1]),
-                conflict,
-                "orders-voter-0 has committed",
+                blocked(BlockerPage::AWAITING_SITE),
+                "without orders-voter-8",
             ),
-            (leaderless, witness, "start orders-voter-2,"),
+            (degraded("SplitBrain"), "stop one"),
+            (degraded("VolumesPromoted"), "from a promotion"),
         ] {
-            let made = made.with_report(1, |report| report.blocker = Some(blocker.clone()));
             let step = next_steps(&made.view()).remove(0);
-            let command = "exec orders-voter-0 -n shop -c quorate -- /quorate accept-loss /data";
-            assert!(step.starts_with(start) && step.ends_with(command), "{step}");
+            assert!(step.contains(part), "{step}");
         }
     }
 

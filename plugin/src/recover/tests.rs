@@ -1,9 +1,77 @@
-//! Tests `kubectl quorate recover`: the table of surviving data, the choice of the source voter, and progress tracking.
+//! Tests recoveries and promotions: the table of surviving data, the refusals, the request, its patches and its progress.
 
-use serde_json::json;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use quorate_admin::site::{Answer, SurveyedServer};
 
 use super::*;
+use crate::mock_api;
+use crate::report::Report;
 use crate::view::fixtures::{EnsembleFixture, healthy, standby};
+
+fn copies(made: &EnsembleFixture, survey: Option<&Survey>) -> Copies {
+    Copies::of(&made.observed(), &made.view(), survey)
+}
+
+fn arguments(abandon: &[&str]) -> Recover {
+    Recover {
+        name: "orders".to_owned(),
+        from: None,
+        zxid: None,
+        abandon: abandon.iter().map(|name| (*name).to_owned()).collect(),
+        yes: true,
+        timeout_s: 1,
+    }
+}
+
+/// Returns the request and the preview, or the refusal.
+fn prepared(
+    made: &EnsembleFixture,
+    survey: Option<&Survey>,
+    abandon: &[&str],
+    mode: Mode,
+) -> Result<(Request, String), String> {
+    let (view, copies) = (made.view(), copies(made, survey));
+    check_no_quorum(&view, &copies, mode)
+        .and_then(|()| {
+            prepare(
+                &view,
+                &copies,
+                &arguments(abandon),
+                mode,
+                Timestamp::UNIX_EPOCH,
+            )
+        })
+        .map_err(|failure| failure.to_string())
+}
+
+/// Returns a survey in which server 17, which has no vote, has more than the site's own servers.
+fn newer_standby(serving: bool) -> Survey {
+    let report = Report {
+        serving,
+        history: "whole".into(),
+        epoch: 5,
+        zxid_logged: "0x500000019".into(),
+        ..Report::default()
+    };
+    let server = SurveyedServer {
+        host: "zk-17".into(),
+        answer: Answer::Site(Box::new(report)),
+        unreachable: None,
+    };
+    Survey {
+        servers: [(17, server)].into(),
+        ..Survey::default()
+    }
+}
+
+#[track_caller]
+fn check_contains(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is not in {text}");
+    }
+}
 
 /// The first has lost its volume, the others have data, the last of them more than it has applied.
 fn lost() -> EnsembleFixture {
@@ -28,53 +96,180 @@ fn lost() -> EnsembleFixture {
 
 #[test]
 fn what_is_left_is_shown_with_whoever_has_most() {
-    let left = survey(&lost().unresponsive(&[2]).observed());
+    let made = lost().unresponsive(&[2]);
     assert_eq!(
-        left.table(),
-        "VOTER           DATA       EPOCH  LAST ZXID\n\
+        copies(&made, None).table(),
+        "SERVER          DATA       EPOCH  LAST ZXID\n\
          orders-voter-0  empty      -      -\n\
          orders-voter-1  no answer  -      -\n\
          orders-voter-2  whole      5      0x500000014  has most\n"
     );
-    let from = left.choose(None).unwrap();
-    let text = left.consequences(from, "orders");
-    for part in [
-        "orders-voter-2 up to 0x500000014",
-        "orders-voter-1 may still have data",
-    ] {
-        assert!(text.contains(part), "{text}");
-    }
+    let (_, preview) = prepared(&made, None, &[], Mode::Recover).unwrap();
+    let parts = [
+        "data of orders-voter-2",
+        "after 0x500000014",
+        "orders-voter-1 may have later",
+        "accept-loss",
+    ];
+    check_contains(&preview, &parts);
+    assert!(!preview.contains("fenced"), "{preview}");
 }
 
 #[test]
-fn a_site_lists_foreign_voters_by_id_and_its_own_servers_as_candidates() {
+fn a_site_lists_the_servers_elsewhere_by_id_and_only_its_own_are_candidates() {
     let made = standby().primary_lost().site_server(3, "NotServing");
-    let left = survey(&made.observed());
+    let left = copies(&made, Some(&newer_standby(false)));
     assert_eq!(
         left.table(),
-        "VOTER            DATA       EPOCH  LAST ZXID\n\
+        "SERVER           DATA       EPOCH  LAST ZXID\n\
          server.1         no answer  -      -\n\
          server.2         no answer  -      -\n\
-         server.3         elsewhere  -      -\n\
+         server.3         unknown    -      -\n\
+         server.17        whole      5      0x500000019  has most\n\
          orders-voter-8   whole      5      0x500000012\n\
-         orders-voter-9   whole      5      0x500000014  has most\n\
+         orders-voter-9   whole      5      0x500000014\n\
          orders-voter-10  whole      5      0x500000012\n"
     );
-    assert!(left.choose(Some("server.3")).is_err());
+    assert!(left.choose(Some("server.17")).is_err());
 }
 
 #[test]
 fn only_a_voter_with_data_can_be_chosen() {
-    let left = survey(&lost().observed());
+    let left = copies(&lost(), None);
     assert_eq!(
         left.choose(Some("orders-voter-1")).unwrap().zxid,
         0x5_0000_0012
     );
     let text = left.choose(Some("orders-voter-0")).unwrap_err().to_string();
     assert!(text.contains("orders-voter-2 has most"), "{text}");
-    let nobody = survey(&healthy().unresponsive(&[1, 2, 3]).observed());
-    let text = nobody.choose(None).unwrap_err().to_string();
-    assert!(text.contains("restore a backup"), "{text}");
+}
+
+#[test]
+fn a_copy_that_has_more_must_be_abandoned() {
+    let (made, survey) = (standby().primary_lost(), newer_standby(false));
+    for mode in [Mode::Recover, Mode::Promote] {
+        let refusal = prepared(&made, Some(&survey), &[], mode).unwrap_err();
+        assert!(refusal.ends_with("--abandon server.17"), "{refusal}");
+        for name in ["server.17", "server.17@0x500000019"] {
+            let (request, _) = prepared(&made, Some(&survey), &[name], mode).unwrap();
+            let mut entries = request
+                .abandoned
+                .iter()
+                .filter(|entry| entry.contains("17"));
+            assert!(entries.by_ref().eq(["server.17@0x500000019"]), "{request}");
+        }
+    }
+}
+
+#[test]
+fn the_backup_server_counts_as_a_copy() {
+    let mut observed = lost().observed();
+    let Answer::Site(report) = newer_standby(false).servers.remove(&17).unwrap().answer else {
+        panic!("the fixture is a server of a site");
+    };
+    (observed.responses).insert("orders-backup-0".into(), StatusResponse::Received(report));
+    let left = Copies::of(&observed, &assemble(&observed), None);
+    let refusal = left.abandoned(left.choose(None).unwrap(), &[]).unwrap_err();
+    check_contains(&refusal.to_string(), &["--abandon orders-backup-0"]);
+}
+
+#[test]
+fn a_promotion_abandons_the_unreachable_voters_and_explains_the_old_side() {
+    let (request, preview) = prepared(&standby().primary_lost(), None, &[], Mode::Promote).unwrap();
+    assert_eq!(
+        request.to_string(),
+        "from=orders-voter-9 zxid=0x500000014 abandon=server.1,server.2,server.3 at=1970-01-01T00:00:00Z"
+    );
+    let parts = [
+        "All writes after 0x500000014 are lost",
+        "orders-voter-9 last had contact with a leader at least 4m 10s ago",
+        "Abandoned servers: server.1, server.2, server.3.",
+        "this site yields",
+    ];
+    check_contains(&preview, &parts);
+    assert!(!preview.contains("Apache"), "{preview}");
+}
+
+#[test]
+fn the_preview_says_that_apache_servers_cannot_be_fenced() {
+    let made = standby().primary_lost();
+    let mut sites = json!(made.view().site.unwrap().sites);
+    sites[0]["name"] = json!(quorate_crd::EXTERNAL_SITE);
+    let (_, preview) =
+        prepared(&made.site_status("sites", sites), None, &[], Mode::Promote).unwrap();
+    check_contains(
+        &preview,
+        &["cannot be fenced. Stop server.1, server.2, server.3"],
+    );
+    assert!(!preview.contains("yields"), "{preview}");
+}
+
+#[test]
+fn a_voter_that_answers_is_not_abandoned_and_an_own_pod_only_on_request() {
+    let made = standby().primary_lost().site_server(3, "NotServing");
+    let made = made.unresponsive(&[11]);
+    let abandoned =
+        |also, mode| Vec::from_iter(prepared(&made, None, also, mode).unwrap().0.abandoned);
+    assert_eq!(abandoned(&[], Mode::Promote), ["server.1", "server.2"]);
+    assert_eq!(
+        abandoned(&["orders-voter-10"], Mode::Promote),
+        ["orders-voter-10", "server.1", "server.2"]
+    );
+    assert!(abandoned(&[], Mode::Recover).is_empty());
+}
+
+#[test]
+fn a_promotion_that_is_unnecessary_or_impossible_is_refused() {
+    let lost = || standby().primary_lost();
+    for (made, survey, part) in [
+        (standby(), None, "server 2 of site east is the leader"),
+        (
+            standby(),
+            None,
+            r#"-p '{"spec":{"site":{"role":"Voter"}}}'"#,
+        ),
+        (
+            lost().site_server(1, "InSync"),
+            None,
+            "server 1 of site east serves",
+        ),
+        (
+            lost().voters(&[9]),
+            Some(newer_standby(true)),
+            "server 17 serves",
+        ),
+        (lost().unresponsive(&[9, 10, 11]), None, "restore a backup"),
+    ] {
+        check_contains(
+            &prepared(&made, survey.as_ref(), &[], Mode::Promote).unwrap_err(),
+            &[part],
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_role_is_set_back_only_after_the_refusal_of_a_promotion() {
+    let made = standby().primary_lost();
+    let (request, _) = prepared(&made, None, &[], Mode::Promote).unwrap();
+    let recovered = made.condition("QuorumAvailable", "True", "QuorumHealthy", "");
+    for (refused, becomes_voter, expected_patches) in [
+        (None, true, 1),
+        (Some("no"), true, 2),
+        (Some("no"), false, 1),
+    ] {
+        let mut object = json!(recovered.observed().object);
+        object["status"]["recovery"] =
+            json!({ "request": request.to_string(), "refused": refused });
+        let patches = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&patches);
+        let cluster = mock_api::cluster(move |method, _| {
+            counted.fetch_add(usize::from(method == "PATCH"), Ordering::Relaxed);
+            Ok(object.clone())
+        });
+        let outcome = submit(&cluster, &arguments(&[]), &request, becomes_voter).await;
+        assert_eq!(outcome.is_ok(), refused.is_none(), "{outcome:?}");
+        assert_eq!(patches.load(Ordering::Relaxed), expected_patches);
+    }
 }
 
 #[test]

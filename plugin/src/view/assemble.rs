@@ -317,14 +317,22 @@ fn recorded_role(noted: Option<&OnRecord>, is_ready_observer: bool) -> Role {
     }
 }
 
-/// Describes the problem if the server reports that its data is lost, damaged or in conflict with the leader's.
+/// Describes the problem if the server reports that its data is lost, damaged or in conflict with another history.
 fn data_problem(report: &Report) -> Option<String> {
-    if report
+    let blocked = match report
         .blocker
         .as_ref()
-        .is_some_and(BlockerPage::is_conflict)
+        .map(|blocker| blocker.reason.as_str())
     {
-        return Some("it refuses the leader, which lacks its committed writes".into());
+        Some(BlockerPage::CONFLICT) => {
+            Some("it refuses the leader, which lacks its committed writes")
+        }
+        Some(BlockerPage::YIELDED) => Some("it has yielded to another side, and keeps its data"),
+        Some(BlockerPage::AWAITING_SITE) => Some("it waits for another site"),
+        _ => None,
+    };
+    if let Some(problem) = blocked {
+        return Some(problem.into());
     }
     match report.history.as_str() {
         "lost" => {
