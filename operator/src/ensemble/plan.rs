@@ -49,7 +49,7 @@
 //!   in sync, and the replica count always covers every voter of the current config.
 //! - Empty servers are allowed to vote only by the bootstrap, which never runs again once a leader is recorded.
 //! - A voter is not removed for being unreachable, unless the user has set `replaceUnavailableAfter`.
-//! - The membership of another side of a fork is recorded only while that side serves and this one does not (`sides.rs`).
+//! - The membership of another side of a fork is recorded only after an own server has adopted it (`sides.rs`).
 //! - A server that refuses its leader keeps its vote and its data until a person decides (`custody.rs`).
 //! - A lost quorum is overridden only on request, and only if the voters that have data, together with the unreachable
 //!   servers that the user has not abandoned, are fewer than a quorum.

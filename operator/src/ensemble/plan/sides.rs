@@ -1,11 +1,9 @@
 //! Tells apart the sides of a history that a forced recovery has forked, and decides whose reports the planner follows.
 //!
 //! A recorded membership is never taken back, and the servers restart with it. So the planner leaves the choice between
-//! two sides to its own servers: it follows another side only once that serves clients and no own server does.
+//! two sides to its own servers, which check the lineage and the tombstones, and adopt only a fork that serves. It follows
+//! another side only once one of them has done so.
 
-use quorate_admin::site::Registry;
-
-use super::directory::Directory;
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::members::{ConfigVersion, MemberReport};
@@ -41,30 +39,17 @@ pub(super) fn credible_reports<'a>(
     observed: &'a Observed,
 ) -> Vec<&'a MemberReport> {
     let recorded = ensemble.recorded_membership.iter();
-    let epochs = own_reports(observed).map(MemberReport::highest_epoch);
+    let own = own_reports(observed).filter(|report| !report.has_yielded());
+    let epochs = own.map(MemberReport::highest_epoch);
     let own_epoch = epochs.chain(recorded.map(|m| m.version.epoch())).max();
-    let is_own_side_serving = own_reports(observed).any(|report| report.serving);
-    let (has_yielded, directory) = (
-        has_yielded(ensemble, observed),
-        Directory::read(ensemble, observed),
-    );
-    let registry = observed.site.registry.as_ref().map(|found| &found.registry);
+    let has_yielded = has_yielded(ensemble, observed);
     let remote = remote_reports(observed).filter(|report| {
-        let is_near = report.highest_epoch() < own_epoch.unwrap_or(0) + EPOCHS_APART;
-        !has_yielded
-            && !registry.is_some_and(|registry| is_removed(registry, &directory, report.server_id))
-            && (is_near || (report.serving && !is_own_side_serving))
+        !has_yielded && report.config.version.epoch() < own_epoch.unwrap_or(0) + EPOCHS_APART
     });
     let reports = remote.chain(own_reports(observed));
     reports
         .filter(|report| !report.refuses_leader() && !report.has_yielded())
         .collect()
-}
-
-/// Whether the server `id` belongs to a removed site, and no site has reserved its id since.
-fn is_removed(registry: &Registry, directory: &Directory, id: u8) -> bool {
-    let mut removed = registry.removed.iter();
-    removed.any(|site| site.servers.contains(&id)) && directory.site_of(id).is_none()
 }
 
 /// Returns the ids of the servers elsewhere that serve clients on another side than `leader`.

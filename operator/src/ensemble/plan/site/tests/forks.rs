@@ -85,36 +85,29 @@ fn force_9(observed: &mut Observed, serving: bool) {
 }
 
 #[test]
-fn another_side_is_followed_only_if_it_serves_this_one_does_not_and_it_was_not_removed() {
+fn another_side_is_followed_only_after_an_own_server_has_adopted_its_config() {
     let mut world = Harness::founded(&[(Voter, 1), (Standby, 1)]);
-    for (other_serves, own_serves, is_removed, has_returned, is_followed) in [
-        (true, false, false, false, true),
-        (false, false, false, false, false),
-        (true, true, false, false, false),
-        (true, false, true, false, false),
-        (true, false, true, true, true),
+    for (other_serves, own_serves, has_adopted) in [
+        (false, false, false),
+        (false, true, false),
+        (true, false, false),
+        (true, true, false),
+        (true, false, true),
     ] {
         let plan = plan_with(&mut world, 0, |observed| {
             force_9(observed, other_serves);
-            observed.voter_mut(1).report.as_mut().unwrap().serving = own_serves;
-            let registry = &mut observed.site.registry.as_mut().unwrap().registry;
-            registry
-                .sites
-                .retain(|name, _| name == "a" || !is_removed || has_returned);
-            registry.removed.extend(is_removed.then(|| Tombstone {
-                servers: vec![9],
-                ..Tombstone::default()
-            }));
+            let forced = observed.site.remote[&9].report.clone().unwrap().config;
+            let own = observed.voter_mut(1).report.as_mut().unwrap();
+            own.serving = own_serves;
+            if has_adopted {
+                own.config = forced;
+                own.blocker.get_or_insert_default().reason = "conflict".to_owned();
+            }
         });
-        let found = (
-            plan.members.voters.contains(&9),
-            plan.site.unwrap().status.fenced,
-        );
-        assert_eq!(
-            found,
-            (is_followed, is_followed),
-            "{other_serves} {own_serves} {is_removed}"
-        );
+        let case = format!("{other_serves} {own_serves} {has_adopted}");
+        assert_eq!(plan.members.voters.contains(&9), has_adopted, "{case}");
+        assert_eq!(plan.leader == Some(1), own_serves, "{case}");
+        assert_eq!(plan.site.unwrap().status.fenced, has_adopted, "{case}");
     }
 }
 
