@@ -5,6 +5,7 @@
 //! than loaded whole. Damage is reported with the file, the offset and a remedy, and results in exit code 1.
 
 mod compare;
+mod coverage;
 mod data_dir;
 mod log;
 mod print;

@@ -18,7 +18,8 @@
 //! 5. `migration`, `restore`, `site`: operations that write through an in-process client session, and the contact with
 //!    other sites.
 //! 6. `driver`, `admin`: the task that runs the core, and the HTTP port.
-//! 7. `lifecycle` and the other subcommands: `status`, `subtrees`, `accept_loss`, `backup`, `container`, `inspect`.
+//! 7. `lifecycle` and the other subcommands: `status`, `subtrees`, `accept_loss`, `backup`, `container`, `inspect`,
+//!    `drill`.
 
 pub mod accept_loss;
 pub mod admin;
@@ -29,6 +30,7 @@ pub mod container;
 pub mod context;
 pub mod core_handle;
 pub mod disk;
+pub mod drill;
 pub mod driver;
 pub mod inspect;
 pub mod lifecycle;

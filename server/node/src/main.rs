@@ -10,6 +10,7 @@ use quorate_server::admin::token;
 use quorate_server::backup::{self, Backup, RestoreArguments};
 use quorate_server::config::PodIdentity;
 use quorate_server::container::{self, Container};
+use quorate_server::drill::{self, DrillArguments};
 use quorate_server::inspect;
 use quorate_server::inspect::Inspect;
 use quorate_server::lifecycle::{dev, serve};
@@ -109,6 +110,8 @@ enum Command {
     Backup(Backup),
     /// Create a data directory from a backup
     Restore(RestoreArguments),
+    /// Rehearse a recovery: start an isolated copy, check it, and print the recovery time and point
+    Drill(DrillArguments),
     /// Commands for the scripts of the drop-in images
     #[command(subcommand)]
     Container(Container),
@@ -183,6 +186,7 @@ fn main() -> ExitCode {
         Command::AcceptLoss { data_dir } => {
             report(quorate_server::accept_loss::run(&data_dir).map(|effect| println!("{effect}")))
         }
+        Command::Drill(what) => report(drill::run(&what)),
         Command::Status { admin } => report(status::print(&admin)),
         Command::Subtrees(what) => report(subtrees::print(&what)),
         Command::AdminToken { data_dir } => {

@@ -5,11 +5,14 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use jiff::tz::TimeZone;
 use serde_json::json;
-use zk_storage::inspect::{LogEnd, RawLog, follows, validate_log, version_dir};
+use zk_storage::inspect::{
+    LogEnd, RawLog, follows, snapshots, validate_log, version_dir, zxid_in_name,
+};
 use zk_wire::Zxid;
 use zk_wire::txn::Txn;
 
 use super::InspectError;
+use super::coverage::Coverage;
 use super::print::LinePrinter;
 use super::progress::Progress;
 use super::{rewrite, txn_text};
@@ -25,6 +28,9 @@ pub struct LogArguments {
     /// Check only: print no transactions
     #[arg(long)]
     quiet: bool,
+    /// Print only the transactions after this zxid, and fail if the logs do not reach back to it
+    #[arg(long, value_name = "ZXID", conflicts_with = "copies", value_parser = parse_zxid)]
+    after: Option<Zxid>,
     /// Write a copy with corrected checksums; damaged data stays damaged
     #[arg(long, group = "copies")]
     recover: bool,
@@ -66,18 +72,28 @@ pub(super) fn run(arguments: &LogArguments) -> Result<(), InspectError> {
     if let (Some(zxid), Some(out)) = (arguments.chop, &arguments.out) {
         return rewrite::chop(&arguments.path, zxid, out);
     }
-    let files = files(&arguments.path)?;
+    let mut files = files(&arguments.path)?;
+    let mut coverage = None;
+    if let Some(after) = arguments.after {
+        coverage = Some(Coverage::new(after, snapshot_zxids(&arguments.path)?));
+        let begins = |file: &PathBuf| zxid_in_name(file.file_name()?.to_str()?);
+        let first_needed = files
+            .iter()
+            .rposition(|file| begins(file).is_some_and(|zxid| zxid <= after));
+        files.drain(..first_needed.unwrap_or(0));
+    }
     let mut lines = LinePrinter::new();
     let mut damage = Vec::new();
     let mut before: Option<Zxid> = None;
     for file in &files {
-        match inspect_file(file, arguments, &mut lines, &mut before) {
+        match inspect_file(file, arguments, &mut lines, &mut before, &mut coverage) {
             Ok(None) => {}
             Ok(Some(why)) => damage.push(why),
             Err(why) => damage.push(why.to_string()),
         }
     }
     drop(lines);
+    damage.extend(coverage.as_ref().and_then(Coverage::problem));
     if damage.is_empty() {
         return Ok(());
     }
@@ -108,13 +124,23 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, InspectError> {
     Ok(found.into_iter().map(|(_, path)| path).collect())
 }
 
+/// Returns the zxids of the snapshots beside the logs, if `path` is a directory.
+fn snapshot_zxids(path: &Path) -> Result<Vec<Zxid>, InspectError> {
+    if !path.is_dir() {
+        return Ok(Vec::new());
+    }
+    let found = snapshots(&version_dir(path)?)?;
+    Ok(found.iter().map(|snapshot| snapshot.zxid).collect())
+}
+
 /// Prints and checks one log file, and returns a description of its damage, if any. `before` carries the last zxid from
-/// one file to the next.
+/// one file to the next. With `coverage`, only transactions are printed.
 fn inspect_file(
     file: &Path,
     arguments: &LogArguments,
     lines: &mut LinePrinter,
     before: &mut Option<Zxid>,
+    coverage: &mut Option<Coverage>,
 ) -> Result<Option<String>, InspectError> {
     let mut log = match RawLog::open(file) {
         Ok(log) => log,
@@ -126,6 +152,9 @@ fn inspect_file(
             else {
                 return Err(why.into());
             };
+            if coverage.is_some() {
+                return Ok(None);
+            }
             let name = file.display().to_string();
             if arguments.json {
                 lines.put_json(
@@ -137,14 +166,14 @@ fn inspect_file(
             return Ok(None);
         }
     };
-    if !arguments.json {
+    if !arguments.json && coverage.is_none() {
         lines.put(format_args!(
             "ZooKeeper Transactional Log File with dbid {} txnlog format version {}",
             log.dbid(),
             log.version()
         ));
     }
-    let found = scan_records(file, &mut log, arguments, lines)?;
+    let found = scan_records(file, &mut log, arguments, lines, coverage)?;
     let name = file.display();
     let mut wrong = Vec::new();
     let torn = match validate_log(file, &mut |_| {}) {
@@ -156,24 +185,8 @@ fn inspect_file(
     };
     wrong.extend(found.problems(&name.to_string(), *before));
     *before = found.last.or(*before);
-    if arguments.json {
-        lines.put_json(&json!({
-            "file": name.to_string(),
-            "transactions": found.count,
-            "first": found.first.map(|z| z.to_string()),
-            "last": found.last.map(|z| z.to_string()),
-            "end": found.end_offset,
-            "torn": torn,
-            "damage": wrong,
-        }));
-    } else {
-        if let Some(why) = torn {
-            lines.put(format_args!(
-                "{name}: an incomplete transaction at offset {}: {why}; the next start removes it",
-                found.end_offset
-            ));
-        }
-        lines.put(format_args!("EOF reached after {} txns.", found.count));
+    if coverage.is_none() {
+        found.print_summary(&name.to_string(), torn, &wrong, arguments.json, lines);
     }
     Ok((!wrong.is_empty()).then(|| wrong.join("\n")))
 }
@@ -191,6 +204,34 @@ fn remedy(wrong_checksum: bool) -> String {
 }
 
 impl LogScan {
+    fn print_summary(
+        &self,
+        name: &str,
+        torn: Option<&str>,
+        damage: &[String],
+        json: bool,
+        lines: &mut LinePrinter,
+    ) {
+        if json {
+            return lines.put_json(&json!({
+                "file": name,
+                "transactions": self.count,
+                "first": self.first.map(|z| z.to_string()),
+                "last": self.last.map(|z| z.to_string()),
+                "end": self.end_offset,
+                "torn": torn,
+                "damage": damage,
+            }));
+        }
+        if let Some(why) = torn {
+            lines.put(format_args!(
+                "{name}: an incomplete transaction at offset {}: {why}; the next start removes it",
+                self.end_offset
+            ));
+        }
+        lines.put(format_args!("EOF reached after {} txns.", self.count));
+    }
+
     /// Describes the undecodable records and zxid gaps in the file. `before` is the last zxid of the previous file.
     fn problems(&self, name: &str, before: Option<Zxid>) -> Vec<String> {
         let unreadable = self.unreadable.iter().map(|(offset, why)| {
@@ -217,6 +258,7 @@ fn scan_records(
     log: &mut RawLog,
     arguments: &LogArguments,
     lines: &mut LinePrinter,
+    coverage: &mut Option<Coverage>,
 ) -> Result<LogScan, InspectError> {
     let zone = TimeZone::system();
     let progress = Progress::new(file, log.len());
@@ -250,6 +292,9 @@ fn scan_records(
         trusted = intact.then_some(zxid);
         found.first = found.first.or(trusted);
         found.last = trusted.or(found.last);
+        if intact && coverage.as_mut().is_some_and(|later| !later.record(zxid)) {
+            continue;
+        }
         if arguments.json {
             if !arguments.quiet || !intact {
                 lines.put_json(&txn_text::to_json(&txn, offset, intact));
