@@ -9,7 +9,7 @@ use crate::names::backup_pod;
 use crate::text::sanitize;
 use crate::{admin, exec};
 
-const CONTAINER: &str = "backup";
+pub(crate) const CONTAINER: &str = "backup";
 
 /// Path of the `quorate` binary in the server image.
 const PROGRAM: &str = "/quorate";
@@ -19,6 +19,14 @@ pub(crate) struct Agent {
     pod: String,
     url: String,
     options: Vec<String>,
+}
+
+/// Returns the error for an ensemble whose backup agent does not exist.
+pub(crate) fn missing(name: &str, namespace: &str) -> Failure {
+    Failure::Command(format!(
+        "there is no pod {} with a backup agent; see kubectl quorate status {name} -n {namespace}",
+        backup_pod(name)
+    ))
 }
 
 impl Agent {
@@ -33,9 +41,8 @@ impl Agent {
         let pod = backup_pod(name);
         let pods = cluster.pods(namespace, name).await?;
         let found = pods.iter().find(|found| found.name_any() == pod);
-        let agent = found.and_then(Self::from_pod).ok_or_else(|| {
-            Failure::Command(format!("there is no pod {pod} with a backup agent; see kubectl quorate status {name} -n {namespace}"))
-        })?;
+        let agent = found.and_then(Self::from_pod);
+        let agent = agent.ok_or_else(|| missing(name, namespace))?;
         if let Some(error) = &admin::backup(cluster, namespace, &pod).await?.error {
             let error = sanitize(error);
             anstream::eprintln!("warning: the last writes are not in the backup: {error}");

@@ -48,6 +48,12 @@ pub enum Command {
     Restart(Restart),
     /// After the loss of a quorum, continue with the data of one voter
     Recover(Recover),
+    /// Rehearse a recovery with an isolated copy of a standby site or of the backup
+    Drill(Drill),
+    /// Print the writes that only blocked servers have after a recovery or promotion, as JSON lines
+    ExportDiff(ExportDiff),
+    /// Give up the writes of the servers that refuse their leader, and let them rejoin
+    AcceptLoss(AcceptLoss),
     /// Move the votes of a running ZooKeeper ensemble to this one, or back
     Migrate(Migrate),
     /// Start an ensemble that has several sites, or promote a site after the loss of another
@@ -142,6 +148,54 @@ pub struct Recover {
     #[arg(long, requires = "from", requires = "zxid")]
     pub yes: bool,
     /// Stop waiting for the new leader after this many seconds; the recovery continues
+    #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=WAIT_MAX_S))]
+    pub timeout_s: u64,
+}
+
+/// Arguments of `kubectl quorate drill`.
+#[derive(Debug, Args)]
+pub struct Drill {
+    /// Name of the ensemble
+    pub name: String,
+    /// The data to start from [default: standby in a standby site, otherwise backup]
+    #[arg(long, value_enum)]
+    pub from: Option<DrillSource>,
+    /// After the checks, serve clients until Ctrl-C or the timeout
+    #[arg(long)]
+    pub keep: bool,
+    /// Memory of the drill's pod, such as 4Gi [default: the servers' memory limit, or else 1Gi]
+    #[arg(long, value_name = "SIZE")]
+    pub memory: Option<String>,
+    /// End the drill and remove its pod after this many seconds
+    #[arg(long, default_value_t = 3_600, value_parser = clap::value_parser!(u64).range(1..=WAIT_MAX_S))]
+    pub timeout_s: u64,
+}
+
+/// The data that a drill starts from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum DrillSource {
+    /// The volume of the standby server with the newest data
+    Standby,
+    /// The backup, as it is now
+    Backup,
+}
+
+/// Arguments of `kubectl quorate export-diff`.
+#[derive(Debug, Args)]
+pub struct ExportDiff {
+    /// Name of the ensemble
+    pub name: String,
+}
+
+/// Arguments of `kubectl quorate accept-loss`.
+#[derive(Debug, Args)]
+pub struct AcceptLoss {
+    /// Name of the ensemble
+    pub name: String,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub yes: bool,
+    /// Stop waiting for the servers after this many seconds; they continue to rejoin
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=WAIT_MAX_S))]
     pub timeout_s: u64,
 }
@@ -340,6 +394,7 @@ mod tests {
             "x migrate plan zookeeper --yes",
             "x recover orders --yes --from orders-voter-0",
             "x site found",
+            "x drill orders --from voter",
             "x site promote orders --timeout-s 0",
             "x zk orders --tls-key key.pem",
         ] {

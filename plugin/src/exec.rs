@@ -1,8 +1,9 @@
 //! Runs commands in containers through the API server, like `kubectl exec`.
 
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::{Api, AttachParams};
-use tokio::io::{AsyncRead, AsyncReadExt as _};
+use kube::api::{Api, AttachParams, AttachedProcess};
+use quorate_cli::terminal::{self, Shape};
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
 
 use crate::cluster::Cluster;
 use crate::failure::{ApiRequest, Failure};
@@ -10,6 +11,9 @@ use crate::text::sanitize;
 
 /// Maximum number of bytes read from each of stdout and stderr.
 const OUTPUT_LEN_MAX: u64 = 1 << 20;
+
+/// Maximum length of one line of streamed output. It exceeds the largest transaction in base64.
+const LINE_LEN_MAX: u64 = 256 << 20;
 
 /// Runs `command` in a container without a shell, and returns its stdout.
 ///
@@ -22,6 +26,31 @@ pub(crate) async fn run(
     container: &str,
     command: &[String],
 ) -> Result<String, Failure> {
+    let mut process = start(cluster, pod, container, command).await?;
+    let (output, errors) = tokio::try_join!(read(process.stdout()), read(process.stderr()))?;
+    finish(process, pod, errors).await.map(|()| output)
+}
+
+/// Like [`run`], but prints the command's JSON lines as they arrive, however many there are.
+pub(crate) async fn print_json_lines(
+    cluster: &Cluster,
+    pod: &str,
+    container: &str,
+    command: &[String],
+) -> Result<(), Failure> {
+    let mut process = start(cluster, pod, container, command).await?;
+    let print = |line: &str| terminal::write_line(&mut std::io::stdout(), line, Shape::Json);
+    let printing = for_each_line(process.stdout(), print);
+    let ((), errors) = tokio::try_join!(printing, read(process.stderr()))?;
+    finish(process, pod, errors).await
+}
+
+async fn start(
+    cluster: &Cluster,
+    pod: &str,
+    container: &str,
+    command: &[String],
+) -> Result<AttachedProcess, Failure> {
     let namespace = &cluster.namespace;
     // The RBAC verb required for pods/exec depends on the Kubernetes version, so the error message names both.
     let request = ApiRequest {
@@ -31,11 +60,12 @@ pub(crate) async fn run(
     };
     let api: Api<Pod> = Api::namespaced(cluster.client.clone(), namespace);
     let params = AttachParams::default().container(container);
-    let mut process = api
-        .exec(pod, command, &params)
-        .await
-        .map_err(|error| request.failed(&error))?;
-    let (output, errors) = tokio::try_join!(read(process.stdout()), read(process.stderr()))?;
+    let started = api.exec(pod, command, &params).await;
+    started.map_err(|error| request.failed(&error))
+}
+
+/// Waits for the end of the command, whose stderr was `errors`.
+async fn finish(mut process: AttachedProcess, pod: &str, errors: String) -> Result<(), Failure> {
     let status = match process.take_status() {
         Some(status) => status.await,
         None => None,
@@ -46,7 +76,7 @@ pub(crate) async fn run(
         )));
     };
     if status.status.as_deref() == Some("Success") {
-        return Ok(output);
+        return Ok(());
     }
     let why = if errors.trim().is_empty() {
         status.message.unwrap_or_default()
@@ -54,6 +84,28 @@ pub(crate) async fn run(
         errors
     };
     Err(Failure::Command(format!("{pod}: {}", sanitize(why.trim()))))
+}
+
+async fn for_each_line(
+    stream: Option<impl AsyncRead + Unpin>,
+    mut each: impl FnMut(&str),
+) -> Result<(), Failure> {
+    let Some(mut reader) = stream.map(BufReader::new) else {
+        return Ok(());
+    };
+    loop {
+        let mut line = String::new();
+        let read = (&mut reader).take(LINE_LEN_MAX).read_line(&mut line).await;
+        read.map_err(|error| Failure::System("cannot read the output of the command", error))?;
+        match line.strip_suffix('\n') {
+            Some(line) => each(line),
+            None if line.is_empty() => return Ok(()),
+            None => {
+                let why = "the output is incomplete: a line is cut off; run the command again";
+                return Err(Failure::Command(why.to_owned()));
+            }
+        }
+    }
 }
 
 async fn read(stream: Option<impl AsyncRead + Unpin>) -> Result<String, Failure> {
@@ -74,6 +126,15 @@ async fn read(stream: Option<impl AsyncRead + Unpin>) -> Result<String, Failure>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn streamed_output_may_exceed_the_limit_but_must_end_with_a_whole_line() {
+        let (text, mut lines) = ("{}\n".repeat(500_000), 0);
+        let streamed = for_each_line(Some(text.as_bytes()), |_| lines += 1).await;
+        assert!(streamed.is_ok() && lines == 500_000);
+        let cut = for_each_line(Some(&b"{}\n{"[..]), |line| assert_eq!(line, "{}"));
+        assert!(matches!(cut.await, Err(Failure::Command(_))));
+    }
 
     #[tokio::test]
     async fn output_over_the_limit_is_an_error() {

@@ -133,6 +133,12 @@ pub enum Failure {
     /// The ensemble is not a site, or the state of its sites does not allow the command.
     #[error("{0}")]
     Site(String),
+    /// A drill has no source or did not pass, or its pod could not be deleted.
+    #[error("{0}")]
+    Drill(String),
+    /// No server is blocked in the way that the command resolves.
+    #[error("{0}")]
+    Blocked(String),
     /// The wait for the operator timed out. The operation itself continues.
     #[error(
         "not finished after {seconds} s: {state}; it continues, see kubectl quorate status {name}"

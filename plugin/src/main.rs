@@ -7,8 +7,8 @@ use quorate_plugin::arguments::{Arguments, Command};
 use quorate_plugin::cluster::Cluster;
 use quorate_plugin::failure::Failure;
 use quorate_plugin::{
-    backup, bug_report, events, migrate, recover, restart, restore, site, status, subtrees,
-    transfer, zk,
+    backup, blocked, bug_report, drill, events, migrate, recover, restart, restore, site, status,
+    subtrees, transfer, zk,
 };
 
 /// Exit code of a failed command.
@@ -40,6 +40,9 @@ fn run(arguments: &Arguments) -> Result<u8, Failure> {
         Command::Restore(asked) => runtime.block_on(restore::run(&cluster, asked)),
         Command::Restart(asked) => runtime.block_on(restart::run(&cluster, asked)),
         Command::Recover(asked) => runtime.block_on(recover::run(&cluster, asked)),
+        Command::Drill(asked) => runtime.block_on(drill::run(&cluster, asked)),
+        Command::ExportDiff(asked) => runtime.block_on(blocked::export_diff(&cluster, asked)),
+        Command::AcceptLoss(asked) => runtime.block_on(blocked::accept_loss(&cluster, asked)),
         Command::Migrate(asked) => runtime.block_on(migrate::run(&cluster, asked)),
         Command::Site(asked) => runtime.block_on(site::run(&cluster, asked)),
         Command::Events(asked) => runtime.block_on(events::run(&cluster, asked)),

@@ -1,0 +1,272 @@
+//! `kubectl quorate export-diff` and `accept-loss`: the decision about writes that only blocked servers have.
+
+use std::time::Duration;
+
+use kube::ResourceExt as _;
+use quorate_admin::status::BlockerPage;
+use quorate_crd::ZkEnsemble;
+use quorate_crd::recovery_request::parse_zxid;
+
+use crate::admin::CONTAINER;
+use crate::arguments::{AcceptLoss, ExportDiff};
+use crate::cluster::Cluster;
+use crate::confirm::ask_confirmation;
+use crate::failure::Failure;
+use crate::report::Report;
+use crate::text::sanitize;
+use crate::view::{ObservedEnsemble, StatusResponse};
+use crate::wait::Wait;
+use crate::{exec, forward, status};
+
+/// The `dataDir` of every server.
+pub(crate) const DATA_DIR: &str = "/data";
+
+/// A server that keeps transactions which the serving ensemble lacks.
+#[derive(Debug, PartialEq, Eq)]
+struct Blocked {
+    pod: String,
+    /// Whether the server has yielded. Otherwise it refuses its leader.
+    has_yielded: bool,
+    /// The last zxid that both histories share; `None` if they did not separate in a forced recovery.
+    forked: Option<u64>,
+    /// The server's last zxid.
+    last: u64,
+}
+
+impl Blocked {
+    fn of(pod: &str, report: &Report) -> Option<Self> {
+        let blocker = report.blocker.as_ref()?;
+        let forked = match blocker.reason.as_str() {
+            BlockerPage::CONFLICT => blocker.zxid_forked.as_ref(),
+            BlockerPage::YIELDED => report
+                .forks
+                .iter()
+                .flatten()
+                .next_back()
+                .map(|fork| &fork.zxid),
+            _ => return None,
+        };
+        Some(Self {
+            pod: pod.to_owned(),
+            has_yielded: !blocker.is_conflict(),
+            forked: forked.and_then(|zxid| parse_zxid(zxid)),
+            last: parse_zxid(&report.zxid_logged)?,
+        })
+    }
+
+    /// Names the transactions that only this server's side has.
+    fn range(&self) -> String {
+        let last = self.last;
+        match self.forked {
+            Some(forked) => format!("the transactions after {forked:#x}, up to {last:#x}"),
+            None => format!("all transactions up to {last:#x} that the leader lacks"),
+        }
+    }
+}
+
+/// Returns the `dataLogDir` of the ensemble's servers.
+pub(crate) fn log_dir(object: &ZkEnsemble) -> &'static str {
+    match object.spec.voters.log_storage {
+        Some(_) => "/data/txlog",
+        None => DATA_DIR,
+    }
+}
+
+/// Queries the servers. Fails if the user may not, because the recorded status is no basis for a decision.
+pub(crate) async fn observe(cluster: &Cluster, name: &str) -> Result<ObservedEnsemble, Failure> {
+    let observed = status::observe(cluster, cluster.ensemble(name).await?).await?;
+    let mut responses = observed.responses.values();
+    if responses.any(|response| *response == StatusResponse::Forbidden) {
+        return Err(forward::forbidden(&cluster.namespace));
+    }
+    Ok(observed)
+}
+
+/// Returns the name and the status of each pod that answered.
+pub(crate) fn reports(observed: &ObservedEnsemble) -> impl Iterator<Item = (&str, &Report)> {
+    let responses = observed.responses.iter();
+    responses.filter_map(|(pod, response)| match response {
+        StatusResponse::Received(report) => Some((pod.as_str(), report.as_ref())),
+        StatusResponse::Failed(_) | StatusResponse::Forbidden => None,
+    })
+}
+
+fn blocked(observed: &ObservedEnsemble) -> impl Iterator<Item = Blocked> {
+    reports(observed).filter_map(|(pod, report)| Blocked::of(pod, report))
+}
+
+/// Warns of each server that did not answer, or has not met the leader yet.
+fn warn_of_undecided(observed: &ObservedEnsemble) {
+    for pod in observed.pods.iter().map(|pod| pod.name_any()) {
+        let is_decided = reports(observed).any(|(name, report)| {
+            name == pod && (report.serving || Blocked::of(name, report).is_some())
+        });
+        if !is_decided {
+            anstream::eprintln!(
+                "warning: {pod} neither serves nor reports a conflict, and may have other transactions"
+            );
+        }
+    }
+}
+
+/// Returns the blocked server with the most data, and the zxid after which its transactions are exported.
+fn export_source(observed: &ObservedEnsemble) -> Result<(Blocked, u64), Failure> {
+    let name = observed.object.name_any();
+    let newest = blocked(observed).max_by_key(|server| (server.forked.is_some(), server.last));
+    let server = newest.ok_or_else(|| {
+        Failure::Blocked(format!(
+            "no server of {name} reports a conflict or has yielded; see kubectl quorate status {name}"
+        ))
+    })?;
+    let forked = server.forked.ok_or_else(|| {
+        Failure::Blocked(format!(
+            "{} knows of no zxid that it shares with the leader, so there is no difference to export; see the runbook \
+             ZkMemberBlocked",
+            server.pod
+        ))
+    })?;
+    Ok((server, forked))
+}
+
+/// Prints the transactions that only the blocked servers have, as JSON lines. Returns the exit code.
+///
+/// # Errors
+/// Fails if no server is blocked by a fork, or if the output is incomplete.
+pub async fn export_diff(cluster: &Cluster, args: &ExportDiff) -> Result<u8, Failure> {
+    let observed = observe(cluster, &args.name).await?;
+    let (server, forked) = export_source(&observed)?;
+    warn_of_undecided(&observed);
+    anstream::eprintln!("exporting from {} {}", server.pod, server.range());
+    let (after, logs) = (format!("--after={forked:#x}"), log_dir(&observed.object));
+    let command = ["/quorate", "inspect", "log", "--json", &after, logs].map(str::to_owned);
+    exec::print_json_lines(cluster, &server.pod, CONTAINER, &command).await?;
+    Ok(0)
+}
+
+/// Returns the servers that refuse their leader. Fails if there is none.
+fn in_conflict(observed: &ObservedEnsemble) -> Result<Vec<Blocked>, Failure> {
+    let name = observed.object.name_any();
+    let (yielded, conflicts): (Vec<_>, Vec<_>) = blocked(observed).partition(|s| s.has_yielded);
+    let why = match (conflicts.first(), yielded.first()) {
+        (Some(_), _) => return Ok(conflicts),
+        (None, Some(server)) => format!(
+            "{} has yielded to another side of the ensemble, and cannot rejoin it. To give up its data, delete {name} \
+             with its volume claims, and create it again as a standby",
+            server.pod
+        ),
+        (None, None) => {
+            format!("no server of {name} reports a conflict; see kubectl quorate status {name}")
+        }
+    };
+    Err(Failure::Blocked(why))
+}
+
+/// Shows what the servers in conflict give up, asks for confirmation, and lets them rejoin. Returns the exit code.
+///
+/// # Errors
+/// Fails if no server is in conflict, the user declines, or a server refuses or does not serve in time.
+pub async fn accept_loss(cluster: &Cluster, args: &AcceptLoss) -> Result<u8, Failure> {
+    let name = &args.name;
+    let observed = observe(cluster, name).await?;
+    let servers = in_conflict(&observed)?;
+    warn_of_undecided(&observed);
+    for server in &servers {
+        anstream::println!("{} gives up {}.", server.pod, server.range());
+    }
+    anstream::println!(
+        "These writes may have been acknowledged. The old files stay in version-2/quorate-set-aside.* on each volume.\n\
+         To save the writes first: kubectl quorate export-diff {name} -n {} > lost.jsonl",
+        cluster.namespace
+    );
+    if !args.yes {
+        if !ask_confirmation(name)? {
+            return Err(Failure::Declined);
+        }
+        // The confirmation covers only the transactions that were shown, however long the user took.
+        if in_conflict(&observe(cluster, name).await?)? != servers {
+            return Err(Failure::Blocked(
+                "the servers have changed in the meantime, so no loss was accepted; run the command again".to_owned(),
+            ));
+        }
+    }
+    let command = ["/quorate", "accept-loss", DATA_DIR].map(str::to_owned);
+    for Blocked { pod, .. } in &servers {
+        let effect = exec::run(cluster, pod, CONTAINER, &command).await?;
+        anstream::println!("{pod}: {}", sanitize(effect.trim()));
+    }
+    let mut wait = Wait::new(name, Duration::from_secs(args.timeout_s));
+    loop {
+        let observed = observe(cluster, name).await?;
+        let serves = |pod: &&str| reports(&observed).any(|(name, r)| name == *pod && r.serving);
+        let pods = servers.iter().map(|server| server.pod.as_str());
+        let (serving, waiting): (Vec<_>, Vec<_>) = pods.partition(serves);
+        if waiting.is_empty() {
+            anstream::println!("serving clients again: {}", serving.join(", "));
+            return Ok(0);
+        }
+        wait.pending(format!("waiting for {}", waiting.join(", ")))
+            .await?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_admin::status::ForkPage;
+
+    use super::*;
+    use crate::view::fixtures::healthy;
+
+    /// Returns an ensemble whose servers are blocked with these reasons, `zxidForked` and last zxids.
+    fn ensemble(servers: &[(&str, Option<&str>, &str)]) -> ObservedEnsemble {
+        let mut made = healthy();
+        for (id, (reason, forked, last)) in (1..).zip(servers) {
+            made = made.with_report(id, |report| {
+                report.zxid_logged = (*last).to_owned();
+                let fork = |zxid: &str| ForkPage {
+                    zxid: zxid.to_owned(),
+                    ..ForkPage::default()
+                };
+                report.forks = Some(vec![fork("0x1"), fork("0x3")]);
+                report.blocker = Some(BlockerPage {
+                    reason: (*reason).to_owned(),
+                    zxid_forked: forked.map(str::to_owned),
+                    ..BlockerPage::default()
+                });
+            });
+        }
+        made.observed()
+    }
+
+    #[test]
+    fn the_export_comes_from_the_server_that_has_most_and_each_conflict_names_its_range() {
+        let observed = ensemble(&[
+            (BlockerPage::CONFLICT, Some("0x5"), "0x9"),
+            (BlockerPage::CONFLICT, Some("0x5"), "0x10"),
+            (BlockerPage::MISSING_WITNESS, None, "0x20"),
+        ]);
+        let (server, forked) = export_source(&observed).unwrap();
+        assert_eq!((server.pod.as_str(), forked), ("orders-voter-1", 5));
+        let servers = in_conflict(&observed).unwrap();
+        let ranges: Vec<String> = servers.iter().map(Blocked::range).collect();
+        let expected =
+            ["0x9", "0x10"].map(|last| format!("the transactions after 0x5, up to {last}"));
+        assert_eq!(ranges, expected);
+    }
+
+    #[test]
+    fn a_yielded_server_exports_after_its_last_fork_and_accepts_no_loss() {
+        let observed = ensemble(&[(BlockerPage::YIELDED, None, "0x9")]);
+        assert_eq!(export_source(&observed).unwrap().1, 3);
+        let error = in_conflict(&observed).unwrap_err().to_string();
+        assert!(error.contains("create it again as a standby"), "{error}");
+    }
+
+    #[test]
+    fn without_a_fork_nothing_is_exported() {
+        assert!(export_source(&ensemble(&[])).is_err() && in_conflict(&ensemble(&[])).is_err());
+        let unrelated = ensemble(&[(BlockerPage::CONFLICT, None, "0x9")]);
+        let error = export_source(&unrelated).unwrap_err().to_string();
+        assert!(error.contains("no zxid that it shares"), "{error}");
+        assert_eq!(in_conflict(&unrelated).unwrap().len(), 1);
+    }
+}
