@@ -17,6 +17,7 @@ mod default_images;
 mod deletion;
 mod disaster_recovery;
 mod docs;
+mod drill;
 mod examples;
 mod failed_rollouts;
 mod failpoints;

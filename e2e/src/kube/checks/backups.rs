@@ -1,5 +1,5 @@
-//! Tests backup and restore: an ensemble is deleted with all its volumes, and a new one restores its data. Wrong
-//! credentials must be reported within seconds, and must not disrupt the ensemble.
+//! Tests backup and restore: an ensemble is deleted with all its volumes, and a new one restores its data. A drill
+//! comes first. Wrong credentials must be reported within seconds, and must not disrupt the ensemble.
 
 use std::time::{Duration, Instant};
 
@@ -7,17 +7,18 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::broken_pods::{ExpectedCondition, wait_said};
+use super::drill::run_drill;
 use super::observers::role;
 use super::plugin::plugin;
 use super::validation::set;
-use super::{CLIENT_PORT, CheckContext, READY_LIMIT, manifest};
+use super::{ADMIN_PORT, CLIENT_PORT, CheckContext, READY_LIMIT, manifest};
 use crate::kube::connect;
 use crate::kube::object_store::RefusingStore;
 use crate::kube::s3::{BUCKET, S3};
 use crate::kube::zke::{Zke, condition, uids};
 use crate::peers::client::flags;
 use crate::peers::tree::{self, Tree};
-use crate::peers::wait_for;
+use crate::peers::{admin, wait_for};
 
 /// Timeout for the upload of the first snapshot of a small tree.
 pub(super) const UPLOADED_LIMIT: Duration = Duration::from_secs(90);
@@ -170,11 +171,16 @@ pub(super) fn comes_back(bench: &CheckContext<'_>, voters: i32, place: &Value) -
     zke.kubectl.apply(zke.namespace, &lost)?;
     zke.wait_ready(bench.progress, READY_LIMIT)?;
     let before = write(&zke)?;
+    let written = admin::status(connect::pod(
+        zke.pods()?.last().context("no pods")?,
+        ADMIN_PORT,
+    )?)?;
     let began = Instant::now();
     wait_for("a backup", UPLOADED_LIMIT, || {
         plugin(bench, &["backup", zke.name]).map_err(|error| error.to_string())
     })?;
     let uploaded = began.elapsed();
+    let drilled = run_drill(bench, zke.name, [written.zxid_applied.as_str()])?;
     delete(&zke)?;
 
     let began = Instant::now();
@@ -208,7 +214,7 @@ pub(super) fn comes_back(bench: &CheckContext<'_>, voters: i32, place: &Value) -
     is_backed_up()?;
     delete(&zke)?;
     Ok(format!(
-        "{} nodes on {voters} voters: uploaded within {:.1} s, ready with them after {:.0} s",
+        "{} nodes on {voters} voters: uploaded within {:.1} s; {drilled}; ready with them after {:.0} s",
         after.len(),
         uploaded.as_secs_f32(),
         restored.as_secs_f32()

@@ -139,7 +139,7 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long sites::stretch::over_clusters "sites: three sites in three clusters restart at once and are cut off in turn";
     Long sites::standby::switchover "sites: a switchover to the standby and back";
     Long sites::standby::primary_is_lost "sites: a forced promotion while the primary is down";
-    Long sites::standby::primary_is_cut_off "sites: a forced promotion while the primary is cut off";
+    Long sites::standby::drill_failover_failback "sites: a drill, a forced promotion while the primary is cut off, and a failback";
     Long repeated_restarts::three_voters "many rolling restarts of three voters";
     Long repeated_restarts::five_voters "many rolling restarts of five voters";
     Long random_scaling::number_of_voters_changes "random changes of the number of voters";

@@ -27,7 +27,7 @@ use crate::progress::Progress;
 const SITES: [(&str, u8); 3] = [("north", 1), ("middle", 9), ("south", 17)];
 
 /// The delay between two sites, in each direction.
-const DELAY: Duration = Duration::from_millis(30);
+pub(super) const DELAY: Duration = Duration::from_millis(30);
 
 /// Maximum time without an acknowledged write in the other sites while one is cut off.
 const GAP_LIMIT: Duration = Duration::from_secs(15);
@@ -195,9 +195,9 @@ fn wait_leads(site: &Site<'_>) -> Result<()> {
     )
 }
 
-/// Checks that the delay is in effect: even the leader needs a round trip for a write. Returns the shortest latency.
-fn check_delay(leader: &Site<'_>) -> Result<Duration> {
-    let mut client = connect::client(leader.address)?;
+/// Checks that the delay is in effect: a write through `site` needs a round trip to another site. Returns the shortest latency.
+pub(super) fn check_delay(site: &Site<'_>) -> Result<Duration> {
+    let mut client = connect::client(site.address)?;
     let mut shortest = Duration::MAX;
     for _ in 0..5 {
         let began = Instant::now();
