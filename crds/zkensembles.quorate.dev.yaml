@@ -498,7 +498,7 @@ spec:
                       maxItems: 32
                       type: array
                       x-kubernetes-validations:
-                      - message: "listeners.sourceRanges must be IP ranges: write for example 10.0.0.0/8"
+                      - message: "sourceRanges must be IP ranges: write for example 10.0.0.0/8"
                         rule: self.all(range, isCIDR(range))
                     tls:
                       default: Allow
@@ -2755,6 +2755,15 @@ spec:
                   default, it is the whole ensemble.
                 nullable: true
                 properties:
+                  caSecretName:
+                    description: |-
+                      Name of a Secret with a copy of `tls.crt` and `tls.key` from the Secret `NAME-ca` of one site. The operator issues
+                      and renews this site's certificate with that CA, and never changes or deletes the Secret.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
                   externalServers:
                     description: |-
                       Sets the role of members that belong to no site, such as Apache ZooKeeper servers on machines. By default, the
@@ -2795,8 +2804,8 @@ spec:
                     type: integer
                   firstObserverId:
                     description: |-
-                      First server id for `spec.observers`, a multiple of 32. Each zone takes a block of 32 ids from there on, so sites
-                      with observers need different values. Defaults to 32. Cannot be updated.
+                      Lowest server id for new zones in `spec.observers`, a multiple of 32. Each zone takes the next block of 32 ids
+                      that no other member uses, and keeps it. Defaults to 32.
                     format: int32
                     nullable: true
                     type: integer
@@ -2839,6 +2848,25 @@ spec:
                         description: Annotations of the Services. Values may contain the placeholders of `site.host`.
                         maxProperties: 32
                         type: object
+                      externalTrafficPolicy:
+                        description: External traffic policy of the Services. `Local` is recommended.
+                        enum:
+                        - Cluster
+                        - Local
+                        nullable: true
+                        type: string
+                      sourceRanges:
+                        description: |-
+                          CIDR ranges from which the load balancers accept connections: those of all members, including this site's pods
+                          and nodes. If empty, all sources are allowed.
+                        items:
+                          maxLength: 64
+                          type: string
+                        maxItems: 32
+                        type: array
+                        x-kubernetes-validations:
+                        - message: "sourceRanges must be IP ranges: write for example 10.0.0.0/8"
+                          rule: self.all(range, isCIDR(range))
                       type:
                         default: ClusterIP
                         description: >-
@@ -2849,6 +2877,11 @@ spec:
                         - LoadBalancer
                         type: string
                     type: object
+                    x-kubernetes-validations:
+                    - message: "podServices.sourceRanges and externalTrafficPolicy only work with type LoadBalancer: remove them"
+                      rule: >-
+                        self.type == 'LoadBalancer' || (!has(self.sourceRanges) &&
+                        !has(self.externalTrafficPolicy))
                   preferLeader:
                     description: >-
                       Whether to move the leadership to this site whenever one of its voters is in
@@ -2909,10 +2942,10 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: >-
-                    site.name, site.firstId and site.firstObserverId cannot be changed, because the
-                    other members know the site by them; set them back to their old values, or
-                    create another site and move the votes to it
-                  rule: "self.name == oldSelf.name && self.firstId == oldSelf.firstId && (has(self.firstObserverId) ? self.firstObserverId : 32) == (has(oldSelf.firstObserverId) ? oldSelf.firstObserverId : 32)"
+                    site.name and site.firstId cannot be changed, because the other members know
+                    the site by them; set them back to their old values, or create another site and
+                    move the votes to it
+                  rule: self.name == oldSelf.name && self.firstId == oldSelf.firstId
                 - message: "site.externalServers.ids cannot contain one of the site's own eight ids: remove it, or create the site with a firstId above the ids of the other members"
                   rule: "!has(self.externalServers) || self.externalServers.ids.all(id, id < self.firstId || id > self.firstId + 7)"
                 - message: "site.removedSites cannot contain the site's own name: remove it, and set role to Standby to give up the votes"
@@ -5633,7 +5666,7 @@ spec:
             because servers with certificates of the old and the new CA would refuse each
             other; set them back to their old values, and replace the content of the Secret,
             with both CAs in ca.crt for some time
-          rule: "!has(self.spec.tls) || !has(self.spec.tls.peer) || !has(self.spec.tls.peer.mode) || self.spec.tls.peer.mode == 'Disabled' || !has(oldSelf.spec.tls) || (has(oldSelf.status) && has(oldSelf.status.peerTls) && oldSelf.status.peerTls == 'Disabled') || ((has(self.spec.tls.secretName) ? self.spec.tls.secretName : '') == (has(oldSelf.spec.tls.secretName) ? oldSelf.spec.tls.secretName : '') && has(self.spec.tls.issuerRef) == has(oldSelf.spec.tls.issuerRef) && (!has(self.spec.tls.issuerRef) || self.spec.tls.issuerRef == oldSelf.spec.tls.issuerRef))"
+          rule: "!has(self.spec.tls) || !has(self.spec.tls.peer) || !has(self.spec.tls.peer.mode) || self.spec.tls.peer.mode == 'Disabled' || !has(oldSelf.spec.tls) || (has(self.spec.site) && has(self.spec.site.caSecretName)) || (has(oldSelf.spec.site) && has(oldSelf.spec.site.caSecretName)) || (has(oldSelf.status) && has(oldSelf.status.peerTls) && oldSelf.status.peerTls == 'Disabled') || ((has(self.spec.tls.secretName) ? self.spec.tls.secretName : '') == (has(oldSelf.spec.tls.secretName) ? oldSelf.spec.tls.secretName : '') && has(self.spec.tls.issuerRef) == has(oldSelf.spec.tls.issuerRef) && (!has(self.spec.tls.issuerRef) || self.spec.tls.issuerRef == oldSelf.spec.tls.issuerRef))"
         - message: >-
             bootstrap cannot be changed, because it says how the ensemble began; set it
             back to its old value, or create a new ZkEnsemble with the other one
@@ -5644,6 +5677,7 @@ spec:
             first
           rule: >-
             has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) ||
+            (has(oldSelf.spec.site) && !(has(oldSelf.status) && has(oldSelf.status.formation))) ||
             (has(oldSelf.status) && has(oldSelf.status.formation) && oldSelf.status.formation.complete &&
             (!has(oldSelf.status.migration) || !has(oldSelf.status.migration.services)) &&
             (!has(oldSelf.status.conditions) || oldSelf.status.conditions.all(condition,
@@ -5661,12 +5695,14 @@ spec:
           rule: has(self.spec.site) || !has(oldSelf.spec.site)
         - message: "site can be added to an existing ensemble only with firstId 1, and while no voter has an id above 7: remove site.firstId, and wait until no voter is being replaced"
           rule: "!has(self.spec.site) || has(oldSelf.spec.site) || (self.spec.site.firstId == 1 && (!has(oldSelf.status) || !has(oldSelf.status.membership) || oldSelf.status.membership.voters.all(id, id <= 7)))"
-        - message: "site cannot be combined with a bootstrap that has not finished: remove bootstrap to get the data from the other members, or add site once the ensemble is ready"
-          rule: "!has(self.spec.site) || !has(self.spec.bootstrap) || (has(self.status) && has(self.status.formation) && self.status.formation.complete)"
-        - message: "each zone in observers.zones takes 32 server ids from site.firstObserverId on, which must end at 255 and cannot include the eight ids from site.firstId: remove zones, or create the site with other ids"
+        - message: "site cannot be added during a bootstrap: wait until the ensemble is ready. A restored ensemble cannot rejoin the sites of the original; to rejoin them, create the site without bootstrap"
+          rule: "!has(self.spec.site) || has(oldSelf.spec.site) || !has(self.spec.bootstrap) || (has(oldSelf.status) && has(oldSelf.status.formation) && oldSelf.status.formation.complete)"
+        - message: "each zone in observers.zones takes 32 server ids from site.firstObserverId on, which must end at 255 and cannot include the eight ids from site.firstId: remove zones, or change site.firstObserverId"
           rule: "!has(self.spec.site) || !has(self.spec.observers) || ((has(self.spec.site.firstObserverId) ? self.spec.site.firstObserverId : 32) + 32 * size(self.spec.observers.zones) <= 256 && (self.spec.site.firstId + 7 < (has(self.spec.site.firstObserverId) ? self.spec.site.firstObserverId : 32) || self.spec.site.firstId >= (has(self.spec.site.firstObserverId) ? self.spec.site.firstObserverId : 32) + 32 * size(self.spec.observers.zones)))"
-        - message: "TLS between sites needs a CA that they share: set tls.secretName or tls.issuerRef. To join an ensemble that uses the operator's certificates, sign the certificate with the CA in its Secret NAME-ca"
-          rule: "!has(self.spec.site) || !has(self.spec.tls) || !has(self.spec.tls.peer) || !has(self.spec.tls.peer.mode) || self.spec.tls.peer.mode == 'Disabled' || has(self.spec.tls.secretName) || has(self.spec.tls.issuerRef) || (has(self.status) && has(self.status.peerTls) && self.status.peerTls != 'Disabled')"
+        - message: "TLS between sites needs a CA that they share: set site.caSecretName, tls.secretName or tls.issuerRef"
+          rule: "!has(self.spec.site) || !(has(self.spec.tls) && has(self.spec.tls.peer) && has(self.spec.tls.peer.mode) && self.spec.tls.peer.mode != 'Disabled') || has(self.spec.site.caSecretName) || has(self.spec.tls.secretName) || has(self.spec.tls.issuerRef) || ((has(oldSelf.spec.tls) && has(oldSelf.spec.tls.peer) && has(oldSelf.spec.tls.peer.mode) && oldSelf.spec.tls.peer.mode != 'Disabled') && !(has(oldSelf.spec.site) && has(oldSelf.spec.site.caSecretName)))"
+        - message: "site.caSecretName needs tls, without tls.secretName and tls.issuerRef: set the TLS modes, and keep one of the three fields"
+          rule: "!has(self.spec.site) || !has(self.spec.site.caSecretName) || (has(self.spec.tls) && !has(self.spec.tls.secretName) && !has(self.spec.tls.issuerRef))"
         - message: "networkPolicy.sitesFrom is required with site, and has no effect without it: list the namespaces or address ranges of the other members in sitesFrom, or remove it if there is no site"
           rule: "!has(self.spec.networkPolicy) || !self.spec.networkPolicy.enabled || has(self.spec.site) == (has(self.spec.networkPolicy.sitesFrom) && size(self.spec.networkPolicy.sitesFrom) > 0)"
         - message: "site.secretName cannot be the Secret of auth.usersSecretName, because its password would be that of a user: create a second Secret"

@@ -3,7 +3,8 @@
 //! 1. `ownership` reads the object and checks that this operator manages it.
 //! 2. `validate` converts the spec into a `ValidatedEnsemble`.
 //! 3. `observe` reads the cluster and queries the servers.
-//! 4. `precheck` stops at name conflicts and at copied volumes, and rebuilds a lost status.
+//! 4. `precheck` stops at name conflicts and at copied volumes, and rebuilds a lost status. With that status, a
+//!    site is validated once more, and its new observer zones get ids that no other member uses.
 //! 5. `plan` computes the conditions and at most one disruptive step.
 //! 6. `persist` writes the plan's decisions to the status.
 //! 7. `execute` issues certificates, applies the objects from `build`, and takes the step.
@@ -35,6 +36,8 @@ pub(crate) mod report;
 mod requeue;
 #[cfg(test)]
 mod simulation;
+#[cfg(test)]
+mod site_tests;
 pub mod status;
 pub mod validate;
 
@@ -114,6 +117,10 @@ async fn run_stages<M: Members>(
             return report::blocked(context, &object, blocked).await;
         }
     }
+    if let Err(invalid) = ensemble.check_new_site(&object) {
+        return report::blocked(context, &object, invalid.into()).await;
+    }
+    let ensemble = ensemble.with_free_observer_ids(&observed);
     let now = (context.clock)();
     let plan = plan::plan(&ensemble, &observed, now);
     #[cfg(test)]

@@ -79,6 +79,12 @@ pub enum SecretError {
     /// The private key belongs to another certificate.
     #[error("tls.key does not match tls.crt")]
     KeyMismatch,
+    /// The CA's subject is not one that the operator writes.
+    #[error("tls.crt is not a CA that the operator has created")]
+    NotOperatorCa,
+    /// The Secret is not the user's.
+    #[error("it belongs to the operator or to an ensemble")]
+    Reserved,
 }
 
 impl ReconcileError {

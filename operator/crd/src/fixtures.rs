@@ -127,6 +127,7 @@ pub fn site_spec(first_id: i32) -> Site {
         seeds: Vec::new(),
         host: None,
         secret_name: "sites-quorate-files".to_owned(),
+        ca_secret_name: None,
         prefer_leader: false,
         pod_services: None,
         service_export: false,

@@ -113,6 +113,7 @@ pub use settings::{ALLOWED_PREFIXES, OWNED_PREFIXES, is_owned, normalize_key, se
 pub use site::{
     EXTERNAL_SITE, ExternalRole, ExternalServers, FOUND_ANNOTATION, PodServiceType, PodServices,
     SITE_ID_COUNT, Site, SiteRole, SiteServer, SiteServerState, SiteStatus, SiteSummary,
+    TrafficPolicy,
 };
 pub use spec::{Retention, Spread, Storage, Volumes, Voters, ZkEnsemble, ZkEnsembleSpec};
 pub use status::{

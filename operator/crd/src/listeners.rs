@@ -113,14 +113,14 @@ pub(super) fn annotations_schema(_: &mut SchemaGenerator) -> Schema {
 }
 
 /// Schema of a list of CIDR ranges, validated like a Service's `loadBalancerSourceRanges`.
-fn ranges_schema(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn ranges_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",
         "maxItems": 32,
         "items": {"type": "string", "maxLength": 64},
         "x-kubernetes-validations": [{
             "rule": "self.all(range, isCIDR(range))",
-            "message": "listeners.sourceRanges must be IP ranges: write for example 10.0.0.0/8",
+            "message": "sourceRanges must be IP ranges: write for example 10.0.0.0/8",
         }],
     })
 }

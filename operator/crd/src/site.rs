@@ -6,7 +6,7 @@ use kube::KubeSchema;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-use super::listeners::annotations_schema;
+use super::listeners::{annotations_schema, ranges_schema};
 
 /// Number of server ids in a site's range: up to seven for voters, and the last one for the backup server.
 pub const SITE_ID_COUNT: u8 = 8;
@@ -20,13 +20,9 @@ pub const FOUND_ANNOTATION: &str = "quorate.dev/found";
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = Rule::new(
-        "self.name == oldSelf.name && self.firstId == oldSelf.firstId && \
-         (has(self.firstObserverId) ? self.firstObserverId : 32) == \
-         (has(oldSelf.firstObserverId) ? oldSelf.firstObserverId : 32)"
-    ).message(
-        "site.name, site.firstId and site.firstObserverId cannot be changed, because the other members know the site \
-         by them; set them back to their old values, or create another site and move the votes to it"
+    validation = Rule::new("self.name == oldSelf.name && self.firstId == oldSelf.firstId").message(
+        "site.name and site.firstId cannot be changed, because the other members know the site by them; set them \
+         back to their old values, or create another site and move the votes to it"
     ),
     validation = Rule::new(
         "!has(self.externalServers) || self.externalServers.ids.all(id, id < self.firstId || id > self.firstId + 7)"
@@ -54,8 +50,8 @@ pub struct Site {
     #[schemars(range(min = 1, max = 248))]
     pub first_id: i32,
 
-    /// First server id for `spec.observers`, a multiple of 32. Each zone takes a block of 32 ids from there on, so sites
-    /// with observers need different values. Defaults to 32. Cannot be updated.
+    /// Lowest server id for new zones in `spec.observers`, a multiple of 32. Each zone takes the next block of 32 ids
+    /// that no other member uses, and keeps it. Defaults to 32.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(
         validation = Rule::new("self in [32, 64, 96, 128, 160, 192, 224]").message(
@@ -102,6 +98,15 @@ pub struct Site {
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: String,
 
+    /// Name of a Secret with a copy of `tls.crt` and `tls.key` from the Secret `NAME-ca` of one site. The operator issues
+    /// and renews this site's certificate with that CA, and never changes or deletes the Secret.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(min = 1, max = 253),
+        regex(pattern = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$")
+    )]
+    pub ca_secret_name: Option<String>,
+
     /// Whether to move the leadership to this site whenever one of its voters is in sync.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prefer_leader: bool,
@@ -139,6 +144,13 @@ pub enum SiteRole {
 /// A Service for each pod.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(
+    validation = Rule::new(
+        "self.type == 'LoadBalancer' || (!has(self.sourceRanges) && !has(self.externalTrafficPolicy))"
+    ).message(
+        "podServices.sourceRanges and externalTrafficPolicy only work with type LoadBalancer: remove them"
+    )
+)]
 pub struct PodServices {
     /// Type of the Services. They expose the peer and admin ports, so a load balancer must not be public.
     #[serde(default, rename = "type")]
@@ -148,6 +160,25 @@ pub struct PodServices {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "annotations_schema")]
     pub annotations: BTreeMap<String, String>,
+
+    /// CIDR ranges from which the load balancers accept connections: those of all members, including this site's pods
+    /// and nodes. If empty, all sources are allowed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "ranges_schema")]
+    pub source_ranges: Vec<String>,
+
+    /// External traffic policy of the Services. Defaults to `Cluster`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_traffic_policy: Option<TrafficPolicy>,
+}
+
+/// External traffic policy of the Services. `Local` is recommended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum TrafficPolicy {
+    /// Any node, which forwards them under its own address.
+    Cluster,
+    /// Only the pod's node.
+    Local,
 }
 
 /// Type of a pod's Service.

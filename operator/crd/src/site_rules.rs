@@ -1,6 +1,6 @@
 //! The CEL rules that relate `spec.site` to other fields of a `ZkEnsemble`.
 //!
-//! A rule that reads `self.status` sees no status on creation, and the stored status on an update of the spec.
+//! A rule that reads `oldSelf` applies only to updates.
 
 use kube::core::Rule;
 
@@ -33,15 +33,16 @@ pub(super) fn added_with_existing_ids() -> Rule {
     )
 }
 
-/// A site gets its data from the other members, and must not bring a history of its own.
+/// A site gets its data from the other members, and must not bring a history of its own. A new object may have both
+/// fields, because its volumes may be from a finished bootstrap. The operator refuses it if they are not.
 pub(super) fn no_pending_bootstrap() -> Rule {
     Rule::new(
-        "!has(self.spec.site) || !has(self.spec.bootstrap) || \
-         (has(self.status) && has(self.status.formation) && self.status.formation.complete)",
+        "!has(self.spec.site) || has(oldSelf.spec.site) || !has(self.spec.bootstrap) || \
+         (has(oldSelf.status) && has(oldSelf.status.formation) && oldSelf.status.formation.complete)",
     )
     .message(
-        "site cannot be combined with a bootstrap that has not finished: remove bootstrap to get the data from the \
-         other members, or add site once the ensemble is ready",
+        "site cannot be added during a bootstrap: wait until the ensemble is ready. A restored ensemble cannot rejoin \
+         the sites of the original; to rejoin them, create the site without bootstrap",
     )
 }
 
@@ -55,21 +56,38 @@ pub(super) fn observer_ids() -> Rule {
     ))
     .message(
         "each zone in observers.zones takes 32 server ids from site.firstObserverId on, which must end at 255 and \
-         cannot include the eight ids from site.firstId: remove zones, or create the site with other ids",
+         cannot include the eight ids from site.firstId: remove zones, or change site.firstObserverId",
     )
 }
 
-/// An ensemble that already uses the operator's CA between its servers cannot change its CA, so it shares that one.
+/// Refuses an update after which a site would use a new CA of its own between servers. A new object may do so, because
+/// its volumes may be from a site that did. The operator refuses it if they are not.
 pub(super) fn shared_ca() -> Rule {
+    let has_peer_tls = |spec: &str| {
+        format!(
+            "(has({spec}.tls) && has({spec}.tls.peer) && has({spec}.tls.peer.mode) && \
+             {spec}.tls.peer.mode != 'Disabled')"
+        )
+    };
+    let (new, old) = (has_peer_tls("self.spec"), has_peer_tls("oldSelf.spec"));
+    Rule::new(format!(
+        "!has(self.spec.site) || !{new} || has(self.spec.site.caSecretName) || has(self.spec.tls.secretName) || \
+         has(self.spec.tls.issuerRef) || ({old} && !(has(oldSelf.spec.site) && has(oldSelf.spec.site.caSecretName)))"
+    ))
+    .message(
+        "TLS between sites needs a CA that they share: set site.caSecretName, tls.secretName or tls.issuerRef",
+    )
+}
+
+/// Only the operator signs with `site.caSecretName`.
+pub(super) fn one_certificate_source() -> Rule {
     Rule::new(
-        "!has(self.spec.site) || !has(self.spec.tls) || !has(self.spec.tls.peer) || \
-         !has(self.spec.tls.peer.mode) || self.spec.tls.peer.mode == 'Disabled' || \
-         has(self.spec.tls.secretName) || has(self.spec.tls.issuerRef) || \
-         (has(self.status) && has(self.status.peerTls) && self.status.peerTls != 'Disabled')",
+        "!has(self.spec.site) || !has(self.spec.site.caSecretName) || \
+         (has(self.spec.tls) && !has(self.spec.tls.secretName) && !has(self.spec.tls.issuerRef))",
     )
     .message(
-        "TLS between sites needs a CA that they share: set tls.secretName or tls.issuerRef. To join an ensemble that \
-         uses the operator's certificates, sign the certificate with the CA in its Secret NAME-ca",
+        "site.caSecretName needs tls, without tls.secretName and tls.issuerRef: set the TLS modes, and keep one of \
+         the three fields",
     )
 }
 

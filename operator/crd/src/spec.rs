@@ -131,6 +131,8 @@ use super::updates::Updates;
     validation = Rule::new(
         "!has(self.spec.tls) || !has(self.spec.tls.peer) || !has(self.spec.tls.peer.mode) || \
          self.spec.tls.peer.mode == 'Disabled' || !has(oldSelf.spec.tls) || \
+         (has(self.spec.site) && has(self.spec.site.caSecretName)) || \
+         (has(oldSelf.spec.site) && has(oldSelf.spec.site.caSecretName)) || \
          (has(oldSelf.status) && has(oldSelf.status.peerTls) && oldSelf.status.peerTls == 'Disabled') || \
          ((has(self.spec.tls.secretName) ? self.spec.tls.secretName : '') == \
          (has(oldSelf.spec.tls.secretName) ? oldSelf.spec.tls.secretName : '') && \
@@ -148,7 +150,9 @@ use super::updates::Updates;
          create a new ZkEnsemble with the other one"
     ),
     validation = Rule::new(
-        "has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || (has(oldSelf.status) && \
+        "has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || \
+         (has(oldSelf.spec.site) && !(has(oldSelf.status) && has(oldSelf.status.formation))) || \
+         (has(oldSelf.status) && \
          has(oldSelf.status.formation) && oldSelf.status.formation.complete && \
          (!has(oldSelf.status.migration) || !has(oldSelf.status.migration.services)) && \
          (!has(oldSelf.status.conditions) || oldSelf.status.conditions.all(condition, \
@@ -168,6 +172,7 @@ use super::updates::Updates;
     validation = crate::site_rules::no_pending_bootstrap(),
     validation = crate::site_rules::observer_ids(),
     validation = crate::site_rules::shared_ca(),
+    validation = crate::site_rules::one_certificate_source(),
     validation = crate::site_rules::policy_admits_sites(),
     validation = crate::site_rules::own_secret()
 )]

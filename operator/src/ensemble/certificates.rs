@@ -5,9 +5,9 @@
 //!   secrets (fetch) --> read --> decide, condition --> issue --> secrets (write)
 //!                                pure, given `now`     random
 //! ```
-//! The operator's CA is in the Secret `NAME-ca`, which no server mounts. The server certificate, its key and the CA
-//! bundle are in `NAME-tls`. The kubelet propagates a renewal to the mounted files and the servers reload them, so
-//! certificates are not part of the pod template.
+//! The operator's CA is in the Secret `NAME-ca`, or in the user's copy of one that `site.caSecretName` names. No server
+//! mounts it. The server certificate, its key and the CA bundle are in `NAME-tls`. The kubelet propagates a renewal to
+//! the mounted files and the servers reload them, so certificates are not part of the pod template.
 
 mod cert_manager;
 mod condition;
@@ -42,7 +42,7 @@ pub fn next_action(
         return None;
     }
     match &ensemble.tls.source {
-        CertificateSource::Operator => decide::next_action(seen?, &names::required(ensemble), now),
+        CertificateSource::Operator => decide::next_operator_action(ensemble, seen?, now),
         CertificateSource::Secret(_) => None,
         // The operator's allowlists forbid the issuer or a host name. If a cert-manager `Certificate` was created while
         // they were allowed, leave it unchanged.

@@ -66,12 +66,13 @@ fn record_observer_zones(
             .all(|group| group.id_base != zone.id_base || group.zone == zone.name)
     });
     for group in groups {
-        if counts.zones.iter().all(|zone| zone.name != group.zone) {
-            counts.zones.push(ObserverZoneStatus {
+        match counts.zones.iter_mut().find(|zone| zone.name == group.zone) {
+            Some(zone) => zone.id_base = group.id_base,
+            None => counts.zones.push(ObserverZoneStatus {
                 name: group.zone.clone(),
                 id_base: group.id_base,
                 ..ObserverZoneStatus::default()
-            });
+            }),
         }
     }
     Some(counts)

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_admin::ADMIN_PORT;
-use quorate_crd::{Listener, ListenerServers, PodServiceType};
+use quorate_crd::{Listener, ListenerServers, PodServiceType, TrafficPolicy};
 
 use super::labels::{self, Role};
 use super::network_policy::port_of;
@@ -39,6 +39,11 @@ pub(super) fn of_pods(ensemble: &ValidatedEnsemble, voter_ids: BTreeSet<u8>) -> 
         PodServiceType::ClusterIP => "ClusterIP",
         PodServiceType::LoadBalancer => "LoadBalancer",
     };
+    let policy = wanted.external_traffic_policy.map(|policy| match policy {
+        TrafficPolicy::Cluster => "Cluster",
+        TrafficPolicy::Local => "Local",
+    });
+    let ranges = &wanted.source_ranges;
     let service = |pod: String| {
         let mut annotations = wanted.annotations.clone();
         for value in annotations.values_mut() {
@@ -52,6 +57,8 @@ pub(super) fn of_pods(ensemble: &ValidatedEnsemble, voter_ids: BTreeSet<u8>) -> 
             metadata,
             spec: Some(ServiceSpec {
                 type_: Some(kind.to_owned()),
+                external_traffic_policy: policy.map(str::to_owned),
+                load_balancer_source_ranges: (!ranges.is_empty()).then(|| ranges.clone()),
                 publish_not_ready_addresses: Some(true),
                 selector: Some(selector),
                 ports: Some(member_ports(ensemble)),

@@ -15,6 +15,9 @@ use crate::ensemble::validate::tls::CertificateSource;
 /// is overdue.
 const EXPIRY_WARNING_S: i64 = 3 * 86_400;
 
+/// Remaining lifetime, in seconds, below which a shared CA must be replaced.
+const CA_EXPIRY_WARNING_S: i64 = 90 * 86_400;
+
 /// Whether servers can start as far as TLS is concerned: TLS is off, or a suitable certificate exists.
 pub fn usable(ensemble: &ValidatedEnsemble, seen: Option<&Certificates>) -> bool {
     !ensemble.tls.is_on() || usable_leaf(ensemble, seen).is_ok()
@@ -39,6 +42,10 @@ pub fn condition(
             forbidden.reason(),
             forbidden.to_string(),
         ));
+    }
+    let shared_ca = ensemble.shared_ca().zip(seen);
+    if let Some((reason, message)) = shared_ca.and_then(|(name, seen)| ca_fault(name, seen, now)) {
+        return Some(new(ConditionStatus::False, reason, message));
     }
     let leaf = match usable_leaf(ensemble, seen) {
         Ok(leaf) => leaf,
@@ -75,6 +82,30 @@ pub fn condition(
             format!("the certificate is valid until {ends}; renew it in Secret {secret} before");
         new(ConditionStatus::True, "Given", message)
     })
+}
+
+/// Returns a condition reason and a message if the operator cannot go on renewing the certificate with the shared CA in
+/// the Secret `name`.
+fn ca_fault(name: &str, seen: &Certificates, now: Timestamp) -> Option<(&'static str, String)> {
+    let (reason, fault) = match &seen.authority {
+        SecretState::Absent => ("SecretMissing", "does not exist".to_owned()),
+        SecretState::Unusable(why) => ("SecretUnusable", format!("cannot be used: {why}")),
+        SecretState::Usable(authority) => {
+            let ends = authority.certificate.not_after;
+            if ends.as_second() - now.as_second() >= CA_EXPIRY_WARNING_S {
+                return None;
+            }
+            let message = format!(
+                "the CA in Secret {name} is valid only until {ends}; replace it in all sites at the same time"
+            );
+            return Some(("AuthorityEnding", message));
+        }
+    };
+    let message = format!(
+        "site.caSecretName names Secret {name}, which {fault}; the operator issues no certificate until it names a \
+         Secret with a copy of tls.crt and tls.key of the sites' CA"
+    );
+    Some((reason, message))
 }
 
 /// Returns the server certificate if servers can start with it; otherwise a condition reason and a message with the

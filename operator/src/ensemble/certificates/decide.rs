@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use k8s_openapi::jiff::Timestamp;
 
 use super::cert_manager::CertManagerState;
+use super::names;
 use super::read::{CertificateInfo, Certificates, Leaf, SecretState};
+use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Seconds that a new CA must be in the CA bundle before servers present a certificate that it signed. Kubelets
 /// propagate the updated Secret within two minutes.
@@ -87,7 +89,26 @@ impl CertificateAction {
     }
 }
 
-/// Returns the next action for operator-issued certificates, one step at a time.
+/// Returns the next action for an ensemble whose certificate the operator issues. A shared CA is never replaced,
+/// because the other sites would not trust its successor.
+pub(super) fn next_operator_action(
+    ensemble: &ValidatedEnsemble,
+    seen: &Certificates,
+    now: Timestamp,
+) -> Option<CertificateAction> {
+    let names = names::required(ensemble);
+    if ensemble.shared_ca().is_none() {
+        return next_action(seen, &names, now);
+    }
+    let SecretState::Usable(authority) = &seen.authority else {
+        return None;
+    };
+    // A certificate expires with its CA, so in the CA's last minutes each new one would at once be due for renewal.
+    let left = authority.certificate.not_after.as_second() - now.as_second();
+    next_leaf_action(&seen.leaf, &names, now).filter(|_| left > PROPAGATION_S)
+}
+
+/// Returns the next action for an ensemble with its own CA, one step at a time.
 ///
 /// CA rotation has two phases: the new CA is first added to the bundle next to the old one, and signs a certificate
 /// only after the bundle has propagated. Servers with old and new files thus accept each other throughout.
@@ -104,11 +125,7 @@ pub(super) fn next_action(
     if let Some(cause) = authority {
         return Some(CertificateAction::IssueCa(cause));
     }
-    match &seen.leaf {
-        SecretState::Absent => Some(CertificateAction::IssueLeaf(IssueCause::Missing)),
-        SecretState::Unusable(_) => Some(CertificateAction::IssueLeaf(IssueCause::Unusable)),
-        SecretState::Usable(leaf) => next_leaf_action(leaf, names, now),
-    }
+    next_leaf_action(&seen.leaf, names, now)
 }
 
 /// Returns an action if the cert-manager `Certificate` object is missing or outdated.
@@ -119,12 +136,19 @@ pub(super) fn next_cert_manager_action(seen: &Certificates) -> Option<Certificat
     }
 }
 
-/// Returns the next action for an existing server certificate, given that the CA needs no renewal.
+/// Returns the next action for the server certificate, given that the CA needs no renewal.
 fn next_leaf_action(
-    leaf: &Leaf,
+    leaf: &SecretState<Leaf>,
     names: &BTreeSet<String>,
     now: Timestamp,
 ) -> Option<CertificateAction> {
+    let leaf = match leaf {
+        SecretState::Absent => return Some(CertificateAction::IssueLeaf(IssueCause::Missing)),
+        SecretState::Unusable(_) => {
+            return Some(CertificateAction::IssueLeaf(IssueCause::Unusable));
+        }
+        SecretState::Usable(leaf) => leaf,
+    };
     let worn = expiry_cause(&leaf.certificate, now);
     if worn == Some(IssueCause::Expired) {
         return Some(CertificateAction::IssueLeaf(IssueCause::Expired));

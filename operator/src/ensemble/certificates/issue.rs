@@ -9,7 +9,7 @@ use rcgen::{
     Issuer, KeyPair, KeyUsagePurpose, date_time_ymd,
 };
 
-use super::read::expiry_of;
+use super::read::{CaName, ORGANIZATION, expiry_of};
 use crate::ensemble::validate::ValidatedEnsemble;
 
 /// Lifetime of a CA certificate in seconds: ten years.
@@ -38,7 +38,7 @@ pub(super) fn authority(
     ensemble: &ValidatedEnsemble,
     now: Timestamp,
 ) -> Result<PemPair, rcgen::Error> {
-    let mut params = authority_params(ensemble);
+    let mut params = authority_params(&own_ca_name(ensemble));
     let seconds = now.as_second();
     set_validity(&mut params, seconds, seconds + AUTHORITY_LIFETIME_S);
     let key = KeyPair::generate()?;
@@ -48,11 +48,18 @@ pub(super) fn authority(
     })
 }
 
-/// Returns the subject and key usages that all CA certificates of the ensemble share.
-fn authority_params(ensemble: &ValidatedEnsemble) -> CertificateParams {
+/// Returns the name of the ensemble's own CAs. It must differ from the subject of the server certificates.
+pub(super) fn own_ca_name(ensemble: &ValidatedEnsemble) -> CaName {
+    CaName {
+        namespace: ensemble.namespace.clone(),
+        common_name: format!("{} authority", ensemble.name),
+    }
+}
+
+/// Returns the subject and key usages of a CA certificate.
+fn authority_params(name: &CaName) -> CertificateParams {
     let mut params = CertificateParams::default();
-    // The CA's subject must differ from that of the server certificates it signs.
-    params.distinguished_name = subject(ensemble, &format!("{} authority", ensemble.name));
+    params.distinguished_name = subject(&name.namespace, &name.common_name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params
@@ -62,16 +69,16 @@ fn authority_params(ensemble: &ValidatedEnsemble) -> CertificateParams {
 pub(super) fn leaf(
     ensemble: &ValidatedEnsemble,
     names: BTreeSet<String>,
-    authority_key: &str,
+    (authority_name, authority_key): (&CaName, &str),
     authority_expiry: Timestamp,
     now: Timestamp,
 ) -> Result<PemPair, rcgen::Error> {
     let issuer = Issuer::new(
-        authority_params(ensemble),
+        authority_params(authority_name),
         KeyPair::from_pem(authority_key)?,
     );
     let mut params = CertificateParams::new(names.into_iter().collect::<Vec<_>>())?;
-    params.distinguished_name = subject(ensemble, &ensemble.name);
+    params.distinguished_name = subject(&ensemble.namespace, &ensemble.name);
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![
@@ -113,10 +120,10 @@ fn is_unexpired(pem: &str, now: Timestamp) -> bool {
 
 /// Builds a certificate's subject. The namespace gets its own attribute, because a common name has at most 64
 /// characters.
-fn subject(ensemble: &ValidatedEnsemble, common_name: &str) -> DistinguishedName {
+fn subject(namespace: &str, common_name: &str) -> DistinguishedName {
     let mut name = DistinguishedName::new();
-    name.push(DnType::OrganizationName, "Quorate");
-    name.push(DnType::OrganizationalUnitName, ensemble.namespace.as_str());
+    name.push(DnType::OrganizationName, ORGANIZATION);
+    name.push(DnType::OrganizationalUnitName, namespace);
     name.push(DnType::CommonName, common_name);
     name
 }

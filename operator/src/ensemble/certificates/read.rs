@@ -18,6 +18,9 @@ use crate::error::SecretError;
 /// Annotation of the TLS Secret with the time at which the operator last wrote its CA bundle.
 pub(super) const TRUSTED_SINCE_ANNOTATION: &str = "quorate.dev/trusted-since";
 
+/// The organization in the subject of every certificate that the operator issues.
+pub(super) const ORGANIZATION: &str = "Quorate";
+
 /// Maximum number of certificates that are parsed from one Secret field.
 const CERTIFICATES_MAX: usize = 64;
 
@@ -43,7 +46,7 @@ pub struct CertificateInfo {
     pub names: BTreeSet<String>,
 }
 
-/// The CA that the operator created for an ensemble.
+/// The CA with which the operator signs an ensemble's certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authority {
     /// Validity and names of the CA certificate.
@@ -252,16 +255,45 @@ fn certificates(
     Ok(parts)
 }
 
-/// Returns the organizational unit of the certificate's issuer, in which the operator's CAs name their namespace.
-pub(super) fn issuer_namespace(secret: &Secret) -> Option<Vec<u8>> {
-    /// DER of the attribute's OID 2.5.4.11, and the tag of a UTF8String. One length byte and the value follow.
-    const UNIT: &[u8] = &[0x06, 0x03, 0x55, 0x04, 0x0b, 0x0c];
+/// The variable parts of the subject of a CA that the operator has created.
+pub(super) struct CaName {
+    /// The organizational unit: the namespace of the ensemble for which the CA was created.
+    pub(super) namespace: String,
+    pub(super) common_name: String,
+}
+
+/// Returns the issuer of the Secret's certificate; `None` unless the name has exactly the form of `issue::subject`.
+pub(super) fn issuer_name(secret: &Secret) -> Option<CaName> {
     let parts = certificates(secret, CERTIFICATE).ok()?;
     let own = first(&parts).ok()?;
-    let issuer = own.issuer();
-    let at = issuer.windows(UNIT.len()).position(|bytes| bytes == UNIT)?;
-    let (len, value) = issuer.get(at + UNIT.len()..)?.split_first()?;
-    value.get(..usize::from(*len)).map(<[u8]>::to_vec)
+    let mut rest = own.issuer();
+    // Each attribute is the DER of SET { SEQUENCE { OID 2.5.4.N, UTF8String } }, with lengths of one byte.
+    let mut attribute = |wanted: u8| match *rest {
+        [
+            0x31,
+            _,
+            0x30,
+            _,
+            0x06,
+            0x03,
+            0x55,
+            0x04,
+            n,
+            0x0c,
+            len,
+            ref tail @ ..,
+        ] if n == wanted => {
+            let (value, tail) = tail.split_at_checked(len.into())?;
+            rest = tail;
+            String::from_utf8(value.to_vec()).ok()
+        }
+        _ => None,
+    };
+    let (organization, namespace, common_name) = (attribute(10)?, attribute(11)?, attribute(3)?);
+    (organization == ORGANIZATION && rest.is_empty()).then_some(CaName {
+        namespace,
+        common_name,
+    })
 }
 
 /// Returns the expiry time of the first certificate in `pem`.

@@ -17,45 +17,57 @@ use serde::de::DeserializeOwned;
 
 use super::decide::CertificateAction;
 use super::issue::PemPair;
-use super::read::{Certificates, SecretState, TRUSTED_SINCE_ANNOTATION, issuer_namespace, text};
-use super::{cert_manager, issue, names, secret_guard};
+use super::read::{Certificates, SecretState, TRUSTED_SINCE_ANNOTATION, issuer_name, text};
+use super::{cert_manager, decide, issue, names, secret_guard};
 use crate::ensemble::build;
 use crate::ensemble::build::FIELD_MANAGER;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::tls::{CA_BUNDLE, CERTIFICATE, KEY};
-use crate::error::{ApiResultExt, IssueError, ReconcileError};
+use crate::error::{ApiResultExt, IssueError, ReconcileError, SecretError};
 
 /// The Kubernetes Secret type for a certificate and its key.
 const TYPE: &str = "kubernetes.io/tls";
 
 /// The CA Secret and the server Secret that the operator manages. Has no `Debug`, because both hold private keys.
+#[derive(Default)]
 pub(in crate::ensemble) struct Secrets {
     pub(super) authority: Option<Secret>,
     pub(super) leaf: Option<Secret>,
+    /// The reason why the Secret of `site.caSecretName` must not be used. If set, `authority` is `None`.
+    authority_refused: Option<SecretError>,
 }
 
 impl Secrets {
-    /// Returns the metadata of the CA Secret and the server Secret, each keyed by "Secret NAME".
+    /// Returns the metadata of the Secrets that the ensemble should own, each keyed by "Secret NAME".
     pub(in crate::ensemble) fn metadata(
         &self,
         ensemble: &ValidatedEnsemble,
-    ) -> [(String, Option<ObjectMeta>); 2] {
-        [
-            (ensemble.authority_secret_name(), &self.authority),
-            (ensemble.tls_secret_name(), &self.leaf),
-        ]
-        .map(|(name, secret)| {
+    ) -> Box<[(String, Option<ObjectMeta>)]> {
+        let authority = (ensemble.authority_secret_name(), &self.authority);
+        let authority = ensemble.shared_ca().is_none().then_some(authority);
+        let leaf = (ensemble.tls_secret_name(), &self.leaf);
+        let entry = |(name, secret): (String, &Option<Secret>)| {
             let metadata = secret.as_ref().map(|secret| secret.metadata.clone());
             (format!("Secret {name}"), metadata)
-        })
+        };
+        authority.into_iter().chain([leaf]).map(entry).collect()
     }
 
-    /// Discards the contents that were copied from another namespace, so that a clone gets its own CA at once and does
-    /// not trust the original's.
-    pub(super) fn without_copies(mut self, ensemble: &ValidatedEnsemble) -> Self {
+    /// Discards what the ensemble must not use. A shared CA must be a copy that the user owns. Without one, contents from
+    /// another namespace are discarded, so that a clone gets its own CA at once and does not trust the original's.
+    pub(super) fn screened(mut self, ensemble: &ValidatedEnsemble) -> Self {
+        if ensemble.shared_ca().is_some() {
+            self.authority_refused = self.authority.as_ref().and_then(|secret| {
+                match secret_guard::refusal_reason(ensemble, secret) {
+                    Some(_) => Some(SecretError::Reserved),
+                    None => (issuer_name(secret).is_none()).then_some(SecretError::NotOperatorCa),
+                }
+            });
+            self.authority.take_if(|_| self.authority_refused.is_some());
+            return self;
+        }
         for secret in self.authority.iter_mut().chain(&mut self.leaf) {
-            if issuer_namespace(secret).is_some_and(|found| found != ensemble.namespace.as_bytes())
-            {
+            if issuer_name(secret).is_some_and(|name| name.namespace != ensemble.namespace) {
                 secret.data = None;
             }
         }
@@ -64,7 +76,11 @@ impl Secrets {
 
     /// Parses the CA and server certificates in the Secrets.
     pub(in crate::ensemble) fn certificates(&self) -> Certificates {
-        Certificates::from_managed(self.authority.as_ref(), self.leaf.as_ref())
+        let mut seen = Certificates::from_managed(self.authority.as_ref(), self.leaf.as_ref());
+        if let Some(why) = self.authority_refused {
+            seen.authority = SecretState::Unusable(why);
+        }
+        seen
     }
 }
 
@@ -82,7 +98,12 @@ pub(in crate::ensemble) async fn fetch_managed(
         get(client, ensemble, &authority),
         get(client, ensemble, &leaf)
     )?;
-    Ok(Secrets { authority, leaf }.without_copies(ensemble))
+    let secrets = Secrets {
+        authority,
+        leaf,
+        authority_refused: None,
+    };
+    Ok(secrets.screened(ensemble))
 }
 
 /// Fetches and parses the user's Secret in `tls.secretName`. It is marked as refused if it belongs to the operator or
@@ -174,7 +195,8 @@ pub(in crate::ensemble) async fn write(
     let same = secrets.metadata(ensemble).into_iter().all(|(what, found)| {
         found.and_then(|found| found.resource_version) == versions.get(&what).cloned()
     });
-    if !same {
+    // The version of a shared CA is not observed, and a replaced one must be trusted before it signs.
+    if !same || decide::next_operator_action(ensemble, &secrets.certificates(), now) != Some(due) {
         return Ok(false);
     }
     let secret = build_secret(ensemble, &secrets, due, now)?;
@@ -255,7 +277,8 @@ fn build_leaf_secret(
         _ => {
             let names = names::required(ensemble);
             let ends = present.certificate.not_after;
-            issue::leaf(ensemble, names, authority_key, ends, now)?
+            let name = issuer_name(authority).unwrap_or_else(|| issue::own_ca_name(ensemble));
+            issue::leaf(ensemble, names, (&name, authority_key), ends, now)?
         }
     };
     let mut data = fields(pair);

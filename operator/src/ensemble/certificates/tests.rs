@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use quorate_crd::Listener;
+use serde_json::json;
 
 use super::decide;
 use super::decide::renewal_time;
@@ -12,6 +13,7 @@ use super::secrets::{Secrets, build_secret};
 use super::*;
 use crate::ensemble::condition::{Condition, ConditionStatus};
 use crate::ensemble::validate::tls::{CA_BUNDLE, CERTIFICATE, KEY};
+use crate::fixtures::sites::valid_new_site;
 use crate::fixtures::{issuer, listener, now, seconds_ago, valid_with_tls};
 
 const DAY_S: i64 = 86_400;
@@ -43,11 +45,7 @@ fn settled(
 }
 
 fn fresh(of: &ValidatedEnsemble) -> Secrets {
-    let none = Secrets {
-        authority: None,
-        leaf: None,
-    };
-    settled(of, none, now()).0
+    settled(of, Secrets::default(), now()).0
 }
 
 fn leaf_of(secrets: &Secrets) -> Leaf {
@@ -74,11 +72,7 @@ fn given(leaf: Option<&Secret>) -> Certificates {
 #[test]
 fn what_is_made_is_good_and_asks_for_nothing_more() {
     let ensemble = valid_with_tls(None);
-    let none = Secrets {
-        authority: None,
-        leaf: None,
-    };
-    let (secrets, steps) = settled(&ensemble, none, now());
+    let (secrets, steps) = settled(&ensemble, Secrets::default(), now());
     assert_eq!(
         steps,
         [
@@ -213,7 +207,8 @@ fn authority_ages_too_and_no_certificate_outlives_it() {
         let key = std::str::from_utf8(bytes(Some(&authority), KEY)).unwrap();
         let names = names::required(&ensemble);
         let ends = seconds_ago(-lifetime_s);
-        let pair = issue::leaf(&ensemble, names, key, ends, now()).unwrap();
+        let ca = issue::own_ca_name(&ensemble);
+        let pair = issue::leaf(&ensemble, names, (&ca, key), ends, now()).unwrap();
         read::expiry_of(&pair.certificate)
     };
     assert_eq!(pair(DAY_S), Some(in_days(1)));
@@ -477,15 +472,79 @@ fn the_certificate_of_a_site_must_cover_its_advertised_names() {
 #[test]
 fn a_clone_replaces_the_copied_ca_and_a_restored_ensemble_keeps_it() {
     let original = valid_with_tls(None);
-    let (copied, steps) = settled(&original, fresh(&original).without_copies(&original), now());
+    let (copied, steps) = settled(&original, fresh(&original).screened(&original), now());
     assert_eq!(steps, []);
     let key = bytes(copied.authority.as_ref(), KEY).to_vec();
     let clone = ValidatedEnsemble {
         namespace: "staging".to_owned(),
         ..original
     };
-    let (own, _) = settled(&clone, copied.without_copies(&clone), now());
+    let (own, _) = settled(&clone, copied.screened(&clone), now());
     assert_ne!(bytes(own.authority.as_ref(), KEY), key);
     let leaf = leaf_of(&own);
     assert!(leaf.signed_by_current_ca && leaf.ca_count == 1);
+}
+
+/// A site in another namespace whose `site.caSecretName` holds the data of `ca`, and its Secrets.
+fn sharing(ca: Option<&Secret>) -> (ValidatedEnsemble, Secrets) {
+    let tls = json!({"peer": {"mode": "Require"}});
+    let mut site = valid_new_site(json!({"site": {"caSecretName": "sites-ca"}, "tls": tls}));
+    (site.name, site.namespace) = ("moved".to_owned(), "store".to_owned());
+    let mut secrets = Secrets::default();
+    secrets.authority = ca.map(|ca| Secret {
+        data: ca.data.clone(),
+        ..Secret::default()
+    });
+    let secrets = secrets.screened(&site);
+    (site, secrets)
+}
+
+#[test]
+fn a_site_renews_its_certificate_with_a_copied_ca_and_never_replaces_that() {
+    let original = fresh(&valid_with_tls(None));
+    let ca = bytes(original.authority.as_ref(), CERTIFICATE);
+    let (site, mut secrets) = sharing(original.authority.as_ref());
+    let [(owned, _)] = &secrets.metadata(&site)[..] else {
+        panic!("the ensemble must not own the shared CA");
+    };
+    assert_eq!(owned, "Secret moved-tls");
+    for (day, cause, reason) in [
+        (0, IssueCause::Missing, "Renewed"),
+        (61, IssueCause::RenewalDue, "Renewed"),
+        (3000, IssueCause::Expired, "Renewed"),
+        (3600, IssueCause::Expired, "AuthorityEnding"),
+    ] {
+        let (next, steps) = settled(&site, secrets.screened(&site), in_days(day));
+        assert_eq!(steps, [CertificateAction::IssueLeaf(cause)], "day {day}");
+        assert!(leaf_of(&next).signed_by_current_ca);
+        assert_eq!(bytes(next.leaf.as_ref(), CA_BUNDLE), ca);
+        let found = condition_of(&site, &next.certificates(), in_days(day));
+        assert_eq!(found.reason, reason);
+        secrets = next;
+    }
+    let last_minute = seconds_ago(60 - 3650 * DAY_S);
+    assert_eq!(settled(&site, secrets, last_minute).1, []);
+}
+
+#[test]
+fn a_shared_ca_that_is_missing_foreign_or_not_a_copy_is_reported_and_not_used() {
+    let original = fresh(&valid_with_tls(None));
+    let generated = rcgen::generate_simple_self_signed([]).unwrap();
+    let mut foreign = original.authority.clone().unwrap();
+    let pem = ByteString(generated.cert.pem().into_bytes());
+    let data = foreign.data.as_mut().unwrap();
+    data.insert(CERTIFICATE.to_owned(), pem);
+    let (site, missing) = sharing(None);
+    let (not_ours, of_operator) = (sharing(Some(&foreign)).1, original.screened(&site));
+    for (secrets, words) in [
+        (missing, "does not exist"),
+        (not_ours, "not a CA that the operator"),
+        (of_operator, "belongs to the operator"),
+    ] {
+        let seen = secrets.certificates();
+        assert_eq!(next_action(&site, Some(&seen), in_days(80)), None);
+        let found = condition_of(&site, &seen, now());
+        assert_eq!(found.status, ConditionStatus::False);
+        assert!(found.message.contains(words), "{}", found.message);
+    }
 }

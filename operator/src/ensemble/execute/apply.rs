@@ -55,6 +55,10 @@ pub(super) async fn apply_and_prune<M: Members>(
         let (members, replicas) = (&plan.members, plan.voter_replicas);
         build::pdb::exclude_replaced(budget, ensemble, members, replicas, is_ready);
     }
+    for (set, group) in wanted.observers.iter_mut().zip(&ensemble.observers.groups) {
+        let replicas = ensemble.startable_observers(observed, group);
+        set.spec.get_or_insert_default().replicas = Some(replicas.into());
+    }
     let protected = protected_sets(observed);
     wanted
         .observers

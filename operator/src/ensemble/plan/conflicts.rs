@@ -3,35 +3,98 @@
 //! Two servers with one id can vote twice, and two sites with one name both believe that they hold the lease. A site
 //! that has not joined yet treats every unknown host under its ids as a conflict. After it has joined, such a host is
 //! its own former name, unless another process answers there.
+//!
+//! Observers avoid conflicts: a zone takes a block of ids that no other member uses, and its pods start only after the
+//! registry has the ids. The registry is written by compare-and-set, so of two sites that choose a block at once, one
+//! moves on.
+
+use std::collections::BTreeSet;
 
 use quorate_admin::site::SiteRecord;
-use quorate_crd::SITE_ID_COUNT;
+use quorate_crd::{OBSERVERS_PER_ZONE_MAX, SITE_ID_COUNT};
 
 use super::directory::ids_of;
 use crate::ensemble::membership::ServerLine;
 use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
+use crate::ensemble::validate::observers::ObserverGroup;
 use crate::members::MemberReport;
 
-/// The remedy for a conflict of ids.
-const OTHER_IDS: &str = "create this site again with another spec.site.firstId or firstObserverId";
+impl ValidatedEnsemble {
+    /// Moves each observer zone that has no pods, and whose block of ids another member uses, to a free block.
+    pub(in crate::ensemble) fn with_free_observer_ids(mut self, observed: &Observed) -> Self {
+        let Some(site) = &self.site else {
+            return self;
+        };
+        let others = records(observed).filter(|(name, _)| **name != site.name);
+        let mut taken: BTreeSet<u8> = others.flat_map(|(_, record)| ids_of(record)).collect();
+        taken.extend(newest_lines(observed).map(|line| line.id));
+        let is_free = |base: &u8| {
+            let mut ids = taken.range(*base..base.saturating_add(OBSERVERS_PER_ZONE_MAX));
+            ids.next().is_none()
+        };
+        let mut spare = self.observers.spare_blocks.iter().copied().filter(is_free);
+        for group in &mut self.observers.groups {
+            let found = observed.observers.get(&group.zone);
+            if !is_free(&group.id_base) && found.is_none_or(|zone| zone.pods.is_empty()) {
+                group.id_base = spare.next().unwrap_or(group.id_base);
+            }
+        }
+        self
+    }
+
+    /// Returns the replica count for a zone's StatefulSet. In a site, it grows only over ids that the registry shows as
+    /// reserved for this site.
+    pub(in crate::ensemble) fn startable_observers(
+        &self,
+        observed: &Observed,
+        group: &ObserverGroup,
+    ) -> u8 {
+        let Some(site) = &self.site else {
+            return group.replicas;
+        };
+        let own = records(observed).find(|(name, _)| **name == site.name);
+        let is_reserved = |id| own.is_some_and(|(_, record)| record.other_ids.contains(&id));
+        if group.desired_ids().all(is_reserved) && find(self, observed).is_none() {
+            return group.replicas;
+        }
+        let found = observed.observers.get(&group.zone);
+        let running = found.filter(|zone| !zone.pods.is_empty());
+        let set = running.and_then(|zone| zone.set.as_ref());
+        set.map_or(0, |set| set.replicas).min(group.replicas)
+    }
+}
+
+/// Iterates over the registry's records, each with the name of its site.
+fn records(observed: &Observed) -> impl Iterator<Item = (&String, &SiteRecord)> {
+    (observed.site.registry.iter()).flat_map(|found| &found.registry.sites)
+}
+
+/// Returns the remedy for a conflict over the own server id `id`.
+fn remedy(ensemble: &ValidatedEnsemble, id: u8) -> String {
+    let mut groups = ensemble.observers.groups.iter();
+    match groups.find(|group| group.desired_ids().any(|own| own == id)) {
+        Some(group) => format!(
+            "remove the zone {} from spec.observers, and add it again once its pods are gone: it then gets the next \
+             free block of 32 ids from spec.site.firstObserverId on, if there is one",
+            group.zone
+        ),
+        None => "create this site again with another spec.site.firstId".to_owned(),
+    }
+}
 
 /// Describes the first conflict, with its remedy.
 pub(super) fn find(ensemble: &ValidatedEnsemble, observed: &Observed) -> Option<String> {
     let name = &ensemble.site.as_ref()?.name;
     let own = ensemble.site_record(SITE_ID_COUNT - 1);
-    let mut records = observed
-        .site
-        .registry
-        .iter()
-        .flat_map(|found| &found.registry.sites);
-    records
+    records(observed)
         .find_map(|(other, record)| match other == name {
             true => with_namesake(ensemble, name, &own, record),
             false => {
                 let id = ids_of(&own).intersection(&ids_of(record)).next().copied()?;
                 Some(format!(
-                    "site {other} has reserved the server id {id}; {OTHER_IDS}"
+                    "site {other} has reserved the server id {id}; {}",
+                    remedy(ensemble, id)
                 ))
             }
         })
@@ -69,29 +132,32 @@ fn reports(observed: &Observed) -> impl Iterator<Item = &MemberReport> {
         .flatten()
 }
 
+/// Iterates over the members of the newest config that any server reports.
+fn newest_lines(observed: &Observed) -> impl Iterator<Item = ServerLine<'_>> {
+    let configs = reports(observed).map(|report| &report.config);
+    let newest = configs
+        .filter(|config| !config.voters.is_empty())
+        .max_by_key(|config| config.version);
+    let lines = newest.into_iter().flat_map(|config| &config.members);
+    lines.filter_map(|line| ServerLine::parse(line))
+}
+
 fn with_config(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,
     own: &SiteRecord,
 ) -> Option<String> {
-    let configs = reports(observed).map(|report| &report.config);
-    let newest = configs
-        .filter(|config| !config.voters.is_empty())
-        .max_by_key(|config| config.version)?;
     let reserved = ids_of(own);
     let is_foreign = |line: &ServerLine<'_>| match ensemble.manages(line.id) {
         true => !ensemble.formation.complete && !is_own_host(ensemble, own, line.id, line.host()),
         false => reserved.contains(&line.id),
     };
-    let mut lines = newest
-        .members
-        .iter()
-        .filter_map(|line| ServerLine::parse(line));
-    let line = lines.find(is_foreign)?;
+    let line = newest_lines(observed).find(is_foreign)?;
     Some(format!(
-        "the member {} has the server id {}; {OTHER_IDS}",
+        "the member {} has the server id {}; {}",
         line.host(),
-        line.id
+        line.id,
+        remedy(ensemble, line.id)
     ))
 }
 
@@ -108,8 +174,9 @@ fn with_running_server(
     });
     if let Some((id, server)) = other {
         return Some(format!(
-            "another server with the id {id} runs at {}; stop it, or {OTHER_IDS}",
-            server.host
+            "another server with the id {id} runs at {}; stop it, or {}",
+            server.host,
+            remedy(ensemble, *id)
         ));
     }
     let id = reports(observed).find_map(|report| report.duplicate_id)?;

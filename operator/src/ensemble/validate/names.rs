@@ -176,9 +176,9 @@ impl ValidatedEnsemble {
         }
     }
 
-    /// Name of the Secret with the CA that the operator creates for the ensemble.
+    /// Name of the Secret with the CA that the operator signs with: the sites' shared one, or the ensemble's own.
     pub fn authority_secret_name(&self) -> String {
-        format!("{}-ca", self.name)
+        (self.shared_ca()).map_or_else(|| format!("{}-ca", self.name), str::to_owned)
     }
 
     /// Name of the ConfigMap with `zoo.cfg`.

@@ -2,7 +2,7 @@
 //!
 //! Each zone has its own StatefulSet and a block of ids. A zone keeps its block even while it has no observers, so that
 //! an id never refers to two servers. Only when all blocks are taken is the block of a removed zone without pods
-//! reassigned.
+//! reassigned. In a site, a zone without pods also leaves a block that another member uses (`plan/conflicts.rs`).
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -42,6 +42,8 @@ pub struct ObserverSpec {
     pub groups: Vec<ObserverGroup>,
     /// The zones that have or once had observers, with their id blocks, as recorded in the status.
     pub recorded: Vec<ObserverZoneStatus>,
+    /// The first ids of the blocks that new zones may get and that no zone has, in ascending order.
+    pub spare_blocks: Vec<u8>,
     /// CPU and memory requests and limits of each observer.
     pub resources: Option<ResourceRequirements>,
     /// The user's additions to the observers' pod template.
@@ -61,8 +63,15 @@ impl ObserverSpec {
             .and_then(|status| status.observers.clone())
             .map(|observers| observers.zones)
             .unwrap_or_default();
+        let mut spare_blocks = blocks(site);
+        let groups = groups(spec, &recorded, &spare_blocks)?;
+        spare_blocks.retain(|base| {
+            groups.iter().all(|group| group.id_base != *base)
+                && recorded.iter().all(|zone| zone.id_base != *base)
+        });
         Ok(Self {
-            groups: groups(spec, &recorded, &blocks(site))?,
+            groups,
+            spare_blocks,
             recorded,
             resources: spec
                 .and_then(|spec| spec.resources.as_ref())

@@ -14,7 +14,9 @@ use quorate_crd::{
 
 use super::observers::{ID_BLOCK_LEN, ObserverGroup};
 use super::tls::{CertificateSource, TlsSpec};
-use super::{InvalidSpec, LABEL_LEN_MAX, ValidatedEnsemble, is_dns_label, is_host_name};
+use super::{
+    InvalidSpec, LABEL_LEN_MAX, ValidatedEnsemble, is_dns_label, is_host_name, is_object_name,
+};
 
 /// Highest `firstId` whose range of ids fits into a byte.
 const FIRST_ID_MAX: u8 = u8::MAX - (SITE_ID_COUNT - 1);
@@ -37,6 +39,8 @@ pub struct SiteSpec {
     pub host: Option<String>,
     /// Name of the Secret that the sites share.
     pub secret_name: String,
+    /// Name of the user's Secret with the CA that signs the operator's certificates.
+    pub ca_secret_name: Option<String>,
     /// Whether the leader should run in this site.
     pub prefer_leader: bool,
     /// The Service of each pod, if any.
@@ -67,7 +71,7 @@ impl SiteSpec {
         check_names(site)?;
         check_seeds(&site.seeds)?;
         check_observer_ids(site, &object.spec)?;
-        check_conflicts(site, object)?;
+        check_conflicts(site, &object.spec)?;
         let external = site.external_servers.as_ref();
         let (found, uid) = (object.annotations().get(FOUND_ANNOTATION), object.uid());
         Ok(Some(Self {
@@ -77,6 +81,7 @@ impl SiteSpec {
             seeds: site.seeds.clone(),
             host: site.host.clone(),
             secret_name: site.secret_name.clone(),
+            ca_secret_name: site.ca_secret_name.clone(),
             prefer_leader: site.prefer_leader,
             pod_services: site.pod_services.clone(),
             service_export: site.service_export,
@@ -90,6 +95,42 @@ impl SiteSpec {
 }
 
 impl ValidatedEnsemble {
+    /// Refuses the settings that a site may keep from its earlier life, but not begin with. The status shows which is
+    /// the case only after retained volumes have been adopted, so this check follows the precheck.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the site would run a bootstrap, or create a CA for TLS between servers that no other site has.
+    pub fn check_new_site(&self, object: &ZkEnsemble) -> Result<(), InvalidSpec> {
+        if self.site.is_none() {
+            return Ok(());
+        }
+        if object.spec.bootstrap.is_some() && !self.formation.complete {
+            return Err(InvalidSpec::SiteConflict(
+                "a bootstrap that has not finished, because a site gets its data from the other members; to join \
+                 them, remove bootstrap. To restore the whole ensemble, first delete all of its sites with their \
+                 volumes, and create this one without site",
+            ));
+        }
+        let phase = object.status.as_ref().and_then(|status| status.peer_tls);
+        if self.tls.peer == PeerTlsMode::Require
+            && phase.unwrap_or_default() == PeerTlsPhase::Disabled
+            && self.tls.source == CertificateSource::Operator
+            && self.shared_ca().is_none()
+        {
+            return Err(InvalidSpec::SiteConflict(
+                "TLS between servers without a shared CA; set site.caSecretName to a copy of another site's Secret \
+                 NAME-ca, or create the site with tls.secretName or tls.issuerRef",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns `site.caSecretName`.
+    pub fn shared_ca(&self) -> Option<&str> {
+        self.site.as_ref()?.ca_secret_name.as_deref()
+    }
+
     /// Returns the site's record for the registry. `servers` is the number of pods of the voters' StatefulSet.
     pub fn site_record(&self, servers: u8) -> SiteRecord {
         let ids = self.own_ids().take(servers.into());
@@ -140,6 +181,9 @@ fn check_names(site: &Site) -> Result<(), InvalidSpec> {
         let remedy = "copy the password into a Secret whose name ends in -quorate-files";
         return Err(invalid("secretName", &site.secret_name, remedy));
     }
+    if let Some(name) = site.ca_secret_name.as_ref().filter(|n| !is_object_name(n)) {
+        return Err(invalid("caSecretName", name, "set the name of a Secret"));
+    }
     Ok(())
 }
 
@@ -183,7 +227,7 @@ fn check_observer_ids(site: &Site, spec: &ZkEnsembleSpec) -> Result<(), InvalidS
     if free.count() < needed {
         return refuse(
             "each zone in observers.zones takes 32 ids from there on, which must end at 255 and cannot include the \
-             eight ids from site.firstId: remove zones, or create the site with other ids",
+             eight ids from site.firstId: remove zones, or set another value",
         );
     }
     Ok(())
@@ -204,14 +248,8 @@ fn read_external(
 }
 
 /// Rechecks the CRD's rules that relate the site to other fields. `site_rules.rs` of the CRD gives their reasons.
-fn check_conflicts(site: &Site, object: &ZkEnsemble) -> Result<(), InvalidSpec> {
-    let (spec, status) = (&object.spec, object.status.as_ref());
-    let is_formed = status
-        .and_then(|s| s.formation.as_ref())
-        .is_some_and(|f| f.complete);
+fn check_conflicts(site: &Site, spec: &ZkEnsembleSpec) -> Result<(), InvalidSpec> {
     let tls = spec.tls.as_ref().map(TlsSpec::from).unwrap_or_default();
-    let phase = status.and_then(|s| s.peer_tls).unwrap_or_default();
-    let enables_peer_tls = tls.peer == PeerTlsMode::Require && phase == PeerTlsPhase::Disabled;
     let policy = spec.network_policy.as_ref().filter(|policy| policy.enabled);
     let users = spec
         .auth
@@ -219,12 +257,8 @@ fn check_conflicts(site: &Site, object: &ZkEnsemble) -> Result<(), InvalidSpec> 
         .and_then(|a| a.users_secret_name.as_ref());
     let conflicts = [
         (
-            spec.bootstrap.is_some() && !is_formed,
-            "a bootstrap that has not finished; remove bootstrap, or add site once the ensemble is ready",
-        ),
-        (
-            enables_peer_tls && tls.source == CertificateSource::Operator,
-            "TLS between servers without a shared CA; set tls.secretName or tls.issuerRef",
+            site.ca_secret_name.is_some() && tls.source != CertificateSource::Operator,
+            "two sources of certificates; keep one of site.caSecretName, tls.secretName and tls.issuerRef",
         ),
         (
             policy.is_some_and(|policy| policy.sites_from.is_empty()),

@@ -34,6 +34,8 @@ fn update(old: &ZkEnsemble, change: impl FnOnce(&mut ZkEnsembleSpec), expected: 
 fn site_fields_that_reach_settings_and_arguments_are_checked() {
     let seeds = ["zk-1.example.com", "10.0.0.1:65535", "[fd00::1]:2181"];
     let external = |id: i32| json!({"externalServers": {"ids": [id], "role": "Observer"}});
+    let balancer =
+        |kind: &str, range: &str| json!({"podServices": {"type": kind, "sourceRanges": [range]}});
     for (fields, expected) in [
         (json!({"seeds": seeds}), None),
         (json!({"seeds": ["a,b"]}), Some("site.seeds must be")),
@@ -51,6 +53,10 @@ fn site_fields_that_reach_settings_and_arguments_are_checked() {
         (json!({"firstObserverId": 40}), Some("multiple of 32")),
         (json!({"removedSites": ["west"]}), None),
         (json!({"removedSites": ["east"]}), Some("own name")),
+        (json!({"caSecretName": "sites-ca"}), Some("needs tls")),
+        (balancer("LoadBalancer", "10.0.0.0/8"), None),
+        (balancer("LoadBalancer", "10.0.0.1"), Some("IP ranges")),
+        (balancer("ClusterIP", "10.0.0.0/8"), Some("only work with")),
         (external(8), None),
         (external(16), Some("own eight ids")),
     ] {
@@ -74,8 +80,7 @@ fn a_site_keeps_its_name_and_its_ids() {
     let fixed = Some("cannot be changed, because the other members");
     for (fields, expected) in [
         (json!({"role": "Standby", "seeds": ["a"]}), None),
-        (json!({"firstObserverId": 32}), None),
-        (json!({"firstObserverId": 64}), fixed),
+        (json!({"firstObserverId": 64}), None),
         (json!({"firstId": 17}), fixed),
         (json!({"name": "west"}), fixed),
     ] {
@@ -96,12 +101,20 @@ fn an_existing_ensemble_becomes_a_site_with_its_ids() {
 }
 
 #[test]
-fn a_site_has_no_pending_bootstrap() {
+fn a_site_is_not_added_during_a_bootstrap_but_may_be_created_with_one() {
     let mut object = new_site(&json!({"firstId": 1}));
     object.spec.bootstrap = Some(from_backup().into());
-    create(&object, Some("a bootstrap that has not finished"));
-    (object.spec.site, object.status) = (None, ensemble(3).status);
-    update(&object, |s| s.site = Some(site_spec(1)), None);
+    create(&object, None);
+    update(&object, |_| {}, None);
+    update(&object, |s| s.bootstrap = None, None);
+    let forming = json!({"formation": {"voters": 1, "complete": false}});
+    object.status = from_value(forming).unwrap();
+    update(&object, |s| s.bootstrap = None, Some("cannot be removed"));
+    object.spec.site = None;
+    let add_site = |s: &mut ZkEnsembleSpec| s.site = Some(site_spec(1));
+    update(&object, add_site, Some("during a bootstrap"));
+    object.status = ensemble(3).status;
+    update(&object, add_site, None);
 }
 
 #[test]
@@ -124,17 +137,38 @@ fn observer_ids_stay_clear_of_the_ids_of_the_site() {
 }
 
 #[test]
-fn peer_tls_in_a_site_needs_a_shared_ca_or_shares_the_existing_one() {
+fn no_update_leaves_a_site_with_a_new_ca_of_its_own() {
     let peer_tls = |secret| Some(tls(ClientTlsMode::Disabled, PeerTlsMode::Require, secret));
-    let mut object = new_site(&json!({}));
-    object.spec.tls = peer_tls(None);
-    create(&object, Some("a CA that they share"));
-    object.spec.tls = peer_tls(Some("shared"));
-    create(&object, None);
-    let mut old = ensemble(3);
-    old.spec.tls = peer_tls(None);
-    old.status.as_mut().unwrap().peer_tls = Some(PeerTlsPhase::Require);
-    update(&old, |s| s.site = Some(site_spec(1)), None);
+    let with = |ca: Option<&str>, tls, phase: PeerTlsPhase| {
+        let mut object = new_site(&json!({"firstId": 1, "caSecretName": ca}));
+        object.spec.tls = tls;
+        object.status = from_value(json!({"peerTls": phase})).unwrap();
+        object
+    };
+    let plain = with(None, None, PeerTlsPhase::Disabled);
+    let own = with(None, peer_tls(None), PeerTlsPhase::Require);
+    let given = with(None, peer_tls(Some("signed")), PeerTlsPhase::Require);
+    let shared = with(Some("ca"), peer_tls(None), PeerTlsPhase::Require);
+    let both = with(Some("ca"), peer_tls(Some("signed")), PeerTlsPhase::Require);
+    let mut no_site = own.clone();
+    no_site.spec.site = None;
+    create(&own, None);
+    let refused = Some("a CA that they share");
+    for (old, new, expected) in [
+        (&plain, &own, refused),
+        (&shared, &own, refused),
+        (&given, &own, Some("cannot be changed")),
+        (&given, &both, Some("keep one of")),
+        (&no_site, &own, None),
+        (&own, &own, None),
+        (&own, &shared, None),
+        (&plain, &shared, None),
+        (&plain, &given, None),
+        (&given, &shared, None),
+        (&shared, &given, None),
+    ] {
+        update(old, |spec| *spec = new.spec.clone(), expected);
+    }
 }
 
 #[test]

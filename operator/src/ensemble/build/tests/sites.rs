@@ -123,6 +123,23 @@ fn each_pod_gets_a_service_that_publishes_it_while_unready() {
 }
 
 #[test]
+fn load_balancers_get_ranges_and_a_traffic_policy_only_on_request() {
+    let fields = |services: Value| {
+        let objects = build_of(&valid_new_site(json!({"site": {"podServices": services}})));
+        let spec = at(&objects.pod_services[0], "/spec");
+        json!([
+            spec["loadBalancerSourceRanges"],
+            spec["externalTrafficPolicy"]
+        ])
+    };
+    assert_eq!(fields(json!({"type": "LoadBalancer"})), json!([null, null]));
+    let ranges = ["10.0.0.0/8"];
+    let set =
+        json!({"type": "LoadBalancer", "sourceRanges": ranges, "externalTrafficPolicy": "Local"});
+    assert_eq!(fields(set), json!([ranges, "Local"]));
+}
+
+#[test]
 fn without_pod_services_the_headless_service_is_exported() {
     let objects = build_of(&valid_new_site(json!({"site": {"serviceExport": true}})));
     let expected = json!([{

@@ -9,8 +9,9 @@ use crate::fixtures::{backup, defaults, from_backup};
 
 #[track_caller]
 fn check(object: &ZkEnsemble, expected: Option<&str>) {
-    match (validate(object, &defaults()).unwrap(), expected) {
-        (Ok(_), None) => {}
+    let valid = validate(object, &defaults()).unwrap();
+    match (valid.and_then(|site| site.check_new_site(object)), expected) {
+        (Ok(()), None) => {}
         (Err(error), Some(part)) => assert!(error.to_string().contains(part), "{error}"),
         (found, _) => panic!("{:?}: {:?}", object.spec.site, found.err()),
     }
@@ -58,6 +59,10 @@ fn conflicts_with_other_fields_are_named() {
     let observers = json!({"zones": [{"name": "a"}, {"name": "b"}]});
     let ids = |first: i32, of_observers: i32| json!({"observers": observers, "site": {"firstId": first, "firstObserverId": of_observers}});
     let addresses = json!({"site": {"host": "10.0.0.{id}"}, "tls": {"client": {"mode": "Allow"}}});
+    let with_ca = |name: &str, given: Value| {
+        let tls = json!({"peer": {"mode": "Require"}, "secretName": given});
+        json!({"site": {"caSecretName": name}, "tls": tls})
+    };
     let mount = json!({"volumeMounts": [{"name": "a", "mountPath": "/quorate-auth/site"}]});
     for (fields, expected) in [
         (json!({"voters": {"replicas": 2}}), None),
@@ -77,6 +82,9 @@ fn conflicts_with_other_fields_are_named() {
             json!({"auth": {"usersSecretName": "sites-quorate-files"}}),
             Some("second Secret"),
         ),
+        (with_ca("sites-ca", Value::Null), None),
+        (with_ca("a/b", Value::Null), Some("site.caSecretName")),
+        (with_ca("sites-ca", json!("signed")), Some("two sources")),
         (addresses, Some("IP addresses")),
         (ids(24, 32), None),
         (ids(25, 32), Some("takes 32 ids")),
