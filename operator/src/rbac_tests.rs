@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use kube::core::cel::{VapEvaluator, VapExpression};
+use kube::core::cel::{AdmissionRequest, VapEvaluator, VapExpression};
 use quorate_crd::{ClientTlsMode, PeerTlsMode, Template, ZkEnsemble};
 use serde_json::{Value, json};
 
@@ -186,5 +186,44 @@ fn the_chart_refuses_a_deletion_that_would_take_retained_volumes() {
             .build()
             .evaluate(&rules);
         assert_eq!(results[0].passed, is_allowed, "{spec} {status}");
+    }
+}
+
+#[test]
+fn the_chart_warns_of_deleting_needed_votes_and_of_open_load_balancers() {
+    let policy = file("charts/quorate-operator/templates/site-policy.yaml");
+    let (_, rules) = policy.split_once("  validations:\n").unwrap();
+    let (rules, _) = rules.split_once("\n---\n").unwrap();
+    let rules: Vec<VapExpression> = serde_saphyr::from_str(rules).unwrap();
+    let with_votes = |votes: &[bool]| {
+        let site = |(name, voter)| json!({"name": name, "servers": [{"voter": voter}]});
+        let sites: Vec<Value> = ["own", "other"].iter().zip(votes).map(site).collect();
+        json!({"spec": {}, "status": {"site": {"name": "own", "sites": sites}}})
+    };
+    let with_services = |services: Value| json!({"spec": {"site": {"podServices": services}}});
+    let open = with_services(json!({"type": "LoadBalancer"}));
+    let restricted = json!({"type": "LoadBalancer", "sourceRanges": ["10.0.0.0/8"]});
+    for (operation, object, is_silent) in [
+        ("DELETE", with_votes(&[true, true]), false),
+        ("DELETE", with_votes(&[true, false]), false),
+        ("DELETE", with_votes(&[false, true]), true),
+        ("DELETE", with_votes(&[true]), true),
+        ("UPDATE", with_votes(&[true, true]), true),
+        ("DELETE", open.clone(), true),
+        ("CREATE", open, false),
+        ("CREATE", with_services(restricted), true),
+        ("CREATE", with_services(json!({"type": "ClusterIP"})), true),
+    ] {
+        let builder = VapEvaluator::builder().request(AdmissionRequest {
+            operation: operation.to_owned(),
+            ..AdmissionRequest::default()
+        });
+        let builder = match operation {
+            "DELETE" => builder.old_object(object.clone()),
+            _ => builder.object(object.clone()),
+        };
+        let results = builder.build().evaluate(&rules);
+        let passed = results.iter().all(|result| result.passed);
+        assert_eq!(passed, is_silent, "{operation} {object}: {results:?}");
     }
 }
