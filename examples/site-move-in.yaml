@@ -19,9 +19,14 @@ spec:
     host: "{pod}.zk.example.com"
     podServices:
       type: LoadBalancer
+      # The old servers, and the pods and nodes of this cluster.
+      sourceRanges: [10.0.0.0/8]
+      externalTrafficPolicy: Local
       annotations:
-        # Replace the first with your provider's annotation for an internal load balancer.
-        example.com/scheme: internal
+        # Without your provider's annotation, the load balancers are public. These are for GKE, AKS and AWS.
+        networking.gke.io/load-balancer-type: Internal
+        service.beta.kubernetes.io/azure-load-balancer-internal: "true"
+        service.beta.kubernetes.io/aws-load-balancer-scheme: internal
         external-dns.alpha.kubernetes.io/hostname: "{pod}.zk.example.com"
     externalServers:
       ids: [1, 2, 3]
