@@ -46,7 +46,7 @@ impl ConditionInputs<'_> {
     }
 
     /// Computes `ZoneFaultTolerant`: whether a quorum survives the loss of any single zone. A site knows only
-    /// the zones of its own voters.
+    /// the zones of its own voters, so any voter elsewhere may be in any zone.
     pub(super) fn zone_fault_tolerant(&self) -> Condition {
         let condition = |status, reason, message: String| {
             Condition::new(condition_type::ZONE_FAULT_TOLERANT, status, reason, message)
@@ -75,20 +75,27 @@ impl ConditionInputs<'_> {
         let decisive = zones
             .iter()
             .find(|(_, inside)| all - inside.len() < members.quorum());
-        match decisive {
-            Some((zone, inside)) => {
-                let message = self.critical_zone_message(zone, inside);
-                condition(ConditionStatus::False, "ZoneHoldsQuorum", message)
-            }
-            None => {
-                let of_site = self.site.map_or("", |_| " of this site");
-                let message = format!(
-                    "any one of {} zones{of_site} may fail without the loss of the quorum",
-                    zones.len()
-                );
-                condition(ConditionStatus::True, "SpreadOverZones", message)
-            }
+        if let Some((zone, inside)) = decisive {
+            let message = self.critical_zone_message(zone, inside);
+            return condition(ConditionStatus::False, "ZoneHoldsQuorum", message);
         }
+        let own = self.own_voters().len();
+        if zones
+            .values()
+            .any(|inside| own - inside.len() < members.quorum())
+        {
+            let message = format!(
+                "this site cannot see the zones of the voters elsewhere; check that no zone or node has more than {} of \
+                 the {all} voters",
+                all - members.quorum()
+            );
+            return condition(ConditionStatus::Unknown, "VotersElsewhere", message);
+        }
+        let message = format!(
+            "any one of {} zones may fail without the loss of the quorum",
+            zones.len()
+        );
+        condition(ConditionStatus::True, "SpreadOverZones", message)
     }
 
     /// Builds the message for a zone whose loss would cost the quorum: its voters, and how to move one of them. The

@@ -110,8 +110,8 @@ fn the_conditions_of_a_converged_site_are_truthful() {
         (
             &stretched,
             ZONE_FAULT_TOLERANT,
-            "True SpreadOverZones",
-            "of this site",
+            "Unknown VotersElsewhere",
+            "more than 1 of the 3 voters",
         ),
         (
             &primary,
