@@ -2935,6 +2935,13 @@ spec:
                       Whether to create a `ServiceExport` of the Multi-Cluster Services API for each Service of `podServices`, or else
                       for the headless Service.
                     type: boolean
+                  serviceExportGroup:
+                    description: API group of the exports. GKE needs `net.gke.io`.
+                    enum:
+                    - multicluster.x-k8s.io
+                    - net.gke.io
+                    nullable: true
+                    type: string
                 required:
                 - name
                 - role

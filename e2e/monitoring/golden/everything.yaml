@@ -193,6 +193,9 @@ rules:
   - apiGroups: [multicluster.x-k8s.io]
     resources: [serviceexports]
     verbs: [get, list, create, patch, delete]
+  - apiGroups: [net.gke.io]
+    resources: [serviceexports]
+    verbs: [get, list, create, patch, delete]
   # The Services of an ensemble that is migrated lead to the new servers.
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]

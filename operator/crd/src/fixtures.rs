@@ -131,6 +131,7 @@ pub fn site_spec(first_id: i32) -> Site {
         prefer_leader: false,
         pod_services: None,
         service_export: false,
+        service_export_group: None,
         external_servers: None,
         removed_sites: Vec::new(),
     }

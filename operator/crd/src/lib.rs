@@ -111,9 +111,9 @@ pub use recovery::Recovery;
 pub use reference::api_reference;
 pub use settings::{ALLOWED_PREFIXES, OWNED_PREFIXES, is_owned, normalize_key, setting};
 pub use site::{
-    EXTERNAL_SITE, ExternalRole, ExternalServers, FOUND_ANNOTATION, PodServiceType, PodServices,
-    SITE_ID_COUNT, Site, SiteRole, SiteServer, SiteServerState, SiteStatus, SiteSummary,
-    TrafficPolicy,
+    EXTERNAL_SITE, ExportGroup, ExternalRole, ExternalServers, FOUND_ANNOTATION, PodServiceType,
+    PodServices, SITE_ID_COUNT, Site, SiteRole, SiteServer, SiteServerState, SiteStatus,
+    SiteSummary, TrafficPolicy,
 };
 pub use spec::{Retention, Spread, Storage, Volumes, Voters, ZkEnsemble, ZkEnsembleSpec};
 pub use status::{

@@ -120,6 +120,10 @@ pub struct Site {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub service_export: bool,
 
+    /// API group of the exports. Defaults to `multicluster.x-k8s.io`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service_export_group: Option<ExportGroup>,
+
     /// Sets the role of members that belong to no site, such as Apache ZooKeeper servers on machines. By default, the
     /// operator leaves them as they are.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -139,6 +143,18 @@ pub enum SiteRole {
     Voter,
     /// The servers replicate without a vote.
     Standby,
+}
+
+/// API group of the exports. GKE needs `net.gke.io`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum ExportGroup {
+    /// The group of the Multi-Cluster Services API.
+    #[default]
+    #[serde(rename = "multicluster.x-k8s.io")]
+    Standard,
+    /// The group of Google Kubernetes Engine.
+    #[serde(rename = "net.gke.io")]
+    Gke,
 }
 
 /// A Service for each pod.

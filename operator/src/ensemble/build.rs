@@ -30,12 +30,13 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use kube::api::DynamicObject;
 
 pub(super) use auth::check_passwords;
 pub use config_map::FileSettings;
 pub(super) use config_map::{CONF_VOLUME, lists_members};
 pub use config_map::{revision as settings_revision, server_line};
-pub use exports::ServiceExport;
+pub(super) use exports::export_resource;
 pub(super) use known_settings::KNOWN_SETTINGS_ANNOTATION;
 pub use known_settings::KnownSettings;
 pub(super) use labels::metadata;
@@ -72,7 +73,7 @@ pub struct DesiredObjects {
     /// One Service per pod, if `site.podServices` is set.
     pub pod_services: Vec<Service>,
     /// The exports of a site's Services to other clusters.
-    pub exports: Vec<ServiceExport>,
+    pub exports: Vec<DynamicObject>,
     /// The Service that clients connect to.
     pub client: Service,
     /// Prevents drains from evicting two voters at once. `None` for a single voter, where it would block drains

@@ -89,16 +89,17 @@ impl Rejection {
             .ok_or(error)
     }
 
-    /// Reports that the cluster does not know the kind `ServiceExport`.
-    pub(super) fn export_kind_missing(name: String) -> Self {
+    /// Reports that the cluster does not know the kind `ServiceExport` in `group`.
+    pub(super) fn export_kind_missing(name: String, group: &str) -> Self {
         Self {
             kind: "ServiceExport".to_owned(),
             name,
             reason: "ServiceExportMissing",
             field: Some("site.serviceExport".to_owned()),
-            message: "site.serviceExport needs the Multi-Cluster Services API, and the cluster has no \
-                      serviceexports.multicluster.x-k8s.io; install an implementation, or remove site.serviceExport"
-                .to_owned(),
+            message: format!(
+                "site.serviceExport needs the Multi-Cluster Services API, and the cluster has no serviceexports.{group}; \
+                 install an implementation, correct site.serviceExportGroup, or remove site.serviceExport"
+            ),
         }
     }
 

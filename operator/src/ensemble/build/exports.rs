@@ -2,50 +2,29 @@
 
 use std::collections::BTreeSet;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use k8s_openapi::{Metadata, NamespaceResourceScope, Resource};
-use kube::core::TypeMeta;
-use serde::{Deserialize, Serialize};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
+use quorate_crd::ExportGroup;
+use serde_json::json;
 
 use super::labels;
 use crate::ensemble::validate::ValidatedEnsemble;
 
-/// Exports the Service of the same name to other clusters. It has no `spec`, which older versions of the CRD reject.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ServiceExport {
-    /// The API version and kind, which the items of a list may lack.
-    #[serde(flatten)]
-    types: Option<TypeMeta>,
-    /// The standard object metadata.
-    pub metadata: ObjectMeta,
+/// Returns the kind `ServiceExport` in the API group that the site uses.
+pub(in crate::ensemble) fn export_resource(ensemble: &ValidatedEnsemble) -> ApiResource {
+    let (group, version) = match ensemble.site.as_ref().map(|site| site.export_group) {
+        None | Some(ExportGroup::Standard) => ("multicluster.x-k8s.io", "v1alpha1"),
+        Some(ExportGroup::Gke) => ("net.gke.io", "v1"),
+    };
+    ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, "ServiceExport"))
 }
 
-impl Resource for ServiceExport {
-    const API_VERSION: &'static str = "multicluster.x-k8s.io/v1alpha1";
-    const GROUP: &'static str = "multicluster.x-k8s.io";
-    const KIND: &'static str = "ServiceExport";
-    const VERSION: &'static str = "v1alpha1";
-    const URL_PATH_SEGMENT: &'static str = "serviceexports";
-    type Scope = NamespaceResourceScope;
-}
-
-impl Metadata for ServiceExport {
-    type Ty = ObjectMeta;
-
-    fn metadata(&self) -> &ObjectMeta {
-        &self.metadata
-    }
-
-    fn metadata_mut(&mut self) -> &mut ObjectMeta {
-        &mut self.metadata
-    }
-}
-
-/// Builds the exports that `site.serviceExport` asks for, given the ids in the voters' StatefulSet.
-pub(super) fn exports(ensemble: &ValidatedEnsemble, voter_ids: BTreeSet<u8>) -> Vec<ServiceExport> {
-    let export = |name| ServiceExport {
-        types: Some(TypeMeta::resource::<ServiceExport>()),
-        metadata: labels::metadata(ensemble, name),
+/// Builds the exports that `site.serviceExport` asks for, given the ids in the voters' StatefulSet. They have no `spec`,
+/// which older versions of the CRD reject.
+pub(super) fn exports(ensemble: &ValidatedEnsemble, voter_ids: BTreeSet<u8>) -> Vec<DynamicObject> {
+    let export = |name: String| {
+        let mut export = DynamicObject::new(&name, &export_resource(ensemble)).data(json!({}));
+        export.metadata = labels::metadata(ensemble, name);
+        export
     };
     let names = ensemble.exported_service_names(voter_ids);
     names.into_iter().map(export).collect()

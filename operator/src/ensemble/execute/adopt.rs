@@ -11,7 +11,7 @@ use kube::api::{Api, ApiResource, DynamicObject, Patch, PatchParams};
 use serde_json::json;
 
 use super::Outcome;
-use crate::ensemble::build::{FIELD_MANAGER, ServiceExport};
+use crate::ensemble::build::{FIELD_MANAGER, export_resource};
 use crate::ensemble::observe::{self, Observed};
 use crate::ensemble::rejection::Rejection;
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -37,7 +37,7 @@ pub(super) async fn orphans(
         outcome.is_stale = true;
         return Ok(());
     }
-    for resource in owned_resources() {
+    for resource in owned_resources(ensemble) {
         let api: Api<DynamicObject> =
             Api::namespaced_with(client.clone(), &ensemble.namespace, &resource);
         let prefix = format!("{} ", resource.kind);
@@ -68,7 +68,7 @@ pub(super) async fn orphans(
     Ok(())
 }
 
-fn owned_resources() -> [ApiResource; 9] {
+fn owned_resources(ensemble: &ValidatedEnsemble) -> [ApiResource; 9] {
     [
         ApiResource::erase::<ConfigMap>(&()),
         ApiResource::erase::<EndpointSlice>(&()),
@@ -76,7 +76,7 @@ fn owned_resources() -> [ApiResource; 9] {
         ApiResource::erase::<PodDisruptionBudget>(&()),
         ApiResource::erase::<Secret>(&()),
         ApiResource::erase::<Service>(&()),
-        ApiResource::erase::<ServiceExport>(&()),
+        export_resource(ensemble),
         ApiResource::erase::<StatefulSet>(&()),
         certificates::request_resource(),
     ]

@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use kube::api::{Api, DeleteParams, Patch, PatchParams};
+use kube::api::{Api, ApiResource, DeleteParams, DynamicObject, Patch, PatchParams};
 use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -21,13 +21,14 @@ use super::delete::{Deletion, delete};
 use super::drift::{RevertedChange, conflicting_fields, removed_fields};
 use super::{Outcome, old_services};
 use crate::ensemble::build::{
-    self, DesiredObjects, FIELD_MANAGER, Pins, ServiceExport, fingerprint_of,
+    self, DesiredObjects, FIELD_MANAGER, Pins, export_resource, fingerprint_of,
 };
 use crate::ensemble::context::{Context, ReconcileCache};
 use crate::ensemble::observe::{Observed, Prunable, PrunableKind, zones_of};
 use crate::ensemble::persist::PersistedPlan;
 use crate::ensemble::plan::protected_sets;
 use crate::ensemble::rejection::Rejection;
+use crate::ensemble::validate::ValidatedEnsemble;
 use crate::error::{ApiResultExt, ReconcileError};
 use crate::members::Members;
 
@@ -75,7 +76,7 @@ pub(super) async fn apply_and_prune<M: Members>(
         withheld: &pins.withheld,
         outcome,
     };
-    Box::pin(objects(to, wanted)).await?;
+    Box::pin(objects(to, wanted, &export_resource(ensemble))).await?;
     outcome.rejections.extend(rejections);
     if !outcome.rejections.is_empty() {
         return Ok(());
@@ -89,7 +90,7 @@ pub(super) async fn apply_and_prune<M: Members>(
             continue;
         }
         context.leadership.confirm().await?;
-        remove(client, namespace, cache, object).await?;
+        remove(client, ensemble, cache, object).await?;
     }
     Ok(())
 }
@@ -104,7 +105,11 @@ pub(super) async fn apply_and_prune<M: Members>(
 ///
 /// Fails if the API server is unavailable or an object changed since it was observed. Earlier writes remain, and the
 /// next reconcile continues from there.
-async fn objects(mut to: Applier<'_>, wanted: DesiredObjects) -> Result<(), ReconcileError> {
+async fn objects(
+    mut to: Applier<'_>,
+    wanted: DesiredObjects,
+    export_kind: &ApiResource,
+) -> Result<(), ReconcileError> {
     let DesiredObjects {
         config,
         peers,
@@ -134,7 +139,7 @@ async fn objects(mut to: Applier<'_>, wanted: DesiredObjects) -> Result<(), Reco
     let blocks_servers = to.outcome.blocks_servers;
     to.apply_all(pod_services, "apply the Service of a pod")
         .await?;
-    to.apply_exports(exports).await?;
+    to.apply_exports(exports, export_kind).await?;
     to.apply(clients, "apply the Service for clients").await?;
     for slice in old_services {
         to.apply(slice, "apply the EndpointSlice of an old Service")
@@ -175,17 +180,19 @@ async fn objects(mut to: Applier<'_>, wanted: DesiredObjects) -> Result<(), Reco
 /// Fails if the API server rejects the request or is unreachable. An object that is already gone is not an error.
 async fn remove(
     client: &Client,
-    namespace: &str,
+    ensemble: &ValidatedEnsemble,
     cache: &ReconcileCache,
     object: &Prunable,
 ) -> Result<(), ReconcileError> {
+    let namespace = ensemble.namespace.as_str();
     let key = format!("{:?} {namespace}/{}", object.kind, object.name);
     cache.forget_apply(&key);
     let deletion = match object.kind {
         PrunableKind::StatefulSet => remove_one::<StatefulSet>(client, namespace, object).await?,
         PrunableKind::Service => remove_one::<Service>(client, namespace, object).await?,
         PrunableKind::ServiceExport => {
-            remove_one::<ServiceExport>(client, namespace, object).await?
+            let api = Api::namespaced_with(client.clone(), namespace, &export_resource(ensemble));
+            remove_from::<DynamicObject>(&api, object).await?
         }
         PrunableKind::PodDisruptionBudget => {
             remove_one::<PodDisruptionBudget>(client, namespace, object).await?
@@ -221,8 +228,14 @@ where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
     K: Clone + Debug + DeserializeOwned,
 {
-    let api: Api<K> = Api::namespaced(client.clone(), namespace);
-    delete(&api, &object.name, &object.uid, DeleteParams::background())
+    remove_from::<K>(&Api::namespaced(client.clone(), namespace), object).await
+}
+
+async fn remove_from<K>(api: &Api<K>, object: &Prunable) -> Result<Deletion, ReconcileError>
+where
+    K: Resource + Clone + Debug + DeserializeOwned,
+{
+    delete(api, &object.name, &object.uid, DeleteParams::background())
         .await
         .api_context("delete an object that is not needed")
 }
@@ -262,15 +275,21 @@ impl Applier<'_> {
     }
 
     /// Applies the exports. If the cluster lacks their CRD, records one rejection for all of them.
-    async fn apply_exports(&mut self, exports: Vec<ServiceExport>) -> Result<(), ReconcileError> {
+    async fn apply_exports(
+        &mut self,
+        exports: Vec<DynamicObject>,
+        resource: &ApiResource,
+    ) -> Result<(), ReconcileError> {
+        let api = Api::namespaced_with(self.client.clone(), self.namespace, resource);
         for export in exports {
             let name = export.name_any();
-            match self.apply(export, "apply a ServiceExport").await {
+            let call = "apply a ServiceExport";
+            match self.apply_through(&api, &resource.kind, export, call).await {
                 // An apply creates a missing object, so a 404 means that the kind is unknown.
                 Err(error) if error.api_status().is_some_and(|status| status.code == 404) => {
                     self.outcome
                         .rejections
-                        .push(Rejection::export_kind_missing(name));
+                        .push(Rejection::export_kind_missing(name, &resource.group));
                     break;
                 }
                 applied => applied?,
@@ -279,13 +298,26 @@ impl Applier<'_> {
         Ok(())
     }
 
-    async fn apply<K>(&mut self, mut object: K, call: &'static str) -> Result<(), ReconcileError>
+    async fn apply<K>(&mut self, object: K, call: &'static str) -> Result<(), ReconcileError>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
         K: Clone + Debug + Serialize + DeserializeOwned,
     {
+        let api = Api::namespaced(self.client.clone(), self.namespace);
+        self.apply_through(&api, &K::kind(&()), object, call).await
+    }
+
+    async fn apply_through<K>(
+        &mut self,
+        api: &Api<K>,
+        kind: &str,
+        mut object: K,
+        call: &'static str,
+    ) -> Result<(), ReconcileError>
+    where
+        K: Resource + Clone + Debug + Serialize + DeserializeOwned,
+    {
         let name = object.name_any();
-        let kind = K::kind(&());
         let seen = self.seen.versions.get(&format!("{kind} {name}"));
         let fingerprint = fingerprint_of(&object);
         let key = format!("{kind} {}/{name}", self.namespace);
@@ -293,7 +325,6 @@ impl Applier<'_> {
             return Ok(());
         }
         object.meta_mut().resource_version = seen.cloned();
-        let api: Api<K> = Api::namespaced(self.client.clone(), self.namespace);
         let before = match seen {
             Some(_) if self.cache.was_applied(&key, &fingerprint) => {
                 api.get_opt(&name).await.api_context(call)?
@@ -315,7 +346,7 @@ impl Applier<'_> {
             Err(error) => {
                 let source = Box::new(error);
                 let error = ReconcileError::Api { call, source };
-                let rejection = Rejection::from_error(error, &kind, &name)?;
+                let rejection = Rejection::from_error(error, kind, &name)?;
                 self.outcome.rejections.push(rejection);
                 return Ok(());
             }
@@ -332,7 +363,7 @@ impl Applier<'_> {
             fields.push(("the whole object".to_owned(), "it was deleted".to_owned()));
         }
         if !fields.is_empty() {
-            let (kind, name) = (kind.to_string(), name.clone());
+            let (kind, name) = (kind.to_owned(), name.clone());
             self.outcome
                 .reverted
                 .push(RevertedChange { kind, name, fields });
@@ -384,7 +415,9 @@ mod tests {
             withheld: &BTreeSet::new(),
             outcome: &mut outcome,
         };
-        Box::pin(objects(to, wanted)).await.unwrap();
+        Box::pin(objects(to, wanted, &export_resource(&site)))
+            .await
+            .unwrap();
         let reasons: Vec<&str> = outcome.rejections.iter().map(|r| r.reason).collect();
         assert_eq!(reasons, ["ServiceExportMissing"]);
         assert!(cache.was_applied("StatefulSet default/demo-voter", &voters));

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use kube::Client;
-use kube::api::{Api, ListParams};
+use kube::api::{Api, DynamicObject, ListParams};
 
 use super::prune::{Prunable, PrunableKind};
 use super::{ObjectOwners, is_owned};
-use crate::ensemble::build::ServiceExport;
+use crate::ensemble::build::export_resource;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::error::{ApiResultExt, ReconcileError};
 
@@ -22,7 +22,9 @@ pub(super) async fn observe(
     if ensemble.site.is_none() {
         return Ok(Vec::new());
     }
-    let api: Api<ServiceExport> = Api::namespaced(client.clone(), &ensemble.namespace);
+    let resource = export_resource(ensemble);
+    let api: Api<DynamicObject> =
+        Api::namespaced_with(client.clone(), &ensemble.namespace, &resource);
     let exports = match api.list(&ListParams::default()).await {
         // The CRD or the permission is missing. If the site needs an export, applying it reports that.
         Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => Vec::new(),
@@ -34,7 +36,7 @@ pub(super) async fn observe(
 fn classify(
     ensemble: &ValidatedEnsemble,
     voter_ids: &BTreeSet<u8>,
-    exports: Vec<ServiceExport>,
+    exports: Vec<DynamicObject>,
     found: &mut ObjectOwners,
 ) -> Vec<Prunable> {
     let reserved = ensemble.exported_service_names(ensemble.own_ids());

@@ -8,8 +8,9 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use quorate_admin::site::SiteRecord;
 use quorate_crd::{
-    ExternalRole, ExternalServers, FILES_SUFFIX, FOUND_ANNOTATION, PeerTlsMode, PeerTlsPhase,
-    PodServices, SITE_ID_COUNT, Site, SiteRole, ZkEnsemble, ZkEnsembleSpec, condition_type,
+    ExportGroup, ExternalRole, ExternalServers, FILES_SUFFIX, FOUND_ANNOTATION, PeerTlsMode,
+    PeerTlsPhase, PodServices, SITE_ID_COUNT, Site, SiteRole, ZkEnsemble, ZkEnsembleSpec,
+    condition_type,
 };
 
 use super::observers::{ID_BLOCK_LEN, ObserverGroup};
@@ -47,6 +48,8 @@ pub struct SiteSpec {
     pub pod_services: Option<PodServices>,
     /// Whether to export the Services to other clusters.
     pub service_export: bool,
+    /// The API group of the exports.
+    pub export_group: ExportGroup,
     /// Members that belong to no site, and the role to give them.
     pub external_servers: Option<(BTreeSet<u8>, ExternalRole)>,
     /// Names of sites that are gone for good.
@@ -85,6 +88,7 @@ impl SiteSpec {
             prefer_leader: site.prefer_leader,
             pod_services: site.pod_services.clone(),
             service_export: site.service_export,
+            export_group: site.service_export_group.unwrap_or_default(),
             external_servers: external.map(|e| read_external(e, first_id)).transpose()?,
             removed_sites: site.removed_sites.iter().cloned().collect(),
             may_found: found.is_some() && found == uid.as_ref(),

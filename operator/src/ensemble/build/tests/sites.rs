@@ -149,6 +149,13 @@ fn without_pod_services_the_headless_service_is_exported() {
     }]);
     assert_eq!(json!(objects.exports), expected);
     assert!(objects.pod_services.is_empty());
+    let gke = json!({"site": {"serviceExport": true, "serviceExportGroup": "net.gke.io"}});
+    let gke = valid_new_site(gke);
+    assert_eq!(
+        at(&build_of(&gke).exports[0], "/apiVersion"),
+        "net.gke.io/v1"
+    );
+    assert_eq!(export_resource(&gke).plural, "serviceexports");
     assert!(build_of(&valid_new_site(json!({}))).exports.is_empty());
 }
 
