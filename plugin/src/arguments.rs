@@ -141,7 +141,7 @@ pub struct Recover {
     /// The last zxid that you expect in the --from pod; if it differs, the recovery is refused
     #[arg(long, value_name = "ZXID", requires = "from")]
     pub zxid: Option<String>,
-    /// An unreachable voter whose volume is permanently lost, as server.ID if it is in another site; can be repeated
+    /// A server whose volume is lost, or whose newer data you give up; server.ID in another site; can be repeated
     #[arg(long, value_name = "POD")]
     pub abandon: Vec<String>,
     /// Do not ask for confirmation
@@ -224,7 +224,7 @@ pub struct Found {
 pub struct Promote {
     /// Name of the ensemble
     pub name: String,
-    /// Also abandon this unreachable server, in addition to the unreachable voters of other sites; can be repeated
+    /// Also abandon this server, which is unreachable or has more data; can be repeated
     #[arg(long, value_name = "POD")]
     pub abandon: Vec<String>,
     /// Do not ask for confirmation

@@ -196,12 +196,6 @@ impl ForkPage {
     pub const RESTORE: &str = "restore";
     /// A config was forced after the loss of a quorum.
     pub const FORCED_RECOVERY: &str = "forced-recovery";
-
-    /// Whether this fork is a forced recovery that abandons the histories and configs of `epoch`.
-    #[must_use]
-    pub fn is_forced_after(&self, epoch: u64) -> bool {
-        self.kind == Self::FORCED_RECOVERY && u64::from(self.epoch) > epoch
-    }
 }
 
 /// A server's active membership config, and any pending change to it.
