@@ -8,8 +8,9 @@
 //! | a later fork that serves | it stops and adopts that config. If it cannot, it yields |
 //! | a later fork that does not serve yet | it does not start, unless its own side serves |
 //! | a serving side without its fork, while its own side does not serve yet | it yields |
+//! | a voter without its fork that has had a leader since | it does not start, unless its own side serves |
 //! | a serving side that has removed the site of its voters | it yields |
-//! | a later fork of a removed site, a server that has yielded, or another ensemble | none |
+//! | a removed site, a server that has yielded, or another ensemble | none |
 //!
 //! A server that has *yielded* takes no role, also after a restart, until its own side serves or a person forces another
 //! recovery. An unsigned statement can only keep a server from serving, and only until it restarts.

@@ -206,7 +206,7 @@ impl Fence {
         }
         let relation = own.identity.relation(&other.identity);
         match own.compare_forks(other, relation) {
-            Ordering::Less if other.is_removed_by(own) => None,
+            _ if other.is_removed_by(own) => None,
             Ordering::Less | Ordering::Equal if own.is_stranded_beside(other) => {
                 self.meet_predecessor((own, other), is_signed, now);
                 None
@@ -270,7 +270,10 @@ impl Fence {
         now: Mono,
     ) {
         match (other.serves, own.is_removed_by(other), is_signed) {
-            (false, ..) => {}
+            (false, ..) => {
+                let is_contested = other.votes() && other.has_continued_beside(own);
+                self.record(other.sid, is_contested.then_some(Finding::Suspect));
+            }
             (true, true, true) => self.state = State::Yielded,
             (true, true, false) => self.close(other.sid, Finding::UnverifiedSuccessor, now),
             (true, false, _) if own.serves || self.has_served && own.votes() => {}

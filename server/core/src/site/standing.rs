@@ -145,6 +145,24 @@ impl Standing {
         Zxid::from_wire(self.config.version).epoch()
     }
 
+    /// Whether this server is the only voter of a forced config, and has not led yet. It records the fork when it does.
+    #[must_use]
+    pub fn has_pending_fork(&self) -> bool {
+        Zxid::from_wire(self.config.version).counter() == 0
+            && !self.has_joined_config()
+            && self.config.voters().eq([self.sid])
+    }
+
+    /// Whether this server has had a new leader since a fork of the voter `other`, so that either side may be the one
+    /// that clients have used last. A pending fork is a person's latest decision, and is not contested.
+    pub(super) fn has_continued_beside(&self, other: &Self) -> bool {
+        let mut forks = other.identity.forks.iter();
+        let unknown = forks.rfind(|fork| !self.identity.forks.contains(fork));
+        other.votes()
+            && !other.has_pending_fork()
+            && unknown.is_some_and(|fork| fork.at.epoch() < self.identity.epoch)
+    }
+
     /// Returns the rank of this server's newest forced recovery that `other` does not know.
     pub(super) fn fork_unknown_to(&self, other: &Self, relation: Relation) -> Option<(Epoch, u64)> {
         let (epoch, theirs) = (self.config_epoch(), &other.identity);
@@ -152,10 +170,7 @@ impl Standing {
             let is_leap = epoch.abandons(other.config_epoch().max(theirs.epoch));
             return is_leap.then_some((epoch, 0));
         }
-        // The only voter of a forced config records the fork when it first leads.
-        let is_pending = Zxid::from_wire(self.config.version).counter() == 0
-            && !self.has_joined_config()
-            && self.config.voters().eq([self.sid]);
+        let is_pending = self.has_pending_fork();
         let recorded = (self.identity.forks.iter())
             .rfind(|fork| fork.kind == ForkKind::ForcedRecovery && !theirs.forks.contains(fork));
         (is_pending.then_some((epoch, 0))).or(recorded.map(|fork| (fork.epoch, fork.id)))
@@ -212,7 +227,7 @@ pub(super) mod tests {
             let fork = |kind| Fork {
                 id: s.sid.0.cast_unsigned() / 8,
                 kind,
-                at: Zxid::ZERO,
+                at: Zxid::new(Epoch(5), 1),
                 epoch: Epoch(value.parse().unwrap()),
             };
             match key {

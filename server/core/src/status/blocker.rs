@@ -91,9 +91,9 @@ impl fmt::Display for Blocker {
             ),
             Self::AwaitingSite { other } => write!(
                 f,
-                "this server does not serve, because the site of server {other} may have been promoted. If that site \
-                 has another secret or does not answer, correct that. If it was promoted, bring its quorum back; to \
-                 abandon it instead, stop it and restart this server"
+                "this server does not serve, because the site of server {other} may have continued without it. Check \
+                 that both have the same secret, and that it answers if quorate.site.requireContact is set. To keep \
+                 that site's history, bring its quorum back. To keep this one, stop that site and restart this server"
             ),
             Self::Conflict { leader, .. } => write!(
                 f,

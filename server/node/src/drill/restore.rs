@@ -1,5 +1,6 @@
 //! The first half of a drill: runs `quorate restore`, and reads the recovery point from its summary.
 
+use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::Stdio;
@@ -8,6 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use quorate_cli::terminal::{self, Shape};
 use serde_json::Value;
 use tokio::task::spawn_blocking;
+use zk_storage::inspect::version_dir;
 
 use super::scratch::Subprocess;
 use super::{DrillArguments, DrillError, cannot};
@@ -44,12 +46,30 @@ impl RecoveryPoint {
     }
 }
 
+/// Fails if `dir` has no transaction log. A restore would then use the snapshot alone.
+fn require_log(dir: &Path) -> Result<(), DrillError> {
+    let dir = version_dir(dir);
+    let entries = fs::read_dir(&dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+    let entries = entries.map_err(cannot(format!("read {}", dir.display())))?;
+    let is_log = |entry: &fs::DirEntry| entry.file_name().to_string_lossy().starts_with("log.");
+    match entries.iter().any(is_log) {
+        true => Ok(()),
+        false => Err(DrillError::Failed(format!(
+            "{} has no transaction log; pass the server's dataLogDir as --data-log-dir",
+            dir.display()
+        ))),
+    }
+}
+
 /// Restores the newest state of the source into `to`. A real restore continues past damage if it can, and only warns.
 /// A drill exists to find such damage, so it fails.
 pub(super) async fn run(
     arguments: &DrillArguments,
     to: &Path,
 ) -> Result<RecoveryPoint, DrillError> {
+    if let Some(dir) = &arguments.data_log_dir {
+        require_log(dir)?;
+    }
     let mut process = Subprocess::start(|command| {
         command
             .args(["restore", "--log-format=json", "--to"])

@@ -59,6 +59,9 @@ impl Coverage {
             None if self.previous.or(self.first).is_none() => Some(format!(
                 "the logs do not reach back to {after}: they have no transaction"
             )),
+            None if self.first.is_none() && !is_anchored => Some(format!(
+                "the logs end before {after}; check the zxid, which is hexadecimal, and the directory"
+            )),
             None => None,
         }
     }
@@ -95,5 +98,6 @@ mod tests {
         assert!(!is_complete(5, &[0, 9], &[4, 5]));
         assert!(is_complete(5, &[0], &[4, 5]));
         assert!(!is_complete(5, &[], &[]));
+        assert!(!is_complete(6, &[0], &[4, 5]));
     }
 }

@@ -59,7 +59,10 @@ impl Site {
         let own_site = (lock(&self.known).servers.iter())
             .find_map(|server| (i64::from(server.id) == self.sid.0).then(|| server.site.clone()));
         let mut due = self.targets();
-        if self.settings.requires_contact {
+        // A person has just declared the other sites lost.
+        let requires_contact =
+            self.settings.requires_contact && !self.standing().has_pending_fork();
+        if requires_contact {
             let others = due
                 .iter()
                 .filter(|target| target.site() != own_site.as_deref());
@@ -76,7 +79,7 @@ impl Site {
                 sleep(FIRST_ROUND_PAUSE).await;
             }
         };
-        if self.settings.requires_contact {
+        if requires_contact {
             ask.await;
         } else if timeout(FIRST_ROUND_MAX, ask).await.is_err() {
             warn!("not all sites have answered; a forced recovery in one of them would be unknown");

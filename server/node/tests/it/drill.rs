@@ -176,6 +176,11 @@ fn the_port_of_a_running_server_and_a_missing_source_are_refused() {
     let (code, text) = production.finish(&mut production.drill("nowhere"));
     assert_eq!(code, 1, "{text}");
     assert!(text.contains("nowhere"), "{text}");
+    let empty = production.path("empty");
+    fs::create_dir(&empty).unwrap();
+    let (code, text) = production.finish(production.drill("data").arg("--data-log-dir").arg(empty));
+    assert_eq!(code, 1, "{text}");
+    assert!(text.contains("has no transaction log"), "{text}");
 }
 
 #[test]

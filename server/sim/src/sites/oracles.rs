@@ -54,6 +54,7 @@ impl Sites<'_> {
         if let [(leader, status)] = self.leaders().as_slice()
             && was_settled
             && self.isolated.is_none()
+            && !super::servers_of(site).any(|sid| self.has_removed(sid, *leader))
             && voters_of(status).into_iter().all(|sid| site_of(sid) != site)
             // A starting site could also complete the quorum of a third side.
             && (0..super::SITES.len()).all(|other| other == site || self.is_down(other) || self.follows(other, *leader))
@@ -69,18 +70,20 @@ impl Sites<'_> {
         })
     }
 
+    /// Whether the registry of server `a` has a removal of server `b` that `b` does not know.
+    fn has_removed(&self, a: u8, b: u8) -> bool {
+        let (known, removals) = (self.registry(b).removals, self.registry(a).removals);
+        let mut new = removals.iter().filter(|removal| !known.contains(removal));
+        new.any(|removal| removal.servers.iter().any(|sid| sid.0 == i64::from(b)))
+    }
+
     /// Before a partition ends, protects the one of two leaders that alone has removed the other's site.
     pub(super) fn protect_remover(&mut self, was_settled: bool) {
-        let has_removed = |a: u8, b: u8| {
-            let (known, removals) = (self.registry(b).removals, self.registry(a).removals);
-            let mut new = removals.iter().filter(|removal| !known.contains(removal));
-            new.any(|removal| removal.servers.iter().any(|sid| sid.0 == i64::from(b)))
-        };
         if let [(a, _), (b, _)] = self.leaders().as_slice()
             && was_settled
-            && has_removed(*a, *b) != has_removed(*b, *a)
+            && self.has_removed(*a, *b) != self.has_removed(*b, *a)
         {
-            self.oracles.protected = Some(if has_removed(*a, *b) { *a } else { *b });
+            self.oracles.protected = Some(if self.has_removed(*a, *b) { *a } else { *b });
         }
     }
 

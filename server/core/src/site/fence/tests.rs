@@ -84,6 +84,21 @@ fn a_server_with_only_the_config_of_a_fork_yields_unless_that_fork_serves() {
 }
 
 #[test]
+fn neither_side_starts_if_both_have_continued_until_one_is_forced() {
+    let resumed = (EAST, "epoch=6");
+    check((WEST, ""), &[resumed], "waits");
+    check(resumed, &[(WEST, "")], "waits");
+    check((WEST, "config=2000600000000"), &[resumed], "runs");
+}
+
+#[test]
+fn a_starting_fork_ignores_a_site_that_it_has_removed() {
+    for east in ["serves", "epoch=6"] {
+        check((WEST, "removed=1,2,3"), &[(EAST, east)], "runs");
+    }
+}
+
+#[test]
 fn exactly_one_of_two_forks_with_equal_epochs_keeps_serving() {
     check((WEST, "serves"), &[(RECOVERED, "serves")], "runs");
     check((RECOVERED, "serves"), &[(WEST, "serves")], "yields");

@@ -157,7 +157,7 @@ fn an_old_primary_with_another_secret_stays_out_until_the_secrets_match() {
 }
 
 #[test]
-fn a_primary_that_requires_contact_starts_only_with_an_answer_of_the_standby() {
+fn a_primary_that_requires_contact_waits_for_the_standby_but_a_promotion_does_not_wait() {
     let world = World::new();
     let (east, west) = primary_and_standby(&world);
     west.into_iter().chain(east).for_each(Server::kill);
@@ -166,10 +166,15 @@ fn a_primary_that_requires_contact_starts_only_with_an_answer_of_the_standby() {
     for server in &east {
         wait_blocked(server, "awaiting-site");
     }
-    let _standby = world.start(21, "");
+    let standby = world.start(21, "");
     for server in &mut east {
         server.wait_serving();
     }
+
+    let lost_in = epoch(&east[0]);
+    east.into_iter().chain([standby]).for_each(Server::kill);
+    let lines = world.forced(21, lost_in) + "quorate.site.requireContact=true\n";
+    world.start(21, &lines).wait_serving();
 }
 
 #[test]
