@@ -1,6 +1,5 @@
 //! The first half of a drill: runs `quorate restore`, and reads the recovery point from its summary.
 
-use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::Stdio;
@@ -9,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 use quorate_cli::terminal::{self, Shape};
 use serde_json::Value;
 use tokio::task::spawn_blocking;
-use zk_storage::inspect::version_dir;
+use zk_storage::inspect::{newest_log, version_dir};
 
 use super::scratch::Subprocess;
 use super::{DrillArguments, DrillError, cannot};
@@ -48,13 +47,10 @@ impl RecoveryPoint {
 
 /// Fails if `dir` has no transaction log. A restore would then use the snapshot alone.
 fn require_log(dir: &Path) -> Result<(), DrillError> {
-    let dir = version_dir(dir);
-    let entries = fs::read_dir(&dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
-    let entries = entries.map_err(cannot(format!("read {}", dir.display())))?;
-    let is_log = |entry: &fs::DirEntry| entry.file_name().to_string_lossy().starts_with("log.");
-    match entries.iter().any(is_log) {
-        true => Ok(()),
-        false => Err(DrillError::Failed(format!(
+    let newest = version_dir(dir).and_then(|dir| newest_log(&dir));
+    match newest.map_err(|e| DrillError::Failed(e.to_string()))? {
+        Some(_) => Ok(()),
+        None => Err(DrillError::Failed(format!(
             "{} has no transaction log; pass the server's dataLogDir as --data-log-dir",
             dir.display()
         ))),

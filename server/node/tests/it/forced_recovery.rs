@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
 use crate::ensemble::wait_equal;
-use crate::process::{Server, TIMEOUT, ask, free_ports, wait_for, write_config};
+use crate::process::{Server, TIMEOUT, ask, free_ports, quorate, wait_for, write_config};
 use crate::raw_client::Client;
 
 /// The version of the forced membership. Its epoch is far above all epochs that the servers have used.
@@ -114,7 +114,7 @@ fn wipe(data: &Path) {
 }
 
 #[test]
-fn one_server_goes_on_and_the_others_join_it_whatever_they_have() {
+fn one_server_continues_and_a_server_with_more_joins_after_the_loss_is_accepted() {
     let pods = Pods::new();
     let all = [1, 2, 3];
     let mut servers = all.map(|id| pods.start(id, &all, ""));
@@ -159,6 +159,13 @@ fn one_server_goes_on_and_the_others_join_it_whatever_they_have() {
     wipe(&pods.home(3).join("data"));
     let mut second = pods.start(2, &[1], FORCED);
     let mut third = pods.start(3, &[1], FORCED);
+    wait_for("the refusal", || {
+        let status = second.status();
+        status.filter(|s| s["blocker"]["reason"] == "conflict")
+    });
+    let data = pods.home(2).join("data");
+    let accepted = quorate().arg("accept-loss").arg(data).output().unwrap();
+    assert!(accepted.status.success(), "{accepted:?}");
     for server in [&mut second, &mut third] {
         let status = server.wait_serving();
         assert_eq!(status["leader"], 1, "{status}");

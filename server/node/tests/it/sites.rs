@@ -338,10 +338,17 @@ fn the_config_of_another_lineage_is_never_adopted() {
     let before = east[0].status().unwrap();
 
     // Each server answers a call only after it has compared the configs. The first is made without a lineage.
-    let mut other = world.start(21, &(world.forced(21, 1) + &world.seeds(&[11])));
+    let unproven = world.start(1, &(world.forced(1, 1) + &world.seeds(&[11])));
+    wait_for("the yield", || {
+        let status = unproven.status();
+        status.filter(|s| s["blocker"]["reason"] == "yielded")
+    });
+    let mut other = world.start(21, &world.forced(21, 1));
     other.wait_serving();
-    assert!(survey(&other, false).servers.contains_key(&11));
     register(&world, &[&other], &registry("two", &[("west", &[21])]));
+    other.kill();
+    let mut other = world.start(21, &world.seeds(&[11]));
+    other.wait_serving();
     let problems = survey(&other, false).problems;
     assert!(
         problems.len() == 1 && problems[0].contains("another ensemble"),

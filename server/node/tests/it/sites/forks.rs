@@ -150,7 +150,7 @@ fn an_old_primary_with_another_secret_stays_out_until_the_secrets_match() {
         assert_eq!(status["blocker"]["otherServer"], 21);
         world.set_secret(id, "rotated");
         wait_for("the forced config", || {
-            let status = server.status();
+            let status = server.status().filter(|s| s["config"].is_object());
             status.filter(|s| version(s) == super::forced_version(lost_in))
         });
     }
