@@ -28,11 +28,18 @@ impl Sites<'_> {
     pub(super) fn act(&mut self) -> CheckResult {
         let dice = &mut self.world.operation_dice;
         let (site, kind) = (dice.below(SITES.len()), dice.below(100));
-        let voting = self.leaders().first().map(|(sid, _)| site_of(*sid));
+        let led: Vec<usize> = self
+            .leaders()
+            .iter()
+            .map(|(sid, _)| site_of(*sid))
+            .collect();
+        let voting = led.first().copied();
         let down = (0..SITES.len()).find(|site| self.is_down(*site));
         let was_settled = self.oracles.begin_event(self.world.cx.q.now());
         match (kind, voting, down) {
             (0..45, None, _) => self.force_recovery(site),
+            (0..30, ..) if led.len() > 1 => self.remove(site),
+            (0..30, ..) if self.isolated.is_some() => self.force_recovery(site),
             (0..18, Some(voting), _) => self.stop(voting),
             (18..26, Some(voting), _) => self.isolate(Some(voting)),
             (26..36, ..) => self.force_recovery(site),
