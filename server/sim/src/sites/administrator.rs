@@ -133,8 +133,8 @@ impl Sites<'_> {
         (0..SITES.len()).for_each(|site| self.start(site));
     }
 
-    /// Forces a config on the server of `site` that has most data, unless a reachable server serves. This is both a
-    /// promotion and a recovery.
+    /// Forces a config on the server of `site` that has most data, unless a reachable server of another site
+    /// serves. This is both a promotion and a recovery. A site that still serves stands for one that has just lost its quorum.
     fn force_recovery(&mut self, site: usize) {
         let has_data = |(_, s): &(u8, Status)| s.history == HistoryState::Whole && s.epoch.0 > 0;
         let own = servers_of(site).filter_map(|sid| Some((sid, self.status(sid)?)));
@@ -149,12 +149,24 @@ impl Sites<'_> {
         let epochs = (seen.iter())
             .flat_map(|s| [s.identity.epoch, Zxid::from_wire(s.config.version).epoch()]);
         // Without entropy, two sides can choose the same epoch, as under an earlier operator.
-        let entropy = self.world.operation_dice.pick(&[0, 1, 7, 900]).unwrap_or(0);
+        let entropy = self
+            .world
+            .operation_dice
+            .pick(&[0, 0, 0, 7, 900])
+            .unwrap_or(0);
         let epoch = epochs.max().and_then(|epoch| epoch.fork(entropy));
-        if let Some(epoch) = epoch.filter(|_| !seen.iter().any(|other| other.serves)) {
+        let is_own = |other: &Standing| servers_of(site).any(|sid| other.sid == Sid(sid.into()));
+        let is_refused = seen.iter().any(|other| other.serves && !is_own(other));
+        if let Some(epoch) = epoch.filter(|_| !is_refused) {
             self.note(site, "force a recovery");
             self.world.cx.checks.counts.forced_recoveries += 1;
-            self.restart_with(sid, &config_of(sid, Zxid::new(epoch, 0)));
+            let serves = |other: &u8| self.status(*other).is_some_and(|status| status.serving);
+            let restarted: Vec<u8> = servers_of(site)
+                .filter(|other| *other == sid || serves(other))
+                .collect();
+            for other in restarted {
+                self.restart_with(other, &config_of(sid, Zxid::new(epoch, 0)));
+            }
         }
     }
 
@@ -266,7 +278,8 @@ impl Sites<'_> {
         // An empty server that does not serve has joined a side that is gone.
         let is_stray = |s: Standing| s.has_yielded || lineage(&s) != kept;
         for sid in all_servers() {
-            if self.standing(sid).is_some_and(is_stray) {
+            // A side that has removed the leader's site never joins it, even without a quorum of its own.
+            if self.standing(sid).is_some_and(is_stray) || self.has_removed(sid, leader) {
                 self.note(site_of(sid), "replace a disk");
                 self.replace_disk(sid);
             }

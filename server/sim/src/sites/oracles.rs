@@ -71,7 +71,7 @@ impl Sites<'_> {
     }
 
     /// Whether the registry of server `a` has a removal of server `b` that `b` does not know.
-    fn has_removed(&self, a: u8, b: u8) -> bool {
+    pub(super) fn has_removed(&self, a: u8, b: u8) -> bool {
         let (known, removals) = (self.registry(b).removals, self.registry(a).removals);
         let mut new = removals.iter().filter(|removal| !known.contains(removal));
         new.any(|removal| removal.servers.iter().any(|sid| sid.0 == i64::from(b)))
