@@ -1,5 +1,5 @@
-//! Compatibility tests for backups in format 1. The fixtures were written by release ea9faa90. They hold two snapshots
-//! and three logs up to zxid 0x2f, from a server that later reached 0x34.
+//! Compatibility tests for the backups of earlier releases. The fixtures of format 1 were written by release ea9faa90. They
+//! hold two snapshots and three logs up to zxid 0x2f, from a server that later reached 0x34. Release 854160fd wrote format 2.
 
 use std::path::PathBuf;
 
@@ -25,10 +25,15 @@ fn fixture(name: &str) -> PathBuf {
 
 fn bucket_of(name: &str) -> FaultyStore {
     let bucket = FaultyStore::default();
-    for folder in ["manifest", "version-2"] {
-        for entry in std::fs::read_dir(fixture(name).join(folder)).unwrap() {
+    for folder in std::fs::read_dir(fixture(name)).unwrap() {
+        let folder = folder.unwrap();
+        for entry in std::fs::read_dir(folder.path()).unwrap() {
             let entry = entry.unwrap();
-            let path = format!("{folder}/{}", entry.file_name().display());
+            let path = format!(
+                "{}/{}",
+                folder.file_name().display(),
+                entry.file_name().display()
+            );
             let content = std::fs::read(entry.path()).unwrap();
             bucket.bucket().objects.insert(path, content.into());
         }
@@ -134,4 +139,16 @@ async fn a_manifest_of_more_than_64_mib_is_read() {
         catalog.newest_snapshot().unwrap().piece.first_zxid,
         Zxid::from_u64(0x17)
     );
+}
+
+#[tokio::test]
+async fn format_2_restores_the_states_that_its_server_reported() {
+    let reader = Reader::new(bucket_of("../format-2").store(), None);
+    let earlier = state(&reader, RestoreTarget::Zxid(z(0, 3))).await;
+    assert_eq!(earlier, (3, 0x1_49eb_0a75));
+    assert_eq!(
+        state(&reader, RestoreTarget::Newest).await,
+        (9, 0xf115_4a78)
+    );
+    assert_eq!(faults(&reader).await, [""; 0]);
 }
