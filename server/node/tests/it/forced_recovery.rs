@@ -97,7 +97,7 @@ fn version(server: &Server) -> u64 {
 }
 
 /// A server applies what the two others have logged, and can be killed before it has logged that itself.
-fn wait_in_log(data: &Path, path: &str) {
+pub(crate) fn wait_in_log(data: &Path, path: &str) {
     wait_for("the write in the log", || {
         let mut files = fs::read_dir(data.join("version-2")).unwrap();
         let found = files.any(|file| {

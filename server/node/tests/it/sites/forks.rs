@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::world::{EAST, World, create, has, post, survey, version};
 use super::{epoch, primary_and_standby, wait_fenced};
+use crate::forced_recovery::wait_in_log;
 use crate::process::{Server, quorate, wait_for};
 use crate::raw_client::Client;
 
@@ -58,7 +59,9 @@ fn an_old_primary_with_further_writes_keeps_them_until_a_person_decides() {
     let lost_in = epoch(&west[1]);
     west.into_iter().for_each(Server::kill);
     create(&east[0], "/only-east");
-    assert!(east.iter().all(|server| has(server, "/only-east")));
+    for id in EAST {
+        wait_in_log(&world.home(id).join("data"), "/only-east");
+    }
     east.into_iter().for_each(Server::kill);
     let mut promoted = world.start(21, &world.forced(21, lost_in));
     let fork = promoted.wait_serving()["forks"][0].clone();
@@ -145,9 +148,11 @@ fn an_old_primary_with_another_secret_stays_out_until_the_secrets_match() {
     let (_promoted, lost_in) = promote(&world);
     world.set_secret(21, "rotated");
     let east = EAST.map(|id| world.start(id, &world.members(&EAST)));
-    for (server, id) in east.iter().zip(EAST) {
+    for server in &east {
         let status = wait_blocked(server, "awaiting-site");
         assert_eq!(status["blocker"]["otherServer"], 21);
+    }
+    for (server, id) in east.iter().zip(EAST) {
         world.set_secret(id, "rotated");
         wait_for("the forced config", || {
             let status = server.status().filter(|s| s["config"].is_object());
