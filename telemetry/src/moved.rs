@@ -4,7 +4,7 @@
 #[derive(Debug, Clone, Copy, Default)]
 pub struct MovedModules(pub &'static [(&'static str, &'static str)]);
 
-/// Returns the rest of `path` if it is `module` or a path below it, optionally followed by a span or a level.
+/// Strips `module` from the log directive `path`, if the directive names that module or one of its submodules.
 fn below<'a>(path: &'a str, module: &str) -> Option<&'a str> {
     let rest = path.strip_prefix(module)?;
     (rest.is_empty() || rest.starts_with([':', '=', '['])).then_some(rest)

@@ -45,8 +45,8 @@ pub trait Behavior: Send + Sync + 'static {
     /// Whether `statfs` returns the size of the backing file system. Otherwise it returns zero blocks.
     const REPORTS_SPACE: bool;
 
-    /// A file name for which each lookup returns a new inode. FUSE locks an inode during its fsync, which ext4 and XFS
-    /// do not. With separate inodes, a program can write through one descriptor while it syncs another.
+    /// The name of a file that a program writes through one descriptor while it syncs another. ext4 and XFS allow
+    /// that, but FUSE locks the inode during an fsync, so each lookup of this file returns a new inode.
     const ALIASED_FILE: Option<&str> = None;
 
     /// Runs before each access.

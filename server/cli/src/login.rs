@@ -1,11 +1,9 @@
 //! Chooses the SASL login: from the options, or else as zkCli does, from the JAAS file that the JVM flags name.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 
 use quorate_config::parser::passwords::{FILE_LEN_MAX, parse_password};
-use quorate_config::parser::{JvmFlags, client_login};
+use quorate_config::parser::{JvmFlags, client_login, read_at_most};
 use tracing::warn;
 use zk_client::Login;
 use zk_wire::Secret;
@@ -32,9 +30,8 @@ pub(crate) fn choose(arguments: &Arguments) -> Result<Option<Login>, String> {
 }
 
 fn read_password(path: &Path) -> Result<String, String> {
-    let mut raw = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(FILE_LEN_MAX + 1).read_to_end(&mut raw));
-    read.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    let raw = read_at_most(path, FILE_LEN_MAX + 1);
+    let raw = raw.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     parse_password(&raw).map_err(|error| format!("{} {error}", path.display()))
 }
 

@@ -28,7 +28,7 @@ mod zones;
 
 pub use address::{BindAddress, address, bind};
 pub use error::ConfigError;
-pub use files::read_text;
+pub use files::{read_at_most, read_text};
 pub use flags::{JvmFlags, SystemProperty};
 pub use multi_address::MultiAddress;
 pub use reader::{Reader, Value, comma_list, ms, to_usize};

@@ -142,12 +142,12 @@ fn mode(config: &Path) -> Result<Role, ContainerError> {
 fn mode_from_admin_port(address: &str) -> Result<Role, ContainerError> {
     let status = remote::block_on(remote::status(address));
     let status = status.map_err(|error| ContainerError::Status(error.to_string()))?;
-    match serde_json::from_value::<StatusPage>(status) {
-        Ok(status) if status.serving => Ok(status.role),
-        _ => Err(ContainerError::Status(
-            "the server is not currently serving requests".to_owned(),
-        )),
-    }
+    let why = match serde_json::from_value::<StatusPage>(status) {
+        Ok(status) if status.serving => return Ok(status.role),
+        Ok(_) => "the server is not currently serving requests".to_owned(),
+        Err(error) => format!("the status of {address} is not valid: {error}"),
+    };
+    Err(ContainerError::Status(why))
 }
 
 fn local_address(bind: &BindAddress) -> String {

@@ -1,20 +1,10 @@
-//! Reads small configuration files, and replaces or removes them durably.
+//! Replaces and removes configuration files durably.
 
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use zk_storage::{StdFs, StorageError};
-
-/// Reads at most the first `len_max` bytes of a file.
-///
-/// # Errors
-/// Fails if the file cannot be read.
-pub fn read_at_most(path: &Path, len_max: u64) -> io::Result<Vec<u8>> {
-    let mut raw = Vec::new();
-    File::open(path)?.take(len_max).read_to_end(&mut raw)?;
-    Ok(raw)
-}
 
 /// Appends `suffix` to the file name, keeping any extension.
 pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {

@@ -19,7 +19,7 @@ use quorate_config::parser::Reader;
 use zk_wire::membership::HostPort;
 use zk_wire::text_file::decode_text;
 
-use super::files::read_at_most;
+use super::read_at_most;
 
 /// The key that sets the path of `krb5.conf`, named after Java's system property.
 const KEY: &str = "java.security.krb5.conf";

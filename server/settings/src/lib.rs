@@ -36,7 +36,7 @@ mod site;
 mod storage;
 
 pub use auth::{InboundPeerAuth, OutboundPeerAuth, PeerAuthSettings, affects_sasl_users};
-pub use files::{read_at_most, replace};
+pub use files::replace;
 pub use identity::{PodIdentity, persist_my_id};
 pub use joining::{CLIENT_PORT, check_host};
 pub use kerberos::{ClientKerberos, LearnerKerberos, ServiceKerberos};
@@ -52,6 +52,7 @@ pub use quorate_config::keys::is_runtime;
 pub use quorate_config::parser::audit::AuditSettings;
 pub use quorate_config::parser::auth::{JAAS_KEY, SUPER_PASSWORD_KEY, USERS_DIR_KEY};
 pub use quorate_config::parser::monitoring::{AdminSettings, MetricsProvider, PageLogin};
+pub use quorate_config::parser::read_at_most;
 pub use quorate_config::parser::secrets;
 pub use quorate_config::parser::tls::bcfks_unsupported_message;
 pub use quorate_config::parser::tls::{

@@ -12,7 +12,7 @@ use quorate_config::parser::{ConfigError, JvmFlags, Reader};
 use zk_core::Secret;
 use zk_wire::text_file::decode_text;
 
-use super::files::read_at_most;
+use super::read_at_most;
 
 /// Maximum number of bytes read from the JAAS file.
 const JAAS_LEN_MAX: u64 = 1024 * 1024;

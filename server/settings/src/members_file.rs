@@ -17,8 +17,9 @@ use tracing::info;
 use zk_wire::membership::Membership;
 use zk_wire::text_file::decode_text;
 
-use super::files::{read_at_most, replace, replace_or_remove, with_suffix};
+use super::files::{replace, replace_or_remove, with_suffix};
 use super::mode::MembershipSource;
+use super::read_at_most;
 
 /// The key for the path of the members file.
 pub(super) const FILE_KEY: &str = "quorate.members.file";

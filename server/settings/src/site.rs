@@ -11,10 +11,11 @@ use quorate_config::parser::{ConfigError, Reader, comma_list};
 use zk_wire::Sid;
 use zk_wire::membership::{HostPort, Membership, Role, ServerSpec};
 
-use super::files::{read_at_most, replace};
+use super::files::replace;
 use super::identity::PodIdentity;
 use super::joining::{self, CLIENT_PORT, check_host};
 use super::members_file;
+use super::read_at_most;
 
 const SECRET_KEY: &str = "quorate.site.secretFile";
 const SEEDS_KEY: &str = "quorate.site.seeds";

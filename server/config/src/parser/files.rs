@@ -1,18 +1,36 @@
 //! Access to the files that the parser needs.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use zk_wire::text_file::decode_text;
 
 use super::error::ConfigError;
 
-/// Reads a configuration file and decodes it to text.
+/// Maximum size of a configuration file, in bytes.
+const TEXT_LEN_MAX: u64 = 16 << 20;
+
+/// Reads at most the first `len_max` bytes of a file.
 ///
 /// # Errors
 /// Fails if the file cannot be read.
+pub fn read_at_most(path: &Path, len_max: u64) -> io::Result<Vec<u8>> {
+    let mut raw = Vec::new();
+    File::open(path)?.take(len_max).read_to_end(&mut raw)?;
+    Ok(raw)
+}
+
+/// Reads a configuration file and decodes it to text.
+///
+/// # Errors
+/// Fails if the file cannot be read or is too large.
 pub fn read_text(path: &Path) -> Result<String, ConfigError> {
-    let raw = fs::read(path).map_err(ConfigError::io(path, "read"))?;
+    let raw = read_at_most(path, TEXT_LEN_MAX + 1).map_err(ConfigError::io(path, "read"))?;
+    if raw.len() as u64 > TEXT_LEN_MAX {
+        let why = format!("it has more than {TEXT_LEN_MAX} bytes; check the path");
+        return Err(ConfigError::io(path, "read")(io::Error::other(why)));
+    }
     Ok(decode_text(&raw))
 }
 
@@ -32,7 +50,7 @@ impl Files {
         }
     }
 
-    pub(super) fn check_readable(&self, path: &Path) -> std::io::Result<()> {
+    pub(super) fn check_readable(&self, path: &Path) -> io::Result<()> {
         match self {
             Self::Local => fs::read(path).map(drop),
             Self::Remote { .. } => Ok(()),
