@@ -1,10 +1,11 @@
 //! The types and the client of the admin API, shared by the server, the operator and the kubectl plugin. Has no
-//! Kubernetes dependency.
+//! Kubernetes dependency. `balance` and `tenant` also hold the pure planners behind their routes.
 //!
 //! Clients and servers of different releases talk to each other, so field names and values never change, and a client
 //! accepts missing fields and unknown roles and history states.
 
 mod backup;
+pub mod balance;
 pub mod capacity;
 pub mod client;
 pub mod commands;
@@ -14,6 +15,7 @@ pub mod http;
 pub mod remote;
 pub mod site;
 pub mod status;
+pub mod tenant;
 pub mod token;
 mod values;
 

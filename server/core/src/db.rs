@@ -26,6 +26,7 @@ mod session_table;
 mod site_registry;
 mod snapshot;
 mod subtree;
+mod tenants;
 mod tree;
 mod usage;
 mod varint;

@@ -184,12 +184,32 @@ pub enum Input {
         /// The last zxid that is written to the log.
         through: Zxid,
     },
+    /// Closes a client connection between two requests, if [`crate::Peer::may_shed`] allows it.
+    Shed {
+        /// The client connection to close.
+        conn: ConnId,
+        /// The kinds of connection that may be closed.
+        scope: ShedScope,
+    },
     /// A client connection ended. Not delivered after [`Output::CloseClient`].
     ClientClosed {
         /// The client connection that ended.
         conn: ConnId,
     },
 }
+
+/// The client connections that may be shed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ShedScope {
+    /// Only those without ephemeral nodes, a local session or Keeper's dialect.
+    Movable,
+    /// All connections of clients.
+    All,
+}
+
+/// The text of the [`CloseCause`] of a connection that is shed.
+pub const SHED_REASON: &str =
+    "the server sheds connections, and the session can continue on another one";
 
 /// The restrictions on a server that has little free memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

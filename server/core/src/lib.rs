@@ -54,7 +54,7 @@ pub use dialect::Dialect;
 pub use ensemble::Configs;
 pub use io::{
     ClientFrame, CloseCause, ConnId, Discarded, DiskOp, DiskSeq, Input, LargeRead, LargeReply,
-    LinkId, MemoryPressure, Output, Outputs, SharedRead,
+    LinkId, MemoryPressure, Output, Outputs, SHED_REASON, SharedRead, ShedScope,
 };
 pub use peer::Peer;
 pub use reply_frame::ReplyFrame;

@@ -246,6 +246,7 @@ impl Peer {
                     ip,
                     identities,
                     nonce,
+                    may_be_tenant: self.local.db.has_tenants(),
                 };
                 self.client_connect(conn, who, &request, now, out)
             }
@@ -309,6 +310,10 @@ impl Peer {
             }
             Input::CheckpointWanted { through } => {
                 self.local.snapshots.checkpoint_through = Some(through);
+                Ok(())
+            }
+            Input::Shed { conn, scope } => {
+                self.local.clients.shed(&self.local.db, conn, scope, out);
                 Ok(())
             }
             Input::ClientClosed { conn } => {

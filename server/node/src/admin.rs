@@ -4,6 +4,7 @@ mod access;
 mod audit;
 mod bootstrap;
 mod commands;
+mod connections;
 mod cross_site;
 mod failure;
 mod guard;
@@ -25,6 +26,7 @@ mod site;
 mod state;
 mod status;
 mod subtrees;
+mod tenants;
 mod transfer;
 
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use quorate_observability::published::PublishedStatus;
 use quorate_process::clock::{Clock, ms};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::timeout;
 use zk_core::{ElectionCause, Input, Status};
 use zk_wire::Sid;
@@ -18,7 +18,7 @@ use zk_wire::membership::Membership;
 
 use crate::disk::LoadProgress;
 
-pub use query::{Query, QuerySender};
+pub use query::{Query, QuerySender, ShedResult};
 
 /// Maximum time that a status request waits for the core to publish a fresh status.
 const REFRESH_LIMIT: Duration = Duration::from_millis(200);
@@ -65,6 +65,8 @@ pub struct CoreHandle {
     /// Progress of loading the data directory. Until loading ends, the published status is that of an empty server and
     /// must not be exposed.
     pub load_progress: LoadProgress,
+    /// Held while connections are shed, so that concurrent requests do not add up their rates.
+    pub shedding: Mutex<()>,
     published: RwLock<Arc<PublishedStatus>>,
     clock: Clock,
 }
@@ -84,6 +86,7 @@ impl CoreHandle {
             is_stopping: AtomicBool::new(false),
             may_leave: watch::Sender::new(false),
             load_progress: LoadProgress::default(),
+            shedding: Mutex::default(),
             published: RwLock::new(Arc::new(PublishedStatus::first(empty, clock.elapsed_ms()))),
             clock,
         };

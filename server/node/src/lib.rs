@@ -14,7 +14,8 @@
 //! 1. `context`: the settings, bundled with the metrics, logs and traces.
 //! 2. `disk`, `core_handle`: the storage thread, and the handle through which other tasks reach the core.
 //! 3. `net`: the client, election and quorum ports.
-//! 4. `migration`, `restore`, `site`, `accept_loss`: operations that a person starts, and the contact with other sites.
+//! 4. `migration`, `restore`, `shedding`, `site`, `accept_loss`: operations that a person starts, and the contact with
+//!    other sites.
 //! 5. `driver`, `admin`: the task that runs the core, and the HTTP port.
 //! 6. `lifecycle`: start-up, reloads and shutdown.
 
@@ -29,4 +30,5 @@ pub mod log_targets;
 pub mod migration;
 pub mod net;
 mod restore;
+mod shedding;
 pub mod site;

@@ -1,6 +1,7 @@
-//! The lifecycle of the server process: startup, settings reload, and the leadership transfer before shutdown.
+//! The lifecycle of the server process: startup, settings reload, and the leadership transfer or drain before shutdown.
 
 pub mod dev;
+mod drain;
 pub(crate) mod peer_config;
 pub mod reload;
 pub mod serve;

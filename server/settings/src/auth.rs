@@ -20,6 +20,9 @@ use zk_core::{AuthSettings, Credentials, DigestAlgorithm, Secret};
 use super::kerberos::{self, ClientKerberos, LearnerKerberos, ServiceKerberos};
 use super::login_files::LoginFiles;
 
+/// The key with the digest identity of the Kubernetes operator.
+const OPERATOR_DIGEST_KEY: &str = "quorate.operatorDigest";
+
 /// Prefixes of the keys that determine which SASL credentials are loaded and how they are used.
 const SASL_USER_KEY_PREFIXES: [&str; 5] = [
     JAAS_KEY,
@@ -44,7 +47,7 @@ pub(super) fn read(
     has_secure_port: bool,
 ) -> Result<AuthSettings, ConfigError> {
     let text = |key| r.text(key).map(str::to_owned);
-    let schemes = schemes(r, has_secure_port)?;
+    let mut schemes = schemes(r, has_secure_port)?;
     let skip_acl = match r.text_or_default("skipACL") {
         "no" | "false" => false,
         "yes" => true,
@@ -59,8 +62,13 @@ pub(super) fn read(
     let super_users = users
         .filter(|(rest, _)| rest.is_empty() || rest.starts_with('.'))
         .map(|(_, value)| value.value.clone());
+    let enforced_schemes = enforced_schemes(r, &schemes)?;
+    // The operator may add a tenant that logs in with SASL at any time, and that must not need a restart.
+    if r.text(OPERATOR_DIGEST_KEY).is_some() {
+        schemes.insert("sasl".to_owned());
+    }
     Ok(AuthSettings {
-        enforced_schemes: enforced_schemes(r, &schemes)?,
+        enforced_schemes,
         schemes,
         credentials: credentials(r, logins)?,
         digest_algorithm: digest_algorithm(r)?,
@@ -85,7 +93,6 @@ pub(super) fn credentials(r: &Reader, logins: &LoginFiles) -> Result<Credentials
 /// Collects the digest identities with superuser rights: `superDigest`, `quorate.superPasswordFile` and
 /// `quorate.operatorDigest`. The last lists two digests while the Kubernetes operator rotates its password.
 fn super_digests(r: &Reader, logins: &LoginFiles) -> Result<Vec<Secret>, ConfigError> {
-    const OPERATOR: &str = "quorate.operatorDigest";
     let configured_digest = r.text("DigestAuthenticationProvider.superDigest");
     if configured_digest.is_some_and(|digest| !digest.contains(':')) {
         r.warn(
@@ -93,7 +100,9 @@ fn super_digests(r: &Reader, logins: &LoginFiles) -> Result<Vec<Secret>, ConfigE
              write super:<base64 of the hash of super:password>",
         );
     }
-    let operator_digests = r.text(OPERATOR).map(|list| list.split(',').map(str::trim));
+    let operator_digests = r
+        .text(OPERATOR_DIGEST_KEY)
+        .map(|list| list.split(',').map(str::trim));
     let operator_digests: Vec<&str> = operator_digests.into_iter().flatten().collect();
     let is_digest = |digest: &&str| {
         let halves = digest.split_once(':');
@@ -102,7 +111,7 @@ fn super_digests(r: &Reader, logins: &LoginFiles) -> Result<Vec<Secret>, ConfigE
     if !operator_digests.iter().all(is_digest) {
         let why = "write USER:<base64 of the hash of USER:PASSWORD>, as in superDigest; separate several \
                    users by commas";
-        return Err(r.invalid(OPERATOR, why));
+        return Err(r.invalid(OPERATOR_DIGEST_KEY, why));
     }
     let all = configured_digest.into_iter().chain(operator_digests);
     let mut digests: Vec<Secret> = all.map(|digest| Secret(digest.to_owned())).collect();

@@ -103,6 +103,28 @@ impl DigestMd5 {
         token: &[u8],
         users: &BTreeMap<String, Secret>,
     ) -> Result<Step, SaslError> {
+        self.step_with_verifiers(token, Some(users), |_| None)
+    }
+
+    /// Like [`DigestMd5::step`], but a user for whom `verifiers` returns a list must match one of its entries instead
+    /// of a password in `users`. [`client_verifier`] computes the entries.
+    ///
+    /// # Errors
+    /// As [`DigestMd5::step`].
+    pub fn step_with_verifiers(
+        &mut self,
+        token: &[u8],
+        users: Option<&BTreeMap<String, Secret>>,
+        verifiers: impl Fn(&str) -> Option<Vec<String>>,
+    ) -> Result<Step, SaslError> {
+        let realm = self.service.realm;
+        let secrets = |user: &str| match verifiers(user) {
+            Some(list) => list.iter().flat_map(|text| STANDARD.decode(text)).collect(),
+            None => {
+                let password = users.and_then(|users| users.get(user));
+                Vec::from_iter(password.map(|password| user_secret(user, realm, &password.0)))
+            }
+        };
         match std::mem::replace(&mut self.state, State::Over) {
             State::Fresh => {
                 self.state = State::Challenged;
@@ -112,7 +134,7 @@ impl DigestMd5 {
                 );
                 Ok(Step::Challenge(challenge.into()))
             }
-            State::Challenged => verify(self.service, &self.nonce, token, users),
+            State::Challenged => verify(self.service, &self.nonce, token, secrets),
             State::Over => Err(SaslError("the login has already ended")),
         }
     }
@@ -130,7 +152,7 @@ fn verify(
     service: Service,
     nonce: &str,
     token: &[u8],
-    users: &BTreeMap<String, Secret>,
+    secrets: impl Fn(&str) -> Vec<Vec<u8>>,
 ) -> Result<Step, SaslError> {
     if token.len() > RESPONSE_MAX {
         return Err(SaslError("the response is too long"));
@@ -165,19 +187,22 @@ fn verify(
     require("digest-uri", uri.as_bytes(), "the service is wrong")?;
     let response = get("response").ok_or(SaslError("the response is missing"))?;
     let user = String::from_utf8_lossy(name).into_owned();
-    let password = users.get(&user).ok_or(SaslError("unknown user"))?;
+    let secrets = secrets(&user);
+    if secrets.is_empty() {
+        return Err(SaslError("unknown user"));
+    }
     let claim = DigestParams {
         nonce,
         cnonce,
         authzid: get("authzid"),
         digest_uri: uri,
     };
-    let secret = user_secret(&user, service.realm, &password.0);
-    let expected = claim.response(&secret, "AUTHENTICATE");
-    if !constant_time_eq(expected.as_bytes(), response) {
-        return Err(SaslError("wrong response"));
-    }
-    let answer = format!("rspauth={}", claim.response(&secret, ""));
+    let is_proven = |secret: &&Vec<u8>| {
+        constant_time_eq(claim.response(secret, "AUTHENTICATE").as_bytes(), response)
+    };
+    let secret = secrets.iter().find(is_proven);
+    let secret = secret.ok_or(SaslError("wrong response"))?;
+    let answer = format!("rspauth={}", claim.response(secret, ""));
     Ok(Step::Authenticated {
         user,
         final_token: answer.into(),
@@ -286,6 +311,12 @@ impl DigestParams<'_> {
         all.update(ha2.as_bytes());
         hex(&all.finalize())
     }
+}
+
+/// Returns the hash with which a server verifies a client's login, in base64. It suffices to log in, so it is a secret.
+#[must_use]
+pub fn client_verifier(user: &str, password: &str) -> String {
+    STANDARD.encode(user_secret(user, Service::CLIENTS.realm, password))
 }
 
 /// Returns the MD5 of `user:realm:password`. Each part is encoded as ISO 8859-1 if possible, otherwise as UTF-8.

@@ -20,6 +20,7 @@ pub mod quorum;
 pub mod recovery;
 mod secret;
 pub mod snapshot;
+pub mod tenant;
 pub mod text_file;
 pub mod timeline;
 pub mod txn;

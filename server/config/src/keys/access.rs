@@ -26,7 +26,7 @@ pub(super) const ACCESS: &[Key] = &[
         .doc("additional SASL super users"),
     key("quorate.operatorDigest", Prefixed, LIST)
         .reloads("logins, also on open connections")
-        .doc("a second super user, for the operator"),
+        .doc("a second super user, for the operator. At the start it also registers the scheme `sasl`, for [tenants](tenants.md)"),
     key("quorate.superPasswordFile", Prefixed, PATH)
         .doc("[a file](credentials.md#take-passwords-from-secrets) with the password of the digest user `super`"),
     key("quorate.sasl.usersDir", Prefixed, PATH)

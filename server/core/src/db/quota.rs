@@ -166,6 +166,12 @@ impl Database {
         Some((limits, usage))
     }
 
+    /// Whether the quota that covers `path` is a tenant's.
+    pub(crate) fn has_tenant_quota(&self, path: &str) -> bool {
+        let limited = self.quotas.deepest(path);
+        limited.is_some_and(|root| self.is_tenant_root(root))
+    }
+
     /// Sums quota limits and usage by namespace (top-level znode).
     pub(crate) fn quota_totals(&self) -> BTreeMap<String, QuotaTotals> {
         let mut all: BTreeMap<String, QuotaTotals> = BTreeMap::new();

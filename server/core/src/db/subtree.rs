@@ -11,6 +11,7 @@ use zk_wire::txn::{CreateKind, CreateTxn, TxnBody};
 
 use super::node::Node;
 use super::site_registry::is_site_registry;
+use super::tenants::is_tenant_registry;
 use super::{BUILT_IN, Database, container_owner, is_valid, parent_of, quota, ttl_of};
 
 /// Name of a temporary child that one multi creates and deletes, in order to raise the parent's counter for sequential
@@ -145,7 +146,7 @@ impl<E> RestorePlanner<'_, E> {
         let (stat, acl) = (then.header.stat, self.earlier.acl_of(then));
         let list = || acl.as_deref().map(<[Acl]>::to_vec);
         let (sets_data, sets_acl) = match self.present.node(path) {
-            _ if is_site_registry(path) => return Ok(()),
+            _ if is_registry(path) => return Ok(()),
             Some(now) if is_ephemeral(&now) || is_server_managed(path) => return Ok(()),
             Some(now) => {
                 let data = now.data() != then.data() || now.header.stat.version != stat.version;
@@ -195,7 +196,7 @@ impl<E> RestorePlanner<'_, E> {
             earlier.children(parent).filter_map(|name| {
                 let path = format!("{parent}/{name}");
                 let node = earlier.node(&path).filter(|node| !is_ephemeral(node))?;
-                (!is_site_registry(&path)).then_some((path, node))
+                (!is_registry(&path)).then_some((path, node))
             })
         };
         let missing = children()
@@ -230,7 +231,7 @@ impl<E> RestorePlanner<'_, E> {
             if !is_ephemeral(&node)
                 && (then.is_some_and(|then| !is_ephemeral(&then))
                     || BUILT_IN.contains(&path.as_str())
-                    || is_site_registry(&path))
+                    || is_registry(&path))
             {
                 continue;
             }
@@ -257,9 +258,15 @@ fn is_ephemeral(node: &Node<'_>) -> bool {
     node.header.is_ephemeral
 }
 
+/// Whether `path` belongs to a registry of the operator, which a restore leaves alone. Earlier logins of tenants would
+/// lock out their current passwords, and admit revoked ones.
+fn is_registry(path: &str) -> bool {
+    is_site_registry(path) || is_tenant_registry(path)
+}
+
 /// Whether the servers, not clients, maintain the content of the node at `path`.
 fn is_server_managed(path: &str) -> bool {
-    path != "/" && BUILT_IN.contains(&path) || quota::is_usage(path) || is_site_registry(path)
+    path != "/" && BUILT_IN.contains(&path) || quota::is_usage(path) || is_registry(path)
 }
 
 fn kind_of(owner: i64) -> CreateKind {

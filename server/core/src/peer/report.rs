@@ -5,7 +5,7 @@ use zk_wire::{SessionId, Zxid};
 use crate::capacity::CapacityStatus;
 use crate::config::PeerConfig;
 use crate::db::HistoryState;
-use crate::io::DiskSeq;
+use crate::io::{ConnId, DiskSeq, ShedScope};
 use crate::status::{Phase, Status};
 use crate::time::Mono;
 use crate::zab::leader::Leading;
@@ -104,6 +104,22 @@ impl Peer {
     #[must_use]
     pub fn disk_durable(&self) -> DiskSeq {
         self.local.disk.durable()
+    }
+
+    /// Lists the client connections in the order in which to shed them, each with whether a disconnect harms its client.
+    /// `None` while this server has no leader.
+    #[must_use]
+    pub fn shedding_order(&self) -> Option<Vec<(ConnId, bool)>> {
+        let local = &self.local;
+        local
+            .serving
+            .then(|| local.clients.shedding_order(&local.db))
+    }
+
+    /// Whether [`crate::Input::Shed`] would close `conn` now; `None` if it has closed or is closing.
+    #[must_use]
+    pub fn may_shed(&self, conn: ConnId, scope: ShedScope) -> Option<bool> {
+        self.local.clients.may_shed(&self.local.db, conn, scope)
     }
 
     pub(crate) fn session_deadlines(&self) -> Option<Vec<(Mono, Vec<SessionId>)>> {

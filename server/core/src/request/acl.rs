@@ -8,6 +8,7 @@ mod names;
 use std::collections::BTreeSet;
 
 use zk_wire::client::ErrorCode;
+use zk_wire::tenant::ANY_HASH;
 use zk_wire::{Acl, Id};
 
 use crate::config::AuthSettings;
@@ -56,8 +57,15 @@ fn matches(entry: &Id, identities: &[Id], settings: &AuthSettings) -> bool {
                         || name == "super"
                         || settings.any_sasl_user.as_deref() == Some(wanted)
                 }
+                "digest" => name == wanted || matches_any_password(name, wanted),
                 _ => name == wanted,
             })
+}
+
+/// Whether `identity` is a tenant's `digest` identity for all its passwords, and the ACL entry `wanted` has its user.
+fn matches_any_password(identity: &str, wanted: &str) -> bool {
+    let user_and_colon = identity.strip_suffix(ANY_HASH);
+    user_and_colon.is_some_and(|start| start.ends_with(':') && wanted.starts_with(start))
 }
 
 /// Converts a client's ACL to its stored form: removes duplicates and expands `auth` to the caller's identities. Fails

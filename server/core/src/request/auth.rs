@@ -5,6 +5,7 @@
 
 mod digest;
 pub(crate) mod eager;
+pub(crate) mod tenant;
 
 use std::sync::Arc;
 

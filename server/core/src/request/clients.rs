@@ -20,6 +20,7 @@ mod lease;
 mod limits;
 mod reply;
 mod shared;
+mod shedding;
 mod submission;
 mod suspension;
 mod traffic;
@@ -59,6 +60,8 @@ pub(crate) struct NewClient {
     pub(crate) identities: Vec<Id>,
     /// Fresh random bytes for this connection's DIGEST-MD5 challenge.
     pub(crate) nonce: [u8; NONCE_LEN],
+    /// Whether the ensemble has tenants, which may log in with SASL although no users are configured.
+    pub(crate) may_be_tenant: bool,
 }
 
 impl NewClient {
@@ -227,12 +230,14 @@ impl Clients {
         if let Some(old) = self.by_session.insert(session, id) {
             self.close(old, "the client reconnected with the same session", out);
         }
+        let is_internal = client.is_super();
         let NewClient {
             ip,
             identities,
             nonce,
+            may_be_tenant,
         } = client;
-        let sasl = self.settings.credentials.sasl_users.is_some();
+        let sasl = may_be_tenant || self.settings.credentials.sasl_users.is_some();
         let conn = Conn {
             session,
             timeout_ms,
@@ -245,6 +250,8 @@ impl Clients {
             move_id: None,
             moved: false,
             closing: false,
+            is_internal,
+            last_write_at: self.now,
             keeper: KeeperUse::None,
             backlog: Backlog::default(),
             deferred: Deferred::default(),

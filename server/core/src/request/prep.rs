@@ -213,6 +213,11 @@ impl Prep<'_> {
         }
     }
 
+    /// Whether hard limits apply to `path`. Those of tenants need no setting, so that adding one restarts no server.
+    fn enforces_quota(&self, path: &str) -> bool {
+        self.context.cfg.node_settings.enforce_quota || self.db.has_tenant_quota(path)
+    }
+
     /// Records a quota violation for the metrics, and returns `checked` unchanged.
     fn note_quota(&mut self, path: &str, checked: Result<(), ErrorCode>) -> Result<(), ErrorCode> {
         if checked == Err(ErrorCode::QuotaExceeded) {
@@ -269,7 +274,7 @@ impl Prep<'_> {
         }
         let node = self.node(path)?;
         self.require(&node, perms::WRITE)?;
-        if self.context.cfg.node_settings.enforce_quota {
+        if self.enforces_quota(path) {
             let checked = quota::check_set(self.db, path, node.data.as_ref(), data);
             self.note_quota(path, checked)?;
         }

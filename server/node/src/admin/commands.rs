@@ -9,17 +9,19 @@ mod lists;
 mod members;
 mod restore;
 mod server;
+mod shed;
 mod snapshot;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use axum::extract::{Path, Query, State};
+use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 
 use self::snapshot::{IntervalLimiter, SnapshotLimits};
+use super::connections::BODY_LEN_MAX;
 use super::json::Json;
 use crate::net::client_port::{ClientPort, NOT_SERVING};
 use crate::restore::Restorer;
@@ -67,6 +69,7 @@ pub(super) fn handler(
     let answer = match name {
         "" => get(index),
         "restore" => post(restore::post),
+        "shed_connections" => post(shed::post).layer(DefaultBodyLimit::max(BODY_LEN_MAX)),
         name if name.starts_with('{') => get(unknown).post(unknown),
         name => get(
             move |State(shared): State<CommandState>,
@@ -204,6 +207,6 @@ mod tests {
         let text = index_html("/commands", crate::admin::routes::commands());
         let first = "<a href=\"/commands/configuration\">configuration</a>\n<br/>\n";
         assert!(text.starts_with(first), "{text}");
-        assert_eq!(text.matches("<br/>").count(), 28);
+        assert_eq!(text.matches("<br/>").count(), 29);
     }
 }

@@ -4,16 +4,18 @@
 
 use axum::extract::DefaultBodyLimit;
 use axum::routing::{get, post};
+use quorate_admin::balance::{LOAD_PATH, SHED_PATH};
 use quorate_admin::commands::{FORM_PATH, MIGRATION_PATH, RECONFIG_PATH, TRANSFER_PATH};
 use quorate_admin::site::{REGISTRY_PATH, SURVEY_PATH};
 use quorate_admin::status::STATUS_PATH;
+use quorate_admin::tenant::TENANTS_PATH;
 
 use super::access::AccessPolicy;
 use super::cross_site::HostPolicy;
 use super::route::AdminRoute;
 use super::{
-    bootstrap, log_level, migration, page, probes, reconfig, restore, site, status, subtrees,
-    transfer,
+    bootstrap, connections, log_level, migration, page, probes, reconfig, restore, site, status,
+    subtrees, tenants, transfer,
 };
 use crate::site::PEER_PATH;
 
@@ -108,6 +110,40 @@ pub static ROUTES: &[AdminRoute] = &[
         "restoreSubtree",
         "restores the subtree that a local process has put into the data directory",
         |s| post(restore::post).with_state(s.restorer.clone()),
+    ),
+    AdminRoute::get(
+        LOAD_PATH,
+        AccessPolicy::LOCAL_OR_ROOT_ADMIN,
+        "counts the client connections, and those that can move",
+        |s| get(connections::get).with_state(s.admin.core.clone()),
+    ),
+    AdminRoute::post(
+        SHED_PATH,
+        AccessPolicy::LOCAL_OR_ROOT_ADMIN,
+        "shedConnections",
+        "closes a number of client connections",
+        |s| {
+            post(connections::shed)
+                .layer(DefaultBodyLimit::max(connections::BODY_LEN_MAX))
+                .with_state(s.admin.core.clone())
+        },
+    ),
+    AdminRoute::get(
+        TENANTS_PATH,
+        AccessPolicy::ANYONE,
+        "the version of the registry of tenants",
+        |s| get(tenants::get).with_state(s.admin.clone()),
+    ),
+    AdminRoute::post(
+        TENANTS_PATH,
+        AccessPolicy::LOCAL_OR_SUPER,
+        "setTenant",
+        "provisions, measures or releases a tenant",
+        |s| {
+            post(tenants::post)
+                .layer(DefaultBodyLimit::max(tenants::BODY_LEN_MAX))
+                .with_state(s.admin.clone())
+        },
     ),
     AdminRoute::get(
         SURVEY_PATH,
@@ -280,6 +316,14 @@ pub static ROUTES: &[AdminRoute] = &[
         AccessPolicy::RESET_STATS,
         "sets the trace mask, which has no effect",
     ),
+    AdminRoute::command(
+        "/shed_connections",
+        &["/shed"],
+        AccessPolicy::LOCAL_OR_ROOT_ADMIN,
+        "closes a percentage of the client connections",
+    )
+    .with_post_method()
+    .audited_as("shedConnections"),
     AdminRoute::command(
         "/snapshot",
         &["/snap"],

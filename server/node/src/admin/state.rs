@@ -33,6 +33,8 @@ pub struct AdminContext {
     pub(super) restart: RestartSignal,
     /// Admits one scan for the largest subtrees at a time.
     pub(super) subtree_scans: Arc<Semaphore>,
+    /// Admits one scan of a tenant's subtree at a time.
+    pub(super) tenant_scans: Arc<Semaphore>,
 }
 
 impl AdminContext {
@@ -56,6 +58,7 @@ impl AdminContext {
             peer_failures,
             restart,
             subtree_scans: Arc::new(Semaphore::new(1)),
+            tenant_scans: Arc::new(Semaphore::new(1)),
         }
     }
 }

@@ -10,7 +10,6 @@ use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::spawn_blocking;
 use zk_core::db::{SubtreeScan, SubtreeUsage};
-use zk_core::{Database, Peer};
 
 use super::failure::failure;
 use super::state::AdminContext;
@@ -52,11 +51,11 @@ async fn scan(
     path: String,
     mut permit: OwnedSemaphorePermit,
 ) -> Option<Response> {
-    let Some(mut scan) = SubtreeScan::new(&database(core).await?, &path) else {
+    let Some(mut scan) = SubtreeScan::new(&core.queries.serving_database().await?, &path) else {
         return Some(failure(StatusCode::NOT_FOUND, "there is no such znode"));
     };
     loop {
-        let db = database(core).await?;
+        let db = core.queries.serving_database().await?;
         let result;
         // The step owns the permit, because it outlives a cancelled request.
         (result, scan, permit) = spawn_blocking(move || (scan.step(&db, STEP_NODES), scan, permit))
@@ -68,11 +67,6 @@ async fn scan(
             return Some(Json(SubtreesPage { total, largest }).into_response());
         }
     }
-}
-
-async fn database(core: &CoreHandle) -> Option<Database> {
-    let clone = |peer: &Peer| peer.status().serving.then(|| peer.database().clone());
-    core.queries.inspect(clone).await?
 }
 
 fn subtree_page((path, usage): (String, SubtreeUsage)) -> SubtreePage {

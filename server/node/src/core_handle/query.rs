@@ -5,7 +5,7 @@
 //! read and copy data, and finish quickly.
 
 use tokio::sync::{mpsc, oneshot};
-use zk_core::{Input, Peer};
+use zk_core::{ConnId, Database, Input, Peer, ShedScope};
 
 use crate::disk::SaveOutcome;
 
@@ -22,6 +22,17 @@ pub enum Query {
     Publish(oneshot::Sender<()>),
     /// Saves a snapshot in the data directory, and replies with the outcome.
     Save(oneshot::Sender<SaveOutcome>),
+    /// Sheds those of the client connections that may be shed now.
+    Shed(Vec<ConnId>, ShedScope, oneshot::Sender<ShedResult>),
+}
+
+/// The outcome of [`Query::Shed`].
+#[derive(Debug, Default)]
+pub struct ShedResult {
+    /// Number of connections that were shed.
+    pub closed: usize,
+    /// The connections that are still open, and may be shed later.
+    pub busy: Vec<ConnId>,
 }
 
 impl std::fmt::Debug for Query {
@@ -68,6 +79,19 @@ impl QuerySender {
         let (reply, saved) = oneshot::channel();
         self.0.send(Query::Save(reply)).await.ok()?;
         saved.await.ok()
+    }
+
+    /// Returns a clone of the database; `None` if the server does not serve clients, because it may then be incomplete.
+    pub async fn serving_database(&self) -> Option<Database> {
+        let clone = |peer: &Peer| peer.status().serving.then(|| peer.database().clone());
+        self.inspect(clone).await?
+    }
+
+    /// Sheds a batch of client connections. Returns `None` if the server is shutting down.
+    pub async fn shed(&self, conns: Vec<ConnId>, scope: ShedScope) -> Option<ShedResult> {
+        let (reply, result) = oneshot::channel();
+        self.0.send(Query::Shed(conns, scope, reply)).await.ok()?;
+        result.await.ok()
     }
 
     /// The blocking variant of [`QuerySender::send_input`], for threads outside the async runtime.

@@ -15,7 +15,7 @@ use zk_wire::election::ServerState;
 
 use super::pending_flush::PendingFlush;
 use super::router::Router;
-use crate::core_handle::Query;
+use crate::core_handle::{Query, ShedResult};
 use crate::net::client_port::ClientMessage;
 use crate::net::messages::PeerMessage;
 
@@ -122,6 +122,21 @@ impl Core {
                 self.router.disk.save(self.peer.database().clone(), reply);
             }
             Query::Save(_) => {}
+            Query::Shed(conns, scope, reply) => {
+                let mut result = ShedResult::default();
+                for conn in conns {
+                    match self.peer.may_shed(conn, scope) {
+                        Some(true) => {
+                            self.handle(Input::Shed { conn, scope });
+                            result.closed += 1;
+                        }
+                        Some(false) => result.busy.push(conn),
+                        None => {}
+                    }
+                }
+                // Ignore a failed send: the caller may have been cancelled.
+                drop(reply.send(result));
+            }
             Query::Publish(reply) => {
                 self.publish(self.router.context.clock.now().mono);
                 // Ignore a failed send: the caller may have timed out.
@@ -252,6 +267,7 @@ impl Core {
                     | Input::CheckpointWanted { .. }
                     | Input::AcceptLoss
                     | Input::Site(_)
+                    | Input::Shed { .. }
                     | Input::ClientConnect { .. }
                     | Input::ClientFrame { .. }
                     | Input::ClientClosed { .. } => true,

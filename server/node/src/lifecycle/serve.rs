@@ -35,7 +35,7 @@ use crate::core_handle::CoreHandle;
 use crate::disk::{self, DiskQueue, StagedRestore};
 use crate::driver::{Driver, Keepalive, QUEUE_LEN, Router, SharedCore, Subscribers};
 use crate::lifecycle::peer_config::{empty_status, peer_config};
-use crate::lifecycle::{reload, transfer};
+use crate::lifecycle::{drain, reload, transfer};
 use crate::net::client_port::ClientPort;
 use crate::net::descriptors;
 use crate::site::{MembershipChange, Site};
@@ -212,8 +212,8 @@ enum Ending {
     Site(MembershipChange),
 }
 
-/// Waits until the server must stop. Then closes the client `listeners`, and transfers the leadership unless another
-/// site has superseded it.
+/// Waits until the server must stop. Then closes the client `listeners`, transfers the leadership unless another
+/// site has superseded it, and drains an observer.
 async fn run_until_stopped(
     context: &ServerContext,
     core: &CoreHandle,
@@ -232,6 +232,9 @@ async fn run_until_stopped(
     drop(listeners);
     if context.settings.leadership_transfer && matches!(ending, Ending::Requested(_)) {
         transfer::before_stop(core).await;
+    }
+    if matches!(ending, Ending::Requested(ShutdownReason::Stopped)) {
+        drain::before_stop(core).await;
     }
     audit.record_server("serverStop", Outcome::Invoked);
     Ok(ending)

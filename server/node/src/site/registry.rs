@@ -13,9 +13,7 @@ use tokio::time::timeout;
 use zk_core::db::StoredRegistry;
 use zk_wire::Acl;
 use zk_wire::client::request::NO_TTL;
-use zk_wire::client::{
-    CreateOp, CreateRequest, ErrorCode, MultiOp, MultiResult, OpCode, Request, Response,
-};
+use zk_wire::client::{CreateOp, CreateRequest, ErrorCode, MultiOp, Request};
 use zk_wire::data::perms;
 
 use super::address::within;
@@ -90,13 +88,10 @@ impl Site {
         let mut session = within(WRITE_TIMEOUT, connect)
             .await
             .map_err(RegistryError::NotWritten)?;
-        let reply = timeout(WRITE_TIMEOUT, session.call_for_reply(&request)).await;
+        let reply = timeout(WRITE_TIMEOUT, session.write(&request)).await;
         tokio::spawn(session.close());
         match reply.unwrap_or(Err(CallError::Timeout)) {
-            Ok(mut body) => match Response::decode(OpCode::Multi, &mut body) {
-                Ok(Response::Multi(results)) => check_results(&results)?,
-                _ => return Err(RegistryError::Unknown("the reply is malformed".into())),
-            },
+            Ok(()) => {}
             Err(CallError::Code(code)) => return Err(refusal(code)),
             Err(e @ (CallError::Closed(_) | CallError::Timeout)) => {
                 return Err(RegistryError::Unknown(e.to_string()));
@@ -180,18 +175,6 @@ fn create(path: String, data: Bytes) -> MultiOp {
     };
     let op = CreateOp::Create;
     MultiOp::Create { create, op }
-}
-
-/// Fails with the first error in the reply to a multi. The operations before the failed one have the code 0.
-fn check_results(results: &[MultiResult]) -> Result<(), RegistryError> {
-    for result in results {
-        if let MultiResult::Error(code) = result
-            && *code != 0
-        {
-            return Err(refusal(*code));
-        }
-    }
-    Ok(())
 }
 
 fn refusal(code: i32) -> RegistryError {

@@ -14,7 +14,7 @@ use super::reply::{encode_outcome, is_session_moved};
 use super::traffic::for_each_read;
 use super::{Clients, FrameKind, ReleasedRequests};
 use crate::db::{Change, Database, TxnOutcome};
-use crate::io::{CloseCause, ConnId, Output, Outputs};
+use crate::io::{CloseCause, ConnId, Output, Outputs, SHED_REASON};
 use crate::reply_frame::ReplyFrame;
 use crate::request::read::{ReadContext, ReadReply, encode, read};
 use crate::request::{acl, cost};
@@ -56,10 +56,10 @@ impl Clients {
             };
             // A reply that is followed by a disconnect must stay queued until the session lease (the guarantee that the
             // session is alive) permits sending. Otherwise `send` would withhold the reply, and the close would drop
-            // it.
+            // it. Likewise, a connection is shed only after its withheld replies.
             let is_last = matches!(
                 conn.queue.front(),
-                Some(PendingRequest::Disconnect { frame: Some(_), .. })
+                Some(PendingRequest::Disconnect { frame, reason }) if frame.is_some() || *reason == SHED_REASON
             );
             if is_last && !self.may_send(db, id, kind) {
                 return;

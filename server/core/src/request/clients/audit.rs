@@ -128,6 +128,8 @@ mod tests {
             suspended_until: None,
             moved: false,
             closing: false,
+            is_internal: false,
+            last_write_at: crate::time::Mono::default(),
             keeper: KeeperUse::None,
             backlog: Backlog::default(),
             deferred: Deferred::default(),

@@ -95,7 +95,7 @@ pub(super) struct Conn {
     pub(super) timeout_ms: i32,
     /// The client's current identities. Each successful authentication adds to them.
     pub(super) identities: Arc<[Id]>,
-    /// The state of the DIGEST-MD5 exchange; `None` if no SASL users are configured.
+    /// The state of the DIGEST-MD5 exchange; `None` if there are neither SASL users nor tenants.
     pub(super) sasl: Option<Box<DigestMd5>>,
     /// The optional `readOnly` flag of the connect request. The response has the flag only if the request did.
     pub(super) read_only: Option<bool>,
@@ -114,6 +114,10 @@ pub(super) struct Conn {
     pub(super) moved: bool,
     /// Whether a request that ends the connection is queued. Later frames are discarded.
     pub(super) closing: bool,
+    /// Whether this is the server's own client for administrative tasks.
+    pub(super) is_internal: bool,
+    /// The time of the last request that needed the leader, or else of the connect request.
+    pub(super) last_write_at: Mono,
     pub(super) keeper: KeeperUse,
     pub(super) backlog: Backlog,
     pub(super) deferred: Deferred,

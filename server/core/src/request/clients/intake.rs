@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use zk_wire::Xid;
 use zk_wire::client::multi::NULL_ACL;
 use zk_wire::client::response::{encode_error, encode_sasl_refusal};
 use zk_wire::client::{ErrorCode, OpCode, Request, Response};
+use zk_wire::{Id, Xid};
 
 use super::Clients;
 use super::audit::Login;
@@ -18,7 +18,7 @@ use crate::config::{AuthSettings, ClientLimits};
 use crate::db::{Database, TxnOutcome};
 use crate::io::{ClientFrame, ConnId, Output, Outputs};
 use crate::request::acl;
-use crate::request::auth::{self, eager};
+use crate::request::auth::{self, eager, tenant};
 use crate::sasl::{SaslOutcome, Step};
 use crate::status::{Oversized, PeerEvent};
 
@@ -121,7 +121,7 @@ impl Clients {
         let keeper_refusal = conn.screen_keeper_frame(&frame, is_oversized);
         let is_too_long = matches!(frame, ClientFrame::Oversized { .. });
         let mut login = None;
-        let mut admitted = admit(&self.settings, self.limits, conn, frame, &mut login);
+        let mut admitted = admit(&self.settings, self.limits, db, conn, frame, &mut login);
         let mut oversized = is_too_long.then_some(Oversized::Request);
         // Reject an oversized write before forwarding it, because an Apache leader would propose it instead of
         // rejecting it.
@@ -166,6 +166,9 @@ impl Clients {
         );
         self.pending_requests += 1;
         conn.queue.push_back(waiting);
+        if what.is_some() {
+            conn.last_write_at = self.now;
+        }
         let submission = what.map(|what| Submission {
             conn: id,
             session: conn.session,
@@ -183,6 +186,7 @@ impl Clients {
 fn admit(
     settings: &AuthSettings,
     limits: ClientLimits,
+    db: &Database,
     conn: &mut Conn,
     frame: ClientFrame,
     login: &mut Option<Login>,
@@ -193,14 +197,17 @@ fn admit(
             request: Request::Auth { scheme, auth },
             ..
         } => {
-            let answer = auth_packet(settings, limits, conn, xid, scheme, auth.as_deref(), login);
+            let (name, data) = (scheme.as_deref(), auth.as_deref());
+            let proven = auth::authenticate(settings, name, data, &conn.identities)
+                .and_then(|ids| tenant::verify_digest(db, ids));
+            let answer = auth_answer(limits, conn, xid, scheme, proven, login);
             (answer, None)
         }
         ClientFrame::Request {
             request: Request::Sasl { token },
             ..
         } => {
-            let judged = sasl_token(settings, conn, &token);
+            let judged = sasl_token(settings, db, conn, &token);
             (
                 sasl_answer(settings, limits, conn, xid, judged, login),
                 None,
@@ -371,17 +378,15 @@ fn admit_request(
     (read, None)
 }
 
-/// Authenticates an auth packet, and adds its identities to the connection if they fit.
-fn auth_packet(
-    settings: &AuthSettings,
+/// Answers an auth packet, and adds the identities that it has proven to the connection if they fit.
+fn auth_answer(
     limits: ClientLimits,
     conn: &mut Conn,
     xid: Xid,
     scheme: Option<String>,
-    auth: Option<&[u8]>,
+    proven: Result<Vec<Id>, auth::AuthRejection>,
     login: &mut Option<Login>,
 ) -> PendingRequest {
-    let proven = auth::authenticate(settings, scheme.as_deref(), auth, &conn.identities);
     let is_oversized =
         matches!(&proven, Ok(ids) if !conn.has_room_for(ids, limits.identities_bytes));
     let identities = proven.clone().ok().filter(|_| !is_oversized);
@@ -404,23 +409,31 @@ fn auth_packet(
 }
 
 /// Passes a SASL token to the connection's DIGEST-MD5 exchange. Returns `None` if SASL is not configured.
-fn sasl_token(settings: &AuthSettings, conn: &mut Conn, token: &[u8]) -> Option<SaslOutcome> {
+fn sasl_token(
+    settings: &AuthSettings,
+    db: &Database,
+    conn: &mut Conn,
+    token: &[u8],
+) -> Option<SaslOutcome> {
     let exchange = conn.sasl.as_mut()?;
-    let users = settings.credentials.sasl_users.as_ref()?;
-    Some(match exchange.step(token, users) {
-        Ok(Step::Challenge(challenge)) => SaslOutcome::Challenge(challenge),
-        Ok(Step::Authenticated {
-            user,
-            final_token: answer,
-        }) => SaslOutcome::Authenticated {
-            user,
-            final_token: Some(answer),
+    let users = settings.credentials.sasl_users.as_ref();
+    let verifiers = |user: &str| db.tenant_verifiers("sasl", user);
+    Some(
+        match exchange.step_with_verifiers(token, users, verifiers) {
+            Ok(Step::Challenge(challenge)) => SaslOutcome::Challenge(challenge),
+            Ok(Step::Authenticated {
+                user,
+                final_token: answer,
+            }) => SaslOutcome::Authenticated {
+                user,
+                final_token: Some(answer),
+            },
+            Err(why) => {
+                tracing::debug!("session {}: {why}", conn.session);
+                SaslOutcome::Refused
+            }
         },
-        Err(why) => {
-            tracing::debug!("session {}: {why}", conn.session);
-            SaslOutcome::Refused
-        }
-    })
+    )
 }
 
 fn sasl_answer(

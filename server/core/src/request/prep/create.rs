@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use zk_wire::StatPersisted;
 use zk_wire::client::{CreateOp, CreateRequest, ErrorCode};
 use zk_wire::data::perms;
 use zk_wire::txn::{CreateKind, CreateTxn, TxnBody};
+use zk_wire::{StatPersisted, tenant};
 
 use super::{Prep, split};
 use crate::db::{container_owner, is_valid, recounted_by, ttl_owner};
@@ -88,7 +88,11 @@ impl Prep<'_> {
         if parent.is_ephemeral {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
-        if kinds.enforce_quota {
+        // `/zookeeper` is open by default, and a forged registry would grant the identities of tenants.
+        if path == tenant::REGISTRY_PATH && !acl::is_super(self.context.auth) {
+            return Err(ErrorCode::NoAuth);
+        }
+        if self.enforces_quota(&path) {
             let checked = quota::check_create(self.db, &path, request.data.as_ref());
             self.note_quota(&path, checked)?;
         }

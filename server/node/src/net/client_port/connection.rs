@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::TcpStream;
 use tokio::task::coop::consume_budget;
 use tokio::time::{Duration, Instant, timeout};
-use zk_core::{ClientFrame, ConnId, Dialect};
+use zk_core::{ClientFrame, ConnId, Dialect, SHED_REASON};
 use zk_wire::Id;
 use zk_wire::client::{Request, RequestHeader};
 
@@ -36,6 +36,9 @@ const BACKLOG_BYTES: usize = 1 << 20;
 
 /// Maximum time that one request waits for the client to read earlier replies.
 const BACKLOG_PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// Maximum time that a shed connection waits for the client to close its side.
+const LINGER_MAX: Duration = Duration::from_secs(2);
 
 /// Serves a client's TCP connection until it closes, and returns the reason.
 pub(super) async fn serve(
@@ -141,8 +144,23 @@ async fn serve_stream<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
             CloseReason::Normal(done.unwrap_or_else(|e| e.to_string()))
         }
     };
+    if matches!(&why, CloseReason::Normal(reason) if reason == SHED_REASON) {
+        Box::pin(linger(&mut frames, &mut open.writer)).await;
+    }
     drop(frames);
     Box::pin(close(port, open, why)).await
+}
+
+/// Ends the stream of replies, and discards requests until the client has closed its side. Closing a socket with unread
+/// requests would send a reset, on which the client loses the replies that it has not read yet.
+async fn linger<R: AsyncRead + Unpin>(
+    frames: &mut FrameReader<'_, R>,
+    writer: &mut (impl AsyncWrite + Unpin),
+) {
+    let closed = async { writer.shutdown().await.and(frames.discard_rest().await) };
+    if !matches!(timeout(LINGER_MAX, closed).await, Ok(Ok(()))) {
+        tracing::debug!("a client has not closed its side of a shed connection");
+    }
 }
 
 /// Closes the socket, and tells the driver.

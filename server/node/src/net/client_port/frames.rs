@@ -110,7 +110,7 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
         }
     }
 
-    /// Returns the memory that an acceptable frame reserves while it arrives.
+    /// Returns the memory to reserve while a frame of at most `len_max` bytes arrives.
     fn arrival_weight(&self, len: usize, op: i32) -> usize {
         match len > self.port.context.settings.limits.jute_maxbuffer {
             true => len,
@@ -282,6 +282,13 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
             }
             self.read_more().await?;
         }
+    }
+
+    /// Reads and drops all further bytes, until the client closes its side.
+    pub(super) async fn discard_rest(&mut self) -> std::io::Result<()> {
+        tokio::io::copy(&mut self.reader, &mut tokio::io::sink())
+            .await
+            .map(drop)
     }
 
     /// Resolves when the client disconnects. Detects this by reading ahead, and never resolves once `AHEAD_MAX` bytes

@@ -1,5 +1,5 @@
 //! An in-process client session with superuser rights, used for sequences of requests during restore and migration,
-//! and for the registry of sites.
+//! and for the registries of sites and tenants.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use thiserror::Error;
 use tokio::time::{Instant, timeout, timeout_at};
 use zk_wire::Xid;
-use zk_wire::client::Request;
+use zk_wire::client::{MultiResult, OpCode, Request, Response};
 use zk_wire::jute::Reader;
 
 use super::in_process::{InProcessClient, superuser_identities};
@@ -79,6 +79,26 @@ impl Superuser {
             (0, body) => Ok(body),
             (code, _) => Err(CallError::Code(code)),
         }
+    }
+
+    /// Like [`Superuser::call`], but a multi also fails with the error of its first failed operation.
+    pub(crate) async fn write(&mut self, request: &Request) -> Result<(), CallError> {
+        let mut body = self.call_for_reply(request).await?;
+        if !matches!(request, Request::Multi(_)) {
+            return Ok(());
+        }
+        let Ok(Response::Multi(results)) = Response::decode(OpCode::Multi, &mut body) else {
+            return Err(CallError::Closed("the reply is malformed".into()));
+        };
+        // The operations before the failed one have the code 0.
+        for result in results {
+            if let MultiResult::Error(code) = result
+                && code != 0
+            {
+                return Err(CallError::Code(code));
+            }
+        }
+        Ok(())
     }
 
     pub(crate) async fn close(mut self) {

@@ -1,0 +1,270 @@
+//! Provisions and releases tenants: the route, and the pure planner that the server and the operator's simulation run.
+//!
+//! A tenant is a root znode with an ACL and a quota, and its records in the registry (`zk_wire::tenant`). The caller
+//! states the desired state, and [`plan`] compares it with the tree. The caller repeats the request until nothing is
+//! left to change, so a request may be interrupted at any point.
+//!
+//! Every plan begins with a compare-and-set of the registry's version. This orders concurrent tenants, whose roots must
+//! not overlap. It also fences a delayed request, if the caller reads the version before the desired state.
+
+mod changes;
+mod claim;
+mod provision;
+mod records;
+mod release;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use zk_wire::client::Request;
+use zk_wire::data::perms;
+use zk_wire::tenant::{REGISTRY_PATH, USER_PREFIX};
+use zk_wire::{Acl, Stat};
+
+pub use self::claim::check_root;
+
+/// `GET` returns the [`RegistryVersion`]. `POST` with the body [`TenantRequest`] returns a [`TenantReply`].
+pub const TENANTS_PATH: &str = "/v1/tenants";
+
+/// The data version of the registry of tenants.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RegistryVersion {
+    /// `None` if the ensemble has never had a tenant.
+    pub version: Option<i32>,
+}
+
+/// The desired state of one tenant.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct TenantRequest {
+    /// The registry's version from before the caller read the desired state.
+    pub from_version: Option<i32>,
+    /// `NAMESPACE/NAME` of the `ZkTenant`.
+    pub tenant: String,
+    /// The path of the tenant's root.
+    pub root: String,
+    /// The caller's site; empty in an ensemble without sites. Each site has its own passwords.
+    pub site: String,
+    /// The sites that are gone. The caller takes over their records.
+    pub removed_sites: Vec<String>,
+    /// The change to make.
+    pub action: TenantAction,
+}
+
+/// The change that a [`TenantRequest`] asks for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum TenantAction {
+    /// Create or update the tenant.
+    Provision(Provision),
+    /// Revoke the login and remove the quota, and keep the data.
+    Release,
+    /// Release the tenant and delete its data, unless another site still has it.
+    Delete,
+}
+
+/// The settings of a tenant.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Provision {
+    /// `None` leaves the root open to everyone.
+    pub login: Option<Login>,
+    /// The scheme and id of each identity that may read the root. The scheme `tenant` has ids `NAMESPACE/NAME`.
+    pub readers: Vec<(String, String)>,
+    /// The hard limit on the number of znodes.
+    pub nodes_max: Option<u64>,
+    /// The hard limit on the bytes of data.
+    pub bytes_max: Option<u64>,
+    /// Whether the ensemble's owner allows this root although it, or a parent, holds other data.
+    pub may_adopt: bool,
+    /// Whether to take the permission ADMIN on `/` from `world:anyone`.
+    pub protects_tree: bool,
+}
+
+/// The identity that gets all permissions on a tenant's root.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Login {
+    /// A password of the user [`user_name`].
+    Password {
+        /// `digest` or `sasl`.
+        scheme: String,
+        /// See [`zk_wire::tenant::PasswordEntry::verifier`].
+        verifier: String,
+        /// Whether the last few earlier passwords stay valid.
+        accepts_previous: bool,
+    },
+    /// The subject of a client certificate.
+    Certificate(String),
+}
+
+/// Omits the verifier, which is a secret.
+impl std::fmt::Debug for Login {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Password { scheme, .. } => f.write_str(scheme),
+            Self::Certificate(subject) => f.write_str(subject),
+        }
+    }
+}
+
+/// The outcome of a [`TenantRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum TenantReply {
+    /// The tree has the desired state of a provisioned tenant.
+    Provisioned(TenantUsage),
+    /// The tenant is released or deleted.
+    Released,
+    /// The registry has changed, or work remains. Read the version and the desired state again, and repeat.
+    Repeat,
+    /// A person has to act.
+    Refused(Refusal),
+}
+
+/// The reason why a tenant cannot get its desired state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refusal {
+    /// The reason of a Kubernetes condition.
+    pub reason: String,
+    /// The cause and the remedy.
+    pub message: String,
+}
+
+impl Refusal {
+    /// Creates a refusal.
+    pub fn new(reason: &str, message: impl Into<String>) -> Self {
+        Self {
+            reason: reason.to_owned(),
+            message: message.into(),
+        }
+    }
+}
+
+/// The measured state of a tenant's subtree, including its root.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TenantUsage {
+    /// Number of znodes.
+    pub nodes: u64,
+    /// Bytes of data.
+    pub bytes: u64,
+    /// Number of znodes on which everyone has a permission other than READ.
+    pub open_nodes: u64,
+    /// The path of an open znode of the least depth.
+    pub open_example: Option<String>,
+    /// Whether everyone may change the ACL of `/`, and so gain the right to download and replace the whole tree.
+    pub is_tree_open: bool,
+    /// Whether the server checks no ACLs (`skipACL`).
+    pub skips_acls: bool,
+    /// Number of this site's earlier passwords that are still valid.
+    pub previous_passwords: u64,
+}
+
+/// Read access to a consistent state of the tree, regardless of ACLs. An empty ACL is open to everyone.
+pub trait Tree {
+    /// Returns the data, ACL and `Stat` of a znode.
+    fn znode(&self, path: &str) -> Option<(Bytes, &[Acl], Stat)>;
+
+    /// Iterates over the subtree at `path`, including that znode, from the deepest level upwards.
+    fn subtree(&self, path: &str) -> impl Iterator<Item = (String, &[Acl], Stat)>;
+}
+
+/// The server's settings that affect tenants.
+#[derive(Debug, Clone, Default)]
+pub struct AuthSupport {
+    /// The schemes that ACLs may use.
+    pub schemes: BTreeSet<String>,
+    /// Whether SASL logins use Kerberos, which rules out passwords.
+    pub has_kerberos: bool,
+    /// Whether `skipACL` is set.
+    pub skips_acls: bool,
+}
+
+/// Returns the user name of the tenant `NAMESPACE/NAME`. A namespace has no dot, so two tenants never share one.
+#[must_use]
+pub fn user_name(tenant: &str) -> String {
+    format!("{USER_PREFIX}{}", tenant.replace('/', "."))
+}
+
+/// Returns the version of the registry in `tree`.
+pub fn registry_version(tree: &impl Tree) -> RegistryVersion {
+    let version = tree.znode(REGISTRY_PATH).map(|(_, _, stat)| stat.version);
+    RegistryVersion { version }
+}
+
+/// Returns the writes that a superuser must send in order, stopping at the first failure. [`conclude`] follows them.
+///
+/// # Errors
+/// Fails with the reply if the request is refused or its version is outdated.
+pub fn plan(
+    tree: &impl Tree,
+    auth: &AuthSupport,
+    request: &TenantRequest,
+) -> Result<Vec<Request>, TenantReply> {
+    let changes = changes_for(tree, auth, request).map_err(TenantReply::Refused)?;
+    // A release always raises the version, so that no delayed request provisions the tenant afterwards.
+    if changes.is_empty() && matches!(request.action, TenantAction::Provision(_)) {
+        return Ok(Vec::new());
+    }
+    if registry_version(tree).version != request.from_version {
+        return Err(TenantReply::Repeat);
+    }
+    Ok(changes.into_requests(request.from_version))
+}
+
+/// Returns the reply, from the tree after the planned writes. Visits all znodes of a provisioned tenant.
+pub fn conclude(tree: &impl Tree, auth: &AuthSupport, request: &TenantRequest) -> TenantReply {
+    match (changes_for(tree, auth, request), &request.action) {
+        (Err(refusal), _) => TenantReply::Refused(refusal),
+        (Ok(changes), _) if !changes.is_empty() => TenantReply::Repeat,
+        (Ok(_), TenantAction::Provision(_)) => {
+            TenantReply::Provisioned(measure(tree, auth, request))
+        }
+        (Ok(_), TenantAction::Release | TenantAction::Delete) => TenantReply::Released,
+    }
+}
+
+fn changes_for(
+    tree: &impl Tree,
+    auth: &AuthSupport,
+    request: &TenantRequest,
+) -> Result<changes::Changes, Refusal> {
+    check_root(&request.root)?;
+    records::check_words(request)?;
+    match &request.action {
+        TenantAction::Provision(wanted) => provision::changes(tree, auth, request, wanted),
+        TenantAction::Release => release::changes(tree, request, false),
+        TenantAction::Delete => release::changes(tree, request, true),
+    }
+}
+
+fn measure(tree: &impl Tree, auth: &AuthSupport, request: &TenantRequest) -> TenantUsage {
+    let top = tree.znode("/");
+    let mut usage = TenantUsage {
+        is_tree_open: top.is_some_and(|(_, acl, _)| grants_everyone(acl, perms::ADMIN)),
+        skips_acls: auth.skips_acls,
+        previous_passwords: records::own_password_count(tree, request).saturating_sub(1),
+        ..TenantUsage::default()
+    };
+    for (path, acl, stat) in tree.subtree(&request.root) {
+        usage.nodes += 1;
+        usage.bytes += u64::from(stat.data_length.unsigned_abs());
+        if grants_everyone(acl, perms::ALL & !perms::READ) {
+            usage.open_nodes += 1;
+            usage.open_example = Some(path);
+        }
+    }
+    usage
+}
+
+/// Whether `acl` grants `world:anyone` any of the permissions `wanted`.
+fn grants_everyone(acl: &[Acl], wanted: i32) -> bool {
+    let is_world = |entry: &&Acl| entry.id.scheme.as_deref() == Some("world");
+    acl.is_empty() || (acl.iter().filter(is_world)).any(|entry| entry.perms & wanted != 0)
+}

@@ -1,0 +1,165 @@
+//! Decides whether a tenant may have a root. The provisioning runs as a superuser, so no ACL protects the data of others.
+
+use zk_wire::tenant::root_record_path;
+
+use super::changes::{Changes, ancestors, read_only};
+use super::records::RootRecord;
+use super::{Login, Provision, Refusal, TenantRequest, Tree};
+
+/// Maximum number of roots in the registry, including those whose data was kept.
+const ROOTS_MAX: usize = 1000;
+
+/// Maximum length of a root.
+const ROOT_LEN_MAX: usize = 200;
+
+/// Maximum number of outdated records that one claim deletes.
+const OUTDATED_MAX: usize = 50;
+
+/// The data of the parents that were created for roots.
+pub(super) const PARENT_DATA: &[u8] = b"parent of tenants";
+
+/// The names of the znodes that hold a quota's limits and usage.
+pub(super) const LIMITS: &str = "zookeeper_limits";
+pub(super) const USAGE: &str = "zookeeper_stats";
+
+/// Returns the parent of the quota znodes of `path`.
+pub(super) fn quota_path(path: &str) -> String {
+    format!("/zookeeper/quota{path}")
+}
+
+/// Checks the form of a tenant's root.
+///
+/// # Errors
+/// Fails for `/`, for `/zookeeper` and the paths below it, and for characters that a connect string would misread.
+pub fn check_root(root: &str) -> Result<(), Refusal> {
+    let is_name = |name: &str| {
+        let is_plain = |b: u8| b.is_ascii_alphanumeric() || b"._-".contains(&b);
+        !["", ".", "..", LIMITS, USAGE].contains(&name) && name.bytes().all(is_plain)
+    };
+    let names = root.strip_prefix('/').unwrap_or_default().split('/');
+    if root.len() <= ROOT_LEN_MAX && names.clone().all(is_name) && !is_within(root, "/zookeeper") {
+        return Ok(());
+    }
+    let why = format!(
+        "the root must be a path outside /zookeeper, such as /solr, with at most {ROOT_LEN_MAX} letters, digits, '.', \
+         '_', '-' and '/'"
+    );
+    Err(Refusal::new("InvalidSpec", why))
+}
+
+fn is_within(path: &str, top: &str) -> bool {
+    let rest = path.strip_prefix(top);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Checks that no other tenant has the certificate subject of `wanted`.
+pub(super) fn check_identity(
+    tree: &impl Tree,
+    request: &TenantRequest,
+    wanted: &Provision,
+) -> Result<(), Refusal> {
+    let Some(Login::Certificate(subject)) = &wanted.login else {
+        return Ok(());
+    };
+    let has_subject = |(_, record): &(String, RootRecord)| {
+        record.tenant != request.tenant && record.subject.as_ref() == Some(subject)
+    };
+    RootRecord::all(tree)
+        .find(has_subject)
+        .map_or(Ok(()), |(_, other)| {
+            let why = format!(
+                "the tenant {} has this certificate subject; use another certificate",
+                other.tenant
+            );
+            Err(Refusal::new("IdentityTaken", why))
+        })
+}
+
+/// Checks that a tenant which does not have its root yet may get it, and deletes the records and the quota that it
+/// supersedes.
+pub(super) fn claim(
+    tree: &impl Tree,
+    request: &TenantRequest,
+    wanted: &Provision,
+    changes: &mut Changes,
+) -> Result<(), Refusal> {
+    let root = request.root.as_str();
+    let (mut superseded, mut outdated, mut count) = (Vec::new(), Vec::new(), 0);
+    for (other, record) in RootRecord::all(tree) {
+        let overlaps = is_within(root, &other) || is_within(&other, root);
+        if overlaps && !record.is_released() {
+            let tenant = &record.tenant;
+            let why = format!(
+                "the tenant {tenant} has the root {other}; choose another root, or delete that ZkTenant. If it no \
+                 longer exists, create and delete it again"
+            );
+            return Err(Refusal::new("RootOverlaps", why));
+        } else if overlaps {
+            superseded.push(other);
+        } else if record.is_released() && tree.znode(&other).is_none() {
+            outdated.push(other);
+        } else {
+            count += 1;
+        }
+    }
+    if count >= ROOTS_MAX {
+        let why = format!(
+            "the ensemble has {ROOTS_MAX} roots; delete tenants, or the kept data of former ones"
+        );
+        return Err(Refusal::new("TooManyTenants", why));
+    }
+    if let Some(path) = foreign_path(tree, request).filter(|_| !wanted.may_adopt) {
+        let why = format!(
+            "{path} exists and does not belong to this tenant; choose another root, or have the ensemble's owner add \
+             {{root: {root}, tenant: {}}} to spec.tenants.adopt",
+            request.tenant
+        );
+        return Err(Refusal::new("PathExists", why));
+    }
+    for other in superseded.iter().chain(outdated.iter().take(OUTDATED_MAX)) {
+        changes.delete(root_record_path(other));
+    }
+    replace_quota(tree, root, changes)
+}
+
+/// Returns the root or its nearest existing ancestor, unless that is the tenant's kept root or a parent of roots. A
+/// new child there could act as a lock or a server of the application that owns the ancestor.
+fn foreign_path<'a>(tree: &impl Tree, request: &'a TenantRequest) -> Option<&'a str> {
+    let root = request.root.as_str();
+    if let Some((.., stat)) = tree.znode(root) {
+        let is_named =
+            RootRecord::read(tree, root).is_some_and(|record| record.tenant == request.tenant);
+        // A root that is younger than the release was created by somebody else.
+        let record = tree.znode(&root_record_path(root));
+        let is_kept = is_named && record.is_some_and(|(.., record)| stat.czxid <= record.mzxid);
+        return (!is_kept).then_some(root);
+    }
+    let mut existing = ancestors(root)
+        .rev()
+        .filter_map(|path| Some((path, tree.znode(path)?)));
+    let (path, (data, acl, _)) = existing.next()?;
+    (data != PARENT_DATA || acl != read_only()).then_some(path)
+}
+
+/// Deletes an existing quota of `root`, which anybody may have written. ZooKeeper applies only the deepest quota, so
+/// quotas above or below are refused.
+fn replace_quota(tree: &impl Tree, root: &str, changes: &mut Changes) -> Result<(), Refusal> {
+    let own = quota_path(root);
+    let expected = [
+        format!("{own}/{LIMITS}"),
+        format!("{own}/{USAGE}"),
+        own.clone(),
+    ];
+    let above = ancestors(root).map(|path| format!("{}/{LIMITS}", quota_path(path)));
+    let above = above.filter(|path| tree.znode(path).is_some());
+    let below = tree.subtree(&own).map(|(path, ..)| path);
+    if let Some(path) = above.chain(below).find(|path| !expected.contains(path)) {
+        let why = format!(
+            "{path} belongs to a quota above or below the root; remove that quota with delquota"
+        );
+        return Err(Refusal::new("QuotaOverlaps", why));
+    }
+    tree.subtree(&own)
+        .for_each(|(path, ..)| changes.delete(path));
+    Ok(())
+}

@@ -1,0 +1,317 @@
+//! Tests the planner of tenants on an in-memory tree.
+
+use zk_wire::Id;
+use zk_wire::tenant::{PasswordEntry, login_path};
+
+use super::testing::MemoryTree;
+use super::*;
+
+fn password(verifier: &str, accepts_previous: bool) -> Provision {
+    Provision {
+        login: Some(Login::Password {
+            scheme: "sasl".to_owned(),
+            verifier: verifier.to_owned(),
+            accepts_previous,
+        }),
+        ..Provision::default()
+    }
+}
+
+fn provision(wanted: Provision) -> TenantAction {
+    TenantAction::Provision(wanted)
+}
+
+fn plain() -> TenantAction {
+    provision(password("one", true))
+}
+
+fn adopting() -> TenantAction {
+    provision(Provision {
+        may_adopt: true,
+        ..password("one", true)
+    })
+}
+
+fn request(tree: &MemoryTree, tenant: &str, root: &str, action: TenantAction) -> TenantRequest {
+    let (tenant, site) = tenant.split_once('@').unwrap_or((tenant, ""));
+    TenantRequest {
+        from_version: registry_version(tree).version,
+        tenant: tenant.to_owned(),
+        root: root.to_owned(),
+        site: site.to_owned(),
+        removed_sites: Vec::new(),
+        action,
+    }
+}
+
+/// Repeats a request until it ends. `tenant` may end with `@SITE`.
+fn send(tree: &mut MemoryTree, tenant: &str, root: &str, action: TenantAction) -> TenantReply {
+    let mut replies =
+        (0..10).map(|_| tree.serve(&request(tree, tenant, root, action.clone()), usize::MAX));
+    replies.find(|reply| *reply != TenantReply::Repeat).unwrap()
+}
+
+/// Returns the reason of a refusal, which must leave the tree unchanged, or else "ok".
+#[track_caller]
+fn reason(tree: &mut MemoryTree, tenant: &str, root: &str, action: TenantAction) -> String {
+    let before = tree.clone();
+    let TenantReply::Refused(refusal) = send(tree, tenant, root, action) else {
+        return "ok".to_owned();
+    };
+    assert_eq!(*tree, before);
+    refusal.reason
+}
+
+fn open() -> Vec<Acl> {
+    vec![Acl::world(perms::ALL)]
+}
+
+fn verifiers(tree: &MemoryTree, tenant: &str) -> Vec<String> {
+    let data = tree
+        .znode(&login_path(&user_name(tenant)))
+        .map(|(data, ..)| data);
+    let data = data.unwrap_or_default();
+    PasswordEntry::parse_all(&data)
+        .map(|entry| entry.verifier.to_owned())
+        .collect()
+}
+
+#[test]
+fn provisioning_creates_root_acl_and_quota_and_a_repetition_writes_nothing() {
+    let mut tree = MemoryTree::default();
+    let wanted = provision(Provision {
+        readers: vec![("tenant".to_owned(), "b/c".to_owned())],
+        nodes_max: Some(5),
+        ..password("one", true)
+    });
+    assert_eq!(
+        reason(&mut tree, "a/solr", "/apps/solr", wanted.clone()),
+        "ok"
+    );
+    let acl = [
+        (perms::ALL, "sasl", "zktenant.a.solr"),
+        (perms::READ, "digest", "zktenant.b.c:*"),
+        (perms::READ, "sasl", "zktenant.b.c"),
+    ];
+    let acl = acl.map(|(perms, scheme, id)| Acl {
+        perms,
+        id: Id::new(scheme, id),
+    });
+    assert_eq!(tree.znode("/apps/solr").unwrap().1, acl);
+    let (limits, ..) = tree
+        .znode("/zookeeper/quota/apps/solr/zookeeper_limits")
+        .unwrap();
+    assert_eq!(
+        limits,
+        "count=-1,bytes=-1=;byteHardLimit=-1;countHardLimit=5"
+    );
+    let before = tree.clone();
+    send(&mut tree, "a/solr", "/apps/solr", wanted);
+    assert_eq!(tree, before);
+    assert_eq!(reason(&mut tree, "a/kafka", "/apps/kafka", plain()), "ok");
+}
+
+#[test]
+fn reserved_malformed_and_overlapping_roots_are_refused() {
+    let mut tree = MemoryTree::default();
+    send(&mut tree, "a/a", "/apps/a", plain());
+    for root in [
+        "",
+        "/",
+        "a",
+        "/zookeeper",
+        "/zookeeper/x",
+        "/a/",
+        "/a//b",
+        "/a/..",
+        "/a:b",
+        "/a/zookeeper_limits",
+    ] {
+        assert_eq!(
+            reason(&mut tree, "b/b", root, adopting()),
+            "InvalidSpec",
+            "{root}"
+        );
+    }
+    for root in ["/apps", "/apps/a", "/apps/a/b"] {
+        assert_eq!(
+            reason(&mut tree, "b/b", root, adopting()),
+            "RootOverlaps",
+            "{root}"
+        );
+    }
+    for (tenant, root) in [("b/b", "/apps/ab"), ("c/c", "/zookeeper2")] {
+        assert_eq!(reason(&mut tree, tenant, root, plain()), "ok");
+    }
+}
+
+#[test]
+fn existing_path_or_foreign_parent_needs_consent_and_keeps_its_data() {
+    let mut tree = MemoryTree::default();
+    tree.create("/hbase", b"data", open(), 0).unwrap();
+    for root in ["/hbase", "/hbase/rs/x"] {
+        assert_eq!(reason(&mut tree, "a/a", root, plain()), "PathExists");
+    }
+    assert_eq!(reason(&mut tree, "a/a", "/hbase", adopting()), "ok");
+    assert_eq!(reason(&mut tree, "a/a", "/hbase", plain()), "ok");
+    let (data, acl, _) = tree.znode("/hbase").unwrap();
+    assert_eq!(
+        (&data[..], grants_everyone(acl, perms::ALL)),
+        (&b"data"[..], false)
+    );
+}
+
+#[test]
+fn released_root_returns_to_its_tenant_but_not_to_another_or_after_it_was_recreated() {
+    let mut tree = MemoryTree::default();
+    for _ in 0..2 {
+        assert_eq!(reason(&mut tree, "a/a", "/a", plain()), "ok");
+        assert_eq!(
+            send(&mut tree, "a/a", "/a", TenantAction::Release),
+            TenantReply::Released
+        );
+        assert!(tree.znode("/a").is_some() && tree.znode("/zookeeper/quota/a").is_none());
+        assert!(verifiers(&tree, "a/a").is_empty());
+        assert_eq!(reason(&mut tree, "b/a", "/a", plain()), "PathExists");
+    }
+    tree.delete("/a").unwrap();
+    tree.create("/a", b"", open(), 0).unwrap();
+    assert_eq!(reason(&mut tree, "a/a", "/a", plain()), "PathExists");
+}
+
+#[test]
+fn quota_above_or_below_the_root_is_refused_and_one_at_the_root_is_replaced() {
+    for (limited, expected) in [
+        ("/a", "QuotaOverlaps"),
+        ("/a/b/c", "QuotaOverlaps"),
+        ("/a/b", "ok"),
+    ] {
+        let (mut tree, limits) = (
+            MemoryTree::default(),
+            format!("/zookeeper/quota{limited}/zookeeper_limits"),
+        );
+        for path in changes::ancestors(&limits).skip(2).chain([limits.as_str()]) {
+            tree.create(path, b"", open(), 0).unwrap();
+        }
+        assert_eq!(reason(&mut tree, "a/a", "/a/b", plain()), expected);
+        assert_eq!(tree.znode(&limits).unwrap().1 == open(), expected != "ok");
+    }
+}
+
+#[test]
+fn certificate_subject_of_another_tenant_is_refused_until_that_tenant_is_released() {
+    let mut tree = MemoryTree::default();
+    let certificate = || {
+        provision(Provision {
+            login: Some(Login::Certificate("CN=a".to_owned())),
+            ..Provision::default()
+        })
+    };
+    assert_eq!(reason(&mut tree, "a/a", "/a", certificate()), "ok");
+    assert_eq!(
+        reason(&mut tree, "b/b", "/b", certificate()),
+        "IdentityTaken"
+    );
+    send(&mut tree, "a/a", "/a", TenantAction::Release);
+    assert_eq!(reason(&mut tree, "b/b", "/b", certificate()), "ok");
+}
+
+#[test]
+fn rotation_keeps_three_previous_passwords_until_they_are_revoked() {
+    let mut tree = MemoryTree::default();
+    for verifier in ["1", "2", "3", "4", "5"] {
+        send(&mut tree, "a/a", "/a", provision(password(verifier, true)));
+    }
+    assert_eq!(verifiers(&tree, "a/a"), ["5", "4", "3", "2"]);
+    send(&mut tree, "a/a", "/a", provision(password("5", false)));
+    assert_eq!(verifiers(&tree, "a/a"), ["5"]);
+}
+
+#[test]
+fn two_sites_share_a_tenant_without_rewriting_it_and_only_the_last_one_deletes_its_data() {
+    let mut tree = MemoryTree::default();
+    let both = |tree: &mut MemoryTree| {
+        for site in ["west", "east"] {
+            send(
+                tree,
+                &format!("a/a@{site}"),
+                "/a",
+                provision(password(site, false)),
+            );
+        }
+    };
+    both(&mut tree);
+    let before = tree.clone();
+    both(&mut tree);
+    assert_eq!(tree, before);
+    send(&mut tree, "a/a@east", "/a", TenantAction::Delete);
+    assert_eq!(verifiers(&tree, "a/a"), ["west"]);
+    assert!(tree.znode("/a").is_some());
+    send(&mut tree, "a/a@west", "/a", TenantAction::Delete);
+    assert!(tree.znode("/a").is_none());
+}
+
+#[test]
+fn deletion_waits_for_ephemeral_nodes_and_spares_the_data_of_others() {
+    let mut tree = MemoryTree::default();
+    send(&mut tree, "a/a", "/a", plain());
+    for number in 0..300 {
+        tree.create(&format!("/a/{number}{}", "x".repeat(9000)), b"", open(), 0)
+            .unwrap();
+    }
+    tree.create("/a/lock", b"", open(), 7).unwrap();
+    assert_eq!(
+        reason(&mut tree, "a/a", "/a", TenantAction::Delete),
+        "ClientsConnected"
+    );
+    tree.delete("/a/lock").unwrap();
+    send(&mut tree, "b/a", "/a", TenantAction::Delete);
+    assert_eq!(tree.subtree("/a").count(), 301);
+    assert_eq!(
+        send(&mut tree, "a/a", "/a", TenantAction::Delete),
+        TenantReply::Released
+    );
+    assert!(tree.znode("/a").is_none());
+    assert_eq!(tree.subtree("/zookeeper").count(), 5);
+}
+
+#[test]
+fn delayed_request_changes_nothing_after_a_release_or_a_rotation() {
+    for later in [TenantAction::Release, provision(password("two", false))] {
+        let mut tree = MemoryTree::default();
+        let delayed = request(&tree, "a/a", "/a", plain());
+        send(&mut tree, "a/a", "/a", later);
+        let before = tree.clone();
+        assert_eq!(tree.serve(&delayed, usize::MAX), TenantReply::Repeat);
+        assert_eq!(tree, before);
+    }
+}
+
+#[test]
+fn usage_counts_open_nodes_and_reports_an_open_tree_until_it_is_protected() {
+    let mut tree = MemoryTree::default();
+    send(&mut tree, "a/a", "/a", plain());
+    tree.create("/a/open", b"123", open(), 0).unwrap();
+    tree.create("/a/open/deep", b"", vec![Acl::world(perms::ADMIN)], 0)
+        .unwrap();
+    tree.create("/a/readable", b"45", vec![Acl::world(perms::READ)], 0)
+        .unwrap();
+    for protects_tree in [false, true] {
+        let expected = TenantUsage {
+            nodes: 4,
+            bytes: 5,
+            open_nodes: 2,
+            open_example: Some("/a/open".to_owned()),
+            is_tree_open: !protects_tree,
+            ..TenantUsage::default()
+        };
+        let wanted = provision(Provision {
+            protects_tree,
+            ..password("one", true)
+        });
+        assert_eq!(
+            send(&mut tree, "a/a", "/a", wanted),
+            TenantReply::Provisioned(expected)
+        );
+    }
+}
