@@ -211,11 +211,12 @@ _as-root tests command:
 fuzz seconds="600" *targets="":
     server/fuzz/fuzz.sh {{ seconds }} {{ targets }}
 
-# Generate the CRD, its reference, and the values schema of the chart quorate-ensemble.
+# Generate the CRDs, their reference, and the values schema of the chart quorate-ensemble.
 [group('generated files')]
 crds: build
     {{ QUORATE_OPERATOR_BIN }} crd > crds/zkensembles.quorate.dev.yaml
-    cp crds/zkensembles.quorate.dev.yaml charts/quorate-operator/files/
+    {{ QUORATE_OPERATOR_BIN }} crd --tenant > crds/zktenants.quorate.dev.yaml
+    cp crds/*.yaml charts/quorate-operator/files/
     {{ QUORATE_OPERATOR_BIN }} chart-schema > charts/quorate-ensemble/values.schema.json
     {{ QUORATE_OPERATOR_BIN }} api-reference > docs/api.md
 

@@ -15,6 +15,10 @@ spec:
     storage:
       size: 8Gi
 
+# ZkTenants of the ensemble, by name. Each value is the spec of one, without `ensemble`, e.g.
+# `solr: {root: /solr, login: {type: Digest}}`. `namespace` puts the tenant into a namespace of spec.tenants.namespaces.
+tenants: {}
+
 # `helm test` writes, reads and deletes a znode through the client Service. If spec.networkPolicy is set, it must allow
 # clients from the ensemble's namespace. The test has no client certificate, so disable it if spec.config sets
 # ssl.clientAuth: need. Also disable it if the issuer of the servers' certificate provides no ca.crt.

@@ -73,9 +73,9 @@ pods:
   allowedServiceAccounts: []
 
 crds:
-  # Install and upgrade the CRD with the chart.
+  # Install and upgrade the CRDs with the chart.
   install: true
-  # Keep the CRD, and with it all ensembles, when the chart is uninstalled.
+  # Keep the CRDs, and with them all ensembles and tenants, when the chart is uninstalled.
   keep: true
 
 # Levels and format of the operator's log. filter is a level (off, error, warn, info, debug, trace), optionally with
@@ -166,6 +166,8 @@ monitoring:
       # Predictions count only above predictFromRatio.
       capacityLow: {ratio: 0.8, seconds: 86400, for: 30m, criticalRatio: 0.95, criticalSeconds: 900, predictFromRatio: 0.25}
       dataSetAside: {for: 1h}
+      # Fraction of a tenant's quota of nodes or bytes that is in use.
+      tenantQuotaLow: {ratio: 0.8, for: 5m}
       # Transactions since the last snapshot. Use a multiple of snapCount.
       snapshotStale: {transactions: 400000, for: 15m}
       # Fraction of a certificate's lifetime that is left. Certificates are renewed when a third is left.

@@ -782,6 +782,27 @@ groups:
     for: 15m
     labels:
       severity: warning
+- name: quorate.tenants
+  rules:
+  - expr: |
+      max by (namespace, ensemble, tenant, resource) (
+        label_replace(zkt_nodes / zkt_nodes_limit, "resource", "nodes", "", "")
+        or label_replace(zkt_bytes / zkt_bytes_limit, "resource", "bytes", "", "")
+      )
+    record: tenant:zkt_quota_used:ratio
+  - alert: ZkTenantQuotaLow
+    annotations:
+      description: '{{ $labels.tenant }} uses {{ $value | humanizePercentage }} of
+        its quota of {{ $labels.resource }} in {{ $labels.namespace }}/{{ $labels.ensemble
+        }}. Writes beyond the quota are refused.'
+      runbook_url: docs/runbooks/ZkTenantQuotaLow.md
+      summary: The tenant {{ $labels.tenant }} is running out of its quota of {{ $labels.resource
+        }}.
+    expr: |
+      tenant:zkt_quota_used:ratio > 0.8
+    for: 5m
+    labels:
+      severity: warning
 - name: quorate.zones
   rules:
   - alert: ZkObserverZoneEmpty

@@ -12,8 +12,12 @@
 //!
 //! `validate`, `precheck`, `plan` and `build` are pure. The other modules serve several stages. The operator may be
 //! killed between any two API calls: the next reconcile starts from the state that it then observes.
+//!
+//! `tenant` and `balance` are controllers of their own, which share the `Context`. They act only through the servers'
+//! admin ports, and never change the ensemble's objects or membership.
 
 pub mod backup;
+mod balance;
 pub mod build;
 pub mod certificates;
 pub mod condition;
@@ -34,11 +38,13 @@ mod record;
 mod rejection;
 pub(crate) mod report;
 mod requeue;
+mod schedule;
 #[cfg(test)]
 mod simulation;
 #[cfg(test)]
 mod site_tests;
 pub mod status;
+mod tenant;
 pub mod validate;
 
 use kube::runtime::controller::Action;

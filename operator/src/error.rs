@@ -109,6 +109,12 @@ impl ReconcileError {
             .is_some_and(|status| ApiError::parse(status).is_namespace_terminating)
     }
 
+    /// Whether the API server refused the request itself, as a quota, an admission policy or RBAC does.
+    pub fn is_rejection(&self) -> bool {
+        self.api_status()
+            .is_some_and(|status| [400, 403, 422].contains(&status.code))
+    }
+
     /// Whether the write failed because the installed CRD is too old to declare one of the written fields.
     pub fn is_crd_outdated(&self) -> bool {
         self.api_status()

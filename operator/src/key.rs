@@ -76,6 +76,11 @@ impl OperatorKey {
         self.cached().credential(ensemble_uid)
     }
 
+    /// Derives the password of this generation for the tenant with this uid.
+    pub fn tenant_password(&self, tenant_uid: &str, generation: i32) -> String {
+        self.cached().tenant_password(tenant_uid, generation)
+    }
+
     /// Reloads the root key from its Secret. On failure, logs a warning and keeps the cached key.
     pub async fn reload(&self, client: &Client) {
         let Some(place) = &self.secret else {

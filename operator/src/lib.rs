@@ -1,4 +1,4 @@
-//! The Quorate operator: reconciles `ZkEnsemble` objects into running ensembles.
+//! The Quorate operator: reconciles `ZkEnsemble` objects into running ensembles, and provisions their tenants.
 //!
 //! - `ensemble`: the controller and the stages of a reconcile;
 //! - `members`: the client that queries and reconfigures servers;

@@ -15,7 +15,7 @@ use kube::Config;
 use kube::api::{Api, ListParams};
 use kube::client::ClientBuilder;
 use kube::runtime::events::{Recorder, Reporter};
-use quorate_crd::{ZkEnsemble, api_reference, chart_schema, crd_yaml};
+use quorate_crd::{ZkEnsemble, api_reference, chart_schema, crd_yaml, tenant_crd_yaml};
 use quorate_operator::call_limit::{self, CallTimeoutLayer};
 use quorate_operator::ensemble::validate::OperatorSettings;
 use quorate_operator::ensemble::validate::issuing::{AllowedHostName, AllowedIssuer, IssuingRules};
@@ -52,8 +52,12 @@ struct Arguments {
 enum Command {
     /// Run the operator
     Run(Box<RunArguments>),
-    /// Print the CRD as YAML
-    Crd,
+    /// Print the CRD of ZkEnsemble as YAML
+    Crd {
+        /// Print the CRD of ZkTenant instead
+        #[arg(long)]
+        tenant: bool,
+    },
     /// Print the JSON schema of the values of the chart quorate-ensemble
     ChartSchema,
     /// Print the API reference as Markdown
@@ -207,7 +211,14 @@ struct CheckArguments {
 fn main() -> anyhow::Result<()> {
     quorate_nss::use_builtin_modules();
     match Arguments::parse().command {
-        Command::Crd => print(&crd_yaml().context("cannot write the CRD as YAML")?),
+        Command::Crd { tenant } => {
+            let yaml = if tenant {
+                tenant_crd_yaml()
+            } else {
+                crd_yaml()
+            };
+            print(&yaml.context("cannot write the CRD as YAML")?)
+        }
         Command::ChartSchema => print(&chart_schema().context("cannot write the schema as JSON")?),
         Command::ApiReference => print(&api_reference().context("cannot write the reference")?),
         Command::Check(arguments) => tokio::runtime::Builder::new_current_thread()

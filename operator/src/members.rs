@@ -14,12 +14,17 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use hyper::StatusCode;
+use quorate_admin::balance::{
+    LOAD_PATH, LoadPage, SHED_PATH, SHED_TIMEOUT, ShedReply, ShedRequest,
+};
 use quorate_admin::client::{Call, Reply};
 use quorate_admin::commands::{self, ErrorBody, TransferRequest};
 use quorate_admin::site::{REGISTRY_PATH, RegistryWrite, SURVEY_PATH, Survey, SurveyRequest};
+use quorate_admin::tenant::{RegistryVersion, TENANTS_PATH, TenantReply, TenantRequest};
 use quorate_admin::{ADMIN_PORT, BACKUP_PATH, BACKUP_PORT, BackupPage};
 use serde::de::DeserializeOwned;
 
+pub(crate) use credential::digest_identity;
 pub use credential::{Credential, KEY_LEN, RootKey};
 pub use intercept::{Intercepted, Interceptor};
 pub use old::OldReport;
@@ -41,6 +46,9 @@ const SURVEY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Timeout of a write to the sites' registry, or of a leadership transfer. Longer than the transfer's own deadline.
 const SITE_COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Timeout of a tenant's request, in which a server writes for some seconds and then visits all of the tenant's znodes.
+const TENANT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum number of characters of a server's error message that are shown to users.
 const ERROR_MESSAGE_LEN_MAX: usize = 300;
@@ -147,6 +155,36 @@ pub trait Members: Send + Sync + 'static {
         credential: &Credential,
         target: u8,
     ) -> impl Future<Output = Result<(), MemberCommandError>> + Send;
+
+    /// Counts the client connections of the server at `ip`.
+    fn fetch_load(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+    ) -> impl Future<Output = Result<LoadPage, MemberCommandError>> + Send;
+
+    /// Tells the server at `ip` to close client connections.
+    fn shed(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: ShedRequest,
+    ) -> impl Future<Output = Result<ShedReply, MemberCommandError>> + Send;
+
+    /// Fetches the version of the registry of tenants from the server at `ip`.
+    fn tenants_version(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+    ) -> impl Future<Output = Result<RegistryVersion, MemberCommandError>> + Send;
+
+    /// Tells the server at `ip` to provision or release a tenant.
+    fn apply_tenant(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: &TenantRequest,
+    ) -> impl Future<Output = Result<TenantReply, MemberCommandError>> + Send;
 }
 
 /// The production `Members` client, which sends requests directly to the pods' IP addresses.
@@ -203,8 +241,7 @@ impl Members for HttpMembers {
         request: SurveyRequest,
     ) -> Result<Survey, MemberCommandError> {
         let call = Call::post_json(SURVEY_PATH, &request);
-        let reply = post(admin(ip), call, credential, SURVEY_TIMEOUT).await?;
-        Ok(reply.json().map_err(MemberCallError::Parse)?)
+        request_json(admin(ip), call, credential, SURVEY_TIMEOUT).await
     }
 
     async fn write_registry(
@@ -228,6 +265,58 @@ impl Members for HttpMembers {
             target: Some(target.into()),
         });
         send_command(admin(ip), call, credential, SITE_COMMAND_TIMEOUT).await
+    }
+
+    async fn fetch_load(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+    ) -> Result<LoadPage, MemberCommandError> {
+        request_json(admin(ip), Call::get(LOAD_PATH), credential, STATUS_TIMEOUT).await
+    }
+
+    async fn shed(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: ShedRequest,
+    ) -> Result<ShedReply, MemberCommandError> {
+        request_json(
+            admin(ip),
+            Call::post_json(SHED_PATH, &request),
+            credential,
+            SHED_TIMEOUT,
+        )
+        .await
+    }
+
+    async fn tenants_version(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+    ) -> Result<RegistryVersion, MemberCommandError> {
+        request_json(
+            admin(ip),
+            Call::get(TENANTS_PATH),
+            credential,
+            STATUS_TIMEOUT,
+        )
+        .await
+    }
+
+    async fn apply_tenant(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: &TenantRequest,
+    ) -> Result<TenantReply, MemberCommandError> {
+        request_json(
+            admin(ip),
+            Call::post_json(TENANTS_PATH, request),
+            credential,
+            TENANT_TIMEOUT,
+        )
+        .await
     }
 }
 
@@ -256,11 +345,21 @@ async fn send_command(
     credential: &Credential,
     within: Duration,
 ) -> Result<(), MemberCommandError> {
-    post(address, call, credential, within).await.map(drop)
+    send(address, call, credential, within).await.map(drop)
+}
+
+async fn request_json<T: DeserializeOwned>(
+    address: SocketAddr,
+    call: Call,
+    credential: &Credential,
+    within: Duration,
+) -> Result<T, MemberCommandError> {
+    let reply = send(address, call, credential, within).await?;
+    Ok(reply.json().map_err(MemberCallError::Parse)?)
 }
 
 /// Sends `call` with the operator's credential, and returns a successful response.
-async fn post(
+async fn send(
     address: SocketAddr,
     call: Call,
     credential: &Credential,

@@ -1,7 +1,8 @@
 //! The operator's Prometheus metrics. This file covers the operator's own activity, `ensembles` the state of each
-//! ensemble. Label values come only from fixed sets and from object names.
+//! ensemble, and `tenants` that of each tenant. Label values come only from fixed sets and from object names.
 
 mod ensembles;
+mod tenants;
 
 use std::time::Duration;
 
@@ -15,6 +16,8 @@ use quorate_crd::{Operation, ZkEnsemble, ZkEnsembleStatus, operation_type};
 
 use self::ensembles::EnsembleCollector;
 pub(crate) use self::ensembles::{MetricInputs, ObserverInfo};
+use self::tenants::TenantCollector;
+pub(crate) use self::tenants::TenantGauges;
 use crate::error::ReconcileError;
 
 /// The operator's metrics and their Prometheus registry.
@@ -29,6 +32,7 @@ pub struct Metrics {
     status_writes: IntCounter,
     leading: IntGauge,
     ensembles: EnsembleCollector,
+    tenants: TenantCollector,
 }
 
 impl Metrics {
@@ -83,6 +87,7 @@ impl Metrics {
                 "1 on the operator that holds the Lease and is active",
             )?,
             ensembles: EnsembleCollector::new()?,
+            tenants: TenantCollector::new()?,
         };
         let registry = &metrics.registry;
         registry.register(Box::new(metrics.reconciles.clone()))?;
@@ -93,6 +98,7 @@ impl Metrics {
         registry.register(Box::new(metrics.status_writes.clone()))?;
         registry.register(Box::new(metrics.leading.clone()))?;
         registry.register(Box::new(metrics.ensembles.clone()))?;
+        registry.register(Box::new(metrics.tenants.clone()))?;
         Ok(metrics)
     }
 
@@ -100,8 +106,16 @@ impl Metrics {
         self.reconciles.inc();
         self.seconds.observe(took.as_secs_f64());
         if let Some(error) = error {
-            self.errors.with_label_values(&[error.kind()]).inc();
+            self.count_error(error);
         }
+    }
+
+    pub(crate) fn count_error(&self, error: &ReconcileError) {
+        self.errors.with_label_values(&[error.kind()]).inc();
+    }
+
+    pub(crate) fn tenants(&self) -> &TenantCollector {
+        &self.tenants
     }
 
     /// Counts an executed step or an issued certificate, labelled by `reason`.
@@ -157,11 +171,12 @@ impl Metrics {
         self.status_writes.inc();
     }
 
-    /// Sets whether this operator holds the Lease. A standby operator exports no ensemble metrics.
+    /// Sets whether this operator holds the Lease. A standby operator exports no metrics of ensembles and tenants.
     pub fn set_leading(&self, leads: bool) {
         self.leading.set(i64::from(leads));
         if !leads {
             self.ensembles.forget_all();
+            self.tenants.forget_all();
         }
     }
 

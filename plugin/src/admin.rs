@@ -1,14 +1,18 @@
-//! HTTP calls over a port-forward: status, surveys and leadership transfer on a server's admin port, and uploads on the
-//! backup agent's port.
+//! HTTP calls over a port-forward: status, surveys, client connections and leadership transfer on a server's admin port,
+//! and uploads on the backup agent's port.
 
 use std::time::Duration;
 
 use hyper::StatusCode;
+use quorate_admin::balance::{
+    LOAD_PATH, LoadPage, SHED_PATH, SHED_TIMEOUT, ShedReply, ShedRequest,
+};
 use quorate_admin::client::{Call, Reply};
 use quorate_admin::commands::{TransferReply, TransferRequest};
 use quorate_admin::http::ExchangeError;
 use quorate_admin::site::{SURVEY_PATH, Survey};
 use quorate_admin::{ADMIN_PORT, BACKUP_PATH, BACKUP_PORT, BackupPage};
+use serde::de::DeserializeOwned;
 
 use crate::cluster::Cluster;
 use crate::failure::Failure;
@@ -97,7 +101,7 @@ pub async fn transfer(
         target: target.map(i64::from),
     });
     let timeout = Duration::from_millis(deadline_ms) + TRANSFER_MARGIN;
-    let reply = post_as_local(cluster, (namespace, pod), call, timeout).await?;
+    let reply = send_as_local(cluster, (namespace, pod), call, timeout).await?;
     read_transfer(&reply).map_err(|why| refused(pod, why))
 }
 
@@ -106,14 +110,54 @@ pub async fn transfer(
 /// # Errors
 /// Fails if the server is unreachable, is not part of a site or does not respond in time.
 pub async fn survey(cluster: &Cluster, pod: &str) -> Result<Survey, Failure> {
-    let server = (cluster.namespace.as_str(), pod);
-    let reply = post_as_local(cluster, server, Call::post(SURVEY_PATH), SURVEY_TIMEOUT).await?;
-    let survey = reply.json().ok().filter(|_| reply.status == StatusCode::OK);
-    survey.ok_or_else(|| refused(pod, describe(&reply)))
+    request_json(cluster, pod, Call::post(SURVEY_PATH), SURVEY_TIMEOUT).await
+}
+
+/// Counts the client connections of the server in `pod`.
+///
+/// # Errors
+/// Fails if the server is unreachable, is too old or does not respond in time.
+pub async fn load(cluster: &Cluster, pod: &str) -> Result<LoadPage, Failure> {
+    request_json(cluster, pod, Call::get(LOAD_PATH), STATUS_TIMEOUT).await
+}
+
+/// Asks the server in `pod` to close client connections.
+///
+/// # Errors
+/// Fails if the server is unreachable, refuses or does not respond in time.
+pub async fn shed(
+    cluster: &Cluster,
+    pod: &str,
+    request: ShedRequest,
+) -> Result<ShedReply, Failure> {
+    request_json(
+        cluster,
+        pod,
+        Call::post_json(SHED_PATH, &request),
+        SHED_TIMEOUT,
+    )
+    .await
+}
+
+async fn request_json<T: DeserializeOwned>(
+    cluster: &Cluster,
+    pod: &str,
+    call: Call,
+    timeout: Duration,
+) -> Result<T, Failure> {
+    let reply = send_as_local(cluster, (&cluster.namespace, pod), call, timeout).await?;
+    if reply.status == StatusCode::NOT_FOUND {
+        return Err(refused(
+            pod,
+            "its version lacks this command; upgrade the ensemble's image".to_owned(),
+        ));
+    }
+    let body = reply.json().ok().filter(|_| reply.status == StatusCode::OK);
+    body.ok_or_else(|| refused(pod, describe(&reply)))
 }
 
 /// Sends `call` to a route that only local callers may use.
-async fn post_as_local(
+async fn send_as_local(
     cluster: &Cluster,
     (namespace, pod): (&str, &str),
     call: Call,

@@ -46,6 +46,8 @@ pub enum Command {
     Transfer(Transfer),
     /// Restart all servers, one at a time, the leader last
     Restart(Restart),
+    /// Even out the client connections of the servers behind each Service
+    Rebalance(Rebalance),
     /// After the loss of a quorum, continue with the data of one voter
     Recover(Recover),
     /// Rehearse a recovery with an isolated copy of a standby site or of the backup
@@ -133,6 +135,25 @@ pub struct Restart {
     /// With --watch: stop watching after this many seconds; the restarts continue
     #[arg(long, default_value_t = 3_600, value_parser = clap::value_parser!(u64).range(1..=WAIT_MAX_S))]
     pub timeout_s: u64,
+}
+
+/// Arguments of `kubectl quorate rebalance`.
+#[derive(Debug, Args)]
+pub struct Rebalance {
+    /// Name of the ensemble
+    pub name: String,
+    /// The entry of spec.listeners that the clients use [default: NAME-client and the Services of the zones]
+    #[arg(long, value_name = "NAME")]
+    pub listener: Option<String>,
+    /// Also move sessions with ephemeral nodes, local sessions and clients of Keeper's dialect
+    #[arg(long)]
+    pub include_sensitive: bool,
+    /// Only show the connections, and how many would be closed
+    #[arg(long, conflicts_with = "yes")]
+    pub dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub yes: bool,
 }
 
 /// Arguments of `kubectl quorate recover`.

@@ -139,6 +139,9 @@ pub enum Failure {
     /// No server is blocked in the way that the command resolves.
     #[error("{0}")]
     Blocked(String),
+    /// The state of the ensemble does not allow rebalancing, or the connections stay uneven.
+    #[error("{0}")]
+    Rebalance(String),
     /// The wait for the operator timed out. The operation itself continues.
     #[error(
         "not finished after {seconds} s: {state}; it continues, see kubectl quorate status {name}"

@@ -30,6 +30,7 @@ pub mod names;
 pub mod operators;
 pub mod pods;
 pub mod proxy;
+pub mod rebalance;
 pub mod recover;
 pub mod report;
 pub mod restart;

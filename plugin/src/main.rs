@@ -7,8 +7,8 @@ use quorate_plugin::arguments::{Arguments, Command};
 use quorate_plugin::cluster::Cluster;
 use quorate_plugin::failure::Failure;
 use quorate_plugin::{
-    backup, blocked, bug_report, completion, drill, events, migrate, recover, restart, restore,
-    site, status, subtrees, transfer, zk,
+    backup, blocked, bug_report, completion, drill, events, migrate, rebalance, recover, restart,
+    restore, site, status, subtrees, transfer, zk,
 };
 
 /// Exit code of a failed command.
@@ -41,6 +41,7 @@ fn run(arguments: &Arguments) -> Result<u8, Failure> {
         Command::Backup(asked) => runtime.block_on(backup::run(&cluster()?, asked)),
         Command::Restore(asked) => runtime.block_on(restore::run(&cluster()?, asked)),
         Command::Restart(asked) => runtime.block_on(restart::run(&cluster()?, asked)),
+        Command::Rebalance(asked) => runtime.block_on(rebalance::run(&cluster()?, asked)),
         Command::Recover(asked) => runtime.block_on(recover::run(&cluster()?, asked)),
         Command::Drill(asked) => runtime.block_on(drill::run(&cluster()?, asked)),
         Command::ExportDiff(asked) => runtime.block_on(blocked::export_diff(&cluster()?, asked)),

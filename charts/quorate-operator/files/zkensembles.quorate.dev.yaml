@@ -2749,6 +2749,26 @@ spec:
                   rule: self.replicas <= 31 * size(self.zones)
                 - message: "the minReplicas of all zones in observers.zones together exceed observers.replicas: raise replicas, or lower minReplicas"
                   rule: "self.zones.map(zone, has(zone.minReplicas) ? zone.minReplicas : 0).sum() <= self.replicas"
+              rebalance:
+                description: >-
+                  Evens out the client connections after restarts and scaling. `{}` enables it.
+                  Disabled by default.
+                nullable: true
+                properties:
+                  includeSensitive:
+                    description: |-
+                      Also moves sessions with ephemeral nodes, local sessions and clients of Keeper's dialect. They may lose their
+                      leadership or their session.
+                    type: boolean
+                  listener:
+                    description: >-
+                      Name of the listener that the clients use. By default, they use `NAME-client`
+                      and the Services of the zones.
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
               site:
                 description: >-
                   Makes this object one site of an ensemble that has members elsewhere. By
@@ -2962,6 +2982,49 @@ spec:
                   Suspends reconciliation of this ensemble. The operator still updates the status, but changes nothing else. The
                   servers keep running.
                 type: boolean
+              tenants:
+                description: >-
+                  Rules for `ZkTenant` objects. By default, only the ensemble's namespace may
+                  have tenants.
+                nullable: true
+                properties:
+                  adopt:
+                    description: Existing znodes that tenants may take as their roots.
+                    items:
+                      description: >-
+                        Consent for a tenant to take a root that exists, or that is below another
+                        application's znode.
+                      properties:
+                        root:
+                          description: The tenant's `spec.root`.
+                          maxLength: 200
+                          minLength: 2
+                          type: string
+                        tenant:
+                          description: The `ZkTenant`, as `NAMESPACE/NAME`, or as `NAME` in the ensemble's namespace.
+                          maxLength: 127
+                          minLength: 1
+                          type: string
+                      required:
+                      - root
+                      - tenant
+                      type: object
+                    maxItems: 256
+                    type: array
+                  namespaces:
+                    description: Namespaces that may have tenants, besides the ensemble's own. `*` allows all.
+                    items:
+                      maxLength: 63
+                      pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                      type: string
+                    maxItems: 256
+                    type: array
+                  protectRoot:
+                    description: |-
+                      Takes the permission ADMIN on `/` from `world:anyone` when a tenant is next reconciled. With that permission, any
+                      client can get access to the whole tree. Unsetting this field does not give it back.
+                    type: boolean
+                type: object
               tls:
                 description: TLS for client connections and between servers. Disabled by default.
                 nullable: true
@@ -5691,6 +5754,8 @@ spec:
             condition.type != 'BackupHealthy' || condition.status == 'True')))
         - message: "migration has no effect without bootstrap.fromEnsemble: remove it, or create a new ZkEnsemble with both"
           rule: "!has(self.spec.migration) || (has(self.spec.bootstrap) && has(self.spec.bootstrap.fromEnsemble))"
+        - message: "rebalance.listener must be the name of an entry of listeners: correct it, or remove it"
+          rule: "!has(self.spec.rebalance) || !has(self.spec.rebalance.listener) || (has(self.spec.listeners) && self.spec.listeners.exists(listener, listener.name == self.spec.rebalance.listener))"
         - message: >-
             voters.replicas must be 1, 3, 5 or 7 without site, because an even number
             survives no more failures than the odd number below it; use 3 (survives one failure)

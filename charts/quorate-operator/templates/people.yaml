@@ -1,6 +1,6 @@
 {{- $rbac := .Values.rbac | default dict }}
 {{- if dig "aggregate" true $rbac }}
-# What people may do with ensembles who have the roles view, edit or admin of Kubernetes, in a namespace or in all.
+# The rights on ensembles and tenants that come with the roles view, edit and admin of Kubernetes.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -12,7 +12,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [quorate.dev]
-    resources: [zkensembles, zkensembles/status, zkensembles/scale]
+    resources: [zkensembles, zkensembles/status, zkensembles/scale, zktenants, zktenants/status]
     verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -25,7 +25,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [quorate.dev]
-    resources: [zkensembles]
+    resources: [zkensembles, zktenants]
     verbs: [create, update, patch, delete, deletecollection]
   - apiGroups: [quorate.dev]
     resources: [zkensembles/scale]

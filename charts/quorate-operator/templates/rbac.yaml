@@ -16,6 +16,16 @@ rules:
   - apiGroups: [quorate.dev]
     resources: [zkensembles/finalizers]
     verbs: [update]
+  # A tenant is patched only to add and remove the operator's finalizer.
+  - apiGroups: [quorate.dev]
+    resources: [zktenants]
+    verbs: [get, list, watch, patch]
+  - apiGroups: [quorate.dev]
+    resources: [zktenants/status]
+    verbs: [patch]
+  - apiGroups: [quorate.dev]
+    resources: [zktenants/finalizers]
+    verbs: [update]
   # Server-side apply is a patch, and a create when the object is not there yet. What a zone that has no
   # observers any more needed is deleted, and the voters' set, without its pods, when their volumes have
   # grown.
@@ -50,9 +60,9 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, patch, delete]
-  # The authority and the certificate of each ensemble with TLS, and the Secrets that its pods mount:
-  # their names follow from ensembles, so that no list of names can stand here. Neither list nor watch: the
-  # operator finds out nothing about Secrets that no ensemble names. It deletes none.
+  # The CA and the certificate of each ensemble with TLS, the Secrets that its pods mount, and those of tenants.
+  # Their names follow from those objects, so no list of names can stand here. Without list and watch, the
+  # operator learns nothing about other Secrets. It deletes none.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create, patch]

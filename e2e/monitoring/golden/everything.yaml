@@ -107,8 +107,23 @@ metadata:
     helm.sh/chart: quorate-operator-0.2.0
   name: zkensembles.quorate.dev
 ---
+# Source: quorate-operator/templates/crd.yaml
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: quorate-operator
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: quorate-operator-0.2.0
+    servicebinding.io/provisioned-service: "true"
+  name: zktenants.quorate.dev
+---
 # Source: quorate-operator/templates/people.yaml
-# What people may do with ensembles who have the roles view, edit or admin of Kubernetes, in a namespace or in all.
+# The rights on ensembles and tenants that come with the roles view, edit and admin of Kubernetes.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -124,7 +139,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [quorate.dev]
-    resources: [zkensembles, zkensembles/status, zkensembles/scale]
+    resources: [zkensembles, zkensembles/status, zkensembles/scale, zktenants, zktenants/status]
     verbs: [get, list, watch]
 ---
 # Source: quorate-operator/templates/people.yaml
@@ -142,7 +157,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [quorate.dev]
-    resources: [zkensembles]
+    resources: [zkensembles, zktenants]
     verbs: [create, update, patch, delete, deletecollection]
   - apiGroups: [quorate.dev]
     resources: [zkensembles/scale]
@@ -170,6 +185,16 @@ rules:
   # Owner references that block deletion need this where the cluster checks them.
   - apiGroups: [quorate.dev]
     resources: [zkensembles/finalizers]
+    verbs: [update]
+  # A tenant is patched only to add and remove the operator's finalizer.
+  - apiGroups: [quorate.dev]
+    resources: [zktenants]
+    verbs: [get, list, watch, patch]
+  - apiGroups: [quorate.dev]
+    resources: [zktenants/status]
+    verbs: [patch]
+  - apiGroups: [quorate.dev]
+    resources: [zktenants/finalizers]
     verbs: [update]
   # Server-side apply is a patch, and a create when the object is not there yet. What a zone that has no
   # observers any more needed is deleted, and the voters' set, without its pods, when their volumes have
@@ -205,9 +230,9 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, patch, delete]
-  # The authority and the certificate of each ensemble with TLS, and the Secrets that its pods mount:
-  # their names follow from ensembles, so that no list of names can stand here. Neither list nor watch: the
-  # operator finds out nothing about Secrets that no ensemble names. It deletes none.
+  # The CA and the certificate of each ensemble with TLS, the Secrets that its pods mount, and those of tenants.
+  # Their names follow from those objects, so no list of names can stand here. Without list and watch, the
+  # operator learns nothing about other Secrets. It deletes none.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create, patch]

@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::crd;
+use super::{crd, tenant_crd};
 
 /// Returns the exact contents of `charts/quorate-ensemble/values.schema.json`.
 ///
@@ -11,10 +11,7 @@ use super::crd;
 ///
 /// Fails if JSON serialization fails, which would be a bug in this crate.
 pub fn chart_schema() -> Result<String, serde_json::Error> {
-    let definition = serde_json::to_value(crd())?;
-    let path = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
-    let spec = definition.pointer(path).cloned().unwrap_or_default();
-    let mut spec = to_draft_07(spec);
+    let mut spec = spec_schema(&serde_json::to_value(crd())?);
     if let Some(spec) = spec.as_object_mut() {
         // The CEL rule for an odd number of voters spans two fields, so it is restated here.
         let odd = json!({ "properties": { "replicas": { "enum": [1, 3, 5, 7] } } });
@@ -42,6 +39,11 @@ pub fn chart_schema() -> Result<String, serde_json::Error> {
             "labels": texts,
             "annotations": texts,
             "spec": spec,
+            "tenants": {
+                "type": "object",
+                "propertyNames": { "maxLength": 63, "pattern": "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$" },
+                "additionalProperties": tenant_schema()?,
+            },
             "test": {
                 "type": "object",
                 "additionalProperties": false,
@@ -53,6 +55,25 @@ pub fn chart_schema() -> Result<String, serde_json::Error> {
         },
     });
     Ok(format!("{}\n", serde_json::to_string_pretty(&schema)?))
+}
+
+fn spec_schema(definition: &Value) -> Value {
+    let path = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
+    to_draft_07(definition.pointer(path).cloned().unwrap_or_default())
+}
+
+/// Returns the schema of a tenant's spec, with its `namespace` in place of `ensemble`, which the chart fills in.
+fn tenant_schema() -> Result<Value, serde_json::Error> {
+    let mut schema = spec_schema(&serde_json::to_value(tenant_crd())?);
+    if let Some(Value::Object(properties)) = schema.get_mut("properties") {
+        properties.remove("ensemble");
+        let namespace = json!({ "type": "string", "maxLength": 63, "pattern": "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$" });
+        properties.insert("namespace".to_owned(), namespace);
+    }
+    if let Some(required) = schema.get_mut("required") {
+        *required = json!(["root"]);
+    }
+    Ok(schema)
 }
 
 /// Converts a Kubernetes structural schema to JSON Schema draft 7. The result rejects unknown fields, like strict field

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use crate::{
-    Backup, ClientTls, ClientTlsMode, Formation, FromBackup, IssuerRef, Listener, ListenerServers,
-    ListenerTls, ListenerType, PeerTls, PeerTlsMode, Site, SiteRole, Spread, Storage, Tls, Voters,
-    ZkEnsemble, ZkEnsembleSpec, ZkEnsembleStatus,
+    Backup, ClientTls, ClientTlsMode, DataRetention, EnsembleRef, Formation, FromBackup, IssuerRef,
+    Listener, ListenerServers, ListenerTls, ListenerType, LoginType, PeerTls, PeerTlsMode, Site,
+    SiteRole, Spread, Storage, TenantLogin, Tls, Voters, ZkEnsemble, ZkEnsembleSpec,
+    ZkEnsembleStatus, ZkTenant, ZkTenantSpec,
 };
 
 /// A bootstrapped ensemble named `demo`, with the metadata that the API server fills in.
@@ -43,6 +44,8 @@ pub fn ensemble(replicas: i32) -> ZkEnsemble {
             auth: None,
             client_service: None,
             listeners: Vec::new(),
+            rebalance: None,
+            tenants: None,
             volumes: None,
             backup: None,
             bootstrap: None,
@@ -134,5 +137,36 @@ pub fn site_spec(first_id: i32) -> Site {
         service_export_group: None,
         external_servers: None,
         removed_sites: Vec::new(),
+    }
+}
+
+/// A tenant of the ensemble `demo` with a digest login and the root `/NAME`.
+pub fn tenant(name: &str) -> ZkTenant {
+    ZkTenant {
+        metadata: ObjectMeta {
+            name: Some(name.to_owned()),
+            namespace: Some("default".to_owned()),
+            uid: Some(format!("uid-of-{name}")),
+            generation: Some(1),
+            ..ObjectMeta::default()
+        },
+        spec: ZkTenantSpec {
+            ensemble: EnsembleRef {
+                name: "demo".to_owned(),
+                namespace: None,
+            },
+            root: format!("/{name}"),
+            login: Some(TenantLogin {
+                kind: LoginType::Digest,
+                subject: None,
+                password_generation: 0,
+                accept_previous_passwords: true,
+            }),
+            readers: Vec::new(),
+            quota: None,
+            service: None,
+            when_deleted: DataRetention::Retain,
+        },
+        status: None,
     }
 }

@@ -1,6 +1,6 @@
-//! The operator's Kubernetes API: the `ZkEnsemble` kind in the `quorate.dev` group.
+//! The operator's Kubernetes API: the kinds `ZkEnsemble` and `ZkTenant` in the `quorate.dev` group.
 //!
-//! `crds/zkensembles.quorate.dev.yaml` is generated from these types. Their doc comments become the descriptions that
+//! The manifests in `crds/` are generated from these types. Their doc comments become the descriptions that
 //! `kubectl explain` shows, so write them for users and spell field names as in YAML.
 
 #[expect(
@@ -58,6 +58,11 @@ mod network;
 )]
 mod observers;
 mod quantities;
+#[expect(
+    unreachable_pub,
+    reason = "the schema derive copies each struct into a private place"
+)]
+mod rebalance;
 mod recovery;
 pub mod recovery_request;
 mod reference;
@@ -83,6 +88,16 @@ mod template;
     unreachable_pub,
     reason = "the schema derive copies each struct into a private place"
 )]
+mod tenancy;
+#[expect(
+    unreachable_pub,
+    reason = "the schema derive copies each struct into a private place"
+)]
+mod tenant;
+#[expect(
+    unreachable_pub,
+    reason = "the schema derive copies each struct into a private place"
+)]
 mod tls;
 #[expect(
     unreachable_pub,
@@ -98,7 +113,7 @@ pub use client_service::ClientService;
 pub use containers::{ExtraContainer, Resources, Variable, VariableSource};
 pub use files::{FILES_SUFFIX, FileMount, FileVolume};
 pub use listeners::{Listener, ListenerServers, ListenerTls, ListenerType};
-pub use manifest::{crd, crd_yaml};
+pub use manifest::{crd, crd_yaml, tenant_crd, tenant_crd_yaml};
 pub use migration::{
     FromEnsemble, MIGRATE_TO_ANNOTATION, Migration, MigrationStage, MigrationState,
     MigrationStatus, OldServer, Risk,
@@ -107,6 +122,7 @@ pub use network::NetworkAccess;
 pub use observers::{
     Ephemeral, OBSERVER_ZONES_MAX, OBSERVERS_PER_ZONE_MAX, ObserverStorage, ObserverZone, Observers,
 };
+pub use rebalance::{Pool, ROLE_LABEL, Rebalance, ZONE_LABEL};
 pub use recovery::Recovery;
 pub use reference::api_reference;
 pub use settings::{ALLOWED_PREFIXES, OWNED_PREFIXES, is_owned, normalize_key, setting};
@@ -122,6 +138,11 @@ pub use status::{
     operation_type,
 };
 pub use template::{PodIds, Template};
+pub use tenancy::{Adoption, Tenancy};
+pub use tenant::{
+    Binding, DataRetention, EnsembleRef, LoginType, Reader, TenantLogin, TenantQuota, Usage,
+    ZkTenant, ZkTenantSpec, ZkTenantStatus,
+};
 pub use tls::{ClientTls, ClientTlsMode, IssuerRef, PeerTls, PeerTlsMode, PeerTlsPhase, Tls};
 pub use updates::{Day, Updates, Window};
 

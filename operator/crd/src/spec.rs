@@ -19,10 +19,12 @@ use super::migration::Migration;
 use super::network::NetworkAccess;
 use super::observers::Observers;
 use super::quantities;
+use super::rebalance::Rebalance;
 use super::settings::config_schema;
 use super::site::Site;
 use super::status::ZkEnsembleStatus;
 use super::template::{Template, annotations_schema, labels_schema};
+use super::tenancy::Tenancy;
 use super::tls::Tls;
 use super::updates::Updates;
 
@@ -166,6 +168,12 @@ use super::updates::Updates;
     ).message(
         "migration has no effect without bootstrap.fromEnsemble: remove it, or create a new ZkEnsemble with both"
     ),
+    validation = Rule::new(
+        "!has(self.spec.rebalance) || !has(self.spec.rebalance.listener) || (has(self.spec.listeners) && \
+         self.spec.listeners.exists(listener, listener.name == self.spec.rebalance.listener))"
+    ).message(
+        "rebalance.listener must be the name of an entry of listeners: correct it, or remove it"
+    ),
     validation = crate::site_rules::odd_voters(),
     validation = crate::site_rules::not_removed(),
     validation = crate::site_rules::added_with_existing_ids(),
@@ -213,6 +221,14 @@ pub struct ZkEnsembleSpec {
     #[schemars(extend("x-kubernetes-list-type" = "map"))]
     #[schemars(extend("x-kubernetes-list-map-keys" = ["name"]))]
     pub listeners: Vec<Listener>,
+
+    /// Evens out the client connections after restarts and scaling. `{}` enables it. Disabled by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rebalance: Option<Rebalance>,
+
+    /// Rules for `ZkTenant` objects. By default, only the ensemble's namespace may have tenants.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenants: Option<Tenancy>,
 
     /// Retention policy for volumes that are no longer in use. By default, they are retained.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -335,7 +335,7 @@ pub enum MemberState {
 }
 
 /// Schema of a list of `metav1.Condition` keyed by type. Written by hand to keep the schema structural.
-fn conditions_schema(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn conditions_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",
         "x-kubernetes-list-type": "map",

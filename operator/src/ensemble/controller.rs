@@ -17,7 +17,7 @@ use kube::runtime::watcher;
 use quorate_crd::{ENSEMBLE_LABEL, ZkEnsemble};
 
 use super::build::MANAGED_BY_SELECTOR;
-use super::{Context, reconcile};
+use super::{Context, balance, reconcile, tenant};
 use crate::error::ReconcileError;
 use crate::members::Members;
 use crate::scope::{Scope, api};
@@ -44,7 +44,7 @@ struct ControllerState<M> {
     failures: Mutex<HashMap<String, u32>>,
 }
 
-/// Runs the controller until `shutdown` resolves and the reconciles in progress have finished.
+/// Runs all controllers until `shutdown` resolves and the ensembles' reconciles in progress have finished.
 pub async fn run<M: Members + Clone>(
     context: Arc<Context<M>>,
     scope: &Scope,
@@ -59,7 +59,14 @@ pub async fn run<M: Members + Clone>(
     let share = CONCURRENCY / u16::try_from(namespaces.len()).unwrap_or(u16::MAX);
     let loops = namespaces.into_iter().map(|namespace| {
         let (state, shutdown) = (state.clone(), shutdown.clone());
-        run_in(namespace, state, share.max(1), shutdown)
+        let tenants = tenant::controller::run(state.context.clone(), namespace);
+        let balancer = balance::controller::run(state.context.clone(), namespace);
+        async move {
+            tokio::select! {
+                () = run_in(namespace, state, share.max(1), shutdown) => {}
+                ((), ()) = futures::future::join(tenants, balancer) => {}
+            }
+        }
     });
     futures::future::join_all(loops).await;
 }

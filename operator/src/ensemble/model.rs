@@ -6,6 +6,7 @@
 //! - The controllers: `garbage`, `sets`, `volumes`, `issuer`.
 //! - The nodes: `kubelet`, `mounts`, and `settings` for the way in which a server reads its files.
 //! - The operator's view of the servers: `members`. The source of a migration: `old_ensemble`.
+//! - The applications: `clients` for their connections, `tenants` for their znodes.
 //! - The checks, which are independent of the operator's logic: `invariants`, `zab/invariants`, `journal`.
 //! - Control over a reconcile in progress: `tap`, `mutants`.
 //!
@@ -14,6 +15,7 @@
 pub(super) mod admission;
 pub(super) mod api;
 pub(super) mod api_faults;
+mod clients;
 pub(super) mod cluster;
 mod garbage;
 mod invariants;
@@ -30,6 +32,7 @@ mod sets;
 pub(super) mod settings;
 pub(super) mod store;
 pub(super) mod tap;
+pub(super) mod tenants;
 mod volumes;
 pub(super) mod zab;
 

@@ -49,6 +49,7 @@ pub use self::outages::OutageCause;
 use self::owners::{ObjectOwners, is_owned};
 pub use self::pods::ServerPod;
 use self::pods::pods_of;
+pub(super) use self::pods::read_pod;
 pub use self::prune::{Prunable, PrunableKind};
 use self::prune::{needed_voter_ids, to_prune};
 pub use self::references::ReferenceFault;

@@ -424,7 +424,7 @@ pub(super) fn requirements(resources: &Resources) -> ResourceRequirements {
 }
 
 /// Returns the hash algorithm for digest authentication, if `spec.config` sets one.
-fn digest_algorithm(config: &BTreeMap<String, String>) -> Option<&str> {
+pub(super) fn digest_algorithm(config: &BTreeMap<String, String>) -> Option<&str> {
     setting(config, "DigestAuthenticationProvider.digestAlg")
 }
 

@@ -1,7 +1,7 @@
 //! Names of the operator's outgoing calls: `VERB-RESOURCE` for the Kubernetes API, plus the requests to servers.
 
 /// Names of all outgoing calls. With failpoints compiled in, an unlisted call fails, which keeps this list complete.
-pub const CALLS: [&str; 77] = [
+pub const CALLS: [&str; 86] = [
     // Calls for leader election and the operator's root key.
     "get-leases",
     "create-leases",
@@ -82,6 +82,16 @@ pub const CALLS: [&str; 77] = [
     "ask-old-server",
     "move-vote",
     "publish-events",
+    // Calls for tenants and for `spec.rebalance`.
+    "list-zktenants",
+    "watch-zktenants",
+    "get-zktenants",
+    "patch-zktenants",
+    "apply-zktenants-status",
+    "ask-tenants",
+    "apply-tenant",
+    "count-connections",
+    "shed-connections",
 ];
 
 #[cfg(test)]

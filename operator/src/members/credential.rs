@@ -18,6 +18,10 @@ use sha2::{Digest, Sha256, Sha384, Sha512};
 /// User name with which the operator authenticates to the servers.
 const USER: &str = "quorate-operator";
 
+/// Prefixes of the HMAC's input, which keep the operator's passwords apart from those of tenants.
+const OPERATOR_PURPOSE: &[u8] = b"quorate-operator password v1\0";
+const TENANT_PURPOSE: &[u8] = b"tenant password v1\0";
+
 /// Length of the root key, in bytes.
 pub const KEY_LEN: usize = 32;
 
@@ -60,18 +64,27 @@ impl RootKey {
     pub fn credential(&self, ensemble_uid: &str) -> Credential {
         let previous = self.previous.as_ref();
         Credential {
-            password: password(&self.key, ensemble_uid),
-            previous: previous.map(|key| password(key, ensemble_uid)),
+            password: password(&self.key, OPERATOR_PURPOSE, ensemble_uid),
+            previous: previous.map(|key| password(key, OPERATOR_PURPOSE, ensemble_uid)),
         }
+    }
+
+    /// Derives the password of this generation for the tenant with this uid.
+    pub(crate) fn tenant_password(&self, tenant_uid: &str, generation: i32) -> String {
+        password(
+            &self.key,
+            TENANT_PURPOSE,
+            &format!("{tenant_uid} {generation}"),
+        )
     }
 }
 
-/// Derives an ensemble's password from the root key and the ensemble's uid with HMAC-SHA256.
-fn password(key: &[u8; KEY_LEN], ensemble_uid: &str) -> String {
+/// Derives the password of `subject` from the root key with HMAC-SHA256.
+fn password(key: &[u8; KEY_LEN], purpose: &[u8], subject: &str) -> String {
     // HMAC accepts keys of any length, so this cannot fail.
     let mac = Hmac::<Sha256>::new_from_slice(key).map(|mac| {
-        mac.chain_update(b"quorate-operator password v1\0")
-            .chain_update(ensemble_uid.as_bytes())
+        mac.chain_update(purpose)
+            .chain_update(subject.as_bytes())
             .finalize()
             .into_bytes()
     });
@@ -96,7 +109,7 @@ impl Credential {
     /// Returns the value of `quorate.operatorDigest`, against which servers verify the password. `algorithm` is the
     /// ensemble's `DigestAuthenticationProvider.digestAlg`; the default is SHA-1.
     pub fn digest(&self, algorithm: Option<&str>) -> String {
-        digest(&self.password, algorithm)
+        digest_identity(USER, &self.password, algorithm)
     }
 
     /// Returns the `Authorization` headers to try in order: the current password and, after a key rotation, the
@@ -109,8 +122,9 @@ impl Credential {
     }
 }
 
-fn digest(password: &str, algorithm: Option<&str>) -> String {
-    let login = format!("{USER}:{password}");
+/// Returns the identity that a `digest` login gets from a server whose `digestAlg` is `algorithm`.
+pub(crate) fn digest_identity(user: &str, password: &str, algorithm: Option<&str>) -> String {
+    let login = format!("{user}:{password}");
     // Accept the same spellings as the server, which ignores case.
     let algorithm = algorithm.map(|name| name.trim().to_ascii_uppercase());
     let hash = match algorithm.as_deref() {
@@ -120,7 +134,7 @@ fn digest(password: &str, algorithm: Option<&str>) -> String {
         // SHA-1 is the default. An unknown algorithm needs no error here: the server refuses to start and names it.
         Some(_) | None => Sha1::digest(login).to_vec(),
     };
-    format!("{USER}:{}", STANDARD.encode(hash))
+    format!("{user}:{}", STANDARD.encode(hash))
 }
 
 fn header(password: &String) -> HeaderValue {
@@ -135,7 +149,8 @@ impl Credential {
     /// Returns each password with its digest, newest first.
     pub(crate) fn passwords_and_digests(&self) -> Vec<[String; 2]> {
         let passwords = std::iter::once(&self.password).chain(&self.previous);
-        let known = passwords.map(|password| [password.clone(), digest(password, None)]);
+        let known =
+            passwords.map(|password| [password.clone(), digest_identity(USER, password, None)]);
         known.collect()
     }
 }

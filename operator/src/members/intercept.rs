@@ -4,7 +4,9 @@ use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 
 use quorate_admin::BackupPage;
+use quorate_admin::balance::{LoadPage, ShedReply, ShedRequest};
 use quorate_admin::site::{RegistryWrite, Survey, SurveyRequest};
+use quorate_admin::tenant::{RegistryVersion, TenantReply, TenantRequest};
 
 use super::{
     BootstrapRequest, Credential, MemberCallError, MemberCommandError, MemberReport, Members,
@@ -118,5 +120,47 @@ impl<M: Members, I: Interceptor> Members for Intercepted<M, I> {
         self.interceptor
             .around("transfer-leadership", ip, answer)
             .await
+    }
+
+    async fn fetch_load(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+    ) -> Result<LoadPage, MemberCommandError> {
+        let answer = self.inner.fetch_load(ip, credential);
+        self.interceptor
+            .around("count-connections", ip, answer)
+            .await
+    }
+
+    async fn shed(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: ShedRequest,
+    ) -> Result<ShedReply, MemberCommandError> {
+        let answer = self.inner.shed(ip, credential, request);
+        self.interceptor
+            .around("shed-connections", ip, answer)
+            .await
+    }
+
+    async fn tenants_version(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+    ) -> Result<RegistryVersion, MemberCommandError> {
+        let answer = self.inner.tenants_version(ip, credential);
+        self.interceptor.around("ask-tenants", ip, answer).await
+    }
+
+    async fn apply_tenant(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: &TenantRequest,
+    ) -> Result<TenantReply, MemberCommandError> {
+        let answer = self.inner.apply_tenant(ip, credential, request);
+        self.interceptor.around("apply-tenant", ip, answer).await
     }
 }

@@ -2,6 +2,7 @@
 
 mod connections;
 mod sites;
+mod tenants;
 
 use k8s_openapi::api::core::v1::Toleration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;

@@ -3,15 +3,9 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use quorate_crd::ENSEMBLE_LABEL;
+use quorate_crd::{ENSEMBLE_LABEL, ROLE_LABEL, ZONE_LABEL};
 
 use crate::ensemble::validate::ValidatedEnsemble;
-
-/// Label with the role of a pod in the ensemble.
-const ROLE_LABEL: &str = "quorate.dev/role";
-
-/// Pod label with the zone that an observer serves.
-const ZONE_LABEL: &str = "quorate.dev/zone";
 
 /// Label with which the StatefulSet controller marks each pod with its name.
 pub(super) const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";

@@ -3,7 +3,9 @@
 use std::net::{IpAddr, SocketAddr};
 
 use quorate_admin::BackupPage;
+use quorate_admin::balance::{LoadPage, ShedReply, ShedRequest};
 use quorate_admin::site::{RegistryWrite, Survey, SurveyRequest};
+use quorate_admin::tenant::{RegistryVersion, TenantReply, TenantRequest, registry_version};
 use quorate_crd::SiteServerState;
 
 use super::cluster::Cluster;
@@ -81,7 +83,8 @@ impl FakeMembers {
                 zab.journal.record(format!("{NOT_AUTHORIZED} at {id}"));
                 return Err(MemberCommandError::Refused("Not authorized".to_owned()));
             }
-            cluster.checks.changes_by_operators += u64::from(call != "survey-sites");
+            cluster.checks.changes_by_operators +=
+                u64::from(!["survey-sites", "count-connections", "ask-tenants"].contains(&call));
             request(cluster, zab, id).map_err(MemberCommandError::Refused)
         })
     }
@@ -220,6 +223,58 @@ impl Members for FakeMembers {
     ) -> Result<(), MemberCommandError> {
         self.command(("transfer-leadership", ip, credential), |_, zab, id| {
             zab.transfer(id, target)
+        })
+        .await
+    }
+
+    async fn fetch_load(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+    ) -> Result<LoadPage, MemberCommandError> {
+        self.command(("count-connections", ip, credential), |_, zab, id| {
+            Ok(zab.load(id))
+        })
+        .await
+    }
+
+    async fn shed(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: ShedRequest,
+    ) -> Result<ShedReply, MemberCommandError> {
+        self.command(("shed-connections", ip, credential), |_, zab, id| {
+            Ok(zab.shed(id, request))
+        })
+        .await
+    }
+
+    async fn tenants_version(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+    ) -> Result<RegistryVersion, MemberCommandError> {
+        self.command(("ask-tenants", ip, credential), |_, zab, id| {
+            zab.leader_of(id).ok_or("not serving")?;
+            Ok(registry_version(&zab.tenants.tree))
+        })
+        .await
+    }
+
+    async fn apply_tenant(
+        &self,
+        ip: IpAddr,
+        credential: &Credential,
+        request: &TenantRequest,
+    ) -> Result<TenantReply, MemberCommandError> {
+        self.command(("apply-tenant", ip, credential), |_, zab, id| {
+            zab.leader_of(id).ok_or("not serving")?;
+            let mut request = request.clone();
+            if let Some(mutant) = tap::mutant() {
+                mutant.change_tenant_request(&zab.tenants.tree, &mut request);
+            }
+            Ok(zab.apply_tenant(&request))
         })
         .await
     }

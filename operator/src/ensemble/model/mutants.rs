@@ -1,6 +1,7 @@
 //! Bugs that a test injects into the real reconcile, and that the random walks must find. A mutant changes the
 //! observation, the plan or an API request, so one build has all of them.
 
+use quorate_admin::tenant::{TenantAction, TenantRequest, Tree, registry_version};
 use quorate_crd::Recovery;
 use quorate_crd::recovery_request::Request;
 use serde_json::{Value, json};
@@ -26,6 +27,12 @@ pub(crate) enum Mutant {
     RestartsAtOnce,
     /// Forces a recovery although the other voters are only unreachable and may still have their data.
     RecoversWhileUnreachable,
+    /// Sends a tenant's request with the registry's latest version, however old its desired state is.
+    IgnoresRegistryVersion,
+    /// Takes an existing znode as a tenant's root without the owner's consent.
+    AdoptsAnyRoot,
+    /// Deletes the data of every deleted tenant.
+    DeletesRetainedRoot,
 
     /// Takes a site's steps without the compare-and-set.
     NoLease,
@@ -148,6 +155,19 @@ impl Mutant {
                     .as_object_mut()
                     .unwrap()
                     .remove("ownerReferences");
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn change_tenant_request(self, tree: &impl Tree, request: &mut TenantRequest) {
+        match (self, &mut request.action) {
+            (Self::IgnoresRegistryVersion, _) => {
+                request.from_version = registry_version(tree).version
+            }
+            (Self::AdoptsAnyRoot, TenantAction::Provision(wanted)) => wanted.may_adopt = true,
+            (Self::DeletesRetainedRoot, TenantAction::Release) => {
+                request.action = TenantAction::Delete
             }
             _ => {}
         }

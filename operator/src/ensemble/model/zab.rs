@@ -16,8 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_admin::site::VersionedRegistry;
 
+use super::clients::Clients;
 use super::journal::Journal;
 use super::now_s;
+use super::tenants::Tenants;
 use crate::ensemble::membership::Membership;
 use crate::members::ConfigVersion;
 use crate::seeded_rng::SeededRng;
@@ -166,6 +168,8 @@ pub(crate) struct Zab {
     /// The source of all random choices in the world.
     pub(crate) dice: SeededRng,
     pub(crate) journal: Journal,
+    pub(crate) clients: Clients,
+    pub(crate) tenants: Tenants,
     /// The ids of the in-sync voters that an operator has stopped and that are not back, with their former instances.
     away: BTreeMap<u8, u32>,
     /// The server from which a forced recovery continues, until it is elected.
@@ -188,6 +192,8 @@ impl Zab {
             acknowledged: Vec::new(),
             dice: SeededRng::new(1),
             journal: Journal::default(),
+            clients: Clients::default(),
+            tenants: Tenants::default(),
             away: BTreeMap::new(),
             survivor: None,
             serial: 0,

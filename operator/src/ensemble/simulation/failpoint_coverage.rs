@@ -10,13 +10,15 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{Api, ListParams, WatchParams};
 use kube::{Client, Resource};
-use quorate_crd::ZkEnsemble;
+use quorate_crd::{ZkEnsemble, ZkTenant};
 use serde::de::DeserializeOwned;
 
 use super::migrations::{migrate, repair_slice};
+use super::rebalancing::calls_of_rebalancing;
 use super::recreated::orphaned;
 use super::scenario::{OPERATIONS, tell};
 use super::sites::calls_of_sites;
+use super::tenants::calls_of_tenants;
 use crate::ensemble::model::World;
 use crate::ensemble::model::api::client;
 use crate::ensemble::model::cluster::Cluster;
@@ -38,6 +40,7 @@ async fn caches() -> BTreeSet<Site> {
     let failpoints = Failpoints::default();
     let client = client(&world, "caches", &failpoints);
     cache::<ZkEnsemble>(&client).await;
+    cache::<ZkTenant>(&client).await;
     cache::<StatefulSet>(&client).await;
     cache::<Service>(&client).await;
     cache::<ConfigMap>(&client).await;
@@ -53,6 +56,8 @@ async fn every_failpoint_is_reached() {
     reached.extend(migrate(&[]).await.into_keys());
     reached.extend(repair_slice().await.into_keys());
     reached.extend(calls_of_sites().await);
+    reached.extend(calls_of_tenants().await);
+    reached.extend(calls_of_rebalancing().await);
     let mut worlds = orphaned().await;
     for operation in &OPERATIONS {
         worlds.push(operation.prepare().await);

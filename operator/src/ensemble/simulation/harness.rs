@@ -18,7 +18,7 @@ use crate::ensemble::model::cluster::Cluster;
 use crate::ensemble::model::mutants::Mutant;
 use crate::ensemble::model::tap::{Pause, Planned, Tap};
 use crate::ensemble::model::{NAMESPACE, World};
-use crate::ensemble::reconcile;
+use crate::ensemble::{reconcile, tenant};
 use crate::error::ReconcileError;
 use crate::failpoints::Failpoints;
 use crate::fixtures::defaults;
@@ -156,11 +156,15 @@ impl Site {
         ))
     }
 
-    async fn begin_reconcile(&mut self, mutant: Option<Mutant>) -> Reconcile {
+    async fn running_operator(&mut self) -> Arc<Operator> {
         if self.operator.is_none() {
             self.operator = Some(self.start_operator().await);
         }
-        let operator = self.operator.clone().unwrap();
+        self.operator.clone().unwrap()
+    }
+
+    async fn begin_reconcile(&mut self, mutant: Option<Mutant>) -> Reconcile {
+        let operator = self.running_operator().await;
         let (namespace, name) = self
             .world
             .with(|cluster, _| (cluster.namespace.clone(), cluster.name.clone()));
@@ -178,6 +182,8 @@ pub(crate) struct Harness {
     /// The source of the test's own random choices.
     pub(crate) dice: SeededRng,
     pub(crate) mutant: Option<Mutant>,
+    /// The paused reconciles of tenants.
+    delayed: Vec<Reconcile>,
     runtime: Runtime,
 }
 
@@ -197,6 +203,7 @@ impl Harness {
             sites: (0..count).map(|site| Site::new(world.site(site))).collect(),
             dice: SeededRng::new(seed),
             mutant: None,
+            delayed: Vec::new(),
             runtime: Builder::new_current_thread().enable_time().build().unwrap(),
         }
     }
@@ -229,6 +236,42 @@ impl Harness {
                 .runtime
                 .block_on(run.tap.run(&mut run.future, Pause::Never));
             self.record(format!("the deposed operator ends: {result:?}"));
+        }
+    }
+
+    /// Begins a reconcile of a tenant in the first site, and runs it until `pause`.
+    pub(crate) fn advance_tenant(&mut self, namespace: &str, name: &str, pause: Pause) {
+        let operator = self.runtime.block_on(self.sites[0].running_operator());
+        let (namespace, name) = (namespace.to_owned(), name.to_owned());
+        let future = async move {
+            tenant::reconcile(&operator, &namespace, &name)
+                .await
+                .map(drop)
+        };
+        self.run_tenant(
+            Reconcile {
+                tap: Tap::new(self.mutant),
+                future: future.boxed_local(),
+            },
+            pause,
+        );
+    }
+
+    /// Lets a random paused reconcile of a tenant finish. Returns false if there is none.
+    pub(crate) fn resume_tenant(&mut self) -> bool {
+        let indexes: Vec<usize> = (0..self.delayed.len()).collect();
+        let run = self
+            .dice
+            .of(&indexes)
+            .map(|index| self.delayed.remove(index));
+        run.map(|run| self.run_tenant(run, Pause::Never)).is_some()
+    }
+
+    fn run_tenant(&mut self, mut run: Reconcile, pause: Pause) {
+        match self.runtime.block_on(run.tap.run(&mut run.future, pause)) {
+            None => self.delayed.push(run),
+            Some(Ok(())) => {}
+            Some(Err(error)) => self.record(format!("the reconcile of a tenant fails: {error}")),
         }
     }
 

@@ -248,6 +248,9 @@ fn every_spec_field_changes_the_built_objects() {
         // `client_service` is covered by the tests in `build/containers.rs`.
         client_service: _,
         listeners: _,
+        // `rebalance` and `tenants` are covered by `simulation/rebalancing.rs` and `tenant/tests.rs`.
+        rebalance: _,
+        tenants: _,
         volumes: _,
         backup: _,
         // `bootstrap` is covered by the tests of `build/backup.rs`.

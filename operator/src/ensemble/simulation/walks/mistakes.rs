@@ -55,7 +55,7 @@ fn any_object(walk: &mut Walk) -> Option<(String, String)> {
     Some((resource, walk.pick(names)?))
 }
 
-fn delete(walk: &mut Walk, resource: &str, name: &str) {
+pub(super) fn delete(walk: &mut Walk, resource: &str, name: &str) {
     let policy = walk
         .pick(["Background", "Background", "Foreground", "Orphan"])
         .unwrap();
@@ -65,7 +65,7 @@ fn delete(walk: &mut Walk, resource: &str, name: &str) {
     }
 }
 
-fn patch(walk: &Walk, resource: &str, name: &str, patch: &Value) {
+pub(super) fn patch(walk: &Walk, resource: &str, name: &str, patch: &Value) {
     if walk.world.cluster().store.get(resource, name).is_some() {
         walk.world
             .record(format!("the user patches {resource} {name}: {patch}"));

@@ -1,0 +1,3 @@
+# says: missing property 'root'
+tenants:
+  solr: {login: {type: Digest}}

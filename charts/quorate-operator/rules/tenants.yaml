@@ -1,0 +1,21 @@
+groups:
+  - name: quorate.tenants
+    rules:
+      - record: tenant:zkt_quota_used:ratio
+        expr: |
+          max by (namespace, ensemble, tenant, resource) (
+            label_replace(zkt_nodes / zkt_nodes_limit, "resource", "nodes", "", "")
+            or label_replace(zkt_bytes / zkt_bytes_limit, "resource", "bytes", "", "")
+          )
+
+      - alert: ZkTenantQuotaLow
+        expr: |
+          tenant:zkt_quota_used:ratio > $(tenantQuotaLow.ratio)
+        for: $(tenantQuotaLow.for)
+        labels:
+          severity: warning
+        annotations:
+          summary: The tenant {{ $labels.tenant }} is running out of its quota of {{ $labels.resource }}.
+          description: >-
+            {{ $labels.tenant }} uses {{ $value | humanizePercentage }} of its quota of {{ $labels.resource }} in
+            {{ $labels.namespace }}/{{ $labels.ensemble }}. Writes beyond the quota are refused.

@@ -1,0 +1,156 @@
+//! Tests the life of one tenant: its Secret, status and metrics, and its deletion in each state of the ensemble.
+
+use std::collections::BTreeSet;
+
+use quorate_admin::tenant::Tree;
+use quorate_crd::fixtures::tenant;
+use serde_json::{Value, json};
+
+use super::two_operators::{Operator, operator_with, work};
+use crate::ensemble::model::cluster::Cluster;
+use crate::ensemble::model::store::merge;
+use crate::ensemble::model::tenants::TENANTS;
+use crate::ensemble::model::{NAME, NAMESPACE, World};
+use crate::ensemble::tenant::reconcile;
+use crate::failpoints::{Failpoints, Site};
+
+/// A running ensemble with the provisioned tenant `solr`, which has one znode.
+struct Solr {
+    world: World,
+    operator: Operator,
+}
+
+impl Solr {
+    async fn start(failpoints: &Failpoints) -> Self {
+        let world = World::new(Cluster::new(3));
+        let operator = operator_with(&world, "operator", failpoints).await;
+        work(&world, &[&operator], 12).await;
+        assert!(
+            world
+                .cluster()
+                .create_admitted(TENANTS, "solr", json!(tenant("solr")))
+        );
+        let solr = Self { world, operator };
+        assert_eq!(
+            solr.edit(json!({})).await["conditions"][0]["reason"],
+            "Provisioned"
+        );
+        solr.world
+            .zab()
+            .tenants
+            .write("default/solr", "/solr/data", false);
+        solr
+    }
+
+    /// Patches the spec and reconciles. Returns the status; null if the tenant is gone.
+    async fn edit(&self, spec: Value) -> Value {
+        self.world
+            .cluster()
+            .store
+            .change(TENANTS, "solr", |object| merge(&mut object["spec"], &spec));
+        self.world
+            .with(|cluster, zab| zab.tenants.note_consent(cluster));
+        for _ in 0..2 {
+            reconcile(&self.operator, NAMESPACE, "solr").await.unwrap();
+        }
+        self.world
+            .cluster()
+            .store
+            .get(TENANTS, "solr")
+            .map_or(Value::Null, |object| object["status"].clone())
+    }
+
+    async fn delete(&self, when_deleted: &str) -> Value {
+        assert!(
+            self.world
+                .cluster()
+                .delete_as_user(TENANTS, "solr", "Background")
+        );
+        self.edit(json!({"whenDeleted": when_deleted})).await
+    }
+
+    fn has_data(&self) -> bool {
+        self.world.zab().tenants.tree.znode("/solr/data").is_some()
+    }
+
+    fn series(&self) -> Vec<String> {
+        let text = self.operator.metrics.text().unwrap();
+        let labels = r#"{ensemble="demo",namespace="default",tenant="default/solr"}"#;
+        text.lines()
+            .filter(|line| line.starts_with("zkt_"))
+            .map(|line| line.replace(labels, ""))
+            .collect()
+    }
+}
+
+pub(super) async fn calls_of_tenants() -> BTreeSet<Site> {
+    let failpoints = Failpoints::default();
+    Solr::start(&failpoints).await.delete("Retain").await;
+    failpoints.reached().into_keys().collect()
+}
+
+#[tokio::test]
+async fn tenant_reports_its_usage_and_open_nodes_and_restarts_no_server() {
+    let solr = Solr::start(&Failpoints::default()).await;
+    let pods = solr.world.cluster().pod_uids();
+    let status = solr
+        .edit(json!({"quota": {"nodes": 10, "bytes": "1Ki"}}))
+        .await;
+    assert_eq!(status["usage"]["summary"], "2/10 nodes, 4/1024 bytes");
+    assert_eq!(status["conditions"][1]["reason"], "OpenNodes");
+    assert_eq!(status["binding"]["name"], "solr-zookeeper");
+    let expected = [
+        "bytes 4",
+        "bytes_limit 1024",
+        "isolated 0",
+        "nodes 2",
+        "nodes_limit 10",
+        "ready 1",
+    ];
+    assert_eq!(
+        solr.series(),
+        expected.map(|series| format!("zkt_{series}"))
+    );
+    work(&solr.world, &[&solr.operator], 10).await;
+    assert_eq!(solr.world.cluster().pod_uids(), pods);
+}
+
+#[tokio::test]
+async fn deleted_tenant_keeps_its_data_by_default_and_deletes_it_on_request() {
+    for (when_deleted, keeps_data) in [("Retain", true), ("Delete", false)] {
+        let solr = Solr::start(&Failpoints::default()).await;
+        assert!(solr.delete(when_deleted).await.is_null());
+        assert_eq!((solr.has_data(), solr.series()), (keeps_data, Vec::new()));
+    }
+}
+
+#[tokio::test]
+async fn deleted_tenant_goes_at_once_and_keeps_its_data_if_the_ensemble_is_gone() {
+    let solr = Solr::start(&Failpoints::default()).await;
+    assert!(
+        solr.world
+            .cluster()
+            .delete_as_user("zkensembles", NAME, "Foreground")
+    );
+    assert!(solr.delete("Delete").await.is_null());
+    assert!(solr.has_data());
+}
+
+#[tokio::test]
+async fn tenant_of_an_ensemble_without_a_quorum_is_unknown_and_its_deletion_names_the_way_out() {
+    let solr = Solr::start(&Failpoints::default()).await;
+    solr.world
+        .with(|cluster, zab| (1..=3).for_each(|id| cluster.fail_node(zab, id)));
+    let status = solr.edit(json!({})).await;
+    assert_eq!(
+        (&status["conditions"][0]["status"], &status["usage"]),
+        (&json!("Unknown"), &Value::Null)
+    );
+    assert_eq!(status["binding"]["name"], "solr-zookeeper");
+    assert_eq!(solr.series(), ["zkt_ready 0"]);
+    let message = solr.delete("Retain").await["conditions"][0]["message"].to_string();
+    assert!(
+        message.contains("kubectl patch zktenant solr -n default"),
+        "{message}"
+    );
+}

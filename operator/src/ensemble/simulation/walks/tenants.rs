@@ -1,0 +1,328 @@
+//! Walks with tenants, beside the faults and the careless administrator of the other walks. A reconcile of a tenant may
+//! pause before any call and continue much later, beside newer ones. `model/tenants.rs` has the invariants.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use quorate_admin::tenant::{Tree, user_name};
+use quorate_crd::fixtures::tenant;
+use serde_json::{Value, json};
+use zk_wire::digest_md5::client_verifier;
+use zk_wire::tenant::{PasswordEntry, login_path};
+
+use super::{Action, EVENTS, Theme, Walk, faults, mistakes};
+use crate::ensemble::model::cluster::Cluster;
+use crate::ensemble::model::mutants::Mutant;
+use crate::ensemble::model::store::{Object, text};
+use crate::ensemble::model::tap::Pause;
+use crate::ensemble::model::tenants::TENANTS;
+use crate::ensemble::model::{NAME, NAMESPACE};
+use crate::ensemble::simulation::seeds::{check_caught, check_walks};
+use crate::members::digest_identity;
+
+/// The namespaces and names of the tenants. The fake API server tells objects apart by name only.
+const KEYS: [(&str, &str); 3] = [
+    (NAMESPACE, "solr"),
+    (NAMESPACE, "kafka"),
+    ("other", "guest"),
+];
+
+const ROOTS: [&str; 5] = ["/a", "/a/b", "/c", "/legacy", "/zookeeper/quota"];
+
+const ACTIONS: &[Action] = &[
+    create,
+    create,
+    create,
+    delete,
+    delete,
+    change,
+    change,
+    use_root,
+    use_root,
+    consent,
+    take_secret_name,
+    edit_secret,
+    remove_finalizer,
+    write_legacy_data,
+    close_sessions,
+];
+
+fn any_tenant(walk: &mut Walk) -> Option<std::sync::Arc<Object>> {
+    let all = walk.world.cluster().store.list(TENANTS);
+    walk.pick(all)
+}
+
+fn key_of(tenant: &Object) -> String {
+    format!("{}/{}", text(tenant, "/metadata/namespace"), tenant.name())
+}
+
+fn create_tenant(walk: &Walk, (namespace, name): (&str, &str), root: &str) {
+    let mut object = json!(tenant(name));
+    object["metadata"] = json!({"name": name, "namespace": namespace});
+    (object["spec"]["root"], object["spec"]["ensemble"]) =
+        (json!(root), json!({"name": NAME, "namespace": NAMESPACE}));
+    walk.world.with(|cluster, zab| {
+        if cluster.store.create(TENANTS, object).is_ok() {
+            zab.journal
+                .record(format!("the user creates the tenant {name} with {root}"));
+            zab.tenants.released.remove(&format!("{namespace}/{name}"));
+        }
+    });
+}
+
+fn create(walk: &mut Walk) {
+    let (key, root) = (walk.pick(KEYS).unwrap(), walk.pick(ROOTS).unwrap());
+    create_tenant(walk, key, root);
+}
+
+fn delete(walk: &mut Walk) {
+    if let Some(tenant) = any_tenant(walk) {
+        mistakes::delete(walk, TENANTS, tenant.name());
+    }
+}
+
+fn change(walk: &mut Walk) {
+    let Some(tenant) = any_tenant(walk) else {
+        return;
+    };
+    let generation = tenant["metadata"]["generation"].clone();
+    let changes = [
+        json!({"whenDeleted": "Delete"}),
+        json!({"whenDeleted": walk.pick(["Retain", "Delete"])}),
+        json!({"login": {"type": walk.pick(["Digest", "SASL"]), "passwordGeneration": generation}}),
+        json!({"login": {"type": "Digest", "acceptPreviousPasswords": false}}),
+        json!({"login": null}),
+        json!({"quota": {"nodes": 10, "bytes": "1Ki"}}),
+    ];
+    let spec = walk.pick(changes);
+    mistakes::patch(walk, TENANTS, tenant.name(), &json!({"spec": spec}));
+}
+
+fn use_root(walk: &mut Walk) {
+    let holders = walk.world.zab().tenants.holders.clone();
+    if let Some((tenant, root)) = walk.pick(holders) {
+        let name = walk.pick(["b", "data", "lock"]).unwrap();
+        walk.world
+            .zab()
+            .tenants
+            .write(&tenant, &format!("{root}/{name}"), name == "lock");
+    }
+}
+
+fn write_legacy_data(walk: &mut Walk) {
+    walk.world
+        .zab()
+        .tenants
+        .write("another application", "/legacy", false);
+}
+
+fn close_sessions(walk: &mut Walk) {
+    walk.world.zab().tenants.close_sessions();
+}
+
+fn consent(walk: &mut Walk) {
+    let adopt = any_tenant(walk)
+        .map(|tenant| json!([{"root": tenant["spec"]["root"], "tenant": key_of(&tenant)}]));
+    let rules = walk.pick([
+        json!({"adopt": adopt}),
+        json!({"namespaces": ["other"]}),
+        Value::Null,
+    ]);
+    walk.edit(&json!({"tenants": rules}));
+}
+
+fn take_secret_name(walk: &mut Walk) {
+    let name = format!("{}-zookeeper", walk.pick(KEYS).unwrap().1);
+    let secret = json!({"type": "Opaque", "data": {"theirs": "eA=="}});
+    walk.world
+        .cluster()
+        .create_admitted("secrets", &name, secret);
+}
+
+fn edit_secret(walk: &mut Walk) {
+    let name = format!("{}-zookeeper", walk.pick(KEYS).unwrap().1);
+    let password = walk
+        .pick([None, Some("short"), Some("a-password-that-the-user-chose")])
+        .unwrap();
+    let is_ours = walk
+        .world
+        .cluster()
+        .store
+        .get("secrets", &name)
+        .is_some_and(|secret| secret["type"] != "Opaque");
+    if is_ours {
+        mistakes::patch(
+            walk,
+            "secrets",
+            &name,
+            &json!({"data": {"password": password.map(|text| STANDARD.encode(text))}}),
+        );
+    }
+}
+
+fn remove_finalizer(walk: &mut Walk) {
+    if let Some(tenant) = any_tenant(walk) {
+        mistakes::patch(
+            walk,
+            TENANTS,
+            tenant.name(),
+            &json!({"metadata": {"finalizers": null}}),
+        );
+    }
+}
+
+impl Walk {
+    /// Runs a reconcile of `tenant` until `pause`. If it lets the tenant go, the login must be gone, unless the ensemble is.
+    fn reconcile_tenant(&mut self, tenant: &Object, pause: Pause) {
+        self.world
+            .with(|cluster, zab| zab.tenants.note_consent(cluster));
+        let has_ensemble = (self.world.cluster().store.object("zkensembles", NAME))
+            .is_some_and(|found| !found.is_terminating());
+        self.world
+            .advance_tenant(text(tenant, "/metadata/namespace"), tenant.name(), pause);
+        self.world.with(|cluster, zab| {
+            let is_valid = tenant["spec"]["root"] != "/zookeeper/quota";
+            if has_ensemble && is_valid && cluster.store.get(TENANTS, tenant.name()).is_none() {
+                zab.tenants.released.insert(key_of(tenant));
+                if zab
+                    .tenants
+                    .tree
+                    .znode(&login_path(&user_name(&key_of(tenant))))
+                    .is_some()
+                {
+                    zab.journal
+                        .fail(format!("{} is gone and keeps its login", tenant.name()));
+                }
+            }
+        });
+    }
+
+    fn tenant_event(&mut self) {
+        match self.world.dice.below(100) {
+            0..30 => self.world.dice.of(ACTIONS).unwrap()(self),
+            30..35 => {
+                self.world
+                    .with(|cluster, zab| zab.tenants.note_consent(cluster));
+                self.world.resume_tenant();
+            }
+            _ => {
+                let late = Pause::After(self.world.dice.below(9));
+                let pause = self
+                    .pick([
+                        late,
+                        Pause::Before("apply-tenant"),
+                        Pause::Never,
+                        Pause::Never,
+                    ])
+                    .unwrap();
+                if let Some(tenant) = any_tenant(self) {
+                    self.reconcile_tenant(&tenant, pause);
+                }
+            }
+        }
+    }
+
+    /// Checks that a tenant is ready with a password that the servers accept, or says what a person has to do.
+    fn check_tenant(&self, tenant: &Object) -> Result<(), String> {
+        let (name, ready) = (tenant.name(), &tenant["status"]["conditions"][0]);
+        let secret = self
+            .world
+            .cluster()
+            .store
+            .get("secrets", &format!("{name}-zookeeper"))
+            .cloned()
+            .unwrap_or_default();
+        let is_explained = match text(ready, "/reason") {
+            _ if tenant.is_terminating() => false,
+            "Provisioned" => {
+                secret["type"] == "servicebinding.io/zookeeper" && self.accepts(tenant, &secret)
+            }
+            "RootOverlaps" | "PathExists" => tenant["spec"]["root"] != "/last",
+            "InvalidSpec" => tenant["spec"]["root"] == "/zookeeper/quota",
+            "EnsembleNotFound" => tenant["metadata"]["namespace"] == "other",
+            "SecretNameTaken" => {
+                secret["type"] == "Opaque" || secret["metadata"]["labels"].is_null()
+            }
+            _ => false,
+        };
+        if secret["type"] == "Opaque" && secret["data"] != json!({"theirs": "eA=="}) {
+            return Err(format!("the foreign Secret of {name} has changed"));
+        }
+        is_explained
+            .then_some(())
+            .ok_or_else(|| format!("the tenant {name} does not converge: {ready}"))
+    }
+
+    fn accepts(&self, tenant: &Object, secret: &Value) -> bool {
+        let password =
+            String::from_utf8(STANDARD.decode(text(secret, "/data/password")).unwrap()).unwrap();
+        let user = user_name(&key_of(tenant));
+        let expected = match tenant["spec"]["login"]["type"].as_str() {
+            Some("SASL") => Some(client_verifier(&user, &password)),
+            Some(_) => Some(digest_identity(&user, &password, None)),
+            None => None,
+        };
+        let login = self
+            .world
+            .zab()
+            .tenants
+            .tree
+            .znode(&login_path(&user))
+            .map(|(data, ..)| data)
+            .unwrap_or_default();
+        PasswordEntry::parse_all(&login)
+            .next()
+            .map(|entry| entry.verifier.to_owned())
+            == expected
+    }
+
+    fn run_with_tenants(&mut self) -> Result<(), String> {
+        self.begin(Theme::Faults);
+        let actions: Vec<Action> = [faults::ALL, mistakes::ALL, mistakes::ALL]
+            .into_iter()
+            .filter_map(|group| self.world.dice.of(group))
+            .collect();
+        self.world.zab().tenants.interrupted_percent = 20;
+        for _ in 0..EVENTS {
+            self.event(&actions);
+            (0..3).for_each(|_| self.tenant_event());
+            self.world.check()?;
+        }
+        self.world
+            .with(|cluster, zab| zab.tenants.note_consent(cluster));
+        while self.world.resume_tenant() {}
+        self.settle()?;
+        if !self.world.with(|cluster, zab| cluster.rests(zab)) {
+            return Ok(());
+        }
+        close_sessions(self);
+        self.world.zab().tenants.interrupted_percent = 0;
+        create_tenant(self, (NAMESPACE, "last"), "/last");
+        for _ in 0..4 {
+            self.round();
+            let all = self.world.cluster().store.list(TENANTS);
+            all.iter()
+                .for_each(|tenant| self.reconcile_tenant(tenant, Pause::Never));
+        }
+        self.world.check()?;
+        let all = self.world.cluster().store.list(TENANTS);
+        all.iter().try_for_each(|tenant| self.check_tenant(tenant))
+    }
+}
+
+fn walk(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
+    let mut walk = Walk::new(seed, Cluster::new(3), mutant);
+    walk.run_with_tenants()
+        .map_err(|failure| walk.world.explain(&failure))
+}
+
+#[test]
+fn random_walks_with_tenants_and_administrator_mistakes_keep_roots_apart_and_converge() {
+    check_walks(40, |seed| walk(seed, None));
+}
+
+#[test]
+fn simulation_detects_injected_bugs_in_the_fencing_adoption_and_deletion_of_tenants() {
+    check_caught(Mutant::IgnoresRegistryVersion, "after its release", 0, walk);
+    check_caught(Mutant::AdoptsAnyRoot, "without consent", 0, walk);
+    check_caught(Mutant::DeletesRetainedRoot, "deletes /", 0, walk);
+}

@@ -1,0 +1,326 @@
+//! One reconcile of a `ZkTenant`. A server compares the desired state with its tree and makes the changes
+//! (`quorate_admin::tenant`). The operator admits the tenant, chooses its password, and writes its Secret and status.
+//!
+//! The order of the calls makes a reconcile safe to interrupt or to delay:
+//!
+//! 1. The registry's version is read before the last read of the tenant, so a delayed request cannot undo a newer one.
+//! 2. The finalizer exists before the tree changes, so a deletion always revokes the login.
+//! 3. The servers accept a password before the Secret has it.
+//!
+//! `admission`, `binding` and `status` are pure.
+
+mod admission;
+mod binding;
+pub(super) mod controller;
+mod status;
+#[cfg(test)]
+mod tests;
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::{Pod, Secret};
+use kube::ResourceExt;
+use kube::api::{Api, ListParams, Patch, PatchParams, PostParams};
+use quorate_admin::tenant::{TenantReply, TenantRequest};
+use quorate_crd::{ENSEMBLE_LABEL, ROLE_LABEL, ZkEnsemble, ZkTenant};
+use serde_json::json;
+
+use self::admission::{Admitted, Outcome};
+use self::binding::BindingInputs;
+use super::build::MANAGED_BY_SELECTOR;
+use super::context::Context;
+use super::observe::{self, read_pod};
+use super::requeue;
+use crate::error::{ApiResultExt, ReconcileError};
+use crate::members::{Credential, Members};
+
+/// Keeps a deleted tenant until its login is revoked.
+const FINALIZER: &str = "quorate.dev/tenant";
+
+/// Delay before a tenant that is not ready is tried again. No watch event signals that the cause is gone.
+const RETRY: Duration = Duration::from_secs(10);
+
+/// A measurement visits every znode, so large tenants get one second more per this many znodes.
+const NODES_PER_SECOND: u64 = 10_000;
+
+/// Bounds of the interval between the measurements of a ready tenant, in seconds.
+const MEASURE_INTERVAL_S: (u64, u64) = (30, 300);
+
+/// Moves one tenant to its spec and updates its status. Returns the delay until the next reconcile, or `None` if the
+/// tenant is gone.
+///
+/// # Errors
+///
+/// Fails if an API server call fails or the Lease is lost. Failures of the servers are reported as conditions.
+pub(super) async fn reconcile<M: Members>(
+    context: &Context<M>,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<Duration>, ReconcileError> {
+    let api: Api<ZkTenant> = Api::namespaced(context.client.clone(), namespace);
+    let key = format!("{namespace}/{name}");
+    let found = api.get_opt(name).await.api_context("get the ZkTenant")?;
+    let Some(tenant) = found.filter(|tenant| !is_deleted(tenant) || has_finalizer(tenant)) else {
+        context.metrics.tenants().forget(&key);
+        return Ok(None);
+    };
+    let mut run = Run {
+        context,
+        api,
+        key,
+        tenant,
+        is_admitted: false,
+    };
+    let next = match Box::pin(run.converge()).await {
+        Ok(outcome) => run.conclude(outcome).await,
+        // Quotas, policies and RBAC are set for each namespace, so its users must see a rejection.
+        Err(error) if error.is_rejection() => {
+            let message = format!("the API server refuses to {error}");
+            run.conclude(Outcome::refused("Rejected", message)).await
+        }
+        Err(error) => Err(error),
+    };
+    match next {
+        Err(error) if error.is_conflict() => Ok(Some(requeue::CONFLICT)),
+        next => next,
+    }
+}
+
+fn is_deleted(tenant: &ZkTenant) -> bool {
+    tenant.metadata.deletion_timestamp.is_some()
+}
+
+fn has_finalizer(tenant: &ZkTenant) -> bool {
+    tenant.finalizers().iter().any(|name| name == FINALIZER)
+}
+
+/// The state of one reconcile.
+struct Run<'a, M> {
+    context: &'a Context<M>,
+    api: Api<ZkTenant>,
+    /// `NAMESPACE/NAME`.
+    key: String,
+    /// The object as of its latest read or write.
+    tenant: ZkTenant,
+    /// Whether the ensemble allows the tenant's namespace. Only then may the tenant trigger the ensemble's alerts.
+    is_admitted: bool,
+}
+
+/// A ready server of the ensemble.
+struct Server {
+    pod: String,
+    ip: IpAddr,
+    credential: Credential,
+}
+
+impl<M: Members> Run<'_, M> {
+    async fn converge(&mut self) -> Result<Outcome, ReconcileError> {
+        let (client, (namespace, name)) =
+            (&self.context.client, admission::ensemble_of(&self.tenant));
+        let ensemble = match observe::object(client, namespace, name).await {
+            // The operator does not watch that namespace.
+            Err(error) if error.api_status().is_some_and(|status| status.code == 403) => None,
+            found => found?,
+        };
+        let lease = self.context.leadership.lease_name();
+        self.is_admitted =
+            (ensemble.as_ref()).is_some_and(|ensemble| admission::allows(ensemble, &self.tenant));
+        let admitted = match admission::admit(&self.tenant, ensemble.as_ref(), &lease) {
+            Ok(admitted) => admitted,
+            Err(outcome) => return Ok(outcome),
+        };
+        let Some(server) = self.find_server(admitted.ensemble).await? else {
+            return Ok(Outcome::Unavailable("no voter is ready".to_owned()));
+        };
+        let version = self
+            .context
+            .members
+            .tenants_version(server.ip, &server.credential);
+        let version = match version.await {
+            Ok(registry) => registry.version,
+            Err(error) => return Ok(Outcome::of_error(&server.pod, &error)),
+        };
+        if !self.confirm_with_finalizer().await? {
+            return Ok(Outcome::Repeat);
+        }
+        if is_deleted(&self.tenant) {
+            self.context.leadership.confirm().await?;
+            return Ok(self
+                .send(&server, &admitted.request(version, admitted.ending()))
+                .await);
+        }
+        self.provision(&admitted, &server, version).await
+    }
+
+    /// Returns the leader if it is ready, because it has the newest tree, or else any ready voter.
+    async fn find_server(&self, ensemble: &ZkEnsemble) -> Result<Option<Server>, ReconcileError> {
+        let (client, (namespace, name)) =
+            (&self.context.client, admission::ensemble_of(&self.tenant));
+        let selector = format!("{MANAGED_BY_SELECTOR},{ENSEMBLE_LABEL}={name},{ROLE_LABEL}=voter");
+        let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
+        let pods = pods.list(&ListParams::default().labels(&selector)).await;
+        let pods = pods.api_context("list the voters' pods")?;
+        let leader = ensemble
+            .status
+            .as_ref()
+            .and_then(|status| status.leader.as_ref());
+        let ready = (pods.iter().filter_map(read_pod))
+            .filter(|pod| pod.ready_since.is_some() && !pod.terminating);
+        let best = ready.min_by_key(|pod| leader.is_none_or(|leader| leader.pod != pod.pod));
+        let credential = self
+            .context
+            .defaults
+            .key
+            .credential(&ensemble.uid().unwrap_or_default());
+        Ok(best.and_then(|pod| {
+            Some(Server {
+                ip: pod.ip?,
+                pod: pod.pod,
+                credential,
+            })
+        }))
+    }
+
+    /// Checks that the tenant is unchanged since it was read, and adds the finalizer if it is missing.
+    async fn confirm_with_finalizer(&mut self) -> Result<bool, ReconcileError> {
+        if !has_finalizer(&self.tenant) {
+            let finalizers = self.tenant.finalizers().iter().map(String::as_str);
+            self.tenant = self
+                .write_finalizers(finalizers.chain([FINALIZER]).collect())
+                .await?;
+            return Ok(true);
+        }
+        let found = self.api.get_opt(&self.tenant.name_any()).await;
+        let found = found.api_context("get the ZkTenant")?;
+        Ok(found.is_some_and(|found| found.resource_version() == self.tenant.resource_version()))
+    }
+
+    async fn write_finalizers(&self, finalizers: Vec<&str>) -> Result<ZkTenant, ReconcileError> {
+        let version = self.tenant.resource_version();
+        let patch = Patch::Merge(
+            json!({"metadata": {"resourceVersion": version, "finalizers": finalizers}}),
+        );
+        let written = self
+            .api
+            .patch(&self.tenant.name_any(), &PatchParams::default(), &patch)
+            .await;
+        written.api_context("change the finalizers of the ZkTenant")
+    }
+
+    async fn provision(
+        &self,
+        admitted: &Admitted<'_>,
+        server: &Server,
+        version: Option<i32>,
+    ) -> Result<Outcome, ReconcileError> {
+        let secrets: Api<Secret> = Api::namespaced(
+            self.context.client.clone(),
+            &self.tenant.namespace().unwrap_or_default(),
+        );
+        let name = binding::secret_name(&self.tenant);
+        let found = secrets
+            .get_opt(&name)
+            .await
+            .api_context("get the tenant's Secret")?;
+        let certificates = self.certificate_secret(admitted.ensemble).await?;
+        let inputs = BindingInputs {
+            tenant: &self.tenant,
+            ensemble: admitted.ensemble,
+            key: &self.context.defaults.key,
+            found: found.as_ref(),
+            certificates: certificates.as_ref(),
+        };
+        let binding = match inputs.decide() {
+            Ok(binding) => binding,
+            Err(refusal) => return Ok(Outcome::Refused(refusal)),
+        };
+        let action = match admitted.provision(binding.login) {
+            Ok(action) => action,
+            Err(refusal) => return Ok(Outcome::Refused(refusal)),
+        };
+        let outcome = self.send(server, &admitted.request(version, action)).await;
+        if !matches!(outcome, Outcome::Provisioned(_)) {
+            return Ok(outcome);
+        }
+        if let Some(found) = &found {
+            if let Some(patch) = binding::patch(found, &binding.secret) {
+                let written = secrets
+                    .patch(&name, &PatchParams::default(), &Patch::Merge(patch))
+                    .await;
+                written.api_context("update the tenant's Secret")?;
+            }
+        } else {
+            let written = secrets
+                .create(&PostParams::default(), &binding.secret)
+                .await;
+            written.api_context("create the tenant's Secret")?;
+        }
+        Ok(outcome)
+    }
+
+    async fn certificate_secret(
+        &self,
+        ensemble: &ZkEnsemble,
+    ) -> Result<Option<Secret>, ReconcileError> {
+        let Some(tls) = &ensemble.spec.tls else {
+            return Ok(None);
+        };
+        let (namespace, name) = admission::ensemble_of(&self.tenant);
+        let secrets: Api<Secret> = Api::namespaced(self.context.client.clone(), namespace);
+        let found = secrets.get_opt(&tls.certificate_secret_name(name)).await;
+        found.api_context("get the ensemble's certificate")
+    }
+
+    async fn send(&self, server: &Server, request: &TenantRequest) -> Outcome {
+        match self
+            .context
+            .members
+            .apply_tenant(server.ip, &server.credential, request)
+            .await
+        {
+            Ok(TenantReply::Provisioned(usage)) => Outcome::Provisioned(usage),
+            Ok(TenantReply::Released) => Outcome::Released,
+            Ok(TenantReply::Repeat) => Outcome::Repeat,
+            Ok(TenantReply::Refused(refusal)) => Outcome::Refused(refusal),
+            Err(error) => Outcome::of_error(&server.pod, &error),
+        }
+    }
+
+    /// Publishes the outcome, and returns the delay until the next reconcile.
+    async fn conclude(&self, outcome: Outcome) -> Result<Option<Duration>, ReconcileError> {
+        let metrics = self.context.metrics.tenants();
+        let next = match &outcome {
+            Outcome::Repeat => return Ok(Some(requeue::CONFLICT)),
+            Outcome::Foreign => {
+                metrics.forget(&self.key);
+                return Ok(Some(requeue::INVALID));
+            }
+            Outcome::Released => {
+                let others = self.tenant.finalizers().iter().map(String::as_str);
+                self.write_finalizers(others.filter(|name| *name != FINALIZER).collect())
+                    .await?;
+                tracing::info!(tenant = self.key, "released the tenant");
+                metrics.forget(&self.key);
+                return Ok(None);
+            }
+            Outcome::Provisioned(usage) => {
+                let (min, max) = MEASURE_INTERVAL_S;
+                Duration::from_secs((min + usage.nodes / NODES_PER_SECOND).min(max))
+            }
+            Outcome::Refused(_) | Outcome::Unavailable(_) => RETRY,
+        };
+        let status = status::compose(&self.tenant, &outcome, (self.context.clock)());
+        if self.is_admitted {
+            let (namespace, name) = admission::ensemble_of(&self.tenant);
+            metrics.update(
+                [namespace, name, &self.key],
+                status::gauges(&self.tenant, &status),
+            );
+        } else {
+            metrics.forget(&self.key);
+        }
+        status::write(&self.api, &self.tenant, &status).await?;
+        Ok(Some(next))
+    }
+}

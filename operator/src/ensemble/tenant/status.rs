@@ -1,0 +1,183 @@
+//! Composes and writes the status of a tenant.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{Api, Patch, PatchParams};
+use kube::{Resource, ResourceExt};
+use quorate_admin::tenant::TenantUsage;
+use quorate_crd::{Binding, Usage, ZkTenant, ZkTenantStatus, condition_type::READY};
+use serde_json::json;
+
+use super::admission::{Outcome, ensemble_of, limits};
+use super::binding::secret_name;
+use crate::ensemble::build::FIELD_MANAGER;
+use crate::ensemble::condition::ConditionStatus::{self, False, True, Unknown};
+use crate::error::{ApiResultExt, ReconcileError};
+use crate::members::printable;
+use crate::metrics::TenantGauges;
+
+/// Whether the ACLs keep other clients from changing the tenant's znodes.
+const ISOLATED: &str = "Isolated";
+
+/// A condition's status, reason and message.
+type Verdict<'a> = (ConditionStatus, &'a str, String);
+
+pub(super) fn compose(tenant: &ZkTenant, outcome: &Outcome, now: Timestamp) -> ZkTenantStatus {
+    let (previous, generation) = (tenant.status.as_ref(), tenant.metadata.generation);
+    let measured = if let Outcome::Provisioned(usage) = outcome {
+        Some(usage)
+    } else {
+        None
+    };
+    let unmeasured = (Unknown, "NotMeasured", "see the condition Ready".to_owned());
+    let isolated = measured.map_or(unmeasured, |usage| isolation(tenant, usage));
+    let condition = |(kind, (status, reason, message)): (&str, Verdict<'_>)| {
+        let mut old = previous.iter().flat_map(|previous| &previous.conditions);
+        let same = old.find(|old| old.type_ == kind && old.status == status.as_str());
+        Condition {
+            type_: kind.to_owned(),
+            status: status.as_str().to_owned(),
+            reason: reason.to_owned(),
+            message,
+            observed_generation: generation,
+            last_transition_time: same.map_or(Time(now), |old| old.last_transition_time.clone()),
+        }
+    };
+    let binding = measured.map(|_| Binding {
+        name: secret_name(tenant),
+    });
+    ZkTenantStatus {
+        observed_generation: generation,
+        conditions: [(READY, readiness(tenant, outcome)), (ISOLATED, isolated)]
+            .map(condition)
+            .into(),
+        // A binding controller would take the Secret from running pods if this field disappeared during an outage.
+        binding: binding.or_else(|| previous?.binding.clone()),
+        usage: measured.map(|measured| usage(tenant, measured)),
+    }
+}
+
+fn readiness<'a>(tenant: &ZkTenant, outcome: &'a Outcome) -> Verdict<'a> {
+    let (namespace, ensemble) = ensemble_of(tenant);
+    let (status, reason, mut message) = match outcome {
+        Outcome::Provisioned(usage) => {
+            let mut message = format!("connect with the Secret {}", secret_name(tenant));
+            if usage.previous_passwords > 0 {
+                let count = usage.previous_passwords;
+                message += &format!(
+                    "; previous passwords are still valid ({count}), until login.acceptPreviousPasswords is false"
+                );
+            }
+            (True, "Provisioned", message)
+        }
+        Outcome::Refused(refusal) => (False, refusal.reason.as_str(), refusal.message.clone()),
+        Outcome::Unavailable(why) => (
+            Unknown,
+            "EnsembleUnavailable",
+            format!("cannot use the ensemble {namespace}/{ensemble}: {why}"),
+        ),
+        Outcome::Released | Outcome::Repeat | Outcome::Foreign => {
+            (Unknown, "Reconciling", String::new())
+        }
+    };
+    if tenant.metadata.deletion_timestamp.is_some() {
+        message += &format!(
+            ". The deletion waits. To skip it and leave the data, the login and the quota in the ensemble, run kubectl \
+             patch zktenant {} -n {} --type merge -p '{{\"metadata\":{{\"finalizers\":null}}}}'",
+            tenant.name_any(),
+            tenant.namespace().unwrap_or_default()
+        );
+    }
+    (status, reason, message)
+}
+
+fn isolation(tenant: &ZkTenant, usage: &TenantUsage) -> Verdict<'static> {
+    if usage.skips_acls {
+        (
+            False,
+            "AclsSkipped",
+            "the ensemble checks no ACLs; remove skipACL from its config".to_owned(),
+        )
+    } else if tenant.spec.login.is_none() {
+        (
+            False,
+            "NoLogin",
+            "the root is open to everyone; set spec.login".to_owned(),
+        )
+    } else if let Some(path) = &usage.open_example {
+        let message = format!(
+            "everyone may change {} of the znodes, such as {}; ACLs are not inherited, so configure the application \
+             to set them, and correct existing ones with setAcl",
+            usage.open_nodes,
+            printable(path)
+        );
+        (False, "OpenNodes", message)
+    } else if usage.is_tree_open {
+        let message = "everyone may change the ACL of /, and so get access to the whole tree; have the ensemble's owner \
+                       set spec.tenants.protectRoot";
+        (False, "TreeOpen", message.to_owned())
+    } else {
+        (
+            True,
+            "AclsSet",
+            "no znode is writable by everyone".to_owned(),
+        )
+    }
+}
+
+fn usage(tenant: &ZkTenant, measured: &TenantUsage) -> Usage {
+    let share = |used: u64, limit: Option<u64>| {
+        limit.map_or(used.to_string(), |limit| format!("{used}/{limit}"))
+    };
+    let (nodes_max, bytes_max) = limits(tenant);
+    Usage {
+        nodes: signed(measured.nodes),
+        bytes: signed(measured.bytes),
+        open_nodes: signed(measured.open_nodes),
+        summary: format!(
+            "{} nodes, {} bytes",
+            share(measured.nodes, nodes_max),
+            share(measured.bytes, bytes_max)
+        ),
+    }
+}
+
+fn signed(number: u64) -> i64 {
+    i64::try_from(number).unwrap_or(i64::MAX)
+}
+
+pub(super) fn gauges(tenant: &ZkTenant, status: &ZkTenantStatus) -> TenantGauges {
+    let holds = |kind| {
+        status
+            .conditions
+            .iter()
+            .any(|c| c.type_ == kind && c.status == "True")
+    };
+    let (usage, (nodes_max, bytes_max)) = (status.usage.as_ref(), limits(tenant));
+    TenantGauges {
+        is_ready: holds(READY),
+        is_isolated: usage.map(|_| holds(ISOLATED)),
+        nodes: (usage.map(|usage| usage.nodes), nodes_max.map(signed)),
+        bytes: (usage.map(|usage| usage.bytes), bytes_max.map(signed)),
+    }
+}
+
+/// Writes the status if it has changed. Fails with a conflict if the tenant has changed since it was read.
+pub(super) async fn write(
+    api: &Api<ZkTenant>,
+    tenant: &ZkTenant,
+    status: &ZkTenantStatus,
+) -> Result<(), ReconcileError> {
+    if tenant.status.as_ref() == Some(status) {
+        return Ok(());
+    }
+    let patch = Patch::Apply(json!({
+        "apiVersion": ZkTenant::api_version(&()), "kind": ZkTenant::kind(&()), "status": status,
+        "metadata": {"name": tenant.name_any(), "uid": tenant.uid(), "resourceVersion": tenant.resource_version()},
+    }));
+    let params = PatchParams::apply(FIELD_MANAGER).force();
+    let written = api.patch_status(&tenant.name_any(), &params, &patch).await;
+    written
+        .api_context("write the status of the ZkTenant")
+        .map(drop)
+}
