@@ -4,6 +4,7 @@
 pub mod admin;
 pub mod apache;
 pub mod apache_crashes;
+pub mod applications;
 pub mod clickhouse;
 pub mod client;
 pub mod ensemble;

@@ -38,6 +38,7 @@ mod pinned_clients;
 mod platforms;
 mod plugin;
 mod random_scaling;
+mod rebalancing;
 mod refused_objects;
 mod released;
 mod repeated_restarts;
@@ -52,6 +53,7 @@ mod sites;
 mod spec_changes;
 mod steady_state;
 mod subtree;
+mod tenants;
 mod tls;
 mod traces;
 mod validation;
@@ -64,7 +66,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use quorate_testkit::cluster::{self, Layout};
-use quorate_testkit::peers::{apache, programs};
+use quorate_testkit::peers::{apache, applications, programs};
 use quorate_testkit::progress::Progress;
 use quorate_testkit::tools::{conda, debian};
 use serde_json::{Value, json};
@@ -120,7 +122,16 @@ fn prepare_and_run(
 /// Fetches what the checks need: nothing can be downloaded where they run.
 fn fetch_programs(progress: &Progress, choice: &CheckSelection) -> Result<()> {
     let long = choice.among(LONG_CHECKS);
-    if long.iter().any(|check| !check.name.starts_with("sites::")) {
+    if long.iter().any(|check| check.name.starts_with("tenants::")) {
+        applications::jars(progress, "solr")?;
+        applications::jars(progress, "kafka")?;
+    }
+    let needs_no_more = |name: &str| {
+        ["sites::", "tenants::", "rebalancing::"]
+            .iter()
+            .any(|module| name.starts_with(module))
+    };
+    if !long.iter().all(|check| needs_no_more(check.name)) {
         debian::prometheus(progress)?;
         apache::old_jars()?;
         conda::MINIO.program()?;

@@ -1,6 +1,8 @@
 //! A minimal blocking ZooKeeper client with one session and no background activity. It neither reconnects nor pings;
 //! only the caller's requests keep the session alive.
 
+mod login;
+
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io::{self, Read, Write};
@@ -28,6 +30,12 @@ const READ_LEN: usize = 16 << 10;
 
 /// ZooKeeper's NoNode error code.
 pub const NO_NODE: i32 = -101;
+
+/// ZooKeeper's NoAuth error code.
+pub const NO_AUTH: i32 = -102;
+
+/// ZooKeeper's QuotaExceeded error code.
+pub const QUOTA_EXCEEDED: i32 = -125;
 
 /// ZooKeeper's NodeExists error code.
 pub const NODE_EXISTS: i32 = -110;

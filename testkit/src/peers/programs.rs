@@ -126,6 +126,18 @@ pub fn staying() -> Result<Vec<(&'static str, Command)>> {
     ])
 }
 
+/// Returns a command for each program with many light clients, of which a tenth hold locks; the connect string and the
+/// number of clients are to be added.
+///
+/// # Errors
+/// As [`commands`].
+pub fn crowds() -> Result<Vec<(&'static str, Command)>> {
+    Ok(vec![
+        ("kazoo", kazoo("kazoo_crowd.py")?),
+        ("java", java("Crowd.java")?),
+    ])
+}
+
 /// Returns a command that changes the members with kazoo; its arguments are to be added.
 ///
 /// # Errors

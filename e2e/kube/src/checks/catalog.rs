@@ -6,9 +6,10 @@ use super::{
     CheckContext, alerts, api_errors, backups, broken_pods, chart, chart_upgrades, clients, copies,
     credentials, data_recovery, default_images, deletion, disaster_recovery, docs, examples,
     failed_rollouts, failpoints, faults, hardened, idle, issuers, listeners, migration, mistakes,
-    network, node_loss, observers, operators, platforms, plugin, random_scaling, refused_objects,
-    released, repeated_restarts, restarts, rule_costs, scaling, settings, sites, steady_state,
-    subtree, tls, traces, validation, volume_loss, volumes, voter_replacement,
+    network, node_loss, observers, operators, platforms, plugin, random_scaling, rebalancing,
+    refused_objects, released, repeated_restarts, restarts, rule_costs, scaling, settings, sites,
+    steady_state, subtree, tenants, tls, traces, validation, volume_loss, volumes,
+    voter_replacement,
 };
 
 /// Determines which test runs include a check.
@@ -63,6 +64,7 @@ pub(super) const CHECKS: &[Check] = checks! {
     Quick volumes::volumes_grow "volumes grow";
     Quick plugin::plugin_does_what_it_says "the plugin of kubectl shows the status, transfers the leadership, reads and writes";
     Quick chart::ensemble_by_helm "the chart of an ensemble installs, is tested, and goes";
+    Quick tenants::life_cycle "a tenant of another namespace is admitted, rotates its password, and is deleted";
     Short network::policy_comes_and_goes "a NetworkPolicy comes and goes";
     Short listeners::listeners_come_and_go "listeners come and go";
     Short backups::ensembles_come_back "ensembles come back from their backups";
@@ -92,6 +94,7 @@ pub(super) const CLUSTER_CHECKS: &[Check] = checks! {
     Short platforms::ids_are_assigned "an ensemble and its backup run with the ids that the cluster assigns";
     Short deletion::deleted_ensembles_go "deleted ensembles go within half a minute";
     Short mistakes::in_the_operators_namespace "the operator's Lease and key are deleted";
+    Short tenants::crd_is_installed_late "the operator works without the CRD of tenants, and notices its arrival";
     Short released::operator_is_upgraded "the released operator and its servers are upgraded, and clients keep their locks";
 };
 
@@ -111,6 +114,8 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long disaster_recovery::large_tree_on_a_volume "a large backup on a volume is restored";
     Long disaster_recovery::restore_is_exact_or_refused "a backup is restored exactly, or refused";
     Long subtree::comes_back_beside_locks "a subtree of a backup is restored beside locks";
+    Long rebalancing::clients_are_spread "300 clients are spread after a rolling restart and after scaling";
+    Long tenants::solr_and_kafka_share_an_ensemble "Solr and Kafka run from their Secrets, isolated by ACLs and quotas";
     Long node_loss::node_is_lost "a node fails and returns";
     Long idle::node_is_lost "a node fails without clients";
     Long node_loss::zone_with_observers_is_lost "a zone with observers fails and returns";

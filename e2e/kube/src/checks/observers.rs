@@ -128,7 +128,7 @@ pub(super) fn with_observers(zones: &Zones, replicas: usize) -> Result<Value> {
     Ok(wanted)
 }
 
-fn scale(bench: &CheckContext<'_>, replicas: u8) -> Result<()> {
+pub(super) fn scale(bench: &CheckContext<'_>, replicas: u8) -> Result<()> {
     let words = ["scale", "zke", bench.zke.name, "--replicas"];
     let (replicas, namespace) = (replicas.to_string(), bench.zke.namespace);
     let words = [&words[..], &[&replicas, "--namespace", namespace]].concat();

@@ -6,29 +6,34 @@ use serde_json::{Value, json};
 
 use super::CheckContext;
 
-/// Name of the installed CRD.
-const KIND: &str = "zkensembles.quorate.dev";
-
 /// API group for the modified copy of the CRD.
 const GROUP: &str = "costs.quorate.dev";
 
 /// Offers the API server the kind without the lengths that the oldest Kubernetes does not see. Nothing is stored.
 pub(super) fn oldest_kubernetes_takes_the_rules(bench: &CheckContext<'_>) -> Result<String> {
+    let quantities = offer(bench, "zkensembles")? + offer(bench, "zktenants")?;
+    Ok(format!("with {quantities} quantities of any length"))
+}
+
+fn offer(bench: &CheckContext<'_>, plural: &str) -> Result<usize> {
     let kubectl = bench.zke.kubectl;
-    let installed = kubectl.get(bench.zke.namespace, &["crd", KIND])?;
+    let installed = kubectl.get(
+        bench.zke.namespace,
+        &["crd", &format!("{plural}.quorate.dev")],
+    )?;
     let mut spec = installed.get("spec").cloned().context("a kind's spec")?;
     let quantities = forget_lengths(&mut spec);
-    ensure!(quantities > 0, "{KIND} has no quantities");
+    ensure!(quantities > 0, "{plural} has no quantities");
     let fields = spec.as_object_mut().context("a spec has fields")?;
     fields.insert("group".to_owned(), json!(GROUP));
     let double = json!({
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
-        "metadata": { "name": format!("zkensembles.{GROUP}") },
+        "metadata": { "name": format!("{plural}.{GROUP}") },
         "spec": spec,
     });
     kubectl.would_create(&double)?;
-    Ok(format!("with {quantities} quantities of any length"))
+    Ok(quantities)
 }
 
 /// Takes the longest length off all that may be a number or a text; how many there are.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use quorate_testkit::peers::applications::{sources, wait_ready};
 use quorate_testkit::peers::{Kind, Process, ports};
 use quorate_testkit::plain_http;
 use quorate_testkit::progress::Progress;
@@ -15,8 +16,7 @@ use tempfile::TempDir;
 
 use super::checks::{self, Check, Program};
 use super::result::TestResults;
-use super::servers::{Servers, ensure_complete, wait_ready};
-use super::workspace::sources;
+use super::servers::{Servers, ensure_complete};
 
 const PROGRAM: &str = "sbin/clickhouse-server";
 

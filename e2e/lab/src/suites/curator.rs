@@ -13,12 +13,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use quorate_testkit::peers::apache;
+use quorate_testkit::peers::applications::{jars, sources};
 use quorate_testkit::progress::Progress;
 use quorate_testkit::shell;
 
 use super::junit;
 use super::result::TestResults;
-use super::workspace::{SuiteWorkspace, jars, report, sources};
+use super::workspace::{SuiteWorkspace, report};
 
 const RECIPES: &str = "curator-recipes-5.9.0-tests.jar";
 const FRAMEWORK: &str = "curator-framework-5.9.0-tests.jar";

@@ -15,13 +15,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::peers::apache;
+use quorate_testkit::peers::applications::sources;
 use quorate_testkit::progress::Progress;
 use quorate_testkit::shell;
 use quorate_testkit::tools::go_compiler;
 use serde_json::Value;
 
 use super::result::{TestResult, TestResults};
-use super::workspace::{SuiteWorkspace, sources};
+use super::workspace::SuiteWorkspace;
 
 const MODULE: &str = "github.com/go-zookeeper/zk@v1.0.4";
 

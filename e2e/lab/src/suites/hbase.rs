@@ -7,6 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use quorate_testkit::peers::applications::{jars, sources, wait_ready};
 use quorate_testkit::peers::{Kind, Process, ports};
 use quorate_testkit::plain_http;
 use quorate_testkit::progress::Progress;
@@ -15,8 +16,7 @@ use tempfile::TempDir;
 
 use super::checks::{self, Check, Program};
 use super::result::TestResults;
-use super::servers::{Servers, ensure_complete, wait_ready};
-use super::workspace::{jars, sources};
+use super::servers::{Servers, ensure_complete};
 
 /// Request timeout. The HBase client's own timeout in `hbase-site.xml` is shorter.
 const REQUEST_LIMIT: Duration = Duration::from_secs(120);

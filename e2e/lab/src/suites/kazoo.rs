@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use quorate_testkit::cache;
+use quorate_testkit::peers::applications::sources;
 use quorate_testkit::peers::{apache, ports};
 use quorate_testkit::progress::Progress;
 use quorate_testkit::shell;
@@ -22,7 +23,7 @@ use quorate_testkit::shell;
 use self::realm::Realm;
 use super::junit;
 use super::result::TestResults;
-use super::workspace::{SuiteWorkspace, report, sources};
+use super::workspace::{SuiteWorkspace, report};
 
 /// The kazoo release whose tests are run.
 const RELEASE: &str = "kazoo-2.10.0";

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use quorate_testkit::peers::client::flags::PERSISTENT;
-use quorate_testkit::peers::{Client, Ensemble, Kind, Process, Settings, wait_for};
+use quorate_testkit::peers::{Client, Ensemble, Kind, Settings, wait_for};
 use tempfile::TempDir;
 
 /// Number of acknowledged writes before the leader is killed, and again after a new one is elected.
@@ -19,9 +19,6 @@ const WRITES_LIMIT: Duration = Duration::from_secs(180);
 
 /// Delay before the next write after a failed one.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-
-/// Timeout for an application to start responding.
-const READY_LIMIT: Duration = Duration::from_secs(180);
 
 /// Timeout of the session that creates the application's root znode.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -155,26 +152,6 @@ impl Servers {
             Ok(acknowledged)
         })
     }
-}
-
-/// Waits until a program that was started answers.
-///
-/// # Errors
-/// When it ends or does not answer in time; the text has the end of its log.
-pub fn wait_ready(
-    what: &str,
-    process: &mut Process,
-    mut ask: impl FnMut() -> Result<()>,
-) -> Result<()> {
-    let answered = wait_for(what, READY_LIMIT, || {
-        if let Ok(Some(status)) = process.ended() {
-            return Ok(Err(anyhow!("{what} ended with {status}")));
-        }
-        ask().map(Ok).map_err(|error| format!("{error:#}"))
-    });
-    answered
-        .and_then(|answered| answered)
-        .map_err(|error| anyhow!("{error:#}: {}", process.log_tail()))
 }
 
 /// Holds what a program has against what it acknowledged.

@@ -2,29 +2,23 @@
 //! leaders.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_testkit::peers::{Kind, Process, ports, wait_for};
-use quorate_testkit::plain_http;
+use quorate_testkit::peers::applications::jars;
+use quorate_testkit::peers::applications::solr::Node;
+use quorate_testkit::peers::{Kind, wait_for};
 use quorate_testkit::progress::Progress;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::checks::{self, Check, Program};
 use super::result::TestResults;
-use super::servers::{Servers, ensure_complete, wait_ready};
-use super::workspace::{jars, sources};
+use super::servers::{Servers, ensure_complete};
 
 /// Solr's chroot path in ZooKeeper.
 const ROOT: &str = "/solr";
-
-/// Timeout for a request to Solr.
-const REQUEST_LIMIT: Duration = Duration::from_secs(60);
 
 /// Timeout for the replicas of a collection to become active.
 const ACTIVE_LIMIT: Duration = Duration::from_secs(120);
@@ -76,12 +70,6 @@ struct Solr {
     acknowledged: BTreeSet<u32>,
 }
 
-#[derive(Debug)]
-struct Node {
-    port: u16,
-    process: Option<Process>,
-}
-
 /// Runs the checks.
 ///
 /// # Errors
@@ -122,11 +110,7 @@ impl Solr {
     }
 
     fn stop(&mut self) -> Result<()> {
-        for node in &mut self.nodes {
-            let mut process = node.process.take().context("no node runs")?;
-            process.terminate()?;
-        }
-        Ok(())
+        self.nodes.iter_mut().try_for_each(Node::stop)
     }
 
     fn make_and_fill(&self, collection: &str) -> Result<()> {
@@ -190,88 +174,6 @@ fn active_replicas(status: &Value, collection: &str) -> Option<usize> {
         replica.get("state") == Some(&json!("active")) && node.is_some_and(|n| live.contains(n))
     };
     Some(replicas.values().filter(is_active).count())
-}
-
-impl Node {
-    fn new() -> Result<Self> {
-        Ok(Self {
-            port: ports::free()?,
-            process: None,
-        })
-    }
-
-    fn start(&mut self, jars: &Path, home: &Path, servers: &str) -> Result<()> {
-        let sources = sources("solr");
-        fs::create_dir_all(home)?;
-        fs::copy(sources.join("solr.xml"), home.join("solr.xml"))?;
-        let mut command = Command::new("java");
-        command
-            .args(["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"])
-            .arg(format!("-Dservers={servers}"))
-            .arg(format!("-Dport={}", self.port))
-            .arg(format!("-Dsolr.log.dir={}", home.display()))
-            // The settings of collections that name none.
-            .arg(format!(
-                "-Dsolr.default.confdir={}",
-                sources.join("conf").display()
-            ))
-            .arg("-cp")
-            .arg(jars.join("*"))
-            .arg(sources.join("Node.java"))
-            .arg(home)
-            .arg(self.port.to_string())
-            .current_dir(home);
-        self.process = Some(Process::start(&mut command, &home.join("log"))?);
-        Ok(())
-    }
-
-    fn wait_ready(&mut self) -> Result<()> {
-        let port = self.port;
-        let process = self.process.as_mut().context("the node does not run")?;
-        wait_ready("Solr", process, || {
-            get(port, "admin/collections?action=LIST").map(drop)
-        })
-    }
-
-    fn get(&self, path: &str) -> Result<Value> {
-        get(self.port, path).with_context(|| format!("the node at port {}: {path}", self.port))
-    }
-
-    fn post(&self, path: &str, content: &Value) -> Result<Value> {
-        let path = format!("/solr/{path}");
-        ask(self.port, &format!("POST {path}"), &content.to_string())
-            .with_context(|| format!("the node at port {}: {path}", self.port))
-    }
-
-    fn add(&self, collection: &str, number: u32) -> Result<()> {
-        let documents = json!([{ "id": number.to_string() }]);
-        self.post(&format!("{collection}/update"), &documents)
-            .map(drop)
-    }
-
-    /// All documents that this node's replica has.
-    fn numbers(&self, collection: &str) -> Result<BTreeSet<u32>> {
-        self.post(&format!("{collection}/update"), &json!({ "commit": {} }))?;
-        let path = format!("{collection}/select?q=*:*&fl=id&rows=1000000&distrib=false");
-        let answer = self.get(&path)?;
-        let documents = answer.pointer("/response/docs").and_then(Value::as_array);
-        let documents = documents.with_context(|| format!("no documents: {answer}"))?;
-        let number = |document: &Value| document.get("id")?.as_str()?.parse().ok();
-        let numbers: Option<BTreeSet<u32>> = documents.iter().map(number).collect();
-        numbers.with_context(|| format!("no numbers: {answer}"))
-    }
-}
-
-fn get(port: u16, path: &str) -> Result<Value> {
-    ask(port, &format!("GET /solr/{path}"), "")
-}
-
-fn ask(port: u16, route: &str, content: &str) -> Result<Value> {
-    let address = (Ipv4Addr::LOCALHOST, port).into();
-    let answer =
-        plain_http::send_content(address, route, ("application/json", content), REQUEST_LIMIT)?
-            .ok()?;
-    serde_json::from_str(&answer).with_context(|| format!("not JSON: {answer}"))
 }
 
 #[cfg(test)]

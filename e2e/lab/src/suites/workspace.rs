@@ -8,11 +8,9 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use quorate_testkit::docs::root;
 use quorate_testkit::peers::{Kind, apache, quorate};
 use quorate_testkit::progress::{PollResult, Progress};
 use quorate_testkit::shell;
-use quorate_testkit::tools::maven;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::TempDir;
 
@@ -113,36 +111,6 @@ fn apache_script() -> Result<String> {
         logback.display(),
         apache::class_path()?.display(),
     ))
-}
-
-/// Where the suites' own files are: those of one in the directory with its name.
-#[must_use]
-pub fn sources(suite: &str) -> PathBuf {
-    root().join("e2e/suites").join(suite)
-}
-
-/// Makes sure that what the Maven project of a suite names is in the cache, and returns the
-/// directory of the jars.
-///
-/// # Errors
-/// When there is no Maven, or it fails.
-pub fn jars(progress: &Progress, suite: &str) -> Result<PathBuf> {
-    let project = sources(suite).join("pom.xml");
-    let wanted = fs::read_to_string(&project)?;
-    let directory = quorate_testkit::cache::directory()?.join(format!("suite-{suite}"));
-    let complete = directory.join("complete");
-    if fs::read_to_string(&complete).is_ok_and(|text| text == wanted) {
-        return Ok(directory);
-    }
-    progress.say(format!("fetching the jars of {suite}"));
-    if directory.exists() {
-        fs::remove_dir_all(&directory)?;
-    }
-    fs::create_dir_all(&directory)?;
-    maven::copy_dependencies(&project, &directory)
-        .with_context(|| format!("cannot fetch the jars of {suite}"))?;
-    fs::write(&complete, wanted)?;
-    Ok(directory)
 }
 
 /// Reads a report; a runner that wrote none is an error with the end of its log.

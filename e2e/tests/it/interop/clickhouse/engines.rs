@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use quorate_lab::suites::kafka::Broker;
+use quorate_testkit::peers::applications::kafka::Broker;
 use quorate_testkit::peers::clickhouse::ClickHouse;
 use quorate_testkit::peers::{Ensemble, Process, ports, wait_for};
 use quorate_testkit::progress::Progress;
@@ -90,7 +90,8 @@ fn s3_queue_consumes_each_file_once() -> Result<()> {
 #[test]
 fn the_kafka_engine_keeps_its_offsets_in_the_ensemble() -> Result<()> {
     let mut ensemble = start_ensemble(&settings())?;
-    let mut broker = Broker::configured(&Progress::default(), &ensemble.connect_string())?;
+    let servers = format!("{}/kafka", ensemble.connect_string());
+    let mut broker = Broker::configured(&Progress::default(), &servers)?;
     broker.start()?;
     let (mut clickhouse, mut recorder) = recorded(&mut ensemble, "")?;
     let engine = format!("Kafka('{}', 'rows', 'group', 'CSV')", broker.address());

@@ -1,0 +1,114 @@
+//! Tests `ZkTenant`: its life cycle, an operator without its CRD, and real applications that share an ensemble.
+
+mod applications;
+mod tenant;
+
+use anyhow::{Result, ensure};
+use quorate_testkit::peers::client::{NO_AUTH, NO_NODE};
+use serde_json::json;
+
+pub(super) use self::applications::solr_and_kafka_share_an_ensemble;
+use self::tenant::{Tenant, ensure_refused};
+use super::{CheckContext, READY_LIMIT, manifest};
+use crate::{OPERATOR_NAMESPACE, connect};
+
+const CRD: &str = "zktenants.quorate.dev";
+
+pub(super) fn life_cycle(bench: &CheckContext<'_>) -> Result<String> {
+    bench.in_namespace("landlord", |owner| {
+        let mut wanted = manifest();
+        super::validation::set(&mut wanted, "/spec/voters/replicas", json!(1))?;
+        owner.apply_ready(&wanted)?;
+        let pods = owner.zke.instances()?;
+        bench.in_namespace("guest", |guest| {
+            let app = Tenant {
+                owner,
+                namespace: guest.zke.namespace,
+                name: "app",
+            };
+            app.apply(
+                json!({"root": "/apps/a", "login": {"type": "Digest"}, "whenDeleted": "Delete"}),
+            )?;
+            app.wait("Ready", "EnsembleNotFound")?;
+            owner
+                .zke
+                .patch(&json!({"tenants": {"namespaces": [app.namespace], "protectRoot": true}}))?;
+            app.wait("Isolated", "AclsSet")?;
+            let nested = Tenant {
+                name: "nested",
+                ..app
+            };
+            nested.apply(json!({"root": "/apps/a/b"}))?;
+            nested.wait("Ready", "RootOverlaps")?;
+            rotate(&app)
+        })?;
+        // The deletion of the namespace has waited for the tenant's finalizer.
+        let mut client = connect::client(owner.zke.client_address()?)?;
+        ensure_refused(client.get("/apps/a", false), NO_NODE)?;
+        ensure!(owner.zke.instances()? == pods, "a server was restarted");
+        // A tenant whose ensemble goes at the same time must not block this namespace.
+        let left = Tenant {
+            owner,
+            namespace: owner.zke.namespace,
+            name: "left",
+        };
+        left.apply(json!({"root": "/left", "login": {"type": "SASL"}}))?;
+        left.wait("Ready", "Provisioned")?;
+        left.client()?.create_private("/left/data")?;
+        Ok("admitted, isolated, rotated and deleted without a restart".to_owned())
+    })
+}
+
+fn rotate(app: &Tenant<'_>) -> Result<()> {
+    app.client()?.create_private("/apps/a/data")?;
+    ensure_refused(
+        connect::client(app.owner.zke.client_address()?)?.get("/apps/a/data", false),
+        NO_AUTH,
+    )?;
+    let old = app.secret()?;
+    app.patch(&json!({"login": {"passwordGeneration": 1}}))?;
+    ensure!(app.secret()? != old, "the password has not changed");
+    app.client()?.set("/apps/a/data", b"new password")?;
+    app.client_with(&old)?
+        .set("/apps/a/data", b"old password")?;
+    app.patch(&json!({"login": {"acceptPreviousPasswords": false}}))?;
+    ensure!(
+        app.client_with(&old).is_err(),
+        "the old password still works"
+    );
+    Ok(app
+        .client()?
+        .set("/apps/a/data", b"new password")
+        .map(drop)?)
+}
+
+pub(super) fn crd_is_installed_late(bench: &CheckContext<'_>) -> Result<String> {
+    let kubectl = bench.zke.kubectl;
+    let mut crd = kubectl.get("default", &["crd", CRD])?;
+    super::validation::set(&mut crd, "/metadata/resourceVersion", json!(""))?;
+    kubectl.run(&["delete", "crd", CRD])?;
+    let without = kubectl
+        .delete_pods(OPERATOR_NAMESPACE, &["--all"])
+        .and_then(|()| {
+            // A new generation that becomes ready proves that the new operator reconciles.
+            [json!({}), json!(null)].iter().try_for_each(|rebalance| {
+                bench.zke.patch(&json!({"rebalance": rebalance}))?;
+                bench.zke.wait_ready(bench.progress, READY_LIMIT)
+            })
+        });
+    kubectl.with_file(&["create"], &crd)?;
+    without?;
+    kubectl.run(&["wait", "--for=condition=Established", "crd", CRD])?;
+    let late = Tenant {
+        owner: bench,
+        namespace: bench.zke.namespace,
+        name: "late",
+    };
+    late.apply(json!({"root": "/late", "whenDeleted": "Delete"}))?;
+    late.wait("Isolated", "NoLogin")?;
+    bench.zke.run(&["delete", CRD, "late"])?;
+    Ok(
+        "the ensemble was reconciled without the CRD, and a tenant after its installation"
+            .to_owned(),
+    )
+}

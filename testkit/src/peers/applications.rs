@@ -1,0 +1,7 @@
+//! Runs applications that use ZooKeeper, from the sources and Maven projects in `e2e/suites`.
+
+pub mod kafka;
+pub mod solr;
+mod support;
+
+pub use self::support::{jars, sources, wait_ready};
