@@ -166,10 +166,10 @@ impl Database {
         Some((limits, usage))
     }
 
-    /// Whether the quota that covers `path` is a tenant's.
-    pub(crate) fn has_tenant_quota(&self, path: &str) -> bool {
+    /// Returns the root of the tenant whose quota covers `path`.
+    pub(crate) fn tenant_root<'a>(&self, path: &'a str) -> Option<&'a str> {
         let limited = self.quotas.deepest(path);
-        limited.is_some_and(|root| self.is_tenant_root(root))
+        limited.filter(|root| self.is_tenant_root(root))
     }
 
     /// Sums quota limits and usage by namespace (top-level znode).

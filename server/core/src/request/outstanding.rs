@@ -4,6 +4,8 @@
 //! The leader prepares each write against the tree as it will be once all earlier proposals are applied. The overlay
 //! holds the nodes that will differ, and the digest of that future tree, which goes into each transaction.
 
+mod tenant_usage;
+
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -11,6 +13,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use zk_wire::{SessionId, Stat, StatPersisted, Zxid};
 
+use self::tenant_usage::PendingUsage;
+pub(crate) use self::tenant_usage::UsageChange;
 use crate::capacity::GrowthLedger;
 use crate::db::{AclList, Database, NodeHeader, client_stat, digest_with_new_stat, node_digest};
 use crate::namespaces::namespace_of;
@@ -83,6 +87,7 @@ pub(crate) struct Outstanding {
     digest: u64,
     journal: Option<Journal>,
     pub(crate) ledger: GrowthLedger,
+    pub(crate) tenant_usage: PendingUsage,
     /// The namespace (top-level znode) of each write that exceeded a quota and has not been reported yet.
     over_quota: Vec<Arc<str>>,
     /// The event for a refused request that has not been reported yet.
@@ -94,6 +99,7 @@ pub(crate) struct Outstanding {
 struct Journal {
     before: Vec<(Arc<str>, Option<Change>)>,
     touched: usize,
+    tenant_changes: usize,
     digest: u64,
 }
 
@@ -107,6 +113,7 @@ impl Outstanding {
             digest,
             journal: None,
             ledger: GrowthLedger::default(),
+            tenant_usage: PendingUsage::default(),
             over_quota: Vec::new(),
             refused: None,
         }
@@ -240,6 +247,7 @@ impl Outstanding {
     /// Drops the changes of all transactions up to and including `through`, which the database has applied.
     pub(crate) fn applied(&mut self, through: Zxid) {
         self.ledger.applied(through);
+        self.tenant_usage.applied(through);
         while let Some((zxid, path)) = self.touched.pop_front_if(|(zxid, _)| *zxid <= through) {
             if let Entry::Occupied(change) = self.changes.entry(path)
                 && change.get().zxid == zxid
@@ -257,6 +265,7 @@ impl Outstanding {
         self.journal = Some(Journal {
             before: Vec::new(),
             touched: self.touched.len(),
+            tenant_changes: self.tenant_usage.len(),
             digest: self.digest,
         });
     }
@@ -272,6 +281,7 @@ impl Outstanding {
             return;
         };
         self.touched.truncate(journal.touched);
+        self.tenant_usage.truncate(journal.tenant_changes);
         self.digest = journal.digest;
         for (path, change) in journal.before.into_iter().rev() {
             self.replace(&path, change);

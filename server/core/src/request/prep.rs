@@ -19,7 +19,7 @@ mod restore;
 
 use super::acl;
 use super::cost::{self, EPHEMERALS_LISTED_MAX, Estimator, INPUT_BUDGET, TXN_FRAME_BYTES};
-use super::outstanding::{FutureNode, Outstanding};
+use super::outstanding::{FutureNode, Outstanding, UsageChange};
 use super::quota;
 use crate::capacity::{Growth, Room};
 use crate::config::PeerConfig;
@@ -213,13 +213,18 @@ impl Prep<'_> {
         }
     }
 
-    /// Whether hard limits apply to `path`. Those of tenants need no setting, so that adding one restarts no server.
-    fn enforces_quota(&self, path: &str) -> bool {
-        self.context.cfg.node_settings.enforce_quota || self.db.has_tenant_quota(path)
-    }
-
-    /// Records a quota violation for the metrics, and returns `checked` unchanged.
-    fn note_quota(&mut self, path: &str, checked: Result<(), ErrorCode>) -> Result<(), ErrorCode> {
+    /// Checks a write against the hard limits of `path`, and records a violation for the metrics. The limits of tenants
+    /// need no setting, so that adding one restarts no server. A tenant above its quota may still shrink a node.
+    fn check_quota(&mut self, path: &str, mut change: UsageChange) -> Result<(), ErrorCode> {
+        let pending = match self.db.tenant_root(path) {
+            Some(root) => {
+                change.bytes = change.bytes.max(0);
+                self.outstanding.tenant_usage.of(root)
+            }
+            None if self.context.cfg.node_settings.enforce_quota => UsageChange::default(),
+            None => return Ok(()),
+        };
+        let checked = quota::check(self.db, path, change, pending);
         if checked == Err(ErrorCode::QuotaExceeded) {
             self.outstanding.note_over_quota(path);
         }
@@ -274,10 +279,7 @@ impl Prep<'_> {
         }
         let node = self.node(path)?;
         self.require(&node, perms::WRITE)?;
-        if self.enforces_quota(path) {
-            let checked = quota::check_set(self.db, path, node.data.as_ref(), data);
-            self.note_quota(path, checked)?;
-        }
+        self.check_quota(path, UsageChange::new(0, node.data.as_ref(), data))?;
         check_version(version, node.stat.version)?;
         let version = node.stat.version.wrapping_add(1);
         Ok(self.write_data(path, node, data, version))

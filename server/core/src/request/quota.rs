@@ -1,37 +1,37 @@
 //! Enforces hard quotas on create and setData. Mirrors Apache's `ZooKeeperServer.checkQuota`.
 //!
-//! The check uses the committed usage, so concurrent writes in flight can exceed a quota together. Soft limits are not
-//! checked here.
+//! As in Apache, writes in flight can exceed an ordinary quota together. The quota of a tenant counts them too. Soft
+//! limits are not checked here.
 
 use bytes::Bytes;
 use zk_wire::client::ErrorCode;
 
+use super::outstanding::UsageChange;
 use crate::db::{Database, Node, QuotaValues};
 
-/// Checks that creating a node with `data` at `path` exceeds no hard quota.
-pub(super) fn check_create(
+impl UsageChange {
+    /// The change from the data `before` to the data `after`, in `nodes` more nodes.
+    pub(super) fn new(nodes: i64, before: Option<&Bytes>, after: Option<&Bytes>) -> Self {
+        let len =
+            |data: Option<&Bytes>| data.map_or(0, |d| i64::try_from(d.len()).unwrap_or(i64::MAX));
+        Self {
+            nodes,
+            bytes: len(after) - len(before),
+        }
+    }
+}
+
+/// Checks that `change` at `path`, on top of the `pending` changes, exceeds no hard quota.
+pub(super) fn check(
     db: &Database,
     path: &str,
-    data: Option<&Bytes>,
+    change: UsageChange,
+    pending: UsageChange,
 ) -> Result<(), ErrorCode> {
-    check(db, path, 1, len(data))
-}
-
-/// Checks that changing the data of `path` from `before` to `after` exceeds no hard quota.
-pub(super) fn check_set(
-    db: &Database,
-    path: &str,
-    before: Option<&Bytes>,
-    after: Option<&Bytes>,
-) -> Result<(), ErrorCode> {
-    check(db, path, 0, len(after) - len(before))
-}
-
-fn len(data: Option<&Bytes>) -> i64 {
-    data.map_or(0, |d| i64::try_from(d.len()).unwrap_or(i64::MAX))
-}
-
-fn check(db: &Database, path: &str, count: i64, bytes: i64) -> Result<(), ErrorCode> {
+    let UsageChange {
+        nodes: count,
+        bytes,
+    } = change;
     let Some((limits, usage)) = db.quota(path) else {
         return Ok(());
     };
@@ -45,8 +45,8 @@ fn check(db: &Database, path: &str, count: i64, bytes: i64) -> Result<(), ErrorC
     };
     let usage = parse(usage)?;
     let exceeds = |used: i64, more: i64, hard: i64| hard > -1 && used.wrapping_add(more) > hard;
-    if (counts && exceeds(usage.count(), count, limits.count_hard()))
-        || (measures && exceeds(usage.bytes(), bytes, limits.bytes_hard()))
+    if (counts && exceeds(usage.count(), pending.nodes + count, limits.count_hard()))
+        || (measures && exceeds(usage.bytes(), pending.bytes + bytes, limits.bytes_hard()))
     {
         return Err(ErrorCode::QuotaExceeded);
     }

@@ -10,8 +10,8 @@ use zk_wire::{StatPersisted, tenant};
 
 use super::{Prep, split};
 use crate::db::{container_owner, is_valid, recounted_by, ttl_owner};
-use crate::request::outstanding::FutureNode;
-use crate::request::{acl, cost, quota};
+use crate::request::outstanding::{FutureNode, UsageChange};
+use crate::request::{acl, cost};
 
 /// The maximum TTL. A TTL is stored in the five low bytes of the node's `ephemeralOwner`.
 pub(super) const TTL_MAX_MS: i64 = 0xff_ffff_ffff;
@@ -92,10 +92,7 @@ impl Prep<'_> {
         if path == tenant::REGISTRY_PATH && !acl::is_super(self.context.auth) {
             return Err(ErrorCode::NoAuth);
         }
-        if self.enforces_quota(&path) {
-            let checked = quota::check_create(self.db, &path, request.data.as_ref());
-            self.note_quota(&path, checked)?;
-        }
+        self.check_quota(&path, UsageChange::new(1, None, request.data.as_ref()))?;
         let create = CreateTxn {
             path,
             data: request.data.clone(),

@@ -9,7 +9,7 @@ use super::Prep;
 use crate::capacity::{FEW_EPHEMERALS, ReserveShare, signed};
 use crate::db::{acl_bytes, container_owner, node_bytes};
 use crate::request::acl::is_super;
-use crate::request::outstanding::FutureNode;
+use crate::request::outstanding::{FutureNode, UsageChange};
 use crate::status::Oversized;
 
 fn size_of_node(path: &str, node: &FutureNode) -> i64 {
@@ -52,7 +52,24 @@ impl Prep<'_> {
         path.starts_with("/zookeeper/") && is_super(self.context.auth)
     }
 
+    fn count_for_tenant(
+        &mut self,
+        path: &str,
+        nodes: i64,
+        old: Option<&Bytes>,
+        new: Option<&Bytes>,
+    ) {
+        if let Some(root) = self.db.tenant_root(path) {
+            self.outstanding.tenant_usage.record(
+                self.context.zxid,
+                root,
+                UsageChange::new(nodes, old, new),
+            );
+        }
+    }
+
     pub(super) fn count_created(&mut self, path: &str, node: &FutureNode) {
+        self.count_for_tenant(path, 1, None, node.data.as_ref());
         if self.is_exempt(path) {
             return;
         }
@@ -74,10 +91,12 @@ impl Prep<'_> {
     }
 
     pub(super) fn count_deleted(&mut self, path: &str, node: &FutureNode) {
+        self.count_for_tenant(path, -1, node.data.as_ref(), None);
         self.growth.freed += size_of_node(path, node);
     }
 
     pub(super) fn count_data(&mut self, path: &str, old: Option<&Bytes>, new: Option<&Bytes>) {
+        self.count_for_tenant(path, 0, old, new);
         if self.is_exempt(path) {
             return;
         }

@@ -146,3 +146,66 @@ fn unparsable_quota_limits_fail_create_and_set_data_in_the_subtree() {
     check(&mut b, create("/free", 0), 0);
     b.apply();
 }
+
+/// Like [`limited`], but `/q` is a tenant's root, and `enforceQuota` is off.
+fn tenant(limits: &'static str) -> Fixture {
+    let mut b = limited(limits);
+    (b.cfg.node_settings.enforce_quota, b.auth) = (false, vec![Id::new("super", "")]);
+    for path in ["", "/roots", "/roots/:q"] {
+        check(
+            &mut b,
+            with_data(&format!("/zookeeper/tenants{path}"), ""),
+            0,
+        );
+    }
+    b.apply();
+    b
+}
+
+#[test]
+fn tenant_quota_counts_the_writes_in_flight_once() {
+    let mut b = tenant("count=-1,bytes=-1=;byteHardLimit=5;countHardLimit=3");
+    check(&mut b, with_data("/q/a", "12"), 0);
+    check(&mut b, with_data("/q/b", "123"), -125);
+    b.apply_some(1);
+    check(&mut b, with_data("/q/b", "12"), 0);
+    check(&mut b, with_data("/q/c", ""), -125);
+    check(&mut b, delete("/q/a", -1), 0);
+    check(&mut b, with_data("/q/c", "12"), 0);
+    check(&mut b, set_to("/q", "12", -1), -125);
+    b.apply();
+    assert_eq!(b.out.tenant_usage.of("/q"), UsageChange::default());
+}
+
+#[test]
+fn multi_beyond_a_tenant_quota_fails_and_reserves_nothing() {
+    let mut b = tenant("count=-1,bytes=-1=;countHardLimit=3");
+    let ops = ["/q/a", "/q/b", "/q/c"].map(|path| MultiOp::Create {
+        create: create_request(path, 0),
+        op: CreateOp::Create,
+    });
+    let TxnBody::Multi(bodies) = b.prep(1, Write::Client(Request::Multi(ops.into()))) else {
+        panic!()
+    };
+    assert_eq!(bodies[2], TxnBody::Error { code: -125 });
+    check(&mut b, create("/q/a", 0), 0);
+    check(&mut b, create("/q/b", 0), 0);
+}
+
+#[test]
+fn tenant_above_its_quota_may_shrink_a_node() {
+    let mut b = tenant("count=-1,bytes=-1=;byteHardLimit=9");
+    check(&mut b, set_to("/q", "123456789", -1), 0);
+    check(
+        &mut b,
+        set_to(
+            "/zookeeper/quota/q/zookeeper_limits",
+            "count=-1,bytes=-1=;byteHardLimit=1",
+            -1,
+        ),
+        0,
+    );
+    b.apply();
+    check(&mut b, set_to("/q", "12345", -1), 0);
+    check(&mut b, set_to("/q", "123456", -1), -125);
+}
