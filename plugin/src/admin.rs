@@ -80,9 +80,13 @@ fn read_status(reply: &Reply) -> Result<Report, String> {
     if reply.status != StatusCode::OK {
         return Err(format!("its admin port answered {}", reply.status));
     }
-    reply
+    let report: Report = reply
         .json()
-        .map_err(|error| format!("its answer is not valid: {error}"))
+        .map_err(|error| format!("its answer is not valid: {error}"))?;
+    Ok(Report {
+        serving: report.is_known_to_serve(),
+        ..report
+    })
 }
 
 /// Asks the leader in `pod` to transfer the leadership, and returns the id of the new leader.

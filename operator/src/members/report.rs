@@ -100,6 +100,7 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
     type Error = Error;
 
     fn try_from(page: StatusPage<u8>) -> Result<Self, Error> {
+        let serving = page.is_known_to_serve();
         let config = page.config;
         let has_no_list = config.voters.is_empty();
         let failures = page.peer_failures.unwrap_or_default();
@@ -109,7 +110,7 @@ impl TryFrom<StatusPage<u8>> for MemberReport {
         Ok(Self {
             server_id: page.server_id,
             instance_id: page.instance_id,
-            serving: page.serving && !matches!(page.role, Role::ReadOnly | Role::Other(_)),
+            serving,
             role: page.role,
             leader: page.leader,
             epoch: page.epoch,
@@ -281,7 +282,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn unknown_role_history_or_version_is_rejected_with_its_value() {
+    fn malformed_config_version_is_rejected_with_its_value() {
         let refused = read(|page| page.config.version = "odd".into());
         assert!(refused.unwrap_err().to_string().contains("odd"));
     }
@@ -297,6 +298,12 @@ pub(super) mod tests {
             (report.epoch, report.member_role()),
             (3, MemberRole::Unknown)
         );
+    }
+
+    #[test]
+    fn server_with_a_known_role_and_an_unknown_history_does_not_count_as_serving() {
+        let report = read(|page| (page.history, page.serving) = ("odd".into(), true));
+        assert!(!report.unwrap().serving);
     }
 
     #[test]

@@ -98,6 +98,14 @@ impl<Id> StatusPage<Id> {
     pub fn is_serving_leader(&self) -> bool {
         self.serving && self.role.leads()
     }
+
+    /// Whether the server is serving writes, in a role and with a history that this version can judge.
+    #[must_use]
+    pub fn is_known_to_serve(&self) -> bool {
+        self.serving
+            && !matches!(self.role, Role::ReadOnly | Role::Other(_))
+            && !matches!(self.history, History::Other(_))
+    }
 }
 
 /// Serde adapter for a flattened instance id. It writes both `instanceId` and the former name `life`, which older
