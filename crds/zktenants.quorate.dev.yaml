@@ -100,7 +100,7 @@ spec:
                   type:
                     description: |-
                       `Digest` and `SASL` (DIGEST-MD5) use a generated password of the user `zktenant.NAMESPACE.NAME`. `Certificate`
-                      uses the subject of a client certificate.
+                      uses the subject of a client certificate. Cannot be changed.
                     enum:
                     - Digest
                     - SASL
@@ -206,6 +206,8 @@ spec:
                 ensemble and root cannot be changed, because the data stays where it is; set
                 them back, or create another ZkTenant
               rule: self.ensemble == oldSelf.ensemble && self.root == oldSelf.root
+            - message: "login cannot be removed or change its type, because the application would lose access to its nodes; set it back, or change their ACLs, and delete and create the ZkTenant with whenDeleted: Retain"
+              rule: "!has(oldSelf.login) || (has(self.login) && self.login.type == oldSelf.login.type)"
             - message: >-
                 readers have no effect without login, because the root is then open to
                 everyone; add a login, or remove them

@@ -8,7 +8,7 @@ use quorate_testkit::cluster::{self, Layout, kind};
 use quorate_testkit::progress::Progress;
 use quorate_testkit::shell;
 
-use super::ownership::{self, CRD, Inventory};
+use super::ownership::{self, CRD, Inventory, TENANT_CRD};
 use super::zke::Zke;
 use super::{
     Kubectl, OPERATOR_NAMESPACE, PreparedCluster, binary, install, prepare, repository_file,
@@ -115,6 +115,10 @@ fn uninstall(progress: &Progress, kubectl: &Kubectl, inventory: &Inventory) -> R
          to remove the operator, delete these ensembles and run this again",
         ensembles.join(", ")
     );
+    if inventory.owns_crd() {
+        // The operator must still run, because tenants have its finalizer.
+        kubectl.run(&["delete", "crd", TENANT_CRD, "--ignore-not-found"])?;
+    }
     install::remove(kubectl)?;
     if inventory.owns_crd() {
         kubectl.run(&["delete", "crd", CRD])?;

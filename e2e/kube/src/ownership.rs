@@ -17,6 +17,9 @@ const DISPOSABLE: &str = "quorate.dev/disposable";
 
 pub(super) const CRD: &str = "zkensembles.quorate.dev";
 
+/// Name of the CRD of tenants, which the chart installs together with that of ensembles.
+pub(super) const TENANT_CRD: &str = "zktenants.quorate.dev";
+
 /// The namespaces of a new kind cluster.
 const BUILT_IN: [&str; 5] = [
     "default",

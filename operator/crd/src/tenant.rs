@@ -50,6 +50,10 @@ use super::status::conditions_schema;
         "ensemble and root cannot be changed, because the data stays where it is; set them back, or create another \
          ZkTenant"
     ),
+    validation = Rule::new("!has(oldSelf.login) || (has(self.login) && self.login.type == oldSelf.login.type)").message(
+        "login cannot be removed or change its type, because the application would lose access to its nodes; set it \
+         back, or change their ACLs, and delete and create the ZkTenant with whenDeleted: Retain"
+    ),
     validation = Rule::new("has(self.login) || !has(self.readers) || size(self.readers) == 0").message(
         "readers have no effect without login, because the root is then open to everyone; add a login, or remove them"
     )
@@ -120,7 +124,7 @@ pub struct EnsembleRef {
 )]
 pub struct TenantLogin {
     /// `Digest` and `SASL` (DIGEST-MD5) use a generated password of the user `zktenant.NAMESPACE.NAME`. `Certificate`
-    /// uses the subject of a client certificate.
+    /// uses the subject of a client certificate. Cannot be changed.
     #[serde(rename = "type")]
     pub kind: LoginType,
 

@@ -10,6 +10,7 @@
 mod changes;
 mod claim;
 mod provision;
+mod quota;
 mod records;
 mod release;
 #[cfg(any(test, feature = "testing"))]
@@ -263,8 +264,15 @@ fn measure(tree: &impl Tree, auth: &AuthSupport, request: &TenantRequest) -> Ten
     usage
 }
 
-/// Whether `acl` grants `world:anyone` any of the permissions `wanted`.
+/// Whether `acl` grants `world:anyone`, or all IP addresses, any of the permissions `wanted`.
 fn grants_everyone(acl: &[Acl], wanted: i32) -> bool {
-    let is_world = |entry: &&Acl| entry.id.scheme.as_deref() == Some("world");
+    let is_world = |entry: &&Acl| match entry.id.scheme.as_deref() {
+        Some("ip") => entry
+            .id
+            .id
+            .as_deref()
+            .is_some_and(|range| range.ends_with("/0")),
+        scheme => scheme == Some("world"),
+    };
     acl.is_empty() || (acl.iter().filter(is_world)).any(|entry| entry.perms & wanted != 0)
 }

@@ -6,6 +6,7 @@ harness=$1
 cd "$(dirname "$0")/../../.."
 cluster=demo-test
 crd=zkensembles.quorate.dev
+tenant_crd=zktenants.quorate.dev
 scratch=$(mktemp -d)
 unset KUBECONFIG
 trap '"$harness" cluster --name $cluster down && rm -r "$scratch"' EXIT
@@ -58,7 +59,7 @@ KUBECONFIG=$cache/clusters/demo-own.kind demo down
 
 echo "== The operator of the demo stays while an ensemble of the user needs it"
 helm uninstall quorate --namespace quorate-system --wait
-kubectl delete crd/$crd namespace/quorate-demo namespace/quorate-system
+kubectl delete crd/$crd crd/$tenant_crd namespace/quorate-demo namespace/quorate-system
 demo up
 kubectl apply --filename examples/ensemble.yaml
 refused default/demo demo down
@@ -73,4 +74,5 @@ kubectl delete zke/demo
 echo "== Then nothing of the demo stays"
 demo down
 refused NotFound kubectl get crd $crd
+refused NotFound kubectl get crd $tenant_crd
 refused NotFound kubectl get namespace quorate-system

@@ -10,9 +10,8 @@ use serde_json::json;
 pub(super) use self::applications::solr_and_kafka_share_an_ensemble;
 use self::tenant::{Tenant, ensure_refused};
 use super::{CheckContext, READY_LIMIT, manifest};
+use crate::ownership::TENANT_CRD;
 use crate::{OPERATOR_NAMESPACE, connect};
-
-const CRD: &str = "zktenants.quorate.dev";
 
 pub(super) fn life_cycle(bench: &CheckContext<'_>) -> Result<String> {
     bench.in_namespace("landlord", |owner| {
@@ -84,9 +83,9 @@ fn rotate(app: &Tenant<'_>) -> Result<()> {
 
 pub(super) fn crd_is_installed_late(bench: &CheckContext<'_>) -> Result<String> {
     let kubectl = bench.zke.kubectl;
-    let mut crd = kubectl.get("default", &["crd", CRD])?;
+    let mut crd = kubectl.get("default", &["crd", TENANT_CRD])?;
     super::validation::set(&mut crd, "/metadata/resourceVersion", json!(""))?;
-    kubectl.run(&["delete", "crd", CRD])?;
+    kubectl.run(&["delete", "crd", TENANT_CRD])?;
     let without = kubectl
         .delete_pods(OPERATOR_NAMESPACE, &["--all"])
         .and_then(|()| {
@@ -98,7 +97,7 @@ pub(super) fn crd_is_installed_late(bench: &CheckContext<'_>) -> Result<String> 
         });
     kubectl.with_file(&["create"], &crd)?;
     without?;
-    kubectl.run(&["wait", "--for=condition=Established", "crd", CRD])?;
+    kubectl.run(&["wait", "--for=condition=Established", "crd", TENANT_CRD])?;
     let late = Tenant {
         owner: bench,
         namespace: bench.zke.namespace,
@@ -106,7 +105,7 @@ pub(super) fn crd_is_installed_late(bench: &CheckContext<'_>) -> Result<String> 
     };
     late.apply(json!({"root": "/late", "whenDeleted": "Delete"}))?;
     late.wait("Isolated", "NoLogin")?;
-    bench.zke.run(&["delete", CRD, "late"])?;
+    bench.zke.run(&["delete", TENANT_CRD, "late"])?;
     Ok(
         "the ensemble was reconciled without the CRD, and a tenant after its installation"
             .to_owned(),

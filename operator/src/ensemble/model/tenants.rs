@@ -87,11 +87,13 @@ impl Tenants {
     /// Checks the effect of a request that has changed the tree.
     fn check_change(&mut self, request: &TenantRequest, claim: &Claim) -> Result<(), String> {
         let (tenant, root) = claim;
-        for (path, (_, is_ephemeral)) in self
+        for (path, (owner, is_ephemeral)) in self
             .data
             .extract_if(.., |path, _| self.tree.znode(path).is_none())
         {
-            if is_ephemeral || !is_within(&path, root) || !self.doomed.contains(claim) {
+            let is_foreign = owner != *tenant && !self.adopted.contains(claim);
+            if is_ephemeral || is_foreign || !is_within(&path, root) || !self.doomed.contains(claim)
+            {
                 return Err(format!("the request of {tenant} deletes {path}"));
             }
         }

@@ -50,7 +50,7 @@ impl Solr {
             .change(TENANTS, "solr", |object| merge(&mut object["spec"], &spec));
         self.world
             .with(|cluster, zab| zab.tenants.note_consent(cluster));
-        for _ in 0..2 {
+        for _ in 0..5 {
             reconcile(&self.operator, NAMESPACE, "solr").await.unwrap();
         }
         self.world

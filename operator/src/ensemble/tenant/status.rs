@@ -82,7 +82,7 @@ fn readiness<'a>(tenant: &ZkTenant, outcome: &'a Outcome) -> Verdict<'a> {
     };
     if tenant.metadata.deletion_timestamp.is_some() {
         message += &format!(
-            ". The deletion waits. To skip it and leave the data, the login and the quota in the ensemble, run kubectl \
+            ". The deletion waits. To skip it and leave the ensemble as it is now, run kubectl \
              patch zktenant {} -n {} --type merge -p '{{\"metadata\":{{\"finalizers\":null}}}}'",
             tenant.name_any(),
             tenant.namespace().unwrap_or_default()

@@ -76,6 +76,13 @@ impl Changes {
         tree.znode(path).is_some() && !self.deleted.contains(path)
     }
 
+    /// Whether these changes create the znode atomically.
+    pub(super) fn creates(&self, path: &str) -> bool {
+        self.atomic
+            .iter()
+            .any(|op| matches!(op, MultiOp::Create { create, .. } if create.path == path))
+    }
+
     pub(super) fn create(&mut self, path: &str, data: &[u8], acl: Vec<Acl>) {
         self.atomic.push(creation(path, data, acl));
     }

@@ -3,6 +3,7 @@
 use zk_wire::tenant::root_record_path;
 
 use super::changes::{Changes, ancestors, read_only};
+use super::quota::{LIMITS, USAGE, quota_path};
 use super::records::RootRecord;
 use super::{Login, Provision, Refusal, TenantRequest, Tree};
 
@@ -17,15 +18,6 @@ const OUTDATED_MAX: usize = 50;
 
 /// The data of the parents that were created for roots.
 pub(super) const PARENT_DATA: &[u8] = b"parent of tenants";
-
-/// The names of the znodes that hold a quota's limits and usage.
-pub(super) const LIMITS: &str = "zookeeper_limits";
-pub(super) const USAGE: &str = "zookeeper_stats";
-
-/// Returns the parent of the quota znodes of `path`.
-pub(super) fn quota_path(path: &str) -> String {
-    format!("/zookeeper/quota{path}")
-}
 
 /// Checks the form of a tenant's root.
 ///
@@ -108,7 +100,21 @@ pub(super) fn claim(
         );
         return Err(Refusal::new("TooManyTenants", why));
     }
-    if let Some(path) = foreign_path(tree, request).filter(|_| !wanted.may_adopt) {
+    check_consent(request, wanted, foreign_path(tree, request))?;
+    for other in superseded.iter().chain(outdated.iter().take(OUTDATED_MAX)) {
+        changes.delete(root_record_path(other));
+    }
+    replace_quota(tree, root, changes)
+}
+
+/// Checks that the ensemble's owner consents if the root includes or lies below the `foreign` znode.
+pub(super) fn check_consent(
+    request: &TenantRequest,
+    wanted: &Provision,
+    foreign: Option<&str>,
+) -> Result<(), Refusal> {
+    let root = &request.root;
+    if let Some(path) = foreign.filter(|_| !wanted.may_adopt) {
         let why = format!(
             "{path} exists and does not belong to this tenant; choose another root, or have the ensemble's owner add \
              {{root: {root}, tenant: {}}} to spec.tenants.adopt",
@@ -116,23 +122,17 @@ pub(super) fn claim(
         );
         return Err(Refusal::new("PathExists", why));
     }
-    for other in superseded.iter().chain(outdated.iter().take(OUTDATED_MAX)) {
-        changes.delete(root_record_path(other));
-    }
-    replace_quota(tree, root, changes)
+    Ok(())
 }
 
 /// Returns the root or its nearest existing ancestor, unless that is the tenant's kept root or a parent of roots. A
 /// new child there could act as a lock or a server of the application that owns the ancestor.
 fn foreign_path<'a>(tree: &impl Tree, request: &'a TenantRequest) -> Option<&'a str> {
     let root = request.root.as_str();
-    if let Some((.., stat)) = tree.znode(root) {
+    if tree.znode(root).is_some() {
         let is_named =
             RootRecord::read(tree, root).is_some_and(|record| record.tenant == request.tenant);
-        // A root that is younger than the release was created by somebody else.
-        let record = tree.znode(&root_record_path(root));
-        let is_kept = is_named && record.is_some_and(|(.., record)| stat.czxid <= record.mzxid);
-        return (!is_kept).then_some(root);
+        return (!is_named || RootRecord::is_root_replaced(tree, root)).then_some(root);
     }
     let mut existing = ancestors(root)
         .rev()
@@ -155,7 +155,7 @@ fn replace_quota(tree: &impl Tree, root: &str, changes: &mut Changes) -> Result<
     let below = tree.subtree(&own).map(|(path, ..)| path);
     if let Some(path) = above.chain(below).find(|path| !expected.contains(path)) {
         let why = format!(
-            "{path} belongs to a quota above or below the root; remove that quota with delquota"
+            "{path:.300} belongs to a quota above or below the root; remove that quota with delquota"
         );
         return Err(Refusal::new("QuotaOverlaps", why));
     }

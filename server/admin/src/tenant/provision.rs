@@ -5,7 +5,8 @@ use zk_wire::tenant::ANY_HASH;
 use zk_wire::{Acl, Id};
 
 use super::changes::{Changes, ancestors, read_only};
-use super::claim::{self, LIMITS, PARENT_DATA, USAGE, quota_path};
+use super::claim::{self, PARENT_DATA};
+use super::quota::{FENCES, ensure_quota, has_limits};
 use super::records::{RootRecord, write_passwords};
 use super::{
     AuthSupport, Login, Provision, Refusal, TenantRequest, Tree, grants_everyone, user_name,
@@ -24,6 +25,14 @@ pub(super) fn changes(
     let record = RootRecord::read(tree, root).filter(is_own);
     if record.is_none() {
         claim::claim(tree, request, wanted, &mut changes)?;
+    } else if RootRecord::is_root_replaced(tree, root) {
+        claim::check_consent(request, wanted, Some(root))?;
+    } else if tree.znode(root).is_none()
+        && FENCES.iter().any(|fence| has_limits(tree, root, *fence))
+    {
+        // An abandoned deletion has left limits under which the root cannot be created.
+        ensure_quota(tree, root, [None, None], &mut changes);
+        return Ok(changes);
     }
     if tree
         .znode(root)
@@ -41,6 +50,10 @@ pub(super) fn changes(
     };
     let mut owners = write_passwords(tree, request, wanted.login.as_ref(), &mut changes);
     owners.extend(subject.clone().map(|subject| ("x509".to_owned(), subject)));
+    for parent in ancestors(root).filter(|path| tree.znode(path).is_none()) {
+        changes.create(parent, PARENT_DATA, read_only());
+    }
+    changes.ensure(tree, root, None, root_acl(auth, &owners, wanted));
     let tenant = request.tenant.clone();
     RootRecord {
         tenant,
@@ -48,11 +61,12 @@ pub(super) fn changes(
         subject,
     }
     .write(tree, root, &mut changes);
-    for parent in ancestors(root).filter(|path| tree.znode(path).is_none()) {
-        changes.create(parent, PARENT_DATA, read_only());
-    }
-    changes.ensure(tree, root, None, root_acl(auth, &owners, wanted));
-    ensure_quota(tree, root, wanted, &mut changes);
+    ensure_quota(
+        tree,
+        root,
+        [wanted.nodes_max, wanted.bytes_max],
+        &mut changes,
+    );
     if wanted.protects_tree {
         protect_tree(tree, &mut changes);
     }
@@ -109,31 +123,6 @@ fn root_acl(auth: &AuthSupport, owners: &[(String, String)], wanted: &Provision)
         }
     }
     acl
-}
-
-/// A tenant without limits gets a quota too. Its read-only znodes keep others from setting one.
-fn ensure_quota(tree: &impl Tree, root: &str, wanted: &Provision, changes: &mut Changes) {
-    for parent in ancestors(root).map(quota_path) {
-        if tree.znode(&parent).is_none() {
-            changes.create(&parent, b"", read_only());
-        }
-    }
-    let own = quota_path(root);
-    changes.ensure(tree, &own, None, read_only());
-    let [bytes, nodes] = [wanted.bytes_max, wanted.nodes_max]
-        .map(|limit| limit.map_or(-1, |limit| i64::try_from(limit).unwrap_or(i64::MAX)));
-    let limits = format!("count=-1,bytes=-1=;byteHardLimit={bytes};countHardLimit={nodes}");
-    changes.ensure(
-        tree,
-        &format!("{own}/{LIMITS}"),
-        Some(limits.as_bytes()),
-        read_only(),
-    );
-    let usage = format!("{own}/{USAGE}");
-    if !changes.keeps(tree, &usage) {
-        // This creation counts the subtree, which exceeds the work limit of a multi if an adopted root is large.
-        changes.create_separately(&usage, b"count=0,bytes=0", read_only());
-    }
 }
 
 fn protect_tree(tree: &impl Tree, changes: &mut Changes) {

@@ -43,9 +43,25 @@ impl RootRecord {
         self.sites.is_empty()
     }
 
+    /// Whether somebody else has created the root. Invariant: a root that is the tenant's is not younger than the last
+    /// write of its record.
+    pub(super) fn is_root_replaced(tree: &impl Tree, root: &str) -> bool {
+        let both = tree.znode(root).zip(tree.znode(&root_record_path(root)));
+        both.is_some_and(|((.., root), (.., record))| root.czxid > record.mzxid)
+    }
+
+    /// Writes the record if it differs, or if the root is being created or adopted. This makes the root the tenant's.
     pub(super) fn write(&self, tree: &impl Tree, root: &str, changes: &mut Changes) {
-        let data = serde_json::to_vec(self).expect("a record has a JSON form");
-        changes.ensure(tree, &root_record_path(root), Some(&data), read_only());
+        let (data, path) = (
+            serde_json::to_vec(self).expect("a record has a JSON form"),
+            root_record_path(root),
+        );
+        if changes.keeps(tree, &path)
+            && (changes.creates(root) || Self::is_root_replaced(tree, root))
+        {
+            changes.delete(path.clone());
+        }
+        changes.ensure(tree, &path, Some(&data), read_only());
     }
 }
 

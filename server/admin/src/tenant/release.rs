@@ -3,7 +3,7 @@
 use zk_wire::tenant::root_record_path;
 
 use super::changes::Changes;
-use super::claim::quota_path;
+use super::quota::{FENCES, ensure_quota, has_limits, quota_path};
 use super::records::{RootRecord, write_passwords};
 use super::{Refusal, TenantRequest, Tree};
 
@@ -22,16 +22,28 @@ pub(super) fn changes(
         return Ok(changes);
     };
     record.sites.retain(|site| request.is_foreign(site));
-    if !record.is_released() {
+    let is_replaced = RootRecord::is_root_replaced(tree, root);
+    if !is_replaced && !record.is_released() {
         record.write(tree, root, &mut changes);
-    } else if deletes_data && tree.znode(root).is_some() {
+    } else if !is_replaced && deletes_data && tree.znode(root).is_some() {
         // The record stays until the data is gone, so that no other tenant gets the root meanwhile.
-        changes.bulk_deletions = next_deletions(tree, root)?;
+        let (deletions, [first, second]) = (next_deletions(tree, root)?, FENCES);
+        if has_limits(tree, root, second) {
+            // No node can appear any more, so the subtree stays free of ephemeral nodes.
+            changes.bulk_deletions = deletions;
+        } else {
+            let next = if has_limits(tree, root, first) {
+                second
+            } else {
+                first
+            };
+            ensure_quota(tree, root, next, &mut changes);
+        }
     } else {
         tree.subtree(&quota_path(root))
             .for_each(|(path, ..)| changes.delete(path));
         record.subject = None;
-        match deletes_data {
+        match deletes_data || is_replaced {
             true => changes.delete(root_record_path(root)),
             false => record.write(tree, root, &mut changes),
         }
@@ -46,7 +58,8 @@ fn next_deletions(tree: &impl Tree, root: &str) -> Result<Vec<String>, Refusal> 
     for (path, _, stat) in tree.subtree(root) {
         if stat.ephemeral_owner != 0 {
             let why = format!(
-                "the session {:#x} owns the ephemeral node {path}; stop its application, or set whenDeleted to Retain",
+                "the session {:#x} owns the ephemeral node {path:.300}. The data is deleted as soon as no such node is \
+                 left; to keep it, set whenDeleted to Retain",
                 stat.ephemeral_owner
             );
             return Err(Refusal::new("ClientsConnected", why));

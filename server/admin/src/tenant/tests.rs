@@ -315,3 +315,61 @@ fn usage_counts_open_nodes_and_reports_an_open_tree_until_it_is_protected() {
         );
     }
 }
+
+#[test]
+fn root_that_somebody_else_has_replaced_is_neither_taken_nor_deleted_without_consent() {
+    let mut tree = MemoryTree::default();
+    send(&mut tree, "a/a", "/a", plain());
+    tree.delete("/a").unwrap();
+    assert_eq!(reason(&mut tree, "a/a", "/a", plain()), "ok");
+    assert_eq!(reason(&mut tree, "a/a", "/a", plain()), "ok");
+    tree.delete("/a").unwrap();
+    tree.create("/a", b"theirs", open(), 0).unwrap();
+    assert_eq!(reason(&mut tree, "a/a", "/a", plain()), "PathExists");
+    for ending in [TenantAction::Delete, TenantAction::Release] {
+        let mut tree = tree.clone();
+        assert_eq!(send(&mut tree, "a/a", "/a", ending), TenantReply::Released);
+        assert!(tree.znode("/a").is_some());
+        assert_eq!(reason(&mut tree, "a/a", "/a", plain()), "PathExists");
+    }
+    assert_eq!(reason(&mut tree, "a/a", "/a", adopting()), "ok");
+    assert_eq!(reason(&mut tree, "a/a", "/a", plain()), "ok");
+}
+
+#[test]
+fn lock_that_was_admitted_before_the_fence_stops_a_deletion_before_any_data_is_lost() {
+    for requests in 1..=quota::FENCES.len() {
+        let mut tree = MemoryTree::default();
+        send(&mut tree, "a/a", "/a", plain());
+        tree.create("/a/data", b"", open(), 0).unwrap();
+        for _ in 0..requests {
+            tree.serve(
+                &request(&tree, "a/a", "/a", TenantAction::Delete),
+                usize::MAX,
+            );
+        }
+        tree.create("/a/lock", b"", open(), 7).unwrap();
+        assert_eq!(
+            reason(&mut tree, "a/a", "/a", TenantAction::Delete),
+            "ClientsConnected"
+        );
+        assert!(tree.znode("/a/data").is_some());
+    }
+}
+
+#[test]
+fn acl_for_all_ip_addresses_counts_as_open() {
+    let is_open = |range| {
+        grants_everyone(
+            &[Acl {
+                perms: perms::ALL,
+                id: Id::new("ip", range),
+            }],
+            perms::WRITE,
+        )
+    };
+    assert_eq!(
+        ["0.0.0.0/0", "::/0", "10.0.0.0/8"].map(is_open),
+        [true, true, false]
+    );
+}

@@ -20,7 +20,8 @@ use crate::process::{Server, wait_for};
 const LIMIT: Duration = Duration::from_secs(20);
 
 /// The operator's digest also enables the scheme `sasl`.
-const SETTINGS: &str = "quorate.operatorDigest=op:AAAAAAAAAAAAAAAAAAAAAAAAAAA=\n";
+const SETTINGS: &str =
+    "quorate.operatorDigest=op:AAAAAAAAAAAAAAAAAAAAAAAAAAA=\nquorate.admin.trustLoopback=true\n";
 
 fn password_login(name: &str, scheme: &str, password: &str, accepts_previous: bool) -> Provision {
     let user = user_name(&format!("shop/{name}"));
@@ -42,32 +43,36 @@ fn password_login(name: &str, scheme: &str, password: &str, accepts_previous: bo
     }
 }
 
-/// Repeats the request of the tenant `shop/NAME` with the root `/NAME`, as the operator does.
-fn apply(server: &Server, name: &str, action: &TenantAction) -> TenantReply {
+/// Sends one request of the tenant `shop/NAME` with the root `/NAME`.
+fn apply_once(server: &Server, name: &str, action: &TenantAction) -> TenantReply {
     let admin = server.admin.parse().unwrap();
-    wait_for("the tenant", || {
-        let page = plain_http::send(admin, &format!("GET {TENANTS_PATH}"), LIMIT)
+    let page = plain_http::send(admin, &format!("GET {TENANTS_PATH}"), LIMIT)
+        .unwrap()
+        .ok()
+        .unwrap();
+    let request = TenantRequest {
+        from_version: serde_json::from_str::<RegistryVersion>(&page)
             .unwrap()
-            .ok()
-            .unwrap();
-        let request = TenantRequest {
-            from_version: serde_json::from_str::<RegistryVersion>(&page)
-                .unwrap()
-                .version,
-            tenant: format!("shop/{name}"),
-            root: format!("/{name}"),
-            site: String::new(),
-            removed_sites: Vec::new(),
-            action: action.clone(),
-        };
-        let body = (
-            "application/json",
-            &*serde_json::to_string(&request).unwrap(),
-        );
-        let reply =
-            plain_http::send_content(admin, &format!("POST {TENANTS_PATH}"), body, LIMIT).unwrap();
-        Some(serde_json::from_str(&reply.ok().unwrap()).unwrap())
-            .filter(|reply| *reply != TenantReply::Repeat)
+            .version,
+        tenant: format!("shop/{name}"),
+        root: format!("/{name}"),
+        site: String::new(),
+        removed_sites: Vec::new(),
+        action: action.clone(),
+    };
+    let body = (
+        "application/json",
+        &*serde_json::to_string(&request).unwrap(),
+    );
+    let reply =
+        plain_http::send_content(admin, &format!("POST {TENANTS_PATH}"), body, LIMIT).unwrap();
+    serde_json::from_str(&reply.ok().unwrap()).unwrap()
+}
+
+/// Repeats the request, as the operator does.
+fn apply(server: &Server, name: &str, action: &TenantAction) -> TenantReply {
+    wait_for("the tenant", || {
+        Some(apply_once(server, name, action)).filter(|reply| *reply != TenantReply::Repeat)
     })
 }
 
@@ -209,4 +214,29 @@ fn tenant_data_is_deleted_only_after_its_last_ephemeral_node_is_gone() {
         TenantReply::Released
     );
     assert_eq!(anonymous(&server).children("/").unwrap(), ["zookeeper"]);
+}
+
+#[test]
+fn no_lock_can_be_taken_once_a_deletion_has_begun_and_a_new_tenant_lifts_that_fence() {
+    let (server, _dir) = server(SETTINGS);
+    provision(&server, "a", Provision::default());
+    let mut client = anonymous(&server);
+    for _ in 0..3 {
+        assert_eq!(
+            apply_once(&server, "a", &TenantAction::Delete),
+            TenantReply::Repeat
+        );
+        let path = if client.get("/a", false).is_ok() {
+            "/a/lock"
+        } else {
+            "/a"
+        };
+        assert_eq!(
+            code(client.create(path, b"", flags::EPHEMERAL)),
+            Some(QUOTA_EXCEEDED)
+        );
+    }
+    assert!(client.get("/a", false).is_err());
+    provision(&server, "a", Provision::default());
+    client.create("/a/lock", b"", flags::EPHEMERAL).unwrap();
 }

@@ -68,16 +68,21 @@ fn tenant_with_a_reserved_root_or_an_ineffective_field_is_rejected_with_a_remedy
 }
 
 #[test]
-fn tenant_cannot_change_its_root_or_ensemble_or_return_to_an_old_password() {
+fn tenant_cannot_change_its_root_ensemble_or_login_type_or_return_to_an_old_password() {
     let old = changed(&json!({"login": {"type": "Digest", "passwordGeneration": 2}}));
     for (change, expected) in [
         (
-            json!({"login": {"type": "SASL", "passwordGeneration": 3}}),
+            json!({"login": {"type": "Digest", "passwordGeneration": 3}}),
             None,
         ),
         (
             json!({"login": {"type": "Digest", "passwordGeneration": 1}}),
             Some("cannot be lowered"),
+        ),
+        (json!({"login": null}), Some("login cannot be removed")),
+        (
+            json!({"login": {"type": "SASL", "passwordGeneration": 2}}),
+            Some("or change its type"),
         ),
         (json!({"root": "/other"}), Some("cannot be changed")),
         (

@@ -43,6 +43,7 @@ const ACTIONS: &[Action] = &[
     edit_secret,
     remove_finalizer,
     write_legacy_data,
+    replace_root,
     close_sessions,
 ];
 
@@ -113,6 +114,16 @@ fn write_legacy_data(walk: &mut Walk) {
         .zab()
         .tenants
         .write("another application", "/legacy", false);
+}
+
+fn replace_root(walk: &mut Walk) {
+    let holders = walk.world.zab().tenants.holders.clone();
+    if let Some((_, root)) = walk.pick(holders) {
+        let tenants = &mut walk.world.zab().tenants;
+        if tenants.tree.delete(&root).is_some() {
+            tenants.write("another application", &root, false);
+        }
+    }
 }
 
 fn close_sessions(walk: &mut Walk) {
@@ -297,7 +308,7 @@ impl Walk {
         close_sessions(self);
         self.world.zab().tenants.interrupted_percent = 0;
         create_tenant(self, (NAMESPACE, "last"), "/last");
-        for _ in 0..4 {
+        for _ in 0..6 {
             self.round();
             let all = self.world.cluster().store.list(TENANTS);
             all.iter()
