@@ -3,6 +3,7 @@
 //! | subject | modules |
 //! |---|---|
 //! | local servers, and clients for them | [`peers`], [`client_program`], [`load`], [`plain_http`] |
+//! | Kafka and Solr | [`applications`] |
 //! | fault injection | [`disk`], [`network`], [`delay`], [`random`] |
 //! | certificates | [`pki`], [`tls_files`] |
 //! | a Kubernetes cluster on one Linux machine | [`cluster`], [`image`] |
@@ -11,6 +12,7 @@
 //!
 //! The crate contains no tests of the product, and depends on neither a Kubernetes client nor a browser driver.
 
+pub mod applications;
 pub mod cache;
 pub mod client_program;
 pub mod cluster;

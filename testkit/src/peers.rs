@@ -4,7 +4,6 @@
 pub mod admin;
 pub mod apache;
 pub mod apache_crashes;
-pub mod applications;
 pub mod clickhouse;
 pub mod client;
 pub mod ensemble;

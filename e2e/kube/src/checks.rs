@@ -65,8 +65,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Result;
+use quorate_testkit::applications;
 use quorate_testkit::cluster::{self, Layout};
-use quorate_testkit::peers::{apache, applications, programs};
+use quorate_testkit::peers::{apache, programs};
 use quorate_testkit::progress::Progress;
 use quorate_testkit::tools::{conda, debian};
 use serde_json::{Value, json};

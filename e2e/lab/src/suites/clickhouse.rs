@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_testkit::peers::applications::{sources, wait_ready};
+use quorate_testkit::applications::{sources, wait_ready};
 use quorate_testkit::peers::{Kind, Process, ports};
 use quorate_testkit::plain_http;
 use quorate_testkit::progress::Progress;

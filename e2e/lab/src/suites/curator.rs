@@ -12,8 +12,8 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
+use quorate_testkit::applications::{jars, sources};
 use quorate_testkit::peers::apache;
-use quorate_testkit::peers::applications::{jars, sources};
 use quorate_testkit::progress::Progress;
 use quorate_testkit::shell;
 

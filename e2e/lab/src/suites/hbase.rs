@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_testkit::peers::applications::{jars, sources, wait_ready};
+use quorate_testkit::applications::{jars, sources, wait_ready};
 use quorate_testkit::peers::{Kind, Process, ports};
 use quorate_testkit::plain_http;
 use quorate_testkit::progress::Progress;

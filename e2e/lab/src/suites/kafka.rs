@@ -4,8 +4,8 @@
 use std::path::PathBuf;
 
 use anyhow::Result;
+use quorate_testkit::applications::kafka::Broker;
 use quorate_testkit::peers::Kind;
-use quorate_testkit::peers::applications::kafka::Broker;
 use quorate_testkit::progress::Progress;
 
 use super::checks::{self, Check, Program};

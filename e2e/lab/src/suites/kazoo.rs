@@ -14,8 +14,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use quorate_testkit::applications::sources;
 use quorate_testkit::cache;
-use quorate_testkit::peers::applications::sources;
 use quorate_testkit::peers::{apache, ports};
 use quorate_testkit::progress::Progress;
 use quorate_testkit::shell;

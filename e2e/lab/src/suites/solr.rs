@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_testkit::peers::applications::jars;
-use quorate_testkit::peers::applications::solr::Node;
+use quorate_testkit::applications::jars;
+use quorate_testkit::applications::solr::Node;
 use quorate_testkit::peers::{Kind, wait_for};
 use quorate_testkit::progress::Progress;
 use serde_json::{Value, json};

@@ -5,9 +5,9 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use quorate_testkit::applications::kafka::Broker;
+use quorate_testkit::applications::{jars, solr};
 use quorate_testkit::peers::Client;
-use quorate_testkit::peers::applications::kafka::Broker;
-use quorate_testkit::peers::applications::{jars, solr};
 use quorate_testkit::peers::client::{NO_AUTH, NO_NODE, QUOTA_EXCEEDED};
 use serde_json::{Value, json};
 

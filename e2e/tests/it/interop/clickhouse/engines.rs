@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use quorate_testkit::peers::applications::kafka::Broker;
+use quorate_testkit::applications::kafka::Broker;
 use quorate_testkit::peers::clickhouse::ClickHouse;
 use quorate_testkit::peers::{Ensemble, Process, ports, wait_for};
 use quorate_testkit::progress::Progress;
