@@ -10,8 +10,9 @@ import threading
 import time
 from collections.abc import Callable
 
-from kazoo.client import KazooClient, KazooState
+from kazoo.client import KazooClient
 from kazoo.exceptions import ConnectionLoss
+from kazoo.protocol.states import KazooState
 
 ROUND_S = 2.0
 stop = threading.Event()

@@ -141,9 +141,13 @@ fn s3_queue_of_35_000_files_is_dropped_with_extensions_off_and_on() -> Result<()
 #[test]
 fn tables_work_below_acl_restricted_ancestors_with_extensions_off_and_on() -> Result<()> {
     off_and_on(3, |ensemble| {
-        let mut admin = connect(ensemble)?;
-        let (scheme, auth) = (Some("digest".to_owned()), Some(LOGIN.into()));
-        admin.call(&Request::Auth { scheme, auth })?;
+        let log_in = || -> Result<_> {
+            let mut admin = connect(ensemble)?;
+            let (scheme, auth) = (Some("digest".to_owned()), Some(LOGIN.into()));
+            admin.call(&Request::Auth { scheme, auth })?;
+            Ok(admin)
+        };
+        let mut admin = log_in()?;
         for path in [
             "/clickhouse",
             "/teams",
@@ -167,8 +171,9 @@ fn tables_work_below_acl_restricted_ancestors_with_extensions_off_and_on() -> Re
             "CREATE TABLE t (k UInt64) ENGINE = ReplicatedMergeTree('{table}', 'a') ORDER BY k"
         ))?;
 
+        // The first client sends no pings, so its session may have expired while ClickHouse started.
+        let mut admin = log_in()?;
         // Deleting a node needs no permission on the node itself.
-        admin.sync()?;
         let note = admin.create(&format!("{table}/note"), b"", PERSISTENT)?;
         restrict(&mut admin, &note, perms::READ)?;
         clickhouse.run(&["DROP TABLE t SYNC", "DROP TABLE m SYNC"])?;
