@@ -87,7 +87,10 @@ pub(super) fn crd_is_installed_late(bench: &CheckContext<'_>) -> Result<String> 
     super::validation::set(&mut crd, "/metadata/resourceVersion", json!(""))?;
     kubectl.run(&["delete", "crd", TENANT_CRD])?;
     let without = kubectl
-        .delete_pods(OPERATOR_NAMESPACE, &["--all"])
+        .delete_pods(
+            OPERATOR_NAMESPACE,
+            &["--selector=app.kubernetes.io/name=quorate-operator"],
+        )
         .and_then(|()| {
             // A new generation that becomes ready proves that the new operator reconciles.
             [json!({}), json!(null)].iter().try_for_each(|rebalance| {
