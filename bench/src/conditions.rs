@@ -7,6 +7,7 @@ pub mod network;
 pub mod probe;
 pub mod relay;
 pub mod tls;
+pub mod volume;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,6 +16,8 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use clap::Args;
 use rustls::ClientConfig;
+
+use self::volume::VolumeLimits;
 
 /// Upper limit of `--delay` and `--flush`. Longer waits would run into the servers' timeouts.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -31,6 +34,9 @@ pub struct Conditions {
     /// Put the transaction logs on a simulated disk whose flush takes this many ms. Needs FUSE.
     #[arg(long, value_name = "MS", value_parser = parse_millis)]
     pub flush: Option<Duration>,
+    /// Put the transaction logs on one ext4 volume with these limits, such as 25/3000. Needs root and FUSE.
+    #[arg(long, value_name = "MBPS/IOPS", conflicts_with = "flush")]
+    pub volume: Option<VolumeLimits>,
 }
 
 impl Conditions {
@@ -40,7 +46,10 @@ impl Conditions {
         let tls = self.tls.then(|| "TLS".to_owned());
         let delay = self.delay.map(|time| format!("{} ms apart", millis(time)));
         let flush = self.flush.map(|time| format!("{} ms flush", millis(time)));
-        let parts: Vec<String> = [tls, delay, flush].into_iter().flatten().collect();
+        let volume = self
+            .volume
+            .map(|limits| format!("{} MB/s and {} IOPS", limits.megabytes, limits.operations));
+        let parts: Vec<String> = [tls, delay, flush, volume].into_iter().flatten().collect();
         parts.join(", ")
     }
 }

@@ -35,6 +35,8 @@ figures! {
     Started = "seconds_until_served", "start s", 2;
     /// Seconds from the loss of a server until all of its sessions are reconnected.
     Recovered = "seconds_until_recovered", "recovered s", 2;
+    /// Seconds that an operation takes.
+    Duration = "seconds", "s", 1;
     /// Replies per second.
     Rate = "requests_per_second", "/s", 0;
     /// The lowest create rate of any step while the tree grows, in requests per second.
@@ -67,6 +69,12 @@ figures! {
     Stalled = "stalled", "stalled", 0;
     /// TCP payload between all servers per request, in bytes.
     PeerBytes = "peer_bytes_per_request", "peer bytes/request", 0;
+    /// Bytes written to the device of the logs per request, including the file system's own.
+    DeviceBytes = "device_bytes_per_request", "device bytes/request", 0;
+    /// Write operations of the device of the logs per request.
+    DeviceOperations = "device_writes_per_request", "device writes/request", 2;
+    /// Context switches of all servers' threads per request.
+    ContextSwitches = "context_switches_per_request", "switches/request", 1;
     /// CPU time of all servers per request, in microseconds.
     ServerTime = "server_us_per_request", "server us/request", 1;
     /// Time that Quorate's servers spent in serial request processing, under their core lock, as a percentage of their

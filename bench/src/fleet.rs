@@ -7,13 +7,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use quorate_testkit::peers::{Ensemble, Kind, Server, Settings, four_letter};
+use quorate_testkit::peers::{Ensemble, Server, Settings, four_letter};
 use tempfile::TempDir;
 
 use self::lease::{FleetLease, FleetSlot};
 use super::conditions::disk::SlowDisk;
 use super::conditions::network::Network;
+use super::conditions::volume::Volume;
 use super::conditions::{Endpoint, tls};
+use super::kind::Kind;
 use super::options::Options;
 use super::space::{DiskBudget, DiskBudgetMonitor};
 use super::tree::TreeCache;
@@ -36,7 +38,7 @@ pub struct ScenarioContext<'a> {
     pub options: &'a Options,
     /// Cache of generated snapshots that prepopulate the servers.
     pub trees: &'a mut TreeCache,
-    /// The server implementation: Quorate or Apache.
+    /// The server implementation.
     pub kind: Kind,
     /// Number of servers in the ensemble.
     pub servers: usize,
@@ -71,14 +73,19 @@ enum Logs {
     Separate(TempDir),
     /// On the disk of `--flush`.
     Simulated(SlowDisk),
+    /// On the volume of `--volume`.
+    Throttled(Volume),
 }
 
 impl Logs {
     fn new(options: &Options, servers: usize) -> Result<Self> {
         let directory = options.log_directory.as_deref();
+        let backing = directory.unwrap_or(MEMORY_DIRECTORY.as_ref());
+        if let Some(limits) = options.conditions.volume {
+            return Ok(Self::Throttled(Volume::mount(backing, limits)?));
+        }
         Ok(match (options.conditions.flush, directory) {
             (Some(flush), _) => {
-                let backing = directory.unwrap_or(MEMORY_DIRECTORY.as_ref());
                 // One thread for the flush of each server and of the probe, and one for all other calls.
                 Self::Simulated(SlowDisk::mount(backing, flush, servers + 2)?)
             }
@@ -94,6 +101,7 @@ impl Logs {
             Self::WithData(directory) => directory,
             Self::Separate(directory) => directory.path(),
             Self::Simulated(disk) => disk.path(),
+            Self::Throttled(volume) => volume.path(),
         }
     }
 
@@ -112,6 +120,8 @@ pub struct Usage {
     /// Total time that the servers spent in serial request processing, under their core lock. `None` if any server does
     /// not report this metric.
     pub locked: Option<Duration>,
+    /// Total number of context switches of all servers.
+    pub switches: u64,
     /// Resident memory of each server, in bytes.
     pub resident: Vec<u64>,
     /// Highest peak resident memory of any server, in bytes.
@@ -170,7 +180,9 @@ impl Fleet {
             ..Settings::default()
         };
         let logs = Logs::new(options, turn.servers)?;
-        let mut ensemble = Ensemble::placed(&vec![turn.kind; turn.servers], &settings, |server| {
+        let (kind, binary) = turn.kind.program()?;
+        let mut ensemble = Ensemble::placed(&vec![kind; turn.servers], &settings, |server| {
+            server.binary.clone_from(&binary);
             server.data_log_directory = logs.of(server);
             // This replaces the options for tests, so the JVM has its default compilers and garbage collector.
             server.give_java_options(vec![format!("-Xmx{heap_mib}m")]);
@@ -247,10 +259,17 @@ impl Fleet {
     /// # Errors
     /// Fails if no server leads in time.
     pub fn leader_endpoint(&self) -> Result<Endpoint> {
-        let leader = self.ensemble.leader()?;
+        self.endpoint_of(self.ensemble.leader()?)
+    }
+
+    /// The endpoint of the server `id`.
+    ///
+    /// # Errors
+    /// Fails if there is no such server.
+    pub fn endpoint_of(&self, id: u8) -> Result<Endpoint> {
         let mut all = self.ensemble.servers.iter().zip(self.endpoints());
-        let found = all.find_map(|(server, endpoint)| (server.id == leader).then_some(endpoint));
-        found.with_context(|| format!("there is no server {leader}"))
+        let found = all.find_map(|(server, endpoint)| (server.id == id).then_some(endpoint));
+        found.with_context(|| format!("there is no server {id}"))
     }
 
     /// Samples the CPU and memory usage of the servers, except those that were killed on purpose.
@@ -261,6 +280,7 @@ impl Fleet {
         let mut usage = Usage {
             cpu_time: Duration::ZERO,
             locked: Some(Duration::ZERO),
+            switches: 0,
             resident: Vec::new(),
             peak: 0,
         };
@@ -273,6 +293,7 @@ impl Fleet {
                 .memory()
                 .with_context(|| format!("server {id} ended"))?;
             usage.cpu_time += usage::process_cpu_time(process.id())?;
+            usage.switches += usage::context_switches(process.id())?;
             usage.resident.push(memory.resident);
             usage.peak = usage.peak.max(memory.peak);
         }

@@ -7,12 +7,14 @@
 // Linux only, because the load generator uses epoll and timerfd.
 #![cfg(target_os = "linux")]
 
+pub mod baseline;
 pub mod conditions;
 pub mod connection;
 pub mod figure;
 pub mod fleet;
 pub mod generator;
 pub mod instructions;
+pub mod kind;
 pub mod measure;
 pub mod options;
 pub mod poller;
@@ -27,8 +29,8 @@ pub mod traffic;
 pub mod tree;
 pub mod usage;
 
-use anyhow::{Context, Result};
-use quorate_testkit::peers::Kind;
+use anyhow::{Context, Result, ensure};
+
 use quorate_testkit::progress::Progress;
 use rustix::process::{Resource, getrlimit, setrlimit};
 
@@ -37,6 +39,7 @@ pub use self::options::Options;
 use self::conditions::{Conditions, floor};
 use self::figure::Outcome;
 use self::fleet::ScenarioContext;
+use self::kind::Kind;
 use self::options::Scenario;
 use self::tree::TreeCache;
 
@@ -49,7 +52,7 @@ pub struct Run {
     pub servers: usize,
     /// The network and the disk.
     pub conditions: Conditions,
-    /// The server implementation: Quorate or Apache.
+    /// The server implementation.
     pub kind: Kind,
     /// Which repetition of the measurement this is (see `--rounds`), starting at 1.
     pub round: usize,
@@ -85,6 +88,10 @@ fn measure_all(progress: &Progress, options: &Options, runs: &mut Vec<Run>) -> R
         for &servers in &options.servers {
             for round in 1..=options.rounds {
                 for &kind in &options.kinds {
+                    ensure!(
+                        kind != Kind::Baseline || scenario.has_baseline(options.conditions),
+                        "the baseline runs only set, create, get, latency and start, without --tls"
+                    );
                     let mut turn = ScenarioContext {
                         options,
                         trees: &mut trees,

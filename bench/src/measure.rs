@@ -13,7 +13,7 @@ use super::figure::{Chart, Figure, Figures, Line, find, median};
 use super::fleet::{Fleet, Usage};
 use super::generator::{Generator, RunLimits, Schedule, Source};
 use super::record::{LatencyRecorder, Slice};
-use super::usage;
+use super::usage::{self, Device, DeviceWrites};
 
 /// A flush of the probe that takes longer than this many ms, beyond `--flush`, is a stall of the disk.
 pub const STALL_MS: f64 = 100.0;
@@ -39,6 +39,7 @@ pub struct Meter {
     machine: Duration,
     snapshots: usize,
     peer_bytes: u64,
+    device: Option<(Device, DeviceWrites)>,
     probe: FlushProbe,
 }
 
@@ -48,7 +49,10 @@ impl Meter {
     /// # Errors
     /// Fails if a server has exited.
     pub fn new(fleet: &mut Fleet) -> Result<Self> {
+        let device = Device::of(fleet.log_disk())?;
+        let device = device.map(|device| device.writes().map(|writes| (device, writes)));
         Ok(Self {
+            device: device.transpose()?,
             snapshots: fleet.snapshots()?,
             began: Instant::now(),
             servers: fleet.usage()?,
@@ -74,7 +78,9 @@ impl Meter {
         let processor = servers.cpu_time.saturating_sub(self.servers.cpu_time);
         let others = machine.saturating_sub(processor + benchmark);
         let cores = thread::available_parallelism()?.get() as f64;
-        let each = |time: Duration| time.as_secs_f64() * 1e6 / record.replies().max(1) as f64;
+        let replies = record.replies().max(1) as f64;
+        let each = |time: Duration| time.as_secs_f64() * 1e6 / replies;
+        let switches = servers.switches.saturating_sub(self.servers.switches);
         let largest = servers.resident.iter().max().copied().unwrap_or_default();
         let mut figures = vec![
             (Figure::Rate, record.rate()),
@@ -84,6 +90,7 @@ impl Meter {
             (Figure::Max, record.max()),
             (Figure::Pause, record.longest_pause()),
             (Figure::ServerTime, each(processor)),
+            (Figure::ContextSwitches, switches as f64 / replies),
             (Figure::Memory, mib(largest)),
             (Figure::PeakMemory, mib(servers.peak)),
             (Figure::Snapshots, snapshots as f64),
@@ -100,8 +107,13 @@ impl Meter {
         }
         if let Some(network) = fleet.network() {
             let bytes = network.bytes().saturating_sub(self.peer_bytes) as f64;
-            figures.push((Figure::PeerBytes, bytes / record.replies().max(1) as f64));
+            figures.push((Figure::PeerBytes, bytes / replies));
             figures.push((Figure::RoundTrip, network.round_trip_ms));
+        }
+        if let Some((device, before)) = &self.device {
+            let writes = device.writes()?.since(*before);
+            figures.push((Figure::DeviceBytes, writes.bytes as f64 / replies));
+            figures.push((Figure::DeviceOperations, writes.operations as f64 / replies));
         }
         let flushes = self.probe.durations_ms()?;
         if let Some(longest) = flushes.iter().copied().reduce(f64::max) {

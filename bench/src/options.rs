@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use clap::{Parser, ValueEnum};
 use quorate_testkit::cache;
-use quorate_testkit::peers::Kind;
 use serde::Serialize;
 
 use crate::conditions::Conditions;
+use crate::kind::Kind;
 
 /// The default warm-up lasts for the measurement's duration divided by this number.
 const WARM_UP_DIVISOR: u32 = 5;
@@ -21,7 +21,7 @@ pub const SECONDS: u64 = 5;
 pub const DATA_LEN: usize = 100;
 
 /// The options that each row of `--suite` and `--instructions` sets for itself.
-const SET_BY_ROWS: [&str; 9] = [
+const SET_BY_ROWS: [&str; 10] = [
     "scenarios",
     "servers",
     "clients",
@@ -31,6 +31,7 @@ const SET_BY_ROWS: [&str; 9] = [
     "tls",
     "delay",
     "flush",
+    "volume",
 ];
 
 /// Compares rates, latencies, CPU time and memory of Quorate and Apache ZooKeeper.
@@ -57,12 +58,13 @@ pub struct Options {
     /// Ensemble sizes.
     #[arg(long, value_delimiter = ',', default_value = "1,3")]
     pub servers: Vec<usize>,
-    /// Server implementations to measure.
+    /// Server implementations to measure. With --suite, the default includes the baseline.
     #[arg(
         long,
         value_enum,
         value_delimiter = ',',
-        default_value = "apache,quorate"
+        default_value = "apache,quorate",
+        default_values_if("suite", "true", ["apache", "quorate", "baseline"])
     )]
     pub kinds: Vec<Kind>,
     /// Number of runs per server implementation; the report shows the median. With --suite, the default is 3.
@@ -86,11 +88,11 @@ pub struct Options {
     /// Requests in flight per client [default: 1, flood: 50].
     #[arg(long, alias = "under-way")]
     pub in_flight: Option<usize>,
-    /// Fixed request rate per second, regardless of replies [default: closed loop, steady: 1000].
+    /// Fixed request rate per second, regardless of replies [default: closed loop, steady, scale: 1000].
     #[arg(long)]
     pub rate: Option<u64>,
     /// Tree sizes in nodes, comma-separated; latency and soak use only the smallest [default: 10000, steady, flood,
-    /// start, failover: 1000000, trickle: 50000].
+    /// start, failover: 1000000, scale: 10000000, trickle: 50000].
     #[arg(long, value_delimiter = ',')]
     pub nodes: Vec<u64>,
     /// Bytes of data in each node.
@@ -115,7 +117,7 @@ pub struct Options {
     /// [default: the data directories].
     #[arg(long)]
     pub log_directory: Option<PathBuf>,
-    /// In failover, run the new follower at the lowest CPU priority, as if it had its own machine and did not compete
+    /// In failover and scale, run the new follower at the lowest CPU priority, as if it had its own machine and did not compete
     /// with the leader.
     #[arg(long)]
     pub nice_follower: bool,
@@ -136,7 +138,12 @@ impl Options {
     /// # Errors
     /// Fails if a count is zero, or if a scenario that kills a server is combined with fewer than three servers.
     pub fn check(&self) -> Result<()> {
-        for scenario in [Scenario::Failover, Scenario::Reconnect] {
+        for scenario in [
+            Scenario::Failover,
+            Scenario::Reconnect,
+            Scenario::Pause,
+            Scenario::Scale,
+        ] {
             if self.scenarios.contains(&scenario) && self.servers.iter().any(|n| *n < 3) {
                 let name = scenario.name();
                 bail!("{name} needs at least three servers; add --servers 3");
@@ -267,9 +274,23 @@ pub enum Scenario {
     Locks,
     /// 10,000 sessions with 100 watches each lose their server and reconnect to the others.
     Reconnect,
+    /// The longest gap between two writes through a follower when the leader is stopped, killed or frozen.
+    Pause,
+    /// Snapshot, synchronization, backup, restore and rolling restart with 10 million nodes and 1 million watches.
+    Scale,
 }
 
 impl Scenario {
+    /// Whether the baseline server can run this scenario.
+    #[must_use]
+    pub fn has_baseline(self, conditions: Conditions) -> bool {
+        let is_plain = matches!(
+            self,
+            Self::Set | Self::Create | Self::Get | Self::Latency | Self::Start
+        );
+        is_plain && !conditions.tls
+    }
+
     /// The scenario's name on the command line.
     #[must_use]
     pub fn name(self) -> String {

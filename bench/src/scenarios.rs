@@ -9,9 +9,11 @@ pub mod inserts;
 pub mod large;
 pub mod latency;
 pub mod locks;
+pub mod pause;
 pub mod rates;
 pub mod reconnect;
 pub mod registry;
+pub mod scale;
 pub mod sessions;
 pub mod soak;
 pub mod start;
@@ -50,5 +52,7 @@ pub fn run(turn: &mut ScenarioContext<'_>, scenario: Scenario) -> Result<Vec<Out
         Scenario::Registry => registry::run(turn),
         Scenario::Locks => locks::run(turn),
         Scenario::Reconnect => reconnect::run(turn),
+        Scenario::Pause => pause::run(turn),
+        Scenario::Scale => scale::run(turn),
     }
 }

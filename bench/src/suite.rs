@@ -1,7 +1,7 @@
 //! The suite: a fixed list of measurements that make up the table of docs/benchmarks.md.
 //!
 //! Three JVMs on two cores need 15 seconds and more until their hot paths are compiled. To pay for that only once, the
-//! steps of a group run one after the other on the same servers. Apache and Quorate alternate from group to group.
+//! steps of a group run one after the other on the same servers. The implementations alternate from group to group.
 
 mod rows;
 mod table;
@@ -10,13 +10,13 @@ use std::iter;
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
-use quorate_testkit::peers::Kind;
 use quorate_testkit::progress::Progress;
 
 use self::rows::{GROUPS, Group, Row, Step};
 use crate::fleet::ScenarioContext;
 use crate::fleet::lease::FleetSlot;
-use crate::options::{Options, SECONDS, Scenario};
+use crate::kind::Kind;
+use crate::options::{DATA_LEN, Options, SECONDS, Scenario};
 use crate::tree::TreeCache;
 use crate::{Run, measure_one, report, scenarios, stop};
 
@@ -51,7 +51,8 @@ pub fn run(progress: &Progress, options: &Options) -> Result<()> {
     let mut failures = Vec::new();
     'rounds: for round in 1..=options.rounds {
         for group in &groups {
-            for &kind in &options.kinds {
+            let kinds = options.kinds.iter().copied();
+            for kind in kinds.filter(|kind| group.runs(*kind, round)) {
                 if let Err(error) = suite.measure_group(group, kind, round) {
                     progress.say(format!("FAILED: {error:#}"));
                     failures.push(format!("round {round}: {error:#}"));
@@ -84,6 +85,9 @@ impl Suite<'_> {
         }
         for step in group.selected_steps(self.options) {
             let (scenario, mut options) = step_options(self.options, group, step.arguments)?;
+            if kind == Kind::Baseline && !scenario.has_baseline(options.conditions) {
+                continue;
+            }
             if has_jit && options.warm_up.is_none() {
                 options.warm_up = match (group.jit_load, scenario) {
                     (None, _) => Some(seconds * JIT_FACTOR),
@@ -126,6 +130,12 @@ fn step_options(base: &Options, group: &Group, arguments: &str) -> Result<(Scena
         in_flight: own.in_flight,
         rate: own.rate,
         nodes: own.nodes,
+        data: if own.data == DATA_LEN {
+            base.data
+        } else {
+            own.data
+        },
+        space: base.space.max(own.space),
         writes_only: own.writes_only,
         coalesce: base.coalesce || own.coalesce,
         conditions: own.conditions,
@@ -160,7 +170,7 @@ mod tests {
     #[test]
     fn every_step_parses_and_every_label_is_unique() {
         let base = Options::parse_from(["bench", "--suite", "--seconds", "7"]);
-        assert_eq!(base.rounds, 3);
+        assert_eq!((base.rounds, base.kinds.len()), (3, 3));
         let mut labels = BTreeSet::new();
         for group in GROUPS {
             for step in group.steps {

@@ -1,10 +1,12 @@
-//! Reads CPU time and open file counts from the Linux kernel.
+//! Reads CPU time, context switches, open files and device statistics from the Linux kernel.
 
 use std::fs;
-use std::path::Path;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use rustix::fs::{major, minor};
 use rustix::time::{ClockId, clock_gettime};
 
 /// The time unit of `/proc/PID/stat` and `/proc/stat`: one `USER_HZ` tick, which is 10 ms on Linux.
@@ -23,16 +25,28 @@ pub fn process_cpu_time(id: u32) -> Result<Duration> {
     let total = parse_process_time(&text).with_context(|| format!("no times in {path}"))?;
     let mut threads = Duration::ZERO;
     for thread in fs::read_dir(format!("/proc/{id}/task"))? {
-        threads += exact_thread_time(&thread?.path()).unwrap_or_default();
+        threads += Duration::from_nanos(schedstat(&thread?.path(), 0).unwrap_or_default());
     }
     Ok(total.max(threads))
 }
 
-/// Reads a thread's CPU time from its directory in `/proc`. `None` if the thread has exited, or if the kernel keeps no
-/// scheduler statistics.
-fn exact_thread_time(directory: &Path) -> Option<Duration> {
+/// Reads one field of the scheduler's statistics from a thread's directory in `/proc`. `None` if the thread has exited, or
+/// if the kernel keeps no such statistics.
+fn schedstat(directory: &Path, field: usize) -> Option<u64> {
     let text = fs::read_to_string(directory.join("schedstat")).ok()?;
-    Some(Duration::from_nanos(text.split(' ').next()?.parse().ok()?))
+    text.split_whitespace().nth(field)?.parse().ok()
+}
+
+/// Returns the number of times that the running threads of a process were scheduled.
+///
+/// # Errors
+/// Fails if the process has exited.
+pub fn context_switches(id: u32) -> Result<u64> {
+    let mut switches = 0;
+    for thread in fs::read_dir(format!("/proc/{id}/task"))? {
+        switches += schedstat(&thread?.path(), 2).unwrap_or_default();
+    }
+    Ok(switches)
 }
 
 /// Parses `utime + stime` from `/proc/PID/stat`. Fields are counted from the last parenthesis, because the command name
@@ -83,9 +97,78 @@ fn parse_machine_time(stat: &str) -> Option<Duration> {
     Some(Duration::from_millis(ticks * 10))
 }
 
+/// A block device, identified by the file of its statistics.
+#[derive(Debug)]
+pub struct Device(PathBuf);
+
+/// The writes that a block device has completed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DeviceWrites {
+    /// Bytes written.
+    pub bytes: u64,
+    /// Write requests, without the empty ones that only flush the device's cache.
+    pub operations: u64,
+}
+
+impl Device {
+    /// Finds the device of the file system that holds `path`. `None` if it has none, as tmpfs and FUSE.
+    ///
+    /// # Errors
+    /// Fails if `path` does not exist.
+    pub fn of(path: &Path) -> Result<Option<Self>> {
+        let number = fs::metadata(path)?.dev();
+        let file = PathBuf::from(format!(
+            "/sys/dev/block/{}:{}/stat",
+            major(number),
+            minor(number)
+        ));
+        Ok(file.exists().then_some(Self(file)))
+    }
+
+    /// Reads the device's counters.
+    ///
+    /// # Errors
+    /// Fails if the device is gone.
+    pub fn writes(&self) -> Result<DeviceWrites> {
+        let text = fs::read_to_string(&self.0)?;
+        parse_device_writes(&text).with_context(|| format!("no writes in {}", self.0.display()))
+    }
+}
+
+impl DeviceWrites {
+    /// The writes between `earlier` and these counters.
+    #[must_use]
+    pub fn since(self, earlier: Self) -> Self {
+        Self {
+            bytes: self.bytes.saturating_sub(earlier.bytes),
+            operations: self.operations.saturating_sub(earlier.operations),
+        }
+    }
+}
+
+/// Parses a device's `stat` file, in which a sector has 512 bytes and a flush also counts as a write.
+fn parse_device_writes(stat: &str) -> Option<DeviceWrites> {
+    let field = |at| stat.split_whitespace().nth(at)?.parse::<u64>().ok();
+    let (writes, sectors, flushes) = (field(4)?, field(6)?, field(15)?);
+    Some(DeviceWrites {
+        bytes: sectors * 512,
+        operations: writes.saturating_sub(flushes),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn device_writes_are_counted_in_bytes_and_without_flushes() {
+        let stat = "  9 0 72 1  30 5 16 4  0 3 5  0 0 0 0  10 2\n";
+        let (bytes, operations) = (16 * 512, 20);
+        assert_eq!(
+            parse_device_writes(stat),
+            Some(DeviceWrites { bytes, operations })
+        );
+    }
 
     #[test]
     fn cpu_times_are_parsed_even_with_parentheses_in_the_process_name() {

@@ -6,7 +6,7 @@ use std::{fmt, thread};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use hyper::Request;
-use hyper::header::CONTENT_TYPE;
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName};
 use quorate_admin::http::exchange;
 
 /// Maximum response size in bytes.
@@ -56,10 +56,33 @@ pub fn send_content(
     (media_type, content): (&str, &str),
     timeout: Duration,
 ) -> Result<Response> {
+    send_with(address, route, (CONTENT_TYPE, media_type), content, timeout)
+}
+
+/// Like [`send`], with the value of an `Authorization` header.
+///
+/// # Errors
+/// Fails if the server is unreachable or does not respond within `timeout`.
+pub fn send_authorized(
+    address: SocketAddr,
+    route: &str,
+    login: &str,
+    timeout: Duration,
+) -> Result<Response> {
+    send_with(address, route, (AUTHORIZATION, login), "", timeout)
+}
+
+fn send_with(
+    address: SocketAddr,
+    route: &str,
+    (header, value): (HeaderName, &str),
+    content: &str,
+    timeout: Duration,
+) -> Result<Response> {
     let (method, path) = route.split_once(' ').context("a route without a method")?;
     let request = Request::builder().method(method).uri(path);
     let request = request
-        .header(CONTENT_TYPE, media_type)
+        .header(header, value)
         .body(content.to_owned().into())?;
     let run = || {
         let runtime = tokio::runtime::Builder::new_current_thread()

@@ -2,20 +2,17 @@
 
 use crate::figure::{Figure, Outcome};
 
-/// The replicated writes of the latency scenario, with the round trips between servers that each needs. A follower
-/// forwards the request and waits for the commit, which adds one.
-const ROUND_TRIPS: [(&str, f64); 2] = [
-    ("setData at the leader", 1.0),
-    ("setData through a follower", 2.0),
-];
+/// The replicated writes of the latency scenario. Each needs one round trip, in which a second server flushes it.
+const WRITES: [&str; 2] = ["setData at the leader", "setData through a follower"];
 
-/// Adds the floor, its round trips plus one flush, to a write of the latency scenario with `--delay`. Other outcomes
-/// are unchanged.
+/// Adds the floor, one round trip plus one flush, to a write of the latency scenario with `--delay`. Other outcomes are
+/// unchanged.
 pub fn add(outcome: &mut Outcome) {
-    let trips = ROUND_TRIPS.iter().find(|(case, _)| *case == outcome.case);
     let measured = [Figure::RoundTrip, Figure::FlushP50, Figure::P50].map(|of| outcome.get(of));
-    if let (Some((_, trips)), [Some(round_trip), Some(flush), Some(p50)]) = (trips, measured) {
-        let floor = trips * round_trip + flush;
+    if let [Some(round_trip), Some(flush), Some(p50)] = measured
+        && WRITES.contains(&outcome.case.as_str())
+    {
+        let floor = round_trip + flush;
         let figures = [(Figure::Floor, floor), (Figure::FloorRatio, p50 / floor)];
         outcome.figures.extend(figures);
     }
@@ -26,10 +23,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn latency_floor_adds_a_round_trip_for_writes_through_a_follower() {
+    fn latency_floor_is_one_round_trip_and_one_flush_for_writes_and_absent_for_reads() {
         for (case, floor) in [
             ("setData at the leader", Some(32.0)),
-            ("setData through a follower", Some(62.0)),
+            ("setData through a follower", Some(32.0)),
             ("getData at the leader", None),
         ] {
             let mut outcome = Outcome {

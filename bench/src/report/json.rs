@@ -61,10 +61,9 @@ pub fn text(runs: &[Run]) -> Result<String> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_testkit::peers::Kind;
-
     use super::super::summary::tests::run;
     use super::*;
+    use crate::kind::Kind;
 
     #[test]
     fn json_report_has_the_figures_and_chart_lines_of_each_round() {

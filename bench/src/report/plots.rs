@@ -5,10 +5,10 @@ use std::path::Path;
 use anyhow::{Context, Result, anyhow};
 use plotters::coord::ranged1d::{AsRangedCoord, ValueFormatter};
 use plotters::prelude::*;
-use quorate_testkit::peers::Kind;
 
 use super::summary::Summary;
 use crate::figure::{Chart, Line};
+use crate::kind::Kind;
 
 /// Width and height of a chart, in pixels.
 const SIZE: (u32, u32) = (1000, 420);
@@ -109,6 +109,7 @@ where
         let color = match kind {
             Kind::Apache => RGBColor(0xd5, 0x5e, 0x00),
             Kind::Quorate => RGBColor(0x00, 0x72, 0xb2),
+            Kind::Baseline => RGBColor(0x00, 0x9e, 0x73),
         };
         let style = color
             .mix(*strength)

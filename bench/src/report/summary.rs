@@ -1,9 +1,8 @@
 //! Aggregates the rounds (repetitions) of each benchmark case into medians, and picks a representative round.
 
-use quorate_testkit::peers::Kind;
-
 use crate::Run;
 use crate::figure::{Figure, Figures, find, median};
+use crate::kind::Kind;
 use crate::options::Scenario;
 
 /// The aggregated results of one case (a scenario with one combination of parameters) for each server implementation.
@@ -23,7 +22,7 @@ pub struct Summary<'a> {
 /// The results of one server implementation, aggregated over all rounds of a case.
 #[derive(Debug)]
 pub struct Rounds<'a> {
-    /// The server implementation: Quorate or Apache.
+    /// The server implementation.
     pub kind: Kind,
     /// The median of each metric over all rounds.
     pub medians: Figures,

@@ -2,11 +2,12 @@
 
 use std::thread;
 
-use quorate_testkit::peers::{Kind, apache};
+use quorate_testkit::peers::apache;
 
 use super::summary::Summary;
 use crate::Run;
 use crate::figure::{Figure, Outcome};
+use crate::kind::Kind;
 use crate::measure::STALL_MS;
 
 /// Metrics omitted from the tables, because they describe the quality of the measurement and not the server.
@@ -18,13 +19,16 @@ const NOT_SHOWN: [Figure; 4] = [
 ];
 
 /// Metrics included in a progress line.
-const BRIEF: [Figure; 11] = [
+const BRIEF: [Figure; 14] = [
+    Figure::Duration,
     Figure::Started,
     Figure::Recovered,
     Figure::Rate,
     Figure::P50,
     Figure::P99,
+    Figure::Pause,
     Figure::AllNotified,
+    Figure::DeviceBytes,
     Figure::ServerTime,
     Figure::Floor,
     Figure::Memory,
@@ -131,11 +135,13 @@ fn table(summaries: &[Summary<'_>]) -> String {
             });
         }
         let of = |kind| summary.kinds.iter().find(|rounds| rounds.kind == kind);
-        if let (Some(ours), Some(theirs)) = (of(Kind::Quorate), of(Kind::Apache)) {
-            add("Quorate : Apache", &|figure| {
-                let theirs = theirs.median(figure).filter(|value| *value != 0.0)?;
-                Some(format!("{:.2}", ours.median(figure)? / theirs))
-            });
+        for other in [Kind::Apache, Kind::Baseline] {
+            if let (Some(ours), Some(theirs)) = (of(Kind::Quorate), of(other)) {
+                add(&format!("Quorate : {}", other.name()), &|figure| {
+                    let theirs = theirs.median(figure).filter(|value| *value != 0.0)?;
+                    Some(format!("{:.2}", ours.median(figure)? / theirs))
+                });
+            }
         }
     }
     aligned(&rows, &[1, 2])

@@ -81,8 +81,12 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
     Ok(outcomes)
 }
 
-/// Restarts a follower with an empty data directory; returns its client address.
-fn replace_a_follower(fleet: &mut Fleet, leader: u8, low_priority: bool) -> Result<SocketAddr> {
+/// Restarts the first follower with an empty data directory; returns its client address.
+pub(super) fn replace_a_follower(
+    fleet: &mut Fleet,
+    leader: u8,
+    low_priority: bool,
+) -> Result<SocketAddr> {
     let mut servers = fleet.ensemble.servers.iter_mut();
     let follower = servers.find(|server| server.id != leader);
     let follower = follower.context("there is no follower")?;

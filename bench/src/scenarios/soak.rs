@@ -6,11 +6,12 @@ use std::num::NonZeroU64;
 use std::thread;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use quorate_testkit::peers::{Kind, admin};
+use quorate_testkit::peers::admin;
 
 use crate::figure::{Figure, Outcome};
 use crate::fleet::{Fleet, ScenarioContext};
 use crate::generator::{Generator, RunLimits, Schedule};
+use crate::kind::Kind;
 use crate::measure::{Meter, latency_chart, measure};
 use crate::record::LatencyRecorder;
 use crate::traffic::{Traffic, Workload};

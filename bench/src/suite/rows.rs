@@ -1,6 +1,7 @@
 //! The rows of the suite, and the scenarios that measure them.
 
 use crate::figure::Figure;
+use crate::kind::Kind;
 use crate::options::Options;
 
 /// Steps that run on the same servers. A step must leave the tree usable for the later ones.
@@ -12,6 +13,8 @@ pub(super) struct Group {
     /// The arguments of the load that warms up Apache's JVMs. `None` if the only step needs fresh servers.
     pub(super) jit_load: Option<&'static str>,
     pub(super) steps: &'static [Step],
+    /// Whether the group takes minutes, and therefore runs only once and only with Quorate.
+    is_long: bool,
 }
 
 /// One scenario, and the rows that its cases yield.
@@ -34,6 +37,11 @@ pub(super) struct Row {
 }
 
 impl Group {
+    /// Whether this implementation runs the group in this round.
+    pub(super) fn runs(&self, kind: Kind, round: usize) -> bool {
+        !self.is_long || kind == Kind::Quorate && round == 1
+    }
+
     /// The steps with a row that `--only` selects.
     pub(super) fn selected_steps(&self, options: &Options) -> impl Iterator<Item = &'static Step> {
         let is_selected = |step: &&Step| step.rows.iter().any(|row| options.selects(row.label));
@@ -42,6 +50,8 @@ impl Group {
 }
 
 const SET: &str = "set --clients 30 --in-flight 8";
+const SET_1KB: &str = "set --clients 30 --in-flight 8 --data 1000";
+const SET_SLOWLY: &str = "set --clients 30 --rate 1000";
 const GET: &str = "get --clients 30 --in-flight 8";
 const CREATE: &str = "create --clients 30 --in-flight 8";
 const GET_COALESCED: &str = "get --clients 30 --in-flight 8 --coalesce";
@@ -53,7 +63,8 @@ const AT_FOLLOWER: &str = "setData through a follower";
 pub(super) const GROUPS: &[Group] = &[
     group(1, "", Some(SET), &[
         step(GET, &[requests("getData, one server")]),
-        step(SET, &[requests("setData, one server")]),
+        step(SET, &[requests("setData, one server"), device_bytes("written per setData, one server")]),
+        step(SET_1KB, &[requests("setData of 1 kB, one server"), device_bytes("written per setData of 1 kB, one server")]),
         step(CREATE, &[requests("create, one server")]),
     ]),
     group(3, "", Some(SET), &[
@@ -64,7 +75,11 @@ pub(super) const GROUPS: &[Group] = &[
             latency("one write at a time, follower", AT_FOLLOWER),
         ]),
         step(SET, &[requests("setData, three servers")]),
-        step("set --clients 30 --rate 1000", &[latency("setData at 1,000/s", "")]),
+        step(SET_SLOWLY, &[
+            latency("setData at 1,000/s", ""),
+            row("CPU time per setData at 1,000/s", "", Figure::ServerTime, "µs"),
+            row("context switches per setData at 1,000/s", "", Figure::ContextSwitches, "switches"),
+        ]),
         step("watch", &[row("one change to 1,000 watchers", "", Figure::AllNotified, "ms until the last")]),
         step("registry", &[
             rate("registry: reads that set watches", "getData with a watch", "requests/s"),
@@ -75,7 +90,7 @@ pub(super) const GROUPS: &[Group] = &[
     // The tree has no leaves, as the locks need it. The heap suffices for the largest nodes.
     group(3, "--heap 2500", Some("locks"), &[
         step("locks", &[rate("contended locks", "", "acquisitions/s")]),
-        step("inserts", &[rate("ClickHouse inserts", "", "inserts/s")]),
+        step("inserts", &[rate("imitation of ClickHouse's inserts", "", "inserts/s")]),
         step("large", &[
             rate("large watched nodes, 100 kB", "100000 bytes", "changes/s"),
             rate("large watched nodes, 1 MB", "1000000 bytes", "changes/s"),
@@ -88,7 +103,22 @@ pub(super) const GROUPS: &[Group] = &[
         step("idle", &[row("memory of an idle session", "", Figure::SessionMemory, "KiB")]),
     ]),
     group(1, "", None, &[
-        step("start", &[row("start with 1M nodes", "", Figure::Started, "s")]),
+        step("start", &[
+            row("start with 1M nodes", "", Figure::Started, "s"),
+            row("memory with 1M nodes", "", Figure::Memory, "MiB"),
+        ]),
+    ]),
+    group(3, "", None, &[
+        step("pause", &[
+            row("pause: the leader is stopped", "SIGTERM", Figure::Pause, "ms"),
+            row("pause: the leader is killed", "SIGKILL", Figure::Pause, "ms"),
+            row("pause: the leader hangs", "SIGSTOP", Figure::Pause, "ms"),
+        ]),
+    ]),
+    group(1, "--volume 25/3000", Some(SET), &[
+        step(LATENCY, &[latency("throttled volume: one write at a time", "setData")]),
+        step(SET, &[requests("throttled volume: setData")]),
+        step(SET_1KB, &[requests("throttled volume: setData of 1 kB")]),
     ]),
     group(3, "--tls", Some(SET), &[
         step(GET, &[requests("TLS: getData")]),
@@ -109,6 +139,23 @@ pub(super) const GROUPS: &[Group] = &[
         ]),
         step(SET, &[requests("30 ms apart, 2 ms flush: setData")]),
     ]),
+    long_group(1, "--nodes 10000000", &[
+        step("start", &[
+            row("10M nodes: start", "", Figure::Started, "s"),
+            row("10M nodes: memory", "", Figure::Memory, "MiB"),
+        ]),
+    ]),
+    long_group(3, "--space 60", &[
+        step("scale", &[
+            duration("10M nodes: no operation", "no operation"),
+            duration("10M nodes: snapshot on the leader", "snapshot"),
+            duration("10M nodes: an empty follower synchronizes", "synchronizes"),
+            duration("10M nodes: backup", "backup"),
+            duration("10M nodes: restore", "restore"),
+            duration("10M nodes: restart of a follower", "restart of a follower"),
+            duration("10M nodes: restart of the leader", "restart of the leader"),
+        ]),
+    ]),
 ];
 
 const fn group(
@@ -122,6 +169,14 @@ const fn group(
         shared,
         jit_load,
         steps,
+        is_long: false,
+    }
+}
+
+const fn long_group(servers: usize, shared: &'static str, steps: &'static [Step]) -> Group {
+    Group {
+        is_long: true,
+        ..group(servers, shared, None, steps)
     }
 }
 
@@ -152,4 +207,12 @@ const fn latency(label: &'static str, case: &'static str) -> Row {
 
 const fn peer_bytes(label: &'static str, case: &'static str) -> Row {
     row(label, case, Figure::PeerBytes, "bytes/setData")
+}
+
+const fn device_bytes(label: &'static str) -> Row {
+    row(label, "", Figure::DeviceBytes, "bytes")
+}
+
+const fn duration(label: &'static str, case: &'static str) -> Row {
+    row(label, case, Figure::Duration, "s")
 }

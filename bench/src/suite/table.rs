@@ -1,19 +1,20 @@
 //! Formats the suite's medians as one Markdown table.
 
-use quorate_testkit::peers::Kind;
-
 use super::rows::{GROUPS, Row};
 use crate::Run;
 use crate::figure::{Figure, median};
+use crate::kind::Kind;
 use crate::report::table::{aligned, text};
 
-const HEADINGS: [&str; 7] = [
+const HEADINGS: [&str; 9] = [
     "measurement",
     "unit",
     "Apache",
     "Quorate",
     "Quorate ahead by",
-    "CPU µs per unit, Apache / Quorate",
+    "baseline",
+    "baseline ahead by",
+    "CPU µs per unit, Apache / Quorate / baseline",
     "notes",
 ];
 
@@ -28,36 +29,61 @@ pub(super) fn markdown(results: &[(&Row, &Run)]) -> String {
             lines.push(line(row, &runs));
         }
     }
-    aligned(&lines, &[0, 1, 6])
+    aligned(&lines, &[0, 1, 8])
 }
 
 fn line(row: &Row, runs: &[&Run]) -> Vec<String> {
-    let medians = |figure| [Kind::Apache, Kind::Quorate].map(|kind| median_of(runs, kind, figure));
+    let kinds = [Kind::Apache, Kind::Quorate, Kind::Baseline];
+    let medians = |figure| kinds.map(|kind| median_of(runs, kind, figure));
     let cells = |figure| medians(figure).map(|v| v.map_or("-".into(), |v| text(figure, v)));
-    let pair = |figure| (medians(figure) != [None, None]).then(|| cells(figure).join(" / "));
-    let factor = match medians(row.figure) {
-        [Some(apache), Some(quorate)] if row.figure == Figure::Rate => Some(quorate / apache),
-        [Some(apache), Some(quorate)] => Some(apache / quorate),
-        [_, _] => None,
+    let triple = |figure| (medians(figure) != [None; 3]).then(|| cells(figure).join(" / "));
+    let lead = |ahead: Option<f64>, behind: Option<f64>| match ahead.zip(behind) {
+        Some((ahead, behind)) if row.figure == Figure::Rate => format!("{:.2}", ahead / behind),
+        Some((ahead, behind)) => format!("{:.2}", behind / ahead),
+        None => String::new(),
     };
     let mut notes = Vec::new();
     if row.figure == Figure::P50 {
-        notes.extend(pair(Figure::Floor).map(|floor| format!("floor {floor} ms")));
-        notes.extend(pair(Figure::FloorRatio).map(|ratio| format!("{ratio} times the floor")));
+        notes.extend(triple(Figure::Floor).map(|floor| format!("floor {floor} ms")));
     }
-    notes.extend(pair(Figure::StartupCpu).map(|cpu| format!("{cpu} s of CPU")));
+    if row.figure == Figure::Duration {
+        let shown = [
+            Figure::P99,
+            Figure::Max,
+            Figure::FlushMax,
+            Figure::PeakMemory,
+        ];
+        notes.extend(shown.into_iter().filter_map(|figure| {
+            let value = median_of(runs, Kind::Quorate, figure)?;
+            Some(format!("{} {}", text(figure, value), figure.title()))
+        }));
+    }
+    if row.figure == Figure::Started {
+        notes.extend(triple(Figure::StartupCpu).map(|cpu| format!("{cpu} s of CPU")));
+    }
     let is_stalled = |run: &&&Run| run.outcome.get(Figure::Stalled) == Some(1.0);
     let stalled = runs.iter().filter(is_stalled).count();
     notes.extend((stalled > 0).then(|| format!("the disk stalled in {stalled} run(s)")));
-    let cpu = pair(Figure::ServerTime).filter(|_| row.figure != Figure::PeerBytes);
-    let [apache, quorate] = cells(row.figure);
+    let has_cpu = [
+        Figure::Rate,
+        Figure::P50,
+        Figure::AllNotified,
+        Figure::Recovered,
+    ]
+    .contains(&row.figure);
+    let [apache, quorate, baseline] = medians(row.figure);
+    let [apache_cell, quorate_cell, baseline_cell] = cells(row.figure);
     vec![
         row.label.to_owned(),
         row.unit.to_owned(),
-        apache,
-        quorate,
-        factor.map_or_else(String::new, |factor| format!("{factor:.2}")),
-        cpu.unwrap_or_default(),
+        apache_cell,
+        quorate_cell,
+        lead(quorate, apache),
+        baseline_cell,
+        lead(baseline, quorate),
+        triple(Figure::ServerTime)
+            .filter(|_| has_cpu)
+            .unwrap_or_default(),
         notes.join(", "),
     ]
 }
@@ -75,14 +101,26 @@ mod tests {
 
     #[test]
     fn speedup_factor_is_above_one_for_a_higher_rate_and_below_one_for_a_higher_latency() {
-        let mut runs = [run(Kind::Apache, 1, 100.0), run(Kind::Quorate, 1, 250.0)];
+        let mut runs = [
+            run(Kind::Apache, 1, 100.0),
+            run(Kind::Quorate, 1, 250.0),
+            run(Kind::Baseline, 1, 300.0),
+        ];
         runs[0].outcome.figures.push((Figure::P50, 1.0));
         runs[1].outcome.figures.push((Figure::P50, 2.0));
-        let [apache, quorate] = &runs;
+        let [apache, quorate, baseline] = &runs;
         for (figure, runs, expected) in [
-            (Figure::Rate, vec![apache, quorate], ["100", "250", "2.50"]),
-            (Figure::P50, vec![apache, quorate], ["1.00", "2.00", "0.50"]),
-            (Figure::Rate, vec![quorate], ["-", "250", ""]),
+            (
+                Figure::Rate,
+                vec![apache, quorate, baseline],
+                ["100", "250", "2.50", "300", "1.20"],
+            ),
+            (
+                Figure::P50,
+                vec![apache, quorate],
+                ["1.00", "2.00", "0.50", "-", ""],
+            ),
+            (Figure::Rate, vec![quorate], ["-", "250", "", "-", ""]),
         ] {
             let row = Row {
                 label: "",
@@ -90,7 +128,7 @@ mod tests {
                 figure,
                 unit: "",
             };
-            assert_eq!(line(&row, &runs)[2..5], expected);
+            assert_eq!(line(&row, &runs)[2..7], expected);
         }
     }
 }

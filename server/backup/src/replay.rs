@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use zk_core::db::{Database, RecoveryBuilder};
 use zk_storage::RecoverySink;
-use zk_wire::snapshot::SnapshotItem;
+use zk_wire::snapshot::{NodeRecords, SnapshotItem};
 use zk_wire::txn::Txn;
-use zk_wire::{Epoch, Zxid};
+use zk_wire::{Epoch, StatPersisted, Zxid};
 
 use crate::error::BackupError;
 
@@ -74,6 +74,15 @@ impl Replay {
         (built.database, self.time_ms.unwrap_or(0))
     }
 
+    /// A snapshot from before ZooKeeper 3.6 has no digest, so only the zxids of its znodes show how fuzzy it is. Ignores the
+    /// znodes under /zookeeper, whose zxids the servers set on their own.
+    fn note_node(&mut self, path: &str, stat: &StatPersisted) {
+        let newest = Zxid::from_wire(stat.czxid.max(stat.mzxid).max(stat.pzxid).max(0));
+        if newest.epoch() == self.last.epoch() && !path.starts_with("/zookeeper") {
+            self.fuzzy_until = self.fuzzy_until.max(newest);
+        }
+    }
+
     fn note_exact(&mut self) {
         if self.last >= self.fuzzy_until {
             self.first_exact.get_or_insert(self.last);
@@ -89,15 +98,17 @@ impl RecoverySink for Replay {
     }
 
     fn item(&mut self, item: SnapshotItem) -> Result<(), String> {
-        // A snapshot from before ZooKeeper 3.6 has no digest, so only the zxids of its znodes show how fuzzy it is.
-        // Ignore the znodes under /zookeeper, whose zxids the servers set on their own.
         if let SnapshotItem::Node { path, stat, .. } = &item {
-            let newest = Zxid::from_wire(stat.czxid.max(stat.mzxid).max(stat.pzxid).max(0));
-            if newest.epoch() == self.last.epoch() && !path.starts_with("/zookeeper") {
-                self.fuzzy_until = self.fuzzy_until.max(newest);
-            }
+            self.note_node(path, stat);
         }
         self.builder.item(item)
+    }
+
+    fn nodes(&mut self, records: NodeRecords) -> Result<(), String> {
+        records
+            .iter()
+            .for_each(|node| self.note_node(&node.path, &node.stat));
+        self.builder.nodes(records)
     }
 
     fn end_snapshot(&mut self, digest: Option<(Zxid, u64)>) -> Result<(), String> {

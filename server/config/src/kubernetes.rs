@@ -15,9 +15,9 @@ pub const OWNED_PREFIXES: [&str; 9] = [
     "ssl.quorum.trustStore.",
 ];
 
-/// Exceptions to [`OWNED_PREFIXES`] that users may set: logging, auditing, tracing, admin port access and
-/// resource limits.
-pub const ALLOWED_PREFIXES: [&str; 9] = [
+/// Exceptions to [`OWNED_PREFIXES`] that users may set: logging, auditing, tracing, admin port access,
+/// resource limits and early commits.
+pub const ALLOWED_PREFIXES: [&str; 10] = [
     "quorate.log.",
     "quorate.audit.",
     "quorate.traces.",
@@ -27,6 +27,7 @@ pub const ALLOWED_PREFIXES: [&str; 9] = [
     "quorate.watches.",
     "quorate.sessions.",
     "quorate.enforceCapacity",
+    "quorate.earlyCommit",
 ];
 
 /// Iterates over the keys that are reserved for the operator by name, not by one of the [`OWNED_PREFIXES`].

@@ -57,6 +57,8 @@ pub struct PeerConfig {
     pub observer_masters: bool,
     /// Whether this server takes part in leadership transfers that skip the election.
     pub transfer: bool,
+    /// Whether this server takes part in early commits (`zab/leader/early_commit.rs`).
+    pub early_commit: bool,
     /// Makes this server behave towards its peers like Apache ZooKeeper: it exchanges none of Quorate's extra packets
     /// about session renewals and reconnects, and as leader it answers a learner's `sync` without first confirming its
     /// leadership with a quorum. Only tests set this.

@@ -37,6 +37,7 @@ use zk_wire::{Acl, SessionId, StatPersisted, Zxid};
 
 pub use acl::AclList;
 pub use apply::{Change, TxnOutcome};
+pub use load::{PartLoader, SnapshotPart};
 pub use log_entry::LogEntry;
 pub use recovery::{HistoryState, RecentTxn, Recovery, RecoveryBuilder, VoteAfterLoss};
 

@@ -441,6 +441,14 @@ pub enum Output {
         /// The quorum protocol packet.
         packet: Packet,
     },
+    /// Queue a COMMIT that the follower does not wait for, because it commits the transaction by itself. The shell keeps it
+    /// in order with the link's other packets, but may delay the write until the next one, for a few milliseconds.
+    DeferredCommit {
+        /// The follower's connection.
+        link: LinkId,
+        /// The committed transaction.
+        zxid: Zxid,
+    },
     /// Send a learner the SNAP packet, a snapshot of `state`, and the closing signature.
     SnapshotToLink {
         /// The learner's connection.

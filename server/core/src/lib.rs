@@ -49,7 +49,10 @@ pub use config::{
     AuthSettings, Credentials, DigestAlgorithm, HistoryLimits, HoldSettings, KeeperSettings,
     NodeSettings, PeerConfig, ReconfigSettings, Secret, SessionModes,
 };
-pub use db::{Database, HistoryState, Recovery, RecoveryBuilder, SnapshotChunks, VoteAfterLoss};
+pub use db::{
+    Database, HistoryState, PartLoader, Recovery, RecoveryBuilder, SnapshotChunks, SnapshotPart,
+    VoteAfterLoss,
+};
 pub use dialect::Dialect;
 pub use ensemble::Configs;
 pub use io::{

@@ -360,7 +360,7 @@ impl Peer {
         for after in due {
             match &mut self.role {
                 Role::Leading(leading) => leading.durable(after, &mut self.local, now, out)?,
-                Role::Learner(learner) => learner.durable(after, out),
+                Role::Learner(learner) => learner.durable(after, &mut self.local, now, out)?,
                 Role::Draining | Role::Looking(_) => {}
             }
         }

@@ -70,6 +70,8 @@
 //!   (`learner/barrier.rs`).
 //! - The same confirmation renews session leases. Session reconnects are replicated, so that client connections can
 //!   outlive a leader (`leader/sessions.rs`).
+//! - A follower that is a quorum together with the leader commits a transaction as soon as both have it on disk, one
+//!   round trip before the COMMIT arrives (`leader/early_commit.rs`).
 //! - A leadership transfer replaces the election, but none of the three phases. The leader also transfers to itself to
 //!   start a new epoch before its zxids run out (`leader/transfer.rs`).
 //! - Heartbeats detect failures sooner than `syncLimit` (`heartbeat.rs`), and a leader whose disk stalls steps down
@@ -92,3 +94,7 @@ mod sessions;
 mod synchronize;
 
 pub(crate) use sessions::Renewer;
+
+/// Once the core has produced this many outputs for one input event, further commits are deferred to a later input. A
+/// single commit can notify every connection.
+const OUTPUTS_MAX: usize = 16_384;

@@ -6,6 +6,7 @@
 //! collect.
 
 mod open;
+mod parallel_load;
 mod progress;
 mod restored;
 mod throttled;

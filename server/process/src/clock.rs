@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use rustix::time::{ClockId, clock_gettime};
+use nix::time::{ClockId, clock_gettime};
 use zk_core::{Mono, Now};
 
 /// Converts a duration to whole milliseconds, without the 128-bit arithmetic of [`Duration::as_millis`].
@@ -17,10 +17,10 @@ pub fn ms(time: Duration) -> u64 {
 }
 
 /// Reads the monotonic clock. A write does so more than ten times, and the checked arithmetic of [`Instant`] costs more
-/// than the reading.
+/// than the reading. This must go through libc: in a static binary rustix finds no vDSO, and makes a system call each time.
 fn monotonic_ns() -> u64 {
-    let time = clock_gettime(ClockId::Monotonic);
-    time.tv_sec.cast_unsigned() * 1_000_000_000 + time.tv_nsec.cast_unsigned()
+    let time = clock_gettime(ClockId::CLOCK_MONOTONIC).expect("every system has a monotonic clock");
+    time.tv_sec().cast_unsigned() * 1_000_000_000 + time.tv_nsec().cast_unsigned()
 }
 
 fn wall_ms() -> i64 {

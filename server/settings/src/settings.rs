@@ -65,6 +65,8 @@ pub struct Settings {
     pub suspension_limits: HoldSettings,
     /// `quorate.leadershipTransfer`: whether a leader transfers leadership before it stops, which avoids an election.
     pub leadership_transfer: bool,
+    /// `quorate.earlyCommit`: whether a follower commits a transaction once it and the leader have it on disk.
+    pub early_commit: bool,
     /// `quorate.keeperExtensions`: whether the server speaks ClickHouse Keeper's extensions of the client protocol.
     pub keeper_extensions: bool,
     /// `quorate.enforceCapacity`: whether this server limits the data to what its memory and its volumes can hold.
@@ -284,6 +286,7 @@ impl Settings {
             suspension_limits: sessions::suspension_limits(r)?,
             auth,
             leadership_transfer: leadership_transfer(r)?,
+            early_commit: r.boolean("quorate.earlyCommit")?,
             keeper_extensions,
             tick_ms,
             init_limit,

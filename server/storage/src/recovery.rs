@@ -66,7 +66,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use zk_wire::recovery::RecoverySink;
-use zk_wire::snapshot::SnapshotItem;
+use zk_wire::snapshot::{NodeRecords, SnapshotItem};
 use zk_wire::timeline::Timeline;
 use zk_wire::txn::Txn;
 use zk_wire::{Epoch, Zxid};
@@ -349,7 +349,7 @@ fn load<F: Fs>(
     sink: &mut dyn RecoverySink,
 ) -> Result<Trailer, StorageError> {
     sink.begin(zxid);
-    let trailer = reader::read(fs, path, compression, &mut |item| sink.item(item))?;
+    let trailer = reader::read_into(fs, path, compression, sink)?;
     sink.end_snapshot(trailer.digest)
         .map_err(|why| StorageError::corrupt(path, 0, why))?;
     Ok(trailer)
@@ -363,6 +363,10 @@ impl RecoverySink for Discard {
     fn begin(&mut self, _: Zxid) {}
 
     fn item(&mut self, _: SnapshotItem) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn nodes(&mut self, _: NodeRecords) -> Result<(), String> {
         Ok(())
     }
 

@@ -4,4 +4,5 @@ mod reader;
 mod writer;
 
 pub use reader::Reader;
+pub(crate) use reader::decode_utf8_lossy;
 pub use writer::Writer;

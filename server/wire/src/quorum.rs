@@ -41,6 +41,8 @@ const HISTORY: i32 = 1108;
 
 const CAPACITY: i32 = 1109;
 
+const COMMIT_IF_LOGGED: i32 = 1110;
+
 /// A packet between the leader and a learner. Types above 1100 are Quorate extensions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Packet {
@@ -57,6 +59,9 @@ pub enum Packet {
     Ack(Zxid),
     /// COMMIT (type 4): a quorum has durably logged the transaction with this zxid.
     Commit(Zxid),
+    /// The leader has all transactions up to this zxid on disk, and is a quorum together with the receiving follower. Each
+    /// of them is committed as soon as that follower has it on disk too (type 1110, a Quorate extension).
+    CommitIfLogged(Zxid),
     /// PING (type 5) from the leader to a learner.
     Ping {
         /// Zxid of the leader's last proposal, or a [`probe_zxid`], which learners echo to confirm that the sender
@@ -235,6 +240,7 @@ impl Packet {
             Self::Proposal { zxid, txn } => (2, zxid.to_wire(), Some(txn.clone()), None),
             Self::Ack(zxid) => simple(3, *zxid),
             Self::Commit(zxid) => simple(4, *zxid),
+            Self::CommitIfLogged(zxid) => simple(COMMIT_IF_LOGGED, *zxid),
             Self::Ping { zxid } => simple(5, *zxid),
             Self::PingReply { zxid, touched } => {
                 (5, zxid.to_wire(), Some(encode_touched(touched)), None)
@@ -422,6 +428,7 @@ impl Packet {
             (SESSIONS, _) => {
                 SessionPacket::decode(reader()?)?.map_or(Self::Unknown { kind }, Self::Sessions)
             }
+            (COMMIT_IF_LOGGED, PacketSource::Leader) => Self::CommitIfLogged(zxid),
             (DUPLICATE_ID, PacketSource::Leader) => Self::DuplicateId,
             (FOREIGN_HISTORY, PacketSource::Leader) => Self::ForeignHistory,
             (HISTORY, PacketSource::Leader) => {
@@ -533,6 +540,7 @@ mod tests {
         supports_heartbeats: false,
         supports_keeper: true,
         supports_lease_link: true,
+        commits_early: true,
         instance: None,
     };
 
@@ -593,6 +601,7 @@ mod tests {
                 valid: true,
             },
             Packet::Sync,
+            Packet::CommitIfLogged(z),
             Packet::Inform { zxid: z, txn },
             Packet::NewLeader {
                 zxid: z,
@@ -618,6 +627,7 @@ mod tests {
             supports_heartbeats: heartbeats,
             supports_keeper: false,
             supports_lease_link: false,
+            commits_early: false,
             instance: None,
         };
         let [short, long] = [false, true].map(|ours| info(ours, ours).encode());
@@ -647,6 +657,7 @@ mod tests {
             supports_heartbeats: true,
             supports_keeper: false,
             supports_lease_link: false,
+            commits_early: false,
             instance: None,
         };
         for current_epoch in [None, Some(Epoch(2))] {

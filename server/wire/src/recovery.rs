@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use crate::ids::Zxid;
-use crate::snapshot::SnapshotItem;
+use crate::snapshot::{NodeRecords, SnapshotItem};
 use crate::txn::Txn;
 
 /// Receives the snapshot and then the logged transactions during recovery. Returning an error marks the data as
@@ -19,6 +19,14 @@ pub trait RecoverySink {
     /// # Errors
     /// Fails if the item is invalid. Recovery then tries an older snapshot.
     fn item(&mut self, item: SnapshotItem) -> Result<(), String>;
+
+    /// Receives the next znodes of the snapshot, with the same effect as [`RecoverySink::item`] for each.
+    ///
+    /// # Errors
+    /// Fails if a znode is invalid. A sink may also report that from a later call.
+    fn nodes(&mut self, records: NodeRecords) -> Result<(), String> {
+        records.items().try_for_each(|item| self.item(item))
+    }
 
     /// Finishes loading the snapshot. `digest` is the zxid and tree digest from the snapshot's trailer, if present.
     ///

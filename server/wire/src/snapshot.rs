@@ -10,12 +10,15 @@
 //! The parser is incremental: it accepts chunks of any size and yields each item once it is complete, so a snapshot
 //! never has to be in memory as a whole.
 
+mod nodes;
+
 use bytes::{Buf, Bytes, BytesMut};
 
 use crate::data::{Acl, StatPersisted};
 use crate::error::DecodeError;
 use crate::ids::SessionId;
 use crate::jute::{Reader, Writer};
+pub use nodes::{NodeRecord, NodeRecords};
 
 /// ACL id of znodes that are open to everyone. This id has no entry in the snapshot's ACL table.
 pub const ACL_OPEN_UNSAFE: i64 = -1;
@@ -117,6 +120,12 @@ impl BodyParser {
                 }
             }
         }
+    }
+
+    /// Removes all complete znodes from the front of `buf`, which is faster than taking them one by one. The end of the body
+    /// and a malformed znode are left to [`BodyParser::next`].
+    pub fn take_nodes(&self, buf: &mut BytesMut) -> Option<NodeRecords> {
+        (self.stage == Stage::Nodes).then(|| NodeRecords::take(buf, self.field_len_max))?
     }
 
     /// Decodes and removes a znode from the front of `buf`. Znodes make up most of a snapshot, so their data is not

@@ -14,6 +14,21 @@ use crate::plain_http;
 /// Timeout for an admin request.
 const LIMIT: Duration = Duration::from_secs(3);
 
+/// The line of `zoo.cfg` that creates the super user as whom [`save_snapshot`] logs in.
+pub const SUPER_USER_LINE: &str =
+    "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
+
+/// Makes the server write a snapshot into its data directory, and waits until the file is durable.
+///
+/// # Errors
+/// Fails if the server lacks [`SUPER_USER_LINE`], or has not written the snapshot within `limit`.
+pub fn save_snapshot(address: SocketAddr, limit: Duration) -> Result<()> {
+    let route = "GET /commands/snapshot?streaming=false";
+    plain_http::send_authorized(address, route, "digest super:pw", limit)?
+        .ok()
+        .map(drop)
+}
+
 /// Tells the server to transfer the leadership, to `target` or to whom it likes, and returns its answer.
 ///
 /// # Errors

@@ -310,6 +310,7 @@ fn quorum_packets() -> Vec<Packet> {
         supports_heartbeats: false,
         supports_keeper: false,
         supports_lease_link: false,
+        commits_early: false,
     };
     vec![
         Packet::FollowerInfo(learner.clone()),

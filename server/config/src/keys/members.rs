@@ -30,6 +30,9 @@ pub(super) const MEMBERS: &[Key] = &[
              as out of sync. It doubles if leaders keep failing. At least 500. 0: only `syncLimit` applies"),
     key("quorate.leadershipTransfer", Prefixed, Boolean(true))
         .doc("allow [leadership transfers](admin.md#transfer-the-leadership), on request and before the leader stops"),
+    key("quorate.earlyCommit", Prefixed, Boolean(true))
+        .doc("with three voters, a follower [commits a write](concepts.md#early-commit) as soon as it and the leader have \
+             it on disk, which saves a round trip. `false`: this server neither offers that nor uses it"),
     key("dynamicConfigFile", Field, PATH)
         .reserved()
         .doc("file with the `server.`, `group.` and `weight.` lines"),

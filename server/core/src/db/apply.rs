@@ -242,12 +242,16 @@ impl Database {
     /// Accounts for a new znode in the total data size and the tree digest. Also indexes the node if it is an
     /// ephemeral, container or TTL node.
     pub(super) fn index_node(&mut self, path: &str, data: Option<&[u8]>, head: &NodeHeader) {
-        let owner = head.stat.ephemeral_owner;
         self.approximate_data_bytes += len_of(data) + path.len() as u64;
         self.digest = self.digest.wrapping_add(u64::from(head.digest));
+        self.index_owner(path, head);
+    }
+
+    /// Indexes a new znode if it is an ephemeral, container or TTL node.
+    pub(super) fn index_owner(&mut self, path: &str, head: &NodeHeader) {
         if let Some(session) = head.owner() {
             self.session_table.add_ephemeral(session, path);
-        } else if owner != 0 {
+        } else if head.stat.ephemeral_owner != 0 {
             self.containers_and_ttls.insert(path.as_bytes(), &[], None);
         }
     }

@@ -6,14 +6,16 @@ use std::collections::VecDeque;
 use bytes::{Bytes, BytesMut};
 use zk_wire::membership::Membership;
 use zk_wire::recovery::RecoverySink;
-use zk_wire::snapshot::SnapshotItem;
+use zk_wire::snapshot::{NodeRecords, SnapshotItem};
 use zk_wire::timeline::Timeline;
 use zk_wire::txn::Txn;
 use zk_wire::{Epoch, Zxid};
 
-use super::load::SnapshotLoad;
+use super::load::{PartLoader, SnapshotPart};
 use super::{Database, config_from_tree};
 use crate::config::HistoryLimits;
+
+const NO_SNAPSHOT: &str = "there is no snapshot to which this belongs";
 
 /// A recent transaction, kept to synchronize learners. Only its encoded form is stored, without spare capacity.
 #[derive(Debug, Clone)]
@@ -150,7 +152,7 @@ pub struct RecoveryBuilder {
     replayed: (u64, u64),
     recent_max: HistoryLimits,
     /// The snapshot that is being read.
-    loading: Option<(Zxid, SnapshotLoad)>,
+    loading: Option<(Zxid, SnapshotPart)>,
     /// The zxid and tree digest from the trailer of a fuzzy snapshot, to be verified when replay reaches that zxid.
     expected: Option<(Zxid, u64)>,
     /// Whether a snapshot has been loaded completely.
@@ -226,6 +228,22 @@ impl RecoveryBuilder {
         }
     }
 
+    /// Returns a loader for the remaining znodes of the snapshot. The first znode must have been received.
+    #[must_use]
+    pub fn part_loader(&self) -> PartLoader {
+        PartLoader(self.database.clone())
+    }
+
+    /// Receives the next znodes of the snapshot from a [`PartLoader`].
+    ///
+    /// # Errors
+    /// Fails if no snapshot is being loaded.
+    pub fn append_part(&mut self, part: SnapshotPart) -> Result<(), String> {
+        let (_, loaded) = self.loading.as_mut().ok_or(NO_SNAPSHOT)?;
+        self.database.append_part(loaded, part);
+        Ok(())
+    }
+
     /// Completes recovery. The epochs come from the epoch files, and the caller has checked them against the history.
     #[must_use]
     pub fn finish(self, accepted_epoch: Epoch, current_epoch: Epoch) -> Recovery {
@@ -262,14 +280,17 @@ impl RecoverySink for RecoveryBuilder {
         self.recent_bytes = 0;
         self.expected = None;
         self.has_state = false;
-        self.loading = Some((zxid, SnapshotLoad::default()));
+        self.loading = Some((zxid, SnapshotPart::default()));
     }
 
     fn item(&mut self, item: SnapshotItem) -> Result<(), String> {
-        match &mut self.loading {
-            Some((_, loading)) => self.database.load(loading, item),
-            None => Err("there is no snapshot to which this belongs".to_owned()),
-        }
+        let (_, loaded) = self.loading.as_mut().ok_or(NO_SNAPSHOT)?;
+        self.database.load(loaded, item)
+    }
+
+    fn nodes(&mut self, records: NodeRecords) -> Result<(), String> {
+        let (_, loaded) = self.loading.as_mut().ok_or(NO_SNAPSHOT)?;
+        self.database.load_nodes(loaded, records.iter())
     }
 
     /// # Errors

@@ -138,6 +138,26 @@ impl TreeBuilder {
         let Some((level, key)) = level_and_key(path) else {
             return false;
         };
+        self.level(level)
+            .push(key.as_bytes(), |to| EncodedNode::write(head, data, to));
+        true
+    }
+
+    /// Packs the znodes that have arrived in order, so that [`TreeBuilder::append`] has little left to do.
+    pub(super) fn pack_sorted(&mut self) {
+        self.levels.iter_mut().for_each(BulkLoader::pack_sorted);
+    }
+
+    /// Adds the znodes of `later`.
+    pub(super) fn append(&mut self, later: Self) {
+        for (level, nodes) in later.levels.into_iter().enumerate() {
+            if nodes.len() > 0 {
+                self.level(level).append(nodes);
+            }
+        }
+    }
+
+    fn level(&mut self, level: usize) -> &mut BulkLoader {
         if self.levels.len() <= level {
             // The buffers of all levels of a deep tree would take more memory than the tree.
             if let Some(above) = self.levels.last_mut() {
@@ -145,10 +165,7 @@ impl TreeBuilder {
             }
             self.levels.resize_with(level + 1, BulkLoader::default);
         }
-        if let Some(filling) = self.levels.get_mut(level) {
-            filling.push(key.as_bytes(), |to| EncodedNode::write(head, data, to));
-        }
-        true
+        self.levels.get_mut(level).expect("the level exists now")
     }
 
     /// Builds the tree and computes each node's child count.

@@ -13,7 +13,12 @@ pub(super) fn put(to: &mut Vec<u8>, mut number: u64) {
 }
 
 /// Decodes a varint from the front of `from` and advances the slice.
+#[inline]
 pub(super) fn take(from: &mut &[u8]) -> u64 {
+    if let Some((byte @ ..0x80, rest)) = from.split_first() {
+        *from = rest;
+        return u64::from(*byte);
+    }
     let (mut number, mut shift) = (0, 0);
     while let Some((byte, rest)) = from.split_first() {
         *from = rest;
@@ -35,6 +40,7 @@ pub(super) fn put_signed(to: &mut Vec<u8>, number: i64) {
 }
 
 /// Decodes a number written by [`put_signed`] and advances the slice.
+#[inline]
 pub(super) fn take_signed(from: &mut &[u8]) -> i64 {
     let raw = take(from);
     (raw >> 1).cast_signed() ^ -(raw & 1).cast_signed()

@@ -15,6 +15,7 @@ mod comparison;
 mod confirmation;
 mod container_manager;
 mod discovery;
+mod early_commit;
 mod epoch_acks;
 mod heartbeats;
 mod lag;
@@ -160,6 +161,8 @@ pub(crate) struct Leading {
     disconnected: BTreeMap<Sid, Mono>,
     touch_reports: TouchReports,
     comparison: Option<DigestComparison>,
+    /// Whether a digest comparison waits until no follower can be ahead of this server.
+    is_comparison_due: bool,
 }
 
 impl Leading {
@@ -213,6 +216,7 @@ impl Leading {
             disconnected: BTreeMap::new(),
             touch_reports: TouchReports::default(),
             comparison: None,
+            is_comparison_due: false,
         }
     }
 
@@ -411,7 +415,11 @@ impl Leading {
                 self.confirm_lineage(None, local, out);
                 Ok(())
             }
-            OnDurable::SelfAck(zxid) => self.acked(self.me, zxid, local, now, out),
+            OnDurable::SelfAck(zxid) => {
+                self.acked(self.me, zxid, local, now, out)?;
+                self.offer_early_commit(zxid, local, out);
+                Ok(())
+            }
             OnDurable::Ack(..) | OnDurable::AckEpoch(_) => Ok(()),
         }
     }
@@ -448,6 +456,7 @@ impl Leading {
             self.send_heartbeats(local, out)?;
             self.check_disk(local, now, out)?;
             self.resume_syncs(local, out);
+            self.check_waiting_voters(local, now)?;
         }
         if !self.standalone && self.ping_at <= now.mono {
             self.ping_at = now.mono.plus((local.cfg.tick_ms / 2).max(1));

@@ -9,6 +9,7 @@
 //! server returns to LOOKING.
 
 mod barrier;
+mod early_commit;
 mod handshake;
 mod new_leader;
 mod observer_master;
@@ -39,6 +40,7 @@ use crate::status::{PeerEvent, Phase};
 use crate::time::{Mono, Now};
 use crate::zab::Renewer;
 use crate::zab::leader::RoleOver;
+use early_commit::Flushed;
 use observer_master::ObserverMaster;
 use renewals::Renewals;
 use revalidations::Revalidations;
@@ -132,6 +134,7 @@ pub(crate) struct Learner {
     last_zxid: Zxid,
     /// The proposals that are logged but not yet applied. Invariant: in zxid order, without gaps.
     pending: VecDeque<LogEntry>,
+    flushed: Flushed,
     /// Sessions that were active since the leader's last PING, with their timeouts in ms.
     touched: BTreeMap<SessionId, i32>,
     /// Syncs sent to the leader and not yet answered, oldest first.
@@ -201,6 +204,7 @@ impl Learner {
             heartbeat_at: local.awake.next_wakeup(),
             last_zxid: local.log.last(),
             pending: VecDeque::new(),
+            flushed: Flushed::default(),
             touched: BTreeMap::new(),
             syncs: VecDeque::new(),
             renewals: Renewals::default(),
@@ -495,17 +499,26 @@ impl Learner {
     }
 
     /// Sends the acknowledgement that waited for a disk write to become durable.
-    pub(crate) fn durable(&mut self, after: OnDurable, out: &mut Outputs) {
+    pub(crate) fn durable(
+        &mut self,
+        after: OnDurable,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) -> Result<(), RoleOver> {
         match after {
             OnDurable::Ack(link, zxid) => {
                 out.push(Output::ToLink {
                     link,
                     packet: Packet::Ack(zxid),
                 });
+                self.flushed.here = zxid;
+                self.commit_early(local, now, out)?;
             }
             OnDurable::AckEpoch(_) => self.epoch_promised(out),
             OnDurable::SelfAck(_) | OnDurable::EpochPromised | OnDurable::EpochBegun => {}
         }
+        Ok(())
     }
 
     /// Ends the learner role: closes its links and returns the proposals that are logged but not committed.

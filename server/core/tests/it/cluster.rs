@@ -48,11 +48,21 @@ pub(crate) fn plain_config(sid: Sid, membership: Membership) -> PeerConfig {
         roll_over_at: zk_core::config::ROLL_OVER_AT,
         observer_masters: false,
         transfer: true,
+        early_commit: true,
         like_apache: false,
         hold: zk_core::HoldSettings::default(),
         limits: zk_core::config::ClientLimits::default(),
         reconfig: ReconfigSettings::default(),
     }
+}
+
+/// Turns a deferred COMMIT into one that is sent at once.
+fn without_deferral(output: Output) -> Output {
+    if let Output::DeferredCommit { link, zxid } = output {
+        let packet = zk_wire::quorum::Packet::Commit(zxid);
+        return Output::ToLink { link, packet };
+    }
+    output
 }
 
 #[derive(Default)]
@@ -368,7 +378,7 @@ impl Cluster {
 
     #[expect(clippy::too_many_lines, reason = "one arm per output")]
     fn carry_out(&mut self, me: Sid, out: Outputs) {
-        for output in out {
+        for output in out.into_iter().map(without_deferral) {
             if let Output::Event(event) = &output {
                 self.events.push((me.0, event.clone()));
             }
@@ -421,6 +431,7 @@ impl Cluster {
                             .extend(input),
                     }
                 }
+                Output::DeferredCommit { .. } => unreachable!("it is sent at once"),
                 Output::SnapshotToLink { link, state } => {
                     let zxid = state.last_applied();
                     self.trace.push(format!("{me} says SNAP {zxid}"));

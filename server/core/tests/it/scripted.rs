@@ -75,6 +75,7 @@ pub(crate) fn info(sid: i64) -> LearnerInfo {
         supports_heartbeats: false,
         supports_keeper: false,
         supports_lease_link: false,
+        commits_early: false,
         instance: None,
     }
 }
@@ -225,6 +226,9 @@ impl ScriptedServer {
                         answers.push(Input::LearnerPacket { link, packet });
                     }
                     self.said.push((link, packet));
+                }
+                Output::DeferredCommit { link, zxid } => {
+                    self.said.push((link, Packet::Commit(zxid)))
                 }
                 Output::SnapshotToLink { link, state } => {
                     self.said.push((link, Packet::Snap(state.last_applied())))

@@ -203,6 +203,7 @@ fn plain_config() -> PeerConfig {
         roll_over_at: zk_core::config::ROLL_OVER_AT,
         observer_masters: false,
         transfer: true,
+        early_commit: true,
         like_apache: false,
         hold: zk_core::HoldSettings::default(),
         // Little, so that it is reached.

@@ -3,6 +3,7 @@
 use std::borrow::{Borrow, BorrowMut};
 use std::io;
 use std::path::Path;
+use std::thread::available_parallelism;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
@@ -12,10 +13,11 @@ use tracing::info;
 use zk_core::RecoveryBuilder;
 use zk_wire::Zxid;
 use zk_wire::recovery::RecoverySink;
-use zk_wire::snapshot::SnapshotItem;
+use zk_wire::snapshot::{NodeRecords, SnapshotItem};
 use zk_wire::txn::Txn;
 
 use super::LoadProgress;
+use super::parallel_load::ParallelLoad;
 
 /// Interval between progress messages in the log while the data directory is loading.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
@@ -67,12 +69,14 @@ pub(super) fn newest_snapshot_at(data_dir: &Path) -> io::Result<Option<SystemTim
     Ok(newest)
 }
 
-/// A `RecoverySink` that wraps the `RecoveryBuilder` to measure the recovery and report its progress.
+/// A `RecoverySink` that wraps the `RecoveryBuilder` to measure the recovery, report its progress and use
+/// several threads.
 #[derive(Debug)]
 pub(super) struct TimedRecovery<'a> {
     clock: Clock,
     progress: &'a LoadProgress,
     builder: RecoveryBuilder,
+    parallel: ParallelLoad,
     snapshot_began: Duration,
     snapshot: Duration,
     txns: u64,
@@ -87,6 +91,7 @@ impl<'a> TimedRecovery<'a> {
             clock,
             progress,
             builder,
+            parallel: ParallelLoad::new(1),
             snapshot_began: Duration::ZERO,
             snapshot: Duration::ZERO,
             txns: 0,
@@ -99,9 +104,12 @@ impl<'a> TimedRecovery<'a> {
     /// slowly.
     fn count_item(&mut self) {
         self.until_update -= 1;
-        if self.until_update > 0 {
-            return;
+        if self.until_update == 0 {
+            self.update_progress();
         }
+    }
+
+    fn update_progress(&mut self) {
         self.until_update = ITEMS_PER_UPDATE;
         self.progress.update(self.builder.node_count(), self.txns);
         let now = self.clock.elapsed();
@@ -147,15 +155,24 @@ impl RecoverySink for TimedRecovery<'_> {
 
     fn begin(&mut self, zxid: Zxid) {
         self.snapshot_began = self.clock.elapsed();
+        self.parallel = ParallelLoad::new(available_parallelism().map_or(1, usize::from));
         self.builder.begin(zxid);
     }
 
     fn item(&mut self, item: SnapshotItem) -> Result<(), String> {
         self.count_item();
+        self.parallel.drain(&mut self.builder)?;
         self.builder.item(item)
     }
 
+    fn nodes(&mut self, records: NodeRecords) -> Result<(), String> {
+        self.parallel.load(records, &mut self.builder)?;
+        self.update_progress();
+        Ok(())
+    }
+
     fn end_snapshot(&mut self, digest: Option<(Zxid, u64)>) -> Result<(), String> {
+        std::mem::replace(&mut self.parallel, ParallelLoad::new(1)).drain(&mut self.builder)?;
         self.builder.end_snapshot(digest)?;
         self.snapshot = self.clock.elapsed().saturating_sub(self.snapshot_began);
         Ok(())

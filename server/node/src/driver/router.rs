@@ -115,6 +115,11 @@ impl Router {
         std::mem::take(&mut self.pending_flush)
     }
 
+    /// Writes the deferred commits at the end of this batch of inputs, although no other packet has followed them.
+    pub(super) fn flush_deferred(&mut self) {
+        self.links.flush_deferred(&mut self.pending_flush);
+    }
+
     fn dispatch(&mut self, output: Output) {
         protocol_log::on_output(&output);
         match output {
@@ -154,6 +159,11 @@ impl Router {
                 let relay = self.recorder.flow.start_relay(&packet);
                 self.send_packet(link, &packet);
                 self.recorder.flow.finish_relay(relay);
+            }
+            Output::DeferredCommit { link, zxid } => {
+                if !self.links.defer_commit(link, zxid) {
+                    self.feedback.push_back(Input::LinkClosed { link });
+                }
             }
             Output::SnapshotToLink { link, state } => {
                 self.send_packet(link, &Packet::Snap(state.last_applied()));

@@ -19,7 +19,8 @@ use crate::core_handle::{Query, ShedResult};
 use crate::net::client_port::ClientMessage;
 use crate::net::messages::PeerMessage;
 
-/// Interval at which the core's status is published while the core is handling inputs.
+/// Interval at which the core's status is published while the core is handling inputs. It also limits the delay of a
+/// deferred COMMIT.
 const PUBLISH_BUSY_MS: u64 = 20;
 
 /// Interval at which the status is published while idle. `/livez` uses the age of the status to detect a stuck driver.
@@ -162,6 +163,10 @@ impl Core {
         }
         if now >= self.publish_at() {
             self.publish(now);
+        }
+        if !self.stale {
+            // The status was just published, so no timer is due soon.
+            self.router.flush_deferred();
         }
         let took = self.router.context.clock.elapsed().saturating_sub(began);
         let took_ns = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);

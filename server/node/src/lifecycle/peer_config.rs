@@ -68,6 +68,7 @@ pub(crate) fn peer_config(clock: Clock, s: &Settings) -> PeerConfig {
         roll_over_at: zk_core::config::ROLL_OVER_AT,
         observer_masters: s.observer_master_port.is_some(),
         transfer: s.leadership_transfer,
+        early_commit: s.early_commit,
         like_apache: false,
         hold: s.suspension_limits,
         limits: ClientLimits {

@@ -150,7 +150,8 @@ impl Drop for SnapshotGuard {
 /// Samples the memory of the process for the core.
 #[derive(Debug)]
 pub struct MemoryMonitor {
-    status: File,
+    /// `/proc/self/statm`, which counts in pages.
+    statm: File,
     sampled_at: Option<Mono>,
     /// The memory capacity in bytes and the backpressure that were last sent to the core.
     reported: Option<(u64, MemoryPressure)>,
@@ -163,9 +164,9 @@ pub struct MemoryMonitor {
 impl MemoryMonitor {
     /// Returns `None` on a system without `/proc`, where the limit is unknown too.
     pub fn open() -> Option<Self> {
-        let status = File::open("/proc/self/status").ok()?;
+        let statm = File::open("/proc/self/statm").ok()?;
         Some(Self {
-            status,
+            statm,
             sampled_at: None,
             reported: None,
             fragmented_bytes: 0,
@@ -186,7 +187,7 @@ impl MemoryMonitor {
         self.sample(peer)
     }
 
-    /// Kept out of `poll`, which runs in every turn and would otherwise set up this function's large stack frame.
+    /// Kept out of `poll`, which runs in every turn.
     #[cold]
     fn sample(&mut self, peer: &mut Peer) -> Option<[Input; 2]> {
         RESIDENT.store(self.read_resident().unwrap_or(0), Relaxed);
@@ -229,13 +230,12 @@ impl MemoryMonitor {
 
     /// Reads the resident memory without mapped files, which the kernel can reclaim.
     fn read_resident(&self) -> Option<u64> {
-        let mut buffer = [0; 4096];
-        let len = self.status.read_at(&mut buffer, 0).ok()?;
-        let (_, rest) = str::from_utf8(buffer.get(..len)?)
-            .ok()?
-            .split_once("RssAnon:")?;
-        let kib: u64 = rest.split_whitespace().next()?.parse().ok()?;
-        Some(kib * 1024)
+        let mut buffer = [0; 64];
+        let len = self.statm.read_at(&mut buffer, 0).ok()?;
+        let mut fields = str::from_utf8(buffer.get(..len)?).ok()?.split(' ').skip(1);
+        let mut pages = || fields.next()?.parse::<u64>().ok();
+        let (resident, mapped_files) = (pages()?, pages()?);
+        Some(resident.saturating_sub(mapped_files) * rustix::param::page_size() as u64)
     }
 }
 

@@ -158,6 +158,7 @@ pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -
         roll_over_at: cx.params.roll_over_at,
         observer_masters: cx.params.observer_masters,
         transfer: !cx.params.like_apache.contains(&sid),
+        early_commit: !cx.params.like_apache.contains(&sid),
         like_apache: cx.params.like_apache.contains(&sid),
         hold: HoldSettings {
             time_max_ms: cx.params.suspend_max_ms,

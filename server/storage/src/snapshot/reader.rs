@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use bytes::{Buf, BytesMut};
 use simd_adler32::Adler32;
 use zk_wire::Zxid;
-use zk_wire::snapshot::{BodyParser, Progress, SnapshotItem};
+use zk_wire::recovery::RecoverySink;
+use zk_wire::snapshot::{BodyParser, NodeRecords, Progress, SnapshotItem};
 use zk_wire::txn::DIGEST_VERSION;
 
 use super::compressed::{Compression, Decompressor};
@@ -91,6 +92,21 @@ pub(crate) fn read<F: Fs>(
     read_with_offsets(fs, path, compression, &mut |_, next| item(next))
 }
 
+/// Like [`read`], but passes runs of znodes to `sink` at once. An error in a run is reported with the run's offset.
+pub(crate) fn read_into<F: Fs>(
+    fs: &F,
+    path: &Path,
+    compression: Option<Compression>,
+    sink: &mut dyn RecoverySink,
+) -> Result<Trailer, StorageError> {
+    let len = fs.len(path).on("access", path)?.unwrap_or(0);
+    let input = Input::open(path, compression, len, || fs.open_read(path, 0))?;
+    input.parse(true, &mut |_, piece| match piece {
+        Piece::Item(item) => sink.item(item),
+        Piece::Nodes(records) => sink.nodes(records),
+    })
+}
+
 /// Like [`read`], but also passes the offset of each snapshot item.
 pub(crate) fn read_with_offsets<F: Fs>(
     fs: &F,
@@ -111,25 +127,16 @@ pub(crate) fn read_stream<R: Read>(
     open: impl Fn() -> std::io::Result<R>,
     item: &mut dyn FnMut(u64, SnapshotItem) -> Result<(), String>,
 ) -> Result<Trailer, StorageError> {
-    let mut input = Input::open(path, compression, len, open)?;
-    input.header()?;
-    let mut parser = BodyParser::new(FIELD_LEN_MAX);
-    loop {
-        let before = input.offset();
-        match parser.next(&mut input.buf) {
-            Ok(Progress::NeedMore) => {
-                if !input.read_more()? {
-                    return Err(input.corrupt("the file ends inside the tree"));
-                }
-            }
-            Ok(Progress::Item(next)) => {
-                item(before, next).map_err(|why| StorageError::corrupt(path, before, why))?;
-            }
-            Ok(Progress::End) => break,
-            Err(e) => return Err(input.corrupt(e.to_string())),
-        }
-    }
-    input.trailer()
+    Input::open(path, compression, len, open)?.parse(false, &mut |offset, piece| match piece {
+        Piece::Item(next) => item(offset, next),
+        Piece::Nodes(records) => records.items().try_for_each(|next| item(offset, next)),
+    })
+}
+
+/// A parsed part of a snapshot body.
+enum Piece {
+    Item(SnapshotItem),
+    Nodes(NodeRecords),
 }
 
 struct Input<R> {
@@ -177,6 +184,33 @@ impl<R: Read> Input<R> {
             adler: Adler32::new(),
             tail: Vec::new(),
         })
+    }
+
+    /// Reads the whole snapshot, and passes each piece with its offset. Znodes come one by one, unless `in_runs` is set.
+    fn parse(
+        mut self,
+        in_runs: bool,
+        receive: &mut dyn FnMut(u64, Piece) -> Result<(), String>,
+    ) -> Result<Trailer, StorageError> {
+        self.header()?;
+        let mut parser = BodyParser::new(FIELD_LEN_MAX);
+        loop {
+            let before = self.offset();
+            let piece = if in_runs && let Some(records) = parser.take_nodes(&mut self.buf) {
+                Piece::Nodes(records)
+            } else {
+                match parser
+                    .next(&mut self.buf)
+                    .map_err(|e| self.corrupt(e.to_string()))?
+                {
+                    Progress::NeedMore if self.read_more()? => continue,
+                    Progress::NeedMore => return Err(self.corrupt("the file ends inside the tree")),
+                    Progress::Item(item) => Piece::Item(item),
+                    Progress::End => return self.trailer(),
+                }
+            };
+            receive(before, piece).map_err(|why| StorageError::corrupt(&self.path, before, why))?;
+        }
     }
 
     /// Returns the file offset of the next byte to parse.

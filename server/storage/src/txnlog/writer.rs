@@ -24,8 +24,11 @@ const HEADROOM: u64 = 4096;
 /// flush that writes into a hole must also make the new blocks' metadata durable, which takes twice as long. The zeros
 /// pay that price once for many flushes.
 const ZEROED_AHEAD: usize = 256 << 10;
-/// A larger batch writes no zeros ahead, because so few flushes would share them that writing twice costs more.
-const ZEROING_BATCH_MAX: usize = ZEROED_AHEAD / 8;
+/// No zeros are written while the mean batch is larger. They double a batch's bytes to save its metadata, which is one block
+/// or, with a journal, a few. Cloud volumes limit bytes as well as operations.
+const ZEROING_BATCH_MAX: usize = 4 << 10;
+/// The number of recent batches that dominate the mean.
+const MEAN_BATCHES: usize = 16;
 
 /// Buffers records and appends them to the newest log file.
 pub(crate) struct LogWriter<F: Fs> {
@@ -38,6 +41,8 @@ pub(crate) struct LogWriter<F: Fs> {
     is_staged: bool,
     /// Framed records that are not written yet.
     batch: Vec<u8>,
+    /// The exponential moving average of the batches' lengths.
+    mean_batch_len: usize,
     /// Whether the file has writes that are not yet synced.
     dirty: bool,
 }
@@ -66,6 +71,7 @@ impl<F: Fs> LogWriter<F> {
             open: None,
             is_staged: false,
             batch: Vec::new(),
+            mean_batch_len: 0,
             dirty: false,
         }
     }
@@ -212,7 +218,9 @@ impl<F: Fs> LogWriter<F> {
         if !self.dirty {
             open.update_watermark()?;
         }
-        if end > open.written && self.batch.len() <= ZEROING_BATCH_MAX {
+        self.mean_batch_len =
+            (self.mean_batch_len * (MEAN_BATCHES - 1) + self.batch.len()) / MEAN_BATCHES;
+        if end > open.written && self.mean_batch_len <= ZEROING_BATCH_MAX {
             let limit = open.len.min(open.allocated.unwrap_or(u64::MAX));
             let room = usize::try_from(limit.saturating_sub(end)).unwrap_or(usize::MAX);
             let len = self.batch.len() + room.min(ZEROED_AHEAD);
@@ -291,11 +299,17 @@ mod tests {
     #[test]
     fn small_batches_write_zeros_ahead_within_the_preallocated_space() {
         let (all, record) = (ZEROED_AHEAD as u64, 100 + 13);
-        assert_eq!(
-            zeroed_ahead(1 << 20, &[100, 100, ZEROED_AHEAD, 100]),
-            [all, all - record, 0, all]
-        );
+        assert_eq!(zeroed_ahead(1 << 20, &[100, 100]), [all, all - record]);
         assert_eq!(zeroed_ahead(8192, &[100]), [8192 - record]);
         assert_eq!(zeroed_ahead(0, &[100, 100]), [0, 0]);
+    }
+
+    #[test]
+    fn zeros_are_written_again_only_after_many_small_batches() {
+        let mut lens = vec![ZEROED_AHEAD];
+        lens.extend([100; 3 * MEAN_BATCHES]);
+        let ahead = zeroed_ahead(1 << 20, &lens);
+        assert_eq!(ahead[..MEAN_BATCHES], [0; MEAN_BATCHES]);
+        assert!(ahead.contains(&(ZEROED_AHEAD as u64)), "{ahead:?}");
     }
 }

@@ -154,7 +154,7 @@ impl Reader {
 
 /// Decodes UTF-8 as Java does, replacing each malformed sequence with one U+FFFD. Java treats an encoded surrogate as a
 /// single malformed sequence, whereas Rust's standard library reports one per byte.
-fn decode_utf8_lossy(raw: &[u8]) -> String {
+pub(crate) fn decode_utf8_lossy(raw: &[u8]) -> String {
     if let Ok(text) = std::str::from_utf8(raw) {
         return text.to_owned();
     }

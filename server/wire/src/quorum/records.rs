@@ -30,6 +30,8 @@ pub struct LearnerInfo {
     pub supports_keeper: bool,
     /// Whether the learner supports [`super::SessionPacket::LeaseLinkOffer`]. Sent as a capability bit.
     pub supports_lease_link: bool,
+    /// Whether the learner asks for [`super::Packet::CommitIfLogged`]. Sent as a capability bit.
+    pub commits_early: bool,
     /// Identifies the learner's process. `None` for Apache servers and earlier Quorate releases, which do not support
     /// [`super::Packet::Sessions`].
     pub instance: Option<Instance>,
@@ -63,6 +65,9 @@ const SUPPORTS_KEEPER: i32 = 4;
 
 /// Capability bit: the learner supports [`super::SessionPacket::LeaseLinkOffer`].
 const SUPPORTS_LEASE_LINK: i32 = 8;
+
+/// Capability bit: the learner asks for [`super::Packet::CommitIfLogged`].
+const COMMITS_EARLY: i32 = 16;
 
 /// A step of a leadership transfer or graceful shutdown. Sent only to servers that announced support for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,7 +153,8 @@ impl LearnerInfo {
         let capabilities = bit_if(self.supports_transfer, SUPPORTS_TRANSFER)
             | bit_if(self.supports_heartbeats, SUPPORTS_HEARTBEATS)
             | bit_if(self.supports_keeper, SUPPORTS_KEEPER)
-            | bit_if(self.supports_lease_link, SUPPORTS_LEASE_LINK);
+            | bit_if(self.supports_lease_link, SUPPORTS_LEASE_LINK)
+            | bit_if(self.commits_early, COMMITS_EARLY);
         if capabilities != 0 || self.instance.is_some() {
             w.i32(CAPABILITIES_MAGIC);
             w.i32(capabilities);
@@ -194,6 +200,7 @@ impl LearnerInfo {
             supports_heartbeats: capabilities & SUPPORTS_HEARTBEATS != 0,
             supports_keeper: capabilities & SUPPORTS_KEEPER != 0,
             supports_lease_link: capabilities & SUPPORTS_LEASE_LINK != 0,
+            commits_early: capabilities & COMMITS_EARLY != 0,
             instance,
         })
     }

@@ -80,6 +80,32 @@ impl BulkLoader {
         self.runs.iter_mut().for_each(Vec::shrink_to_fit);
     }
 
+    /// Packs the buffered entries if they are sorted and fill many pages. Others are better packed with later entries.
+    pub(crate) fn pack_sorted(&mut self) {
+        if !self.buffer.out_of_order && self.buffer.bytes.len() >= IN_ORDER_MAX / 4 {
+            self.release_buffer();
+        }
+    }
+
+    /// Adds the entries of `later`, and takes over its pages.
+    pub(crate) fn append(&mut self, later: Self) {
+        self.duplicate = self.duplicate.take().or(later.duplicate);
+        for run in later.runs {
+            self.pack();
+            self.len += run.iter().map(|page| page.len() as u64).sum::<u64>();
+            if let Some(first) = run.first().and_then(|page| page.entry(0)) {
+                run_for(&mut self.runs, &first.key()).extend(run);
+            }
+        }
+        for span in &later.buffer.spans {
+            let entry = later.buffer.entry(span);
+            self.push(entry.unprefixed_key(), |to| {
+                to.extend_from_slice(entry.value);
+                entry.attached.cloned()
+            });
+        }
+    }
+
     /// Sorts the buffered entries and packs them into leaves, which extend the last run or start a new one.
     fn pack(&mut self) {
         let waiting = &mut self.buffer;
@@ -88,19 +114,12 @@ impl BulkLoader {
         let Some(first) = waiting.spans.first().map(|place| waiting.entry(place)) else {
             return;
         };
-        let last = self.runs.last().and_then(|run| run.last()?.last());
-        // Start a new sorted run unless the buffered keys all follow the last run. If the buffer's first key equals
-        // that run's last key, the new run lets the merge detect the duplicate.
-        if last.is_none_or(|last| last.key() >= first.key()) {
-            self.runs.push(Vec::new());
-        }
-        if let Some(run) = self.runs.last_mut() {
-            let mut from = 0;
-            while from < waiting.spans.len() {
-                let range = waiting.page_from(from);
-                from = range.end;
-                run.push(waiting.page(range));
-            }
+        let run = run_for(&mut self.runs, first.unprefixed_key());
+        let mut from = 0;
+        while from < waiting.spans.len() {
+            let range = waiting.page_from(from);
+            from = range.end;
+            run.push(waiting.page(range));
         }
         waiting.clear();
     }
@@ -136,6 +155,16 @@ impl BulkLoader {
         }
         Ok(PagedMap::with_root(build_inner_pages(parts), self.len))
     }
+}
+
+/// Returns the run that takes the keys from `first` on: the last run if they all follow it, and otherwise a new one. If
+/// `first` equals that run's last key, the new run lets the merge detect the duplicate.
+fn run_for<'a>(runs: &'a mut Vec<Vec<Page>>, first: &[u8]) -> &'a mut Vec<Page> {
+    let last = runs.last().and_then(|run| run.last()?.last());
+    if last.is_none_or(|last| *last.key() >= *first) {
+        runs.push(Vec::new());
+    }
+    runs.last_mut().expect("there is a run now")
 }
 
 /// Builds the inner pages bottom-up and returns the root. Each leaf comes with the separator key that precedes it.

@@ -50,6 +50,7 @@ fn settings() -> PeerConfig {
         roll_over_at: crate::config::ROLL_OVER_AT,
         observer_masters: false,
         transfer: true,
+        early_commit: true,
         like_apache: false,
         hold: Default::default(),
         limits: Default::default(),

@@ -9,7 +9,8 @@ use zk_wire::txn::{Txn, TxnBody, TxnHeader};
 use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
 use super::container_manager::ContainerManager;
-use super::link::LinkState;
+use super::early_commit::Offers;
+use super::link::{Link, LinkState};
 use super::write_request::WriteRequest;
 use super::{Leading, RoleOver, Stage};
 use crate::db::config_from_txn;
@@ -20,17 +21,14 @@ use crate::local::{Local, ends_session};
 use crate::request::clients::ReconnectingClient;
 use crate::request::outstanding::Outstanding;
 use crate::request::prep::{Prepared, Write, WriteContext, prepare};
-use crate::session::{LocalSessionInfo, SessionCheck, SessionTracker};
+use crate::session::{LocalSessionInfo, Owner, SessionCheck, SessionTracker};
 use crate::status::PeerEvent;
 use crate::time::{Mono, Now};
+use crate::zab::OUTPUTS_MAX;
 use crate::zab::serve_learners::commit_packet;
 
 /// The number of proposal send times sampled per follower in each `syncLimit` period, to measure its lag.
 const LAG_SAMPLES_PER_SYNC_LIMIT: u64 = 32;
-
-/// Once the core has produced this many outputs for one input event, further commits are deferred to the next input. A
-/// single commit can notify every connection.
-const OUTPUTS_MAX: usize = 16_384;
 
 /// With more uncommitted proposals, a reconnect waits for all of them instead of searching them for its session's.
 const SEARCHED_PROPOSALS_MAX: usize = 1024;
@@ -81,6 +79,7 @@ pub(crate) struct Broadcast {
     /// The highest zxid that each voter has acknowledged; acknowledgements are cumulative. Invariant: each came from
     /// the voter's current link, so no TRUNC or SNAP can have removed the transaction.
     acked: BTreeMap<Sid, Zxid>,
+    pub(super) offers: Offers,
     pub(super) sessions: SessionTracker,
     /// Pending syncs, each with the zxid whose commit it waits for. Invariant: sorted by that zxid, so that a sync is
     /// answered before a later write of its connection is applied.
@@ -106,6 +105,7 @@ impl Broadcast {
             has_commits_left: false,
             expiring: BTreeSet::new(),
             acked: BTreeMap::new(),
+            offers: Offers::default(),
             sessions,
             syncs: VecDeque::new(),
             cleanup: ContainerManager::new(&local.cfg.node_settings, now.mono),
@@ -260,6 +260,15 @@ impl Broadcast {
         before.saturating_sub(self.outstanding.len())
     }
 
+    /// Whether the follower commits `zxid` by itself, and none of its clients waits for its disk to do so.
+    fn can_defer_commit(&self, zxid: Zxid, link: &Link) -> bool {
+        link.is_serving()
+            && link.sid.is_some_and(|sid| {
+                zxid <= self.offers.made_to(sid)
+                    && (link.last_forwarded < zxid || zxid <= self.acked_by(sid))
+            })
+    }
+
     /// Whether the oldest proposal can be committed because a quorum has it on disk.
     fn head_has_quorum(&self, local: &Local) -> bool {
         if self.deposed_until.is_some() {
@@ -373,6 +382,9 @@ impl Leading {
                 };
                 out.push(Output::ToLink { link: *id, packet });
                 link.lag.sent(zxid, now.mono, spacing_ms);
+                if request.owner == Owner::Learner(*id) {
+                    link.last_forwarded = zxid;
+                }
                 // Start the `syncLimit` timer for the acknowledgement only on serving links. During synchronization,
                 // `initLimit` applies.
                 if link.state == LinkState::Serving {
@@ -421,6 +433,7 @@ impl Leading {
             return Ok(());
         };
         let outputs_max = out.len() + OUTPUTS_MAX;
+        let committed_before = b.committed;
         while out.len() < outputs_max
             && b.head_has_quorum(local)
             && let Some(entry) = b.proposals.pop_front()
@@ -446,7 +459,9 @@ impl Leading {
             });
             let leader = next.as_ref().map(|(_, leader)| *leader);
             for (id, link) in &self.links {
-                if link.stream_open() {
+                if b.can_defer_commit(zxid, link) {
+                    out.push(Output::DeferredCommit { link: *id, zxid });
+                } else if link.stream_open() {
                     let packet = commit_packet(&entry, link.observer, leader);
                     out.push(Output::ToLink { link: *id, packet });
                 }
@@ -478,6 +493,8 @@ impl Leading {
         b.has_commits_left = out.len() >= outputs_max;
         if b.deposed_until.is_some() {
             self.check_quorum(local, out)?;
+        } else if b.committed > committed_before {
+            self.resume_after_commit(local, now, out);
         }
         self.continue_transfer(local, out)
     }

@@ -50,10 +50,18 @@ impl DigestComparison {
 
 impl Leading {
     /// Requests the tree digest of every learner that supports digest comparison, unless a comparison started within
-    /// the last `syncLimit` ticks.
+    /// the last `syncLimit` ticks. While a follower may be ahead through an early commit, the request is postponed.
     pub(super) fn start_comparison(&mut self, local: &Local, now: Now, out: &mut Outputs) {
         let in_progress = self.comparison.as_ref().is_some_and(|c| now.mono < c.until);
-        if in_progress || self.standalone || self.stage.broadcast().is_none() {
+        let Some(b) = self
+            .stage
+            .broadcast()
+            .filter(|_| !in_progress && !self.standalone)
+        else {
+            return;
+        };
+        self.is_comparison_due = b.offers.any_after(b.committed());
+        if self.is_comparison_due {
             return;
         }
         for (id, link) in &self.links {

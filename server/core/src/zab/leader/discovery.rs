@@ -44,6 +44,7 @@ impl Leading {
             link.supports_transfer = info.supports_transfer;
             link.heartbeats = info.supports_heartbeats;
             link.supports_lease_link = info.supports_lease_link && instance.is_some();
+            link.commits_early = info.commits_early && local.cfg.early_commit && !observer;
             link.shares_keeper = info.supports_keeper && local.cfg.keeper.is_some();
             link.state = LinkState::AwaitEpoch;
             if link.has_timeline
@@ -213,7 +214,7 @@ impl Leading {
         self.supersede(id, sid, out);
         self.record_keeper_support(id, sid, local, out);
         let Stage::EpochAcks(acks) = &mut self.stage else {
-            self.start_sync(id, last_zxid, local, out);
+            self.sync_after_early_commits(id, last_zxid, local, now, out);
             return Ok(());
         };
         if let Some(theirs) = current_epoch {

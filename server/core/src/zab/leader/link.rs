@@ -32,6 +32,13 @@ pub(crate) enum LinkState {
         /// The last zxid in the learner's log.
         last_zxid: Zxid,
     },
+    /// Waiting for the commit of the transactions that the learner may have committed early.
+    AwaitCommit {
+        /// The last zxid in the learner's log.
+        last_zxid: Zxid,
+        /// The time of the learner's ACKEPOCH or of the last commit, whichever is later.
+        progress_at: Mono,
+    },
     /// Waiting for the transactions that the learner lacks to be read from the leader's log on disk.
     AwaitLog {
         /// The last zxid in the learner's log.
@@ -73,6 +80,10 @@ pub(crate) struct Link {
     /// Whether the learner supports heartbeats.
     pub(crate) heartbeats: bool,
     pub(crate) supports_lease_link: bool,
+    /// Whether both the leader and the follower have early commits enabled.
+    pub(crate) commits_early: bool,
+    /// The last proposal of a request that the learner has forwarded on this link.
+    pub(crate) last_forwarded: Zxid,
     /// The learner's last report of its limits.
     pub(crate) capacity: Option<Capacity>,
     /// Whether both the leader and the learner have Keeper's extensions enabled.
@@ -116,6 +127,8 @@ impl Link {
             state: LinkState::ExpectInfo,
             heartbeats: false,
             supports_lease_link: false,
+            commits_early: false,
+            last_forwarded: Zxid::ZERO,
             capacity: None,
             shares_keeper: false,
             timeout_at,

@@ -41,6 +41,7 @@ impl Learner {
             supports_heartbeats: local.awake.has_heartbeats(),
             supports_keeper: local.cfg.keeper.is_some(),
             supports_lease_link: !local.cfg.like_apache,
+            commits_early: self.wants_early_commits(local),
             instance: (!local.cfg.like_apache).then_some(instance),
         };
         let packet = if self.observer {

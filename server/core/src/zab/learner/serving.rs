@@ -43,6 +43,10 @@ impl Learner {
                 self.log_proposal(decode(txn)?, local, out)
             }
             Packet::Commit(zxid) if !self.observer => self.commit(zxid, None, local, now, out),
+            Packet::CommitIfLogged(zxid) if self.wants_early_commits(local) => {
+                self.flushed.by_leader = zxid;
+                self.commit_early(local, now, out)
+            }
             Packet::CommitAndActivate { zxid, leader } if !self.observer => {
                 self.commit(zxid, Some(leader), local, now, out)
             }
@@ -88,7 +92,7 @@ impl Learner {
             }
             Packet::Sync => {
                 self.sync_answered(local, now, out);
-                Ok(())
+                self.commit_early(local, now, out)
             }
             Packet::Sessions(packet) => {
                 self.session_packet(packet, local, out);

@@ -82,6 +82,11 @@ impl Player {
                 let log: Vec<_> = disk.txns().iter().map(|txn| txn.header.zxid).collect();
                 lines.push(format!("log {log:?}, set aside: {:?}", disk.set_aside));
             }
+            ["delay", ms] => {
+                let ms = number(ms).try_into().unwrap();
+                self.cluster.delays_ms = (ms, ms);
+            }
+            ["deafen", leader] => self.cluster.deaf = leader.parse().ok(),
             ["wait", ms] => self.cluster.run(number(ms).try_into().unwrap()),
             ["transfer", from] => self.cluster.transfer(number(from), None),
             ["transfer", from, "to", to] => self.cluster.transfer(number(from), Some(number(to))),

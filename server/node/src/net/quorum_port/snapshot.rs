@@ -67,6 +67,9 @@ pub(super) async fn receive<R: AsyncRead + Unpin>(
     let mut builder = RecoveryBuilder::new();
     builder.begin(zxid);
     loop {
+        if let Some(records) = parser.take_nodes(buf) {
+            builder.nodes(records)?;
+        }
         match parser
             .next(buf)
             .map_err(|e| format!("snapshot stream: {e}"))?
