@@ -106,6 +106,18 @@ fn restart(ensemble: &mut Ensemble, id: u8, limit: Duration) -> Result<()> {
     server.wait_serving(limit).map(drop)
 }
 
+/// The end of each running server's log, which is deleted with the ensemble.
+fn log_tails(ensemble: &mut Ensemble) -> String {
+    let tail = |server: &mut Server| {
+        let id = server.id;
+        Some(format!(
+            "\nserver {id}:\n{}",
+            server.process().ok()?.log_tail()
+        ))
+    };
+    ensemble.servers.iter_mut().filter_map(tail).collect()
+}
+
 fn store(place: &Path) -> String {
     format!("file://{}/backup", place.display())
 }
@@ -191,10 +203,9 @@ impl<'a> Load<'a> {
                 .join()
                 .map_err(|_| anyhow!("the operation panicked"))?
         });
-        let mut figures = vec![(
-            Figure::Duration,
-            took.context(name.to_owned())?.as_secs_f64(),
-        )];
+        let took =
+            took.with_context(|| format!("{name}{}", log_tails(&mut self.fleet.ensemble)))?;
+        let mut figures = vec![(Figure::Duration, took.as_secs_f64())];
         figures.extend(meter.figures(self.fleet, &record)?);
         self.outcomes.push(Outcome {
             case: format!("{} nodes, {name}", self.traffic.nodes),

@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use clap::Args;
+use quorate_testkit::delay::DelayQueue;
 use quorate_testkit::peers::{Kind, Settings, wait_for};
 use quorate_testkit::progress::Progress;
 use tempfile::TempDir;
@@ -63,6 +64,9 @@ pub struct Arguments {
     /// Random seed for the faults. The load is always random.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
+    /// Delay of each packet between servers, in ms. Followers then often commit before the leader does.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=100))]
+    pub delay: u64,
 }
 
 /// Totals over all checked histories.
@@ -111,6 +115,7 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<Summary> {
             checker: &checker,
             mix,
             hold,
+            delay: Duration::from_millis(arguments.delay),
             scratch: scratch.path(),
             seed: arguments.seed.wrapping_mul(1000).wrapping_add(n),
         };
@@ -149,6 +154,7 @@ struct Trial<'a> {
     checker: &'a Checker,
     mix: &'a Mix,
     hold: bool,
+    delay: Duration,
     scratch: &'a Path,
     seed: u64,
 }
@@ -172,6 +178,7 @@ impl Trial<'_> {
         };
         Lab::in_network(self.mix, &settings, self.seed)?.run(|lab| {
             let mut links = Links::new(lab.network()?)?;
+            let queues = self.delay_links(lab)?;
             lab.start_servers()?;
             let mut round = 0;
             while Instant::now() < end || round == 0 {
@@ -180,8 +187,27 @@ impl Trial<'_> {
                 self.round(lab, &mut links, (round, until), summary)
                     .with_context(|| format!("round {round}"))?;
             }
+            ensure!(
+                !queues.iter().any(DelayQueue::has_failed),
+                "the packets were not delayed"
+            );
             Ok(())
         })
+    }
+
+    /// Delays the packets between servers until the returned queues are dropped. Healing a fault does not end that.
+    fn delay_links(&self, lab: &mut Lab) -> Result<Vec<DelayQueue>> {
+        let ids = lab.ids();
+        let network = lab.network()?;
+        let mut links = Links::default();
+        let delay = |id: &u8| {
+            links.filter(network, &ids, *id, &DelayQueue::target())?;
+            DelayQueue::start(&network.namespace(*id), self.delay)
+        };
+        ids.iter()
+            .filter(|_| !self.delay.is_zero())
+            .map(delay)
+            .collect()
     }
 
     fn round(

@@ -6,12 +6,26 @@ use quorate_testkit::progress::Progress;
 
 #[test]
 fn histories_are_linearizable() -> Result<()> {
-    let arguments = Arguments {
+    check(&Arguments {
         minutes: 3,
         mixes: Vec::new(),
         seed: 7,
-    };
-    let summary = histories::run(&Progress::default(), &arguments)?;
+        delay: 0,
+    })
+}
+
+#[test]
+fn histories_are_linearizable_when_followers_commit_before_the_leader() -> Result<()> {
+    check(&Arguments {
+        minutes: 2,
+        mixes: vec!["qqq".parse()?],
+        seed: 8,
+        delay: 5,
+    })
+}
+
+fn check(arguments: &Arguments) -> Result<()> {
+    let summary = histories::run(&Progress::default(), arguments)?;
     ensure!(
         summary.operations > 5000,
         "only {} operations",

@@ -456,7 +456,6 @@ impl Leading {
             self.send_heartbeats(local, out)?;
             self.check_disk(local, now, out)?;
             self.resume_syncs(local, out);
-            self.check_waiting_voters(local, now)?;
         }
         if !self.standalone && self.ping_at <= now.mono {
             self.ping_at = now.mono.plus((local.cfg.tick_ms / 2).max(1));

@@ -19,6 +19,8 @@ pub(super) struct HistorySync<'a> {
     pub(super) plan: SyncPlan,
     /// Transactions read from the log on disk because they are no longer in memory, oldest first.
     pub(super) from_disk: &'a [LogEntry],
+    /// The proposals that the learner may have committed early, which continue the committed history for it.
+    pub(super) offered: &'a [LogEntry],
 }
 
 impl HistorySync<'_> {
@@ -26,7 +28,10 @@ impl HistorySync<'_> {
     pub(super) fn send(&self, local: &Local, out: &mut Outputs) -> Synchronization {
         let link = self.link;
         let mut send = |packet| out.push(Output::ToLink { link, packet });
-        let end = local.history_last();
+        let end = self
+            .offered
+            .last()
+            .map_or_else(|| local.history_last(), LogEntry::zxid);
         let (mut txns, mut bytes) = (0, 0);
         match self.plan {
             SyncPlan::Diff | SyncPlan::Trunc { .. } => {
@@ -42,7 +47,9 @@ impl HistorySync<'_> {
                     .recent()
                     .after(has)
                     .map(|e| (e.zxid(), e.raw.clone()));
-                for (zxid, txn) in from_disk.chain(recent) {
+                let offered = self.offered.iter().filter(|e| e.zxid() > has);
+                let offered = offered.map(|e| (e.zxid(), e.raw.clone()));
+                for (zxid, txn) in from_disk.chain(recent).chain(offered) {
                     txns += 1;
                     bytes += txn.len() as u64;
                     send(Packet::Proposal { zxid, txn });
@@ -50,7 +57,10 @@ impl HistorySync<'_> {
                 }
             }
             SyncPlan::Snap => {
-                let state = Box::new(local.database_with_tail());
+                let mut state = Box::new(local.database_with_tail());
+                for entry in self.offered {
+                    state.apply(&entry.txn, &mut Vec::new());
+                }
                 bytes = state.snapshot_len();
                 out.push(Output::SnapshotToLink { link, state });
             }

@@ -12,6 +12,7 @@ use quorate_observability::metrics::Limit;
 use quorate_observability::protocol_log;
 use tokio::task::spawn_blocking;
 use tracing::{debug, info};
+use zk_core::status::Phase;
 use zk_core::{
     CloseCause, Configs, ConnId, Discarded, Input, LargeRead, LinkId, Output, Outputs, PeerEvent,
     ReplyFrame,
@@ -211,6 +212,16 @@ impl Router {
     fn event(&mut self, event: &PeerEvent) {
         // Events for the per-namespace metrics occur with every request, so they skip the general event handling.
         if !self.context.metrics.record_namespace_event(event) {
+            if let (
+                PeerEvent::Phase {
+                    phase: Phase::Broadcast,
+                    ..
+                },
+                Some(peers),
+            ) = (event, &self.peers)
+            {
+                peers.election.forget_votes();
+            }
             self.subscribers.notify(&self.context, event);
             self.recorder.on_event(event);
         }

@@ -2,8 +2,8 @@
 //!
 //! Of the two possible connections between a pair, the one dialed by the larger server id is kept. The smaller id dials
 //! only to request a dial-back. Only the newest unsent message per peer matters, so the send queue holds one message. A
-//! new connection resends the last message, which may have been lost with the old connection. A protocol violation
-//! closes only the offending peer's connection.
+//! new connection resends the last message, which may have been lost with the old connection, unless this server has begun
+//! to serve since. A protocol violation closes only the offending peer's connection.
 //!
 //! Non-members (joining or removed servers) are accepted too, and are dialed back at the address that they advertise. A
 //! member is also dialed at its advertised address before its configured one, because it may have missed the
@@ -212,6 +212,15 @@ impl ElectionPort {
         {
             self.dial(&peer_link);
         }
+    }
+
+    /// Forgets all earlier votes, so that no new connection repeats one. The votes that founded the ensemble show no history,
+    /// and would make a server with a wiped disk take itself for a founder. A looking peer asks again, and gets a current
+    /// answer.
+    pub fn forget_votes(&self) {
+        let known = self.lock_peers();
+        let links = known.members.values().chain(known.non_members.values());
+        links.for_each(|link| link.forget());
     }
 
     /// Starts dialing the peer, unless it is already connected or being dialed.

@@ -1,7 +1,13 @@
 //! Tests real servers that have lost data, and `quorate accept-loss`.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Output;
+use std::time::Duration;
+
+use zk_wire::election::{InitialMessage, Notification, ServerState, WireVote};
+use zk_wire::{Round, Sid};
 
 use crate::ensemble::{configs, wait_equal};
 use crate::process::{Server, free_ports, quorate, run_refused, wait_for, write_config};
@@ -160,4 +166,51 @@ fn accept_loss_command_fails_on_empty_server_and_succeeds_on_server_with_most_da
     assert!(!accept_loss(&configs[0]).status.success());
     assert!(accept_loss(&configs[2]).status.success());
     assert!(has(&mut damaged, "/old"));
+}
+
+/// A server with a wiped disk that heard such votes would take itself for a founder, and vote as if it had lost nothing.
+#[test]
+fn servers_that_serve_do_not_repeat_the_votes_with_which_they_founded_the_ensemble() {
+    let dir = tempfile::tempdir().unwrap();
+    let configs = configs(dir.path());
+    let mut first = Server::start(&configs[0]);
+    let mut second = serving(&configs[1]);
+    write(&mut first, "/first");
+    write(&mut second, "/second");
+    let hello = InitialMessage {
+        sid: Sid(3),
+        addresses: vec!["127.0.0.1:1".into()],
+    };
+    let looking = Notification {
+        sender: None,
+        state: ServerState::Looking,
+        vote: WireVote {
+            leader: None,
+            zxid: None,
+            epoch: None,
+        },
+        round: Round(1),
+        config: None,
+    }
+    .encode();
+    let config = std::fs::read_to_string(&configs[0]).unwrap();
+    for member in ["server.1=", "server.2="] {
+        let line = config
+            .lines()
+            .find(|line| line.starts_with(member))
+            .unwrap();
+        let (_, port) = line.rsplit_once(':').unwrap();
+        let mut peer = TcpStream::connect(format!("127.0.0.1:{port}")).unwrap();
+        peer.set_read_timeout(Some(Duration::from_secs(20)))
+            .unwrap();
+        let len = u32::try_from(looking.len()).unwrap().to_be_bytes();
+        peer.write_all(&[&*hello.encode(), &len, &looking].concat())
+            .unwrap();
+        let mut len = [0; 4];
+        peer.read_exact(&mut len).unwrap();
+        let mut body = vec![0; u32::from_be_bytes(len) as usize];
+        peer.read_exact(&mut body).unwrap();
+        let answer = Notification::decode(body.into()).unwrap();
+        assert!(answer.sender.unwrap().exists, "{member} {answer:?}");
+    }
 }

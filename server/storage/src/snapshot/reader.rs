@@ -92,7 +92,8 @@ pub(crate) fn read<F: Fs>(
     read_with_offsets(fs, path, compression, &mut |_, next| item(next))
 }
 
-/// Like [`read`], but passes runs of znodes to `sink` at once. An error in a run is reported with the run's offset.
+/// Like [`read`], but passes runs of znodes to `sink` at once. An error in a run gets the offset of the run for which
+/// `sink` returns it, which may be a later one.
 pub(crate) fn read_into<F: Fs>(
     fs: &F,
     path: &Path,

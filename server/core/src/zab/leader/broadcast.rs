@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bytes::Bytes;
 use zk_wire::client::Request;
 use zk_wire::quorum::Packet;
 use zk_wire::txn::{Txn, TxnBody, TxnHeader};
@@ -71,8 +70,8 @@ pub(crate) struct Broadcast {
     /// Whether the last proposal is a closeSession that does not list its ephemerals. No other write can be prepared
     /// until it is applied.
     awaits_close: bool,
-    /// Whether committing was paused because the core had produced `OUTPUTS_MAX` outputs for one input event, and must
-    /// continue with the next input.
+    /// Whether committing must continue with the next input, because the core had produced `OUTPUTS_MAX` outputs for one
+    /// input event, or a synchronization has acknowledged proposals.
     pub(super) has_commits_left: bool,
     /// Expired sessions whose closeSession is not committed yet.
     pub(super) expiring: BTreeSet<SessionId>,
@@ -178,8 +177,8 @@ impl Broadcast {
     }
 
     /// Returns the uncommitted proposals, which a follower that joins now must also receive.
-    pub(super) fn proposals(&self) -> impl Iterator<Item = (Zxid, Bytes)> + '_ {
-        self.proposals.iter().map(|e| (e.zxid(), e.raw.clone()))
+    pub(super) fn proposals(&self) -> impl Iterator<Item = &LogEntry> {
+        self.proposals.iter()
     }
 
     /// Discards the acknowledgements of a voter that has reconnected, because synchronization may truncate its log.
@@ -433,7 +432,6 @@ impl Leading {
             return Ok(());
         };
         let outputs_max = out.len() + OUTPUTS_MAX;
-        let committed_before = b.committed;
         while out.len() < outputs_max
             && b.head_has_quorum(local)
             && let Some(entry) = b.proposals.pop_front()
@@ -458,7 +456,7 @@ impl Leading {
                 (next, leader)
             });
             let leader = next.as_ref().map(|(_, leader)| *leader);
-            for (id, link) in &self.links {
+            for (id, link) in self.links.iter().filter(|(_, link)| link.synced_to < zxid) {
                 if b.can_defer_commit(zxid, link) {
                     out.push(Output::DeferredCommit { link: *id, zxid });
                 } else if link.stream_open() {
@@ -493,8 +491,8 @@ impl Leading {
         b.has_commits_left = out.len() >= outputs_max;
         if b.deposed_until.is_some() {
             self.check_quorum(local, out)?;
-        } else if b.committed > committed_before {
-            self.resume_after_commit(local, now, out);
+        } else if self.is_comparison_due {
+            self.start_comparison(local, now, out);
         }
         self.continue_transfer(local, out)
     }

@@ -214,7 +214,7 @@ impl Leading {
         self.supersede(id, sid, out);
         self.record_keeper_support(id, sid, local, out);
         let Stage::EpochAcks(acks) = &mut self.stage else {
-            self.sync_after_early_commits(id, last_zxid, local, now, out);
+            self.start_sync(id, last_zxid, local, out);
             return Ok(());
         };
         if let Some(theirs) = current_epoch {

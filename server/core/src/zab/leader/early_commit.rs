@@ -10,22 +10,24 @@
 //! it has flushed too (`learner/early_commit.rs`), and is then ahead of the leader. Three rules follow from that:
 //!
 //! - No offer is made while a reconfiguration is proposed, because the quorum is about to change.
-//! - A follower that reconnects is synchronized only after the commit of everything that it was offered. TRUNC or SNAP
-//!   would otherwise remove one of the two copies of an acknowledged write.
+//! - The history that synchronizes a returning follower includes everything that it was offered, as if that were committed.
+//!   TRUNC or SNAP would otherwise remove one of the two copies of an acknowledged write. The follower serves only after
+//!   it has flushed this history, and by then the two servers have decided those transactions.
 //! - A digest comparison stops the offers and waits for their commit, so that all servers answer for the same zxid.
 //!
-//! Every transaction still gets its COMMIT, so a follower may ignore any offer.
+//! Every offered transaction still gets its COMMIT, so a follower may ignore any offer.
 
 use std::collections::BTreeMap;
 
 use zk_wire::quorum::Packet;
 use zk_wire::{Sid, Zxid};
 
-use super::link::LinkState;
-use super::{Leading, RoleOver, Stage};
+use super::broadcast::Broadcast;
+use super::{Leading, Stage};
+use crate::db::LogEntry;
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
-use crate::time::Now;
+use crate::local::history::SyncPlan;
 
 /// The last zxid that each follower was offered in this epoch. An entry outlives the follower's link.
 #[derive(Debug, Default)]
@@ -69,56 +71,32 @@ impl Leading {
         }
     }
 
-    /// Starts synchronizing a learner, or makes it wait if it may have committed more than this server has.
-    pub(super) fn sync_after_early_commits(
-        &mut self,
-        id: LinkId,
-        last_zxid: Zxid,
-        local: &mut Local,
-        now: Now,
-        out: &mut Outputs,
-    ) {
-        if let (Some(b), Some(link)) = (self.stage.broadcast(), self.links.get_mut(&id))
-            && let Some(sid) = link.sid
-            && b.offers.made_to(sid) > b.committed()
-        {
-            link.state = LinkState::AwaitCommit {
-                last_zxid,
-                progress_at: now.mono,
-            };
-            return;
-        }
-        self.start_sync(id, last_zxid, local, out);
+    /// Returns the uncommitted proposals that the learner of the link `id` was offered on an earlier link.
+    pub(super) fn offered_to(&self, id: LinkId) -> Vec<LogEntry> {
+        let Some((b, offered)) = self.open_offer(id) else {
+            return Vec::new();
+        };
+        b.proposals()
+            .take_while(|entry| entry.zxid() <= offered)
+            .cloned()
+            .collect()
     }
 
-    /// Retries the synchronizations and the digest comparison that wait for the commit of offered transactions.
-    pub(super) fn resume_after_commit(&mut self, local: &mut Local, now: Now, out: &mut Outputs) {
-        let waiting = self.links.iter().filter_map(|(id, link)| {
-            let LinkState::AwaitCommit { last_zxid, .. } = link.state else {
-                return None;
-            };
-            Some((*id, last_zxid))
-        });
-        for (id, last_zxid) in waiting.collect::<Vec<_>>() {
-            self.sync_after_early_commits(id, last_zxid, local, now, out);
-        }
-        if self.is_comparison_due {
-            self.start_comparison(local, now, out);
-        }
+    /// Plans the synchronization of a learner whose log ends with an uncommitted proposal, so that it keeps the offered
+    /// ones. `None` if it has no such proposal or no such offer.
+    pub(super) fn plan_for_offered(&self, id: LinkId, last_zxid: Zxid) -> Option<SyncPlan> {
+        let (b, offered) = self.open_offer(id)?;
+        let is_proposal = b.proposals().any(|entry| entry.zxid() == last_zxid);
+        is_proposal.then_some(match last_zxid <= offered {
+            true => SyncPlan::Diff,
+            false => SyncPlan::Trunc { keep: offered },
+        })
     }
 
-    /// Ends the leadership if a follower has waited for half a tick without any commit. The commit then needs that
-    /// follower's own copy, and only an election can count it.
-    pub(super) fn check_waiting_voters(&self, local: &Local, now: Now) -> Result<(), RoleOver> {
-        let mut stuck = self.followers(|link| {
-            matches!(link.state, LinkState::AwaitCommit { progress_at, .. }
-                if progress_at.plus(local.cfg.tick_ms / 2) <= now.mono)
-        });
-        match stuck.next().filter(|_| local.awake.may_time_out()) {
-            Some(sid) => Err(RoleOver(format!(
-                "server {sid} may have committed transactions early, and no other follower acknowledges them"
-            ))),
-            None => Ok(()),
-        }
+    /// Returns the last zxid that was offered to the server id of a link, unless it is committed.
+    fn open_offer(&self, id: LinkId) -> Option<(&Broadcast, Zxid)> {
+        let b = self.stage.broadcast()?;
+        let offered = b.offers.made_to(self.links.get(&id)?.sid?);
+        (offered > b.committed()).then_some((b, offered))
     }
 }

@@ -32,13 +32,6 @@ pub(crate) enum LinkState {
         /// The last zxid in the learner's log.
         last_zxid: Zxid,
     },
-    /// Waiting for the commit of the transactions that the learner may have committed early.
-    AwaitCommit {
-        /// The last zxid in the learner's log.
-        last_zxid: Zxid,
-        /// The time of the learner's ACKEPOCH or of the last commit, whichever is later.
-        progress_at: Mono,
-    },
     /// Waiting for the transactions that the learner lacks to be read from the leader's log on disk.
     AwaitLog {
         /// The last zxid in the learner's log.
@@ -101,7 +94,8 @@ pub(crate) struct Link {
     /// One unacknowledged proposal, and the time since which the follower has made no progress towards it. That time may
     /// not exceed `syncLimit`. As in Apache, the wait in the send queue does not count against the follower.
     pub(crate) oldest_unacked: Option<(Zxid, Mono)>,
-    /// The last committed zxid sent during synchronization. The learner has it on disk once it acknowledges NEWLEADER.
+    /// The last zxid that the synchronization has sent as committed. The learner has it on disk once it acknowledges
+    /// NEWLEADER, and gets no further COMMIT up to it.
     pub(crate) synced_to: Zxid,
     /// The kind of synchronization in progress; `None` once the learner has acknowledged NEWLEADER.
     pub(crate) sync: Option<SyncKind>,

@@ -105,6 +105,9 @@ impl Leading {
     }
 
     fn plan(&self, id: LinkId, last_zxid: Zxid, local: &Local) -> SyncPlan {
+        if let Some(plan) = self.plan_for_offered(id, last_zxid) {
+            return plan;
+        }
         let can_truncate_across_epochs = self
             .links
             .get(&id)
@@ -182,6 +185,10 @@ impl Leading {
         if plan == SyncPlan::Snap && self.await_snapshot_slot(id, last_zxid, local) {
             return;
         }
+        let offered = self.offered_to(id);
+        let synced_to = offered
+            .last()
+            .map_or_else(|| local.history_last(), LogEntry::zxid);
         let Some(link) = self.links.get_mut(&id) else {
             return;
         };
@@ -194,7 +201,7 @@ impl Leading {
         let proposed = self.stage.broadcast().filter(|_| !observer);
         let through = proposed.map_or_else(|| local.history_last(), Broadcast::last);
         link.lag.sync_sent(last_zxid, through);
-        link.synced_to = local.history_last();
+        link.synced_to = synced_to;
         let kind = synchronize::kind(plan);
         link.sync = Some(kind);
         self.report_syncs_in_progress(kind, out);
@@ -203,10 +210,12 @@ impl Leading {
             last_zxid,
             plan,
             from_disk,
+            offered: &offered,
         };
         let sync = committed.send(local, out);
         if let Some(broadcast) = self.stage.broadcast().filter(|_| !observer) {
-            for (zxid, txn) in broadcast.proposals() {
+            for entry in broadcast.proposals().skip(offered.len()) {
+                let (zxid, txn) = (entry.zxid(), entry.raw.clone());
                 let packet = Packet::Proposal { zxid, txn };
                 out.push(Output::ToLink { link: id, packet });
             }
@@ -281,6 +290,7 @@ impl Leading {
             link.start_serving(local);
             if let Some(sid) = sid.filter(|_| !link.observer) {
                 b.record_ack(sid, link.synced_to);
+                b.has_commits_left |= link.synced_to > b.committed();
             }
             let before = sid.and_then(|sid| self.last_serving_links.insert(sid, id));
             if let Some(before) = before {

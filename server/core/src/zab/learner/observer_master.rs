@@ -636,6 +636,7 @@ fn sync_observers(
             last_zxid,
             plan,
             from_disk: &[],
+            offered: &[],
         };
         let sync = committed.send(local, out);
         if observer.has_extensions {

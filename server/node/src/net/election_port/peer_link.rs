@@ -70,6 +70,12 @@ impl PeerLink {
         Some(message)
     }
 
+    /// Drops the unsent message and the copy of the last one.
+    pub(super) fn forget(&self) {
+        let mut state = self.lock();
+        (state.unsent, state.last) = (None, None);
+    }
+
     /// Claims the right to dial the peer. Returns false if the link is retired, connected, or already being dialed.
     pub(super) fn begin_dial(&self) -> bool {
         let mut state = self.lock();
