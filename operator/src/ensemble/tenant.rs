@@ -4,10 +4,10 @@
 //! The order of the calls makes a reconcile safe to interrupt or to delay:
 //!
 //! 1. The registry's version is read before the last read of the tenant, so a delayed request cannot undo a newer one.
-//! 2. The finalizer exists before the tree changes, so a deletion always revokes the login.
+//! 2. The finalizer exists before the tree changes, so no deletion of the `ZkTenant` goes unnoticed.
 //! 3. The servers accept a password before the Secret has it.
 //!
-//! `admission`, `binding` and `status` are pure.
+//! `admission` and `binding` are pure.
 
 mod admission;
 mod binding;
