@@ -409,7 +409,7 @@ spec:
                     'zookeeper.ssl.quorum.hostnameVerification', 'sslQuorum', 'zookeeper.sslQuorum',
                     'sslQuorumReloadCertFiles', 'zookeeper.sslQuorumReloadCertFiles', 'standaloneEnabled',
                     'zookeeper.standaloneEnabled']))
-                - message: "config cannot set keys that start with server., group., weight., admin., quorate., ssl.keyStore., ssl.trustStore., ssl.quorum.keyStore., ssl.quorum.trustStore., also with the prefix zookeeper.: remove them; the operator sets the list of servers, the admin port, the server ids and the certificates. Keys that start with quorate.log., quorate.audit., quorate.traces., quorate.page., quorate.admin., quorate.replies., quorate.watches., quorate.sessions., quorate.enforceCapacity are allowed"
+                - message: "config cannot set keys that start with server., group., weight., admin., quorate., ssl.keyStore., ssl.trustStore., ssl.quorum.keyStore., ssl.quorum.trustStore., also with the prefix zookeeper.: remove them; the operator sets the list of servers, the admin port, the server ids and the certificates. Keys that start with quorate.log., quorate.audit., quorate.traces., quorate.page., quorate.admin., quorate.replies., quorate.watches., quorate.sessions., quorate.enforceCapacity, quorate.earlyCommit are allowed"
                   rule: >-
                     self.all(key, !(key.startsWith('server.') ||
                     key.startsWith('zookeeper.server.') || key.startsWith('group.') || key.startsWith('zookeeper.group.') ||
@@ -429,7 +429,8 @@ spec:
                     key.startsWith('quorate.watches.') || key.startsWith('zookeeper.quorate.watches.') ||
                     key.startsWith('quorate.sessions.') || key.startsWith('zookeeper.quorate.sessions.')
                     || key.startsWith('quorate.enforceCapacity') ||
-                    key.startsWith('zookeeper.quorate.enforceCapacity'))
+                    key.startsWith('zookeeper.quorate.enforceCapacity') || key.startsWith('quorate.earlyCommit') ||
+                    key.startsWith('zookeeper.quorate.earlyCommit'))
                 - message: "config values cannot have line breaks: write one key per setting"
                   rule: self.all(key, !self[key].contains('\n') && !self[key].contains('\r'))
               image:

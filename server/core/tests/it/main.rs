@@ -12,6 +12,7 @@ mod containers;
 mod databases;
 mod deadlines;
 mod digest_mismatches;
+mod early_commits;
 mod elections;
 mod forced_recovery;
 mod gray_failures;

@@ -97,3 +97,16 @@ fn concurrent_snap_sync_limit_delays_an_observer_but_not_a_voter() {
     s.run(200);
     assert!(has_history(&mut s, links[1]));
 }
+
+#[test]
+fn leader_steps_down_if_its_followers_only_keep_reconnecting_without_a_promise() {
+    let mut s = Setup::new(3, THREE).start();
+    s.all_agree();
+    for _ in 0..2 * INIT_LIMIT {
+        let link = s.connects();
+        s.hears(link, Packet::FollowerInfo(current(1)));
+        s.run(TICK_MS);
+        s.breaks(link);
+    }
+    assert_eq!(s.reported("RoleLost"), 1);
+}

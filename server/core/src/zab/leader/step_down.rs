@@ -35,11 +35,15 @@ impl Leading {
     ) -> Result<(), RoleOver> {
         let step_ms = local.ballot.backoff_ms(local.ticks(local.cfg.init_limit));
         let is_recent = |at: Mono| now.mono < at.plus(step_ms);
+        // Followers that hear nothing from this server keep connecting again, which is no progress.
+        let is_first_attempt = |link: &Link| {
+            link.sid
+                .is_some_and(|sid| !self.disconnected.contains_key(&sid))
+        };
         let is_working = |link: &Link| {
-            matches!(
-                link.state,
-                LinkState::ExpectAckEpoch | LinkState::ExpectNewLeaderAck
-            ) && is_recent(link.last_contact_at)
+            let is_promising = link.state == LinkState::ExpectAckEpoch && is_first_attempt(link);
+            (is_promising || link.state == LinkState::ExpectNewLeaderAck)
+                && is_recent(link.last_contact_at)
         };
 
         let has_progress = local
