@@ -22,6 +22,7 @@ mod lag;
 mod late_promise;
 mod lease_links;
 mod link;
+mod offers;
 mod requests;
 mod room;
 mod sessions;

@@ -67,6 +67,8 @@ fn write_committed_across_a_leader_change_is_answered_from_the_history() {
     c.take(one);
     c.cut_off(2);
     let before = c.status(1).zxid_applied.as_u64();
+    // Without the leader's flush, the follower cannot commit early.
+    c.hang_disk(3);
     c.send_until(1, one, (2, create("/a", 0)), "1 says Ack");
     assert_eq!(c.status(1).zxid_applied.as_u64(), before);
     c.kill(3);

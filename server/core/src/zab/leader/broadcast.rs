@@ -8,8 +8,8 @@ use zk_wire::txn::{Txn, TxnBody, TxnHeader};
 use zk_wire::{Epoch, SessionId, Sid, Zxid};
 
 use super::container_manager::ContainerManager;
-use super::early_commit::Offers;
 use super::link::{Link, LinkState};
+use super::offers::Offers;
 use super::write_request::WriteRequest;
 use super::{Leading, RoleOver, Stage};
 use crate::db::config_from_txn;

@@ -17,10 +17,8 @@
 //!
 //! Every offered transaction still gets its COMMIT, so a follower may ignore any offer.
 
-use std::collections::BTreeMap;
-
+use zk_wire::Zxid;
 use zk_wire::quorum::Packet;
-use zk_wire::{Sid, Zxid};
 
 use super::broadcast::Broadcast;
 use super::{Leading, Stage};
@@ -28,22 +26,6 @@ use crate::db::LogEntry;
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::local::history::SyncPlan;
-
-/// The last zxid that each follower was offered in this epoch. An entry outlives the follower's link.
-#[derive(Debug, Default)]
-pub(super) struct Offers(BTreeMap<Sid, Zxid>);
-
-impl Offers {
-    /// Returns the last zxid that `sid` may have committed early, or zero.
-    pub(super) fn made_to(&self, sid: Sid) -> Zxid {
-        self.0.get(&sid).copied().unwrap_or_default()
-    }
-
-    /// Whether any follower may have committed a transaction after `zxid`.
-    pub(super) fn any_after(&self, zxid: Zxid) -> bool {
-        self.0.values().any(|offered| *offered > zxid)
-    }
-}
 
 impl Leading {
     /// Offers the transactions up to `durable`, which this server has just flushed, to each follower that completes a
@@ -64,7 +46,7 @@ impl Leading {
                     .ensemble
                     .is_quorum_of(|voter| voter == self.me || voter == sid)
             {
-                b.offers.0.insert(sid, durable);
+                b.offers.record(sid, durable);
                 let packet = Packet::CommitIfLogged(durable);
                 out.push(Output::ToLink { link: *id, packet });
             }
