@@ -74,8 +74,7 @@ impl Peer {
             Local::report_phase(ServerState::Leading, Phase::Broadcast, me, out);
             self.update_keeper_writes(out);
         } else {
-            let configs = self.local.configs();
-            out.extend(configs.map(|c| Output::Configs(Box::new(c))));
+            self.local.announce_configs(out);
             let blocker = self.local.fence.blocker();
             out.extend(blocker.map(PeerEvent::Blocked).map(Output::Event));
             self.elect_when_drained(now, out);

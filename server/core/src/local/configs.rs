@@ -47,6 +47,19 @@ impl Local {
         }
     }
 
+    /// Reports the configs at startup. A proposed config that a crash has left on disk without its transaction is removed
+    /// there too, or it would count as part of the history again once the log has passed its zxid.
+    pub(crate) fn announce_configs(&mut self, out: &mut Outputs) {
+        let on_disk = self.cfg.proposed.as_ref().filter(|_| self.reconfigurable());
+        if on_disk.is_some_and(|next| !is_in_history(next, self.log.last())) {
+            return self.publish_configs(out);
+        }
+        out.extend(
+            self.configs()
+                .map(|configs| Output::Configs(Box::new(configs))),
+        );
+    }
+
     /// The committed and proposed configs; `None` in standalone mode.
     pub(crate) fn configs(&self) -> Option<Configs> {
         self.cfg.membership.as_ref()?;

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use zk_core::{ConnId, Input};
+use zk_core::{ConnId, DiskOp, Input};
 use zk_wire::client::request::ReconfigRequest;
 use zk_wire::client::{ConnectResponse, Request};
 use zk_wire::membership::Membership;
@@ -10,6 +10,7 @@ use zk_wire::{Sid, election::ServerState};
 
 use crate::cluster::{Cluster, NO_SESSION};
 use crate::helpers::{create, exists};
+use crate::scripted::{Setup, z};
 
 const ADDED: &str = "server.4=d:2888:3888:participant;2181";
 
@@ -489,4 +490,19 @@ fn joining_servers_follow_a_leader_that_lost_their_reconfiguration() {
         assert_eq!(config(&c, sid).version, config(&c, 3).version);
     }
     assert_eq!(ask(&mut c, 4, replace(&lines(&[3, 4, 5]))), 0);
+}
+
+#[test]
+fn proposed_config_without_its_transaction_is_removed_from_the_disk_at_startup() {
+    let mut setup = Setup::new(3, &lines(&[1, 2, 3]));
+    let truncated = format!("{}\nversion=100000006", lines(&[1, 2, 3, 4]).trim_end());
+    setup.config.proposed = Some(Membership::parse(&truncated).unwrap());
+    setup.log = vec![z(1, 1)];
+    let s = setup.start();
+    assert!(
+        matches!(&s.done[..], [DiskOp::Config(configs)] if configs.proposed.is_none()),
+        "{:?}",
+        s.done
+    );
+    assert!(!s.votes.is_empty(), "the election starts after that write");
 }
