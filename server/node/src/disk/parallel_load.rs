@@ -142,7 +142,7 @@ mod tests {
         writer.node(b"/zookeeper", None, ACL_OPEN_UNSAFE, &plain);
         for number in numbers {
             let ephemeral_owner = [7, i64::MIN]
-                .get(number as usize % 50)
+                .get(usize::try_from(number % 50).unwrap())
                 .copied()
                 .unwrap_or(0);
             let stat = StatPersisted {
