@@ -12,7 +12,7 @@ const CACHED_LEN_MAX: usize = 256;
 /// Returns the first component of `path`; `None` for the root.
 pub(crate) fn namespace_of(path: &str) -> Option<&str> {
     let below = path.strip_prefix('/')?;
-    let first = below.split_once('/').map_or(below, |(first, _)| first);
+    let first = below.get(..memchr::memchr(b'/', below.as_bytes()).unwrap_or(below.len()))?;
     (!first.is_empty()).then_some(first)
 }
 

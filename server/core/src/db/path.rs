@@ -17,18 +17,26 @@ pub(crate) fn parent_of(path: &str) -> Option<(&str, &str)> {
 /// Whether `path` is a valid znode path.
 #[must_use]
 pub fn is_valid(path: &str) -> bool {
-    if path == "/" {
-        return true;
-    }
-    let Some(mut parts) = components(path) else {
+    is_plain(path) || follows_rules(path)
+}
+
+/// The fast path of [`is_valid`]: whether `path` is absolute, and its names are printable ASCII that does not start with a
+/// dot. The loop has no branch, so it checks many bytes at a time.
+fn is_plain(path: &str) -> bool {
+    let Some(rest) = path.strip_prefix('/') else {
         return false;
     };
-    // Fast path: most paths are printable ASCII, which a branchless loop checks many bytes at a time.
-    parts.all(|part| !part.is_empty() && part != "." && part != "..")
-        && (path
-            .bytes()
-            .fold(true, |all, byte| all & matches!(byte, b' '..=b'~'))
-            || path.chars().all(is_allowed))
+    let pairs = path.as_bytes().iter().zip(rest.as_bytes());
+    !path.ends_with('/')
+        && pairs.fold(true, |all, (before, byte)| {
+            let starts_oddly = (*before == b'/') & matches!(byte, b'/' | b'.');
+            all & matches!(byte, b' '..=b'~') & !starts_oddly
+        })
+}
+
+fn follows_rules(path: &str) -> bool {
+    let is_name = |part: &str| !matches!(part, "" | "." | "..") && part.chars().all(is_allowed);
+    path == "/" || components(path).is_some_and(|mut parts| parts.all(is_name))
 }
 
 /// Rejects control characters, the private-use area, the specials at the end of the BMP, and everything above U+FFFF
@@ -75,5 +83,16 @@ mod tests {
         ] {
             assert!(!is_valid(path), "{path:?}");
         }
+    }
+
+    #[test]
+    fn fast_path_accepts_no_path_that_the_rules_reject() {
+        let mut paths = vec![String::new()];
+        for _ in 0..6 {
+            let longer = |path: &String| ['/', '.', 'a', '\0', 'é'].map(|c| format!("{path}{c}"));
+            paths = paths.iter().flat_map(longer).collect();
+            assert!(paths.iter().all(|p| !is_plain(p) || follows_rules(p)));
+        }
+        assert!(is_plain("/a/b.c"));
     }
 }
