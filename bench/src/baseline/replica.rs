@@ -35,7 +35,7 @@ pub(super) struct Replica {
     last: u64,
     /// The last write that each server is known to have flushed, by id. Index 0 is unused.
     flushed: [u64; 4],
-    /// At the leader, the last write that each follower has forwarded.
+    /// At the leader, the number of the newest write from each follower's clients, indexed by server id.
     forwarded_by: [u64; 4],
     /// At a follower, the forwarded requests that the leader has not numbered yet.
     forwarded: VecDeque<Requester>,

@@ -250,7 +250,7 @@ fn set_watches(generator: &mut Generator, session: usize, nodes: u64) -> Result<
     generator.enqueue(session, &request, generator.now())
 }
 
-/// Moves sessions to another server. A unit is one session that has restored its watches.
+/// Reconnects sessions to another server. It ends when each of them has set its watches there again.
 struct Move {
     sessions: Vec<usize>,
     to: Endpoint,

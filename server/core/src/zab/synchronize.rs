@@ -23,15 +23,19 @@ pub(super) struct HistorySync<'a> {
     pub(super) offered: &'a [LogEntry],
 }
 
+/// Returns the last zxid that a synchronization sends as committed, given its [`HistorySync::offered`] proposals.
+pub(super) fn history_end(offered: &[LogEntry], local: &Local) -> Zxid {
+    offered
+        .last()
+        .map_or_else(|| local.history_last(), LogEntry::zxid)
+}
+
 impl HistorySync<'_> {
     /// Queues the DIFF, TRUNC or SNAP and its transactions on the link. Returns the method used and the amount of data.
     pub(super) fn send(&self, local: &Local, out: &mut Outputs) -> Synchronization {
         let link = self.link;
         let mut send = |packet| out.push(Output::ToLink { link, packet });
-        let end = self
-            .offered
-            .last()
-            .map_or_else(|| local.history_last(), LogEntry::zxid);
+        let end = history_end(self.offered, local);
         let (mut txns, mut bytes) = (0, 0);
         match self.plan {
             SyncPlan::Diff | SyncPlan::Trunc { .. } => {

@@ -75,7 +75,8 @@ pub(crate) struct Link {
     pub(crate) supports_lease_link: bool,
     /// Whether both the leader and the follower have early commits enabled.
     pub(crate) commits_early: bool,
-    /// The last proposal of a request that the learner has forwarded on this link.
+    /// The zxid of the newest proposal that came from a client of this learner. That client waits for the commit, so the
+    /// leader does not delay the COMMIT unless the learner has already flushed the proposal.
     pub(crate) last_forwarded: Zxid,
     /// The learner's last report of its limits.
     pub(crate) capacity: Option<Capacity>,

@@ -186,9 +186,7 @@ impl Leading {
             return;
         }
         let offered = self.offered_to(id);
-        let synced_to = offered
-            .last()
-            .map_or_else(|| local.history_last(), LogEntry::zxid);
+        let synced_to = synchronize::history_end(&offered, local);
         let Some(link) = self.links.get_mut(&id) else {
             return;
         };

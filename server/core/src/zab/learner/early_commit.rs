@@ -11,7 +11,7 @@ use crate::time::Now;
 use crate::zab::OUTPUTS_MAX;
 use crate::zab::leader::RoleOver;
 
-/// The extent of the two copies that make a quorum.
+/// How far the leader and this follower have flushed their logs. Transactions up to the smaller zxid are committed.
 #[derive(Debug, Default)]
 pub(super) struct Flushed {
     /// The last zxid that the leader has offered with `CommitIfLogged`.
