@@ -264,7 +264,7 @@ pub enum Scenario {
     Watch,
     /// Sixty periods of setData at 70 % of peak throughput, each with a leadership transfer.
     Soak,
-    /// ClickHouse's inserts: a multi of five operations, then getChildren of the replication log.
+    /// An imitation of ClickHouse's inserts: a multi of five operations, then getChildren of the replication log.
     Inserts,
     /// Pinot's and Helix's nodes of 100 kB and 1 MB, which are rewritten and read again by their watchers.
     Large,

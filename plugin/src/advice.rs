@@ -216,7 +216,7 @@ fn site_advice(view: &View, site: &Site) -> Option<String> {
     if is_false_with_reason(view, condition_type::READY, "NotJoined") {
         return Some(format!(
             "this site has not joined an ensemble: see the message of Ready. Only if it is the first site of a new \
-             ensemble: kubectl quorate site found {name} -n {namespace}"
+             ensemble: kubectl quorate site bootstrap {name} -n {namespace}"
         ));
     }
     if let Some(pods) = blocked_pods(view, BlockerPage::YIELDED) {
@@ -353,7 +353,10 @@ mod tests {
         assert_eq!(next_steps(&standby().view()), Vec::<String>::new());
         let fenced = standby().site_role("Voter");
         for (made, part) in [
-            (standby().not_joined(), "kubectl quorate site found orders"),
+            (
+                standby().not_joined(),
+                "kubectl quorate site bootstrap orders",
+            ),
             (
                 standby().primary_lost(),
                 "cannot reach server 1 of site east,",

@@ -230,12 +230,13 @@ pub struct AcceptLoss {
 #[derive(Debug, Subcommand)]
 pub enum SiteCommand {
     /// Allow this site to start a new ensemble; run it once, in the first site only
+    #[command(name = "bootstrap", visible_alias = "found")]
     Found(Found),
     /// After the loss of the sites that had the quorum, give all votes to this site; writes may be lost
     Promote(Promote),
 }
 
-/// Arguments of `kubectl quorate site found`.
+/// Arguments of `kubectl quorate site bootstrap`.
 #[derive(Debug, Args)]
 pub struct Found {
     /// Name of the ensemble
@@ -419,7 +420,7 @@ mod tests {
             "x migrate orders --back --finish",
             "x migrate plan zookeeper --yes",
             "x recover orders --yes --from orders-voter-0",
-            "x site found",
+            "x site bootstrap",
             "x drill orders --from voter",
             "x site promote orders --timeout-s 0",
             "x zk orders --tls-key key.pem",

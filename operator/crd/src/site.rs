@@ -16,7 +16,7 @@ pub const SITE_ID_COUNT: u8 = 8;
 pub const FOUND_ANNOTATION: &str = "quorate.dev/found";
 
 /// Makes this `ZkEnsemble` one site of an ensemble whose other members run in other namespaces, in other clusters or on
-/// machines. A site never starts a new ensemble unless `kubectl quorate site found` tells it to.
+/// machines. A site never starts a new ensemble unless `kubectl quorate site bootstrap` tells it to.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(

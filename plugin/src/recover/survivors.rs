@@ -218,7 +218,7 @@ impl Copies {
         let found = candidates().find(|server| server.name == named);
         found.and_then(Server::intact).ok_or_else(|| {
             Failure::CannotRecover(format!(
-                "{named} is not a voter that has data; {} has most",
+                "{named} is not a voter that has data; {} has the newest data",
                 most.name
             ))
         })
@@ -284,7 +284,7 @@ impl Copies {
                 Data::Unknown | Data::Serving => ["unknown", "-", "-"].map(str::to_owned),
             };
             let has_most = most.is_some_and(|most| most.name == server.name);
-            let mark = if has_most { "  has most" } else { "" };
+            let mark = if has_most { "  newest" } else { "" };
             ([sanitize(&server.name), data, epoch, zxid], mark)
         };
         let rows: Vec<([String; 4], &str)> = self.0.iter().map(row).collect();

@@ -103,7 +103,7 @@ fn recovery_preview_lists_each_copy_and_marks_the_highest_zxid() {
         "SERVER          DATA       EPOCH  LAST ZXID\n\
          orders-voter-0  empty      -      -\n\
          orders-voter-1  no answer  -      -\n\
-         orders-voter-2  whole      5      0x500000014  has most\n"
+         orders-voter-2  whole      5      0x500000014  newest\n"
     );
     let (_, preview) = prepared(&made, None, &[], Mode::Recover).unwrap();
     let parts = [
@@ -126,7 +126,7 @@ fn recovery_preview_lists_remote_servers_by_id_and_refuses_them_as_the_source() 
          server.1         no answer  -      -\n\
          server.2         no answer  -      -\n\
          server.3         unknown    -      -\n\
-         server.17        whole      5      0x500000019  has most\n\
+         server.17        whole      5      0x500000019  newest\n\
          orders-voter-8   whole      5      0x500000012\n\
          orders-voter-9   whole      5      0x500000014\n\
          orders-voter-10  whole      5      0x500000012\n"
@@ -142,7 +142,10 @@ fn recovery_source_must_be_a_voter_that_has_data() {
         0x5_0000_0012
     );
     let text = left.choose(Some("orders-voter-0")).unwrap_err().to_string();
-    assert!(text.contains("orders-voter-2 has most"), "{text}");
+    assert!(
+        text.contains("orders-voter-2 has the newest data"),
+        "{text}"
+    );
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! `kubectl quorate site found`: allows the first site to bootstrap a new ensemble.
+//! `kubectl quorate site bootstrap`: allows the first site to bootstrap a new ensemble.
 
 use kube::ResourceExt as _;
 use quorate_crd::FOUND_ANNOTATION;

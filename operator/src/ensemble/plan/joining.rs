@@ -103,7 +103,7 @@ pub(super) fn check_may_found(
         ),
         false => format!(
             "this site has not joined an ensemble{problems}; to join one, list members that its pods can reach in \
-             spec.site.seeds; to start a new one, run kubectl quorate site found {name} -n {namespace}"
+             spec.site.seeds; to start a new one, run kubectl quorate site bootstrap {name} -n {namespace}"
         ),
     }))
 }

@@ -108,5 +108,5 @@ fn check_stays_without_ensemble(old: &Site<'_>) -> Result<()> {
     consistently(progress, "the old site forms no ensemble", || {
         old.check_none_serves()
     })?;
-    old.wait_condition("Ready", "False", Some("NotJoined"), &["site found"])
+    old.wait_condition("Ready", "False", Some("NotJoined"), &["site bootstrap"])
 }

@@ -70,7 +70,7 @@ fn multi_cluster_ensemble_is_bootstrapped_only_after_an_annotation_allows_it() {
         &plan,
         READY,
         "False NotJoined",
-        "kubectl quorate site found demo -n default",
+        "kubectl quorate site bootstrap demo -n default",
     );
     check(&plan, DEGRADED, "True NotJoined", "spec.site.seeds");
     assert_eq!(
