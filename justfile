@@ -16,13 +16,8 @@ export QUORATE_PLUGIN_BIN := debug / "kubectl-quorate"
 e2e := debug / "quorate-e2e"
 xtask := debug / "xtask"
 
-# The last released commit, and the directory with its sources and binaries.
-released_commit := "854160fd"
-released := cache / "released-" + released_commit
-
-# The last release whose data directories have no mark and no timeline, for the tests of upgrades.
-unmarked_commit := "854160fd"
-unmarked := cache / "released-" + unmarked_commit
+# Has a directory with the sources and binaries of each commit in e2e/released/commits.txt.
+export QUORATE_RELEASED := cache / "released"
 
 # Selects the optimized binaries, for tests that measure or load the servers.
 optimized := "QUORATE_BIN=" + release / "quorate" + " QUORATE_OPERATOR_BIN=" + release / "quorate-operator"
@@ -164,16 +159,20 @@ build:
 alias harness := build
 alias plugin := build
 
-_build-commit commit directory packages:
-    mkdir -p {{ directory }}
-    git archive {{ commit }} | tar -x -C {{ directory }}
-    cp -r .cargo {{ directory }}
-    cd {{ directory }} && CARGO_TARGET_DIR=target cargo build {{ static }} {{ packages }}
+# The commits share a target directory. `tar -m` makes the sources newer than the previous commit's build.
+_build-release commit:
+    mkdir -p {{ QUORATE_RELEASED / commit }}
+    git archive {{ commit }} | tar -xm -C {{ QUORATE_RELEASED / commit }}
+    cp -r .cargo rust-toolchain.toml {{ QUORATE_RELEASED / commit }}
+    cd {{ QUORATE_RELEASED / commit }} && CARGO_TARGET_DIR=../target cargo build --locked {{ static }} \
+        --config .cargo/released.toml -p quorate-server -p quorate-operator
+    cp {{ QUORATE_RELEASED }}/target/{{ host }}/debug/quorate{,-operator} {{ QUORATE_RELEASED / commit }}
+    touch {{ QUORATE_RELEASED / commit }}/complete
 
-_unmarked: (_build-commit unmarked_commit unmarked "-p quorate-server")
-
-_released: (_build-commit released_commit released "-p quorate-server -p quorate-operator")
-    cp {{ released }}/target/{{ host }}/debug/quorate{,-operator} {{ released }}
+_released:
+    @for commit in $(cat e2e/released/commits.txt); do \
+        [ -f {{ QUORATE_RELEASED }}/$commit/complete ] || just _build-release $commit; \
+    done
 
 _xtask:
     {{ build }} --bin xtask
@@ -193,9 +192,8 @@ plugin-binary: _xtask
 
 # Test with real clients, Apache's servers and faults, on loopback; FILTER selects.
 [group('tests')]
-interop filter="": binaries _unmarked (_as-root "interop tests with mounts and namespaces" "true")
-    QUORATE_RELEASED_BIN={{ unmarked }}/target/{{ host }}/debug/quorate \
-        {{ optimized }} {{ nextest }} --test interop --profile interop -E '{{ allowed_tests }}' {{ filter }}
+interop filter="": binaries _released (_as-root "interop tests with mounts and namespaces" "true")
+    {{ optimized }} {{ nextest }} --test interop --profile interop -E '{{ allowed_tests }}' {{ filter }}
 
 # Run the interop tests of the quick tier.
 [group('tests')]
@@ -282,7 +280,7 @@ demo-test: build (_as-root "the tests of the demo" ("xtask/tests/scripts/demo.sh
 
 # Run the checks on a cluster, their own or KUBECONFIG's; `--list` lists them, and their names select.
 [group('tests')]
-e2e *args: binaries build _released (_checks ("QUORATE_RELEASED=" + released + " " + optimized) args)
+e2e *args: binaries build _released (_checks optimized args)
 
 # Run the checks on a cluster of the quick tier.
 [group('tests')]
@@ -297,10 +295,10 @@ _checks binaries args:
         {{ binaries }} {{ e2e }} kube-test --junit {{ target }}/cluster-junit.xml {{ args }}; \
     else just _as-root "without KUBECONFIG, the checks on a cluster" false; fi
 
-# Run the long checks on CLUSTERS clusters at once, with an operator that has failpoints; ONLY selects.
+# Run the long checks on CLUSTERS clusters at once, with an operator that has failpoints; ONLY and NAMES select.
 [group('tests that take long')]
-e2e-long clusters="3" only="": failpoints build
-    {{ optimized }}-failpoints {{ e2e }} kube-test --long --junit {{ target }}/long-junit.xml --clusters {{ clusters }} --only {{ quote(only) }}
+e2e-long clusters="3" only="" *names: failpoints build _released
+    {{ optimized }}-failpoints {{ e2e }} kube-test --long --junit {{ target }}/long-junit.xml --clusters {{ clusters }} --only {{ quote(only) }} {{ names }}
 
 # Measure rates, latencies, processor time and memory of Quorate and Apache ZooKeeper; --help lists the scenarios.
 [group('performance')]
@@ -323,9 +321,6 @@ suites *args: (lab "suites" args)
 # Run Apache and Quorate through the same 60 generated schedules of faults, in about an hour: just differential --seeds 7
 [group('tests that take long')]
 differential *args: (lab "differential" args)
-
-# One schedule of each kind, with changing scopes.
-_differential-sample: (_as-root "the differential fault tests" "just differential --seeds 0,6,10,11,13,19,26,32,39,41,52,57")
 
 # Kill servers with SIGKILL in a loop: 200 times a single server, 100 times one of three, and again with forceSync=no.
 [group('tests that take long')]
@@ -359,14 +354,10 @@ _interop-beside-lints: interop-quick (_when-idle "check _short-simulation")
 _short-simulation:
     {{ debug }}/quorate-sim run --seeds 300
 
-# Run the full tier, for nightly runs and releases: the quick tier, and all other tests that end within minutes each.
+# Run the stages of the full tier that have not passed on this commit; --help has the options.
 [group('tests')]
-test-full: _tests unit monitoring docs check binaries _unmarked instructions _interop-beside-simulations _differential-sample e2e demo-test cross drop-in-test release-test
-
-[parallel]
-_interop-beside-simulations: interop (_when-idle "_simulations")
-
-_simulations: sim planner (backup-model "500" "7")
+test-full *args: _xtask
+    {{ xtask }} full-tier --results {{ cache }}/full-tier {{ args }}
 
 # For jobs that only compute: they get the time in which tests wait. Their output comes in one piece, at the end.
 _when-idle job:

@@ -13,11 +13,31 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        job: [test-full, e2e-long, e2e-ipv6, suites, differential, backup-model, fuzz, audit]
+        # A hosted job ends after six hours, so the full tier is split.
+        job:
+          - test-full code
+          - test-full models
+          - test-full servers
+          - test-full suites
+          - test-full cluster
+          - test-full release
+          - test-full long/upgrades
+          - test-full long/faults
+          - test-full long/operator
+          - test-full long/restarts
+          - test-full long/features
+          - test-full long/backups
+          - test-full long/migration
+          - test-full long/sites
+          - test-full long/alerts
+          - differential
+          - backup-model
+          - fuzz
+          - audit
     steps:
       - uses: actions/checkout@v4
         with:
-          # The upgrade test installs an older commit's chart.
+          # The upgrade tests build the released commits.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup
@@ -30,10 +50,11 @@ jobs:
       - if: always()
         uses: actions/upload-artifact@v4
         with:
-          name: junit-${{ matrix.job }}
+          name: results-${{ strategy.job-index }}
           path: |
             target/nextest/*/junit.xml
             /var/tmp/quorate/target/*junit*.xml
+            /var/tmp/quorate/full-tier
       - if: failure() && matrix.job == 'fuzz'
         uses: actions/upload-artifact@v4
         with:

@@ -8,6 +8,7 @@
 //! | certificates | [`pki`], [`tls_files`] |
 //! | a Kubernetes cluster on one Linux machine | [`cluster`], [`image`] |
 //! | external programs | [`shell`], [`tools`], [`cache`], [`linux`], [`progress`] |
+//! | builds of the released commits | [`released`] |
 //! | the commands in the documentation | [`docs`] |
 //!
 //! The crate contains no tests of the product, and depends on neither a Kubernetes client nor a browser driver.
@@ -28,6 +29,7 @@ pub mod pki;
 pub mod plain_http;
 pub mod progress;
 pub mod random;
+pub mod released;
 pub mod shell;
 pub mod tls_files;
 pub mod tools;

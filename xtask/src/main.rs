@@ -6,9 +6,9 @@ use anyhow::Result;
 use clap::Parser;
 use quorate_testkit::progress::Progress;
 use xtask::docs::{self, DOCS};
-use xtask::{release, sbom};
+use xtask::{full_tier, release, sbom};
 
-/// Builds releases, SBOMs and the documentation book.
+/// Builds releases, SBOMs and the documentation book, and runs the full tier of tests.
 #[derive(Parser)]
 enum Job {
     /// Build, push and sign all release artifacts.
@@ -27,6 +27,8 @@ enum Job {
         #[arg(long)]
         out: PathBuf,
     },
+    /// Run the stages of the full tier that have not passed on this commit.
+    FullTier(full_tier::FullTier),
     /// Build the HTML book from docs/, and check its links.
     Book {
         /// Output directory; must be new, empty or a previous build of the book.
@@ -44,6 +46,7 @@ fn main() -> Result<()> {
         Job::Sbom { out } => sbom::RELEASED
             .iter()
             .try_for_each(|(_, binary)| sbom::write(binary, &out).map(drop)),
+        Job::FullTier(tier) => tier.run(&progress),
         Job::Book { out } => {
             let built = docs::book::build(&docs::root().join(DOCS), &out)?;
             let (pages, links) = (built.pages, built.links);

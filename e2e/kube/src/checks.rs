@@ -128,7 +128,7 @@ fn fetch_programs(progress: &Progress, choice: &CheckSelection) -> Result<()> {
         applications::jars(progress, "kafka")?;
     }
     let needs_no_more = |name: &str| {
-        ["sites::", "tenants::", "rebalancing::"]
+        ["sites::", "tenants::", "rebalancing::", "released::"]
             .iter()
             .any(|module| name.starts_with(module))
     };

@@ -136,6 +136,63 @@ pub(super) fn upgrade(kubectl: &Kubectl, chart: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Upgrades to the current chart with the manual's command, and sets both images.
+pub(super) fn upgrade_images(kubectl: &Kubectl, operator: &str, server: &str) -> Result<()> {
+    helm(kubectl, |command| {
+        command
+            .args(["upgrade", "quorate"])
+            .arg(repository_file(CHART));
+        command.args([
+            "--namespace",
+            OPERATOR_NAMESPACE,
+            "--reset-then-reuse-values",
+        ]);
+        command.args(["--set-string", &set("image", operator)]);
+        command.args(["--set-string", &set("serverImage", server)]);
+    })?;
+    Ok(())
+}
+
+/// The revision of the installed release.
+pub(super) fn revision(kubectl: &Kubectl) -> Result<u64> {
+    let text = helm(kubectl, |command| {
+        command.args([
+            "status",
+            "quorate",
+            "--namespace",
+            OPERATOR_NAMESPACE,
+            "--output=json",
+        ]);
+    })?;
+    let status: Value = serde_json::from_str(&text).context("helm printed no JSON")?;
+    status
+        .get("version")
+        .and_then(Value::as_u64)
+        .context("no revision")
+}
+
+/// Rolls the release back with the manual's command.
+pub(super) fn roll_back(kubectl: &Kubectl, revision: u64) -> Result<()> {
+    helm(kubectl, |command| {
+        command.args(["rollback", "quorate", &revision.to_string()]);
+        command.args(["--namespace", OPERATOR_NAMESPACE]);
+    })?;
+    Ok(())
+}
+
+/// Waits until the operator's previous pods have stopped.
+pub(super) fn wait_for_old_operators(progress: &Progress, kubectl: &Kubectl) -> Result<()> {
+    let rollout = ["rollout", "status", "deployment", "--timeout=3m"];
+    kubectl.run(&[&rollout[..], &["--namespace", OPERATOR_NAMESPACE]].concat())?;
+    progress.wait("the previous operators", LIMIT, || {
+        let pods = kubectl.get(OPERATOR_NAMESPACE, &["pods"])?.to_string();
+        Ok(match pods.contains("deletionTimestamp") {
+            true => PollResult::Waiting("still stopping".to_owned()),
+            false => PollResult::Done(()),
+        })
+    })
+}
+
 /// Lets the chart test itself.
 pub(super) fn test(kubectl: &Kubectl) -> Result<()> {
     helm(kubectl, |command| {

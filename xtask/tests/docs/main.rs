@@ -4,6 +4,7 @@
 mod book;
 mod commands;
 mod differences;
+mod full_tier;
 mod released;
 mod terms;
 

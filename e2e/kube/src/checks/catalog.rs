@@ -127,6 +127,7 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long issuers::issuer_signs "an issuer signs the certificate";
     Long traces::traces_come "traces come from every server and the operator";
     Long chart_upgrades::chart_is_upgraded "the operator's chart is upgraded and uninstalled";
+    Long released::earlier_operators_are_upgraded "the operators and servers of the earlier releases are upgraded";
     Long failpoints::operators_end_at_failpoints "operators end at failpoints";
     Long api_errors::api_server_is_restarted "the API server is restarted";
     Long api_errors::api_server_returns_errors "the API server returns errors";
@@ -145,6 +146,7 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long sites::standby::switchover "sites: a switchover to the standby and back";
     Long sites::standby::primary_is_lost "sites: a forced promotion while the primary is down";
     Long sites::standby::drill_failover_failback "sites: a drill, a forced promotion while the primary is cut off, and a failback";
+    Long sites::upgrade::from_last_release_and_back "sites: an upgrade from the last release and a rollback, with TLS and backups";
     Long repeated_restarts::three_voters "many rolling restarts of three voters";
     Long repeated_restarts::five_voters "many rolling restarts of five voters";
     Long random_scaling::number_of_voters_changes "random changes of the number of voters";

@@ -1,44 +1,94 @@
 //! Upgrades a released operator to this one, and then its servers, while a client of each ensemble holds a lock and
 //! writes.
 
-use std::path::PathBuf;
-
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::progress::PollResult;
+use quorate_testkit::released::{self, Release};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use super::backups::{delete, on_volume, with_volume};
 use super::lock_holder::with_lock;
 use super::observers::role;
+use super::validation::set;
 use super::{CheckContext, READY_LIMIT, as_before};
-use crate::install::{CHART, again, remove, values};
+use crate::images::{self, Images};
+use crate::install::{CHART, again, remove, values, wait_for_old_operators};
 use crate::zke::Zke;
-use crate::{OPERATOR_NAMESPACE, images, repository_file};
+use crate::{OPERATOR_NAMESPACE, repository_file};
 
 /// An image that no node has, and that is never pulled.
 const BROKEN_IMAGE: &str = "quorate.dev/absent:1";
 
-/// The released operator creates two ensembles. The current one takes them over without a restart, keeps a broken
-/// default image from reaching both, and rolls out the current server.
-pub(super) fn operator_is_upgraded(bench: &CheckContext<'_>) -> Result<String> {
-    let kubectl = bench.zke.kubectl;
-    let released = std::env::var_os("QUORATE_RELEASED").map(PathBuf::from);
-    let released = released.context("QUORATE_RELEASED is not set; use `./run e2e`")?;
-    let old = images::load_from(bench.progress, bench.layout, &released)?;
-    let current = NamedTempFile::new()?;
-    std::fs::write(&current, values(kubectl)?.to_string())?;
-    let install = |values: Value| {
-        again(kubectl, &repository_file(CHART), current.path(), &values)?;
-        wait_for_old_operators(bench)
-    };
-    let server = image_value(&old.server)?;
+/// The two sides of an upgrade.
+pub(super) struct Versions {
+    pub(super) old: Images,
+    pub(super) new: Images,
+    /// The chart's values for the new images.
+    values: NamedTempFile,
+}
 
+impl Versions {
+    /// Installs the current chart and operator, with `changes` to their values.
+    fn install_current(&self, bench: &CheckContext<'_>, changes: &Value) -> Result<()> {
+        let kubectl = bench.zke.kubectl;
+        again(
+            kubectl,
+            &repository_file(CHART),
+            self.values.path(),
+            changes,
+        )?;
+        wait_for_old_operators(bench.progress, kubectl)
+    }
+}
+
+/// Runs `work` with the chart, the CRDs and the operator of `release`, and then installs the current ones again.
+pub(super) fn with_release(
+    bench: &CheckContext<'_>,
+    release: &Release,
+    work: impl FnOnce(&Versions) -> Result<String>,
+) -> Result<String> {
+    let kubectl = bench.zke.kubectl;
+    let versions = Versions {
+        old: images::load_from(bench.progress, bench.layout, &release.directory)?,
+        new: images::load(bench.progress, bench.layout)?,
+        values: NamedTempFile::new()?,
+    };
+    std::fs::write(&versions.values, values(kubectl)?.to_string())?;
     delete(&bench.zke)?;
     remove(kubectl)?;
-    let old_values = json!({ "image": image_value(&old.operator)?, "serverImage": server });
-    again(kubectl, &released.join(CHART), current.path(), &old_values)?;
-    let done = with_volume(bench, || {
+    let Images { server, operator } = &versions.old;
+    let images = json!({ "image": image_value(operator)?, "serverImage": image_value(server)? });
+    let chart = release.directory.join(CHART);
+    let done =
+        again(kubectl, &chart, versions.values.path(), &images).and_then(|()| work(&versions));
+    versions.install_current(bench, &json!({}))?;
+    as_before(bench)?;
+    done.map(|summary| format!("from {}: {summary}", release.commit))
+        .with_context(|| format!("from {}", release.commit))
+}
+
+pub(super) fn operator_is_upgraded(bench: &CheckContext<'_>) -> Result<String> {
+    upgrade_from(bench, &released::latest()?)
+}
+
+pub(super) fn earlier_operators_are_upgraded(bench: &CheckContext<'_>) -> Result<String> {
+    let releases = released::all()?;
+    let (_, earlier) = releases.split_last().context("no release")?;
+    let summaries = earlier.iter().map(|release| upgrade_from(bench, release));
+    Ok(summaries.collect::<Result<Vec<_>>>()?.join("; "))
+}
+
+fn upgrade_from(bench: &CheckContext<'_>, release: &Release) -> Result<String> {
+    with_release(bench, release, |versions| upgrade(bench, versions))
+}
+
+/// The released operator creates two ensembles. The current one takes them over without a restart, keeps a broken
+/// default image from reaching both, and rolls out the current server.
+fn upgrade(bench: &CheckContext<'_>, versions: &Versions) -> Result<String> {
+    let install = |changes: Value| versions.install_current(bench, &changes);
+    let server = image_value(&versions.old.server)?;
+    with_volume(bench, || {
         let both = create_ensembles(bench)?;
         let [minimal, full] = &both;
         let upgrade = || {
@@ -65,6 +115,9 @@ pub(super) fn operator_is_upgraded(bench: &CheckContext<'_>) -> Result<String> {
             broken_image_stops(bench, &both)?;
             full.replacing("pods", || minimal.replacing("pods", || install(json!({}))))?;
             minimal.wait_healthy(3)?;
+            // The first release has no backups.
+            full.zke
+                .patch(&json!({ "backup": on_volume("released") }))?;
             full.wait_healthy(5)?;
             full.wait_condition("BackupHealthy", "True").map(drop)
         };
@@ -73,32 +126,7 @@ pub(super) fn operator_is_upgraded(bench: &CheckContext<'_>) -> Result<String> {
         });
         both.iter().try_for_each(|each| delete(&each.zke))?;
         figures
-    });
-    install(json!({}))?;
-    as_before(bench)?;
-    done
-}
-
-/// Waits until the operator's previous pods have stopped.
-fn wait_for_old_operators(bench: &CheckContext<'_>) -> Result<()> {
-    let kubectl = bench.zke.kubectl;
-    kubectl.run(&[
-        "rollout",
-        "status",
-        "deployment",
-        "--timeout=3m",
-        "--namespace",
-        OPERATOR_NAMESPACE,
-    ])?;
-    bench
-        .progress
-        .wait("the previous operators", READY_LIMIT, || {
-            let pods = kubectl.get(OPERATOR_NAMESPACE, &["pods"])?.to_string();
-            Ok(match pods.contains("deletionTimestamp") {
-                true => PollResult::Waiting("still stopping".to_owned()),
-                false => PollResult::Done(()),
-            })
-        })
+    })
 }
 
 /// Checks that the broken image reaches one server of one ensemble, also after a restart of the operator.
@@ -147,7 +175,7 @@ fn broken_image_stops(bench: &CheckContext<'_>, both: &[CheckContext<'_>]) -> Re
 
 /// Creates a minimal ensemble and one with most features of the release, and waits until both are ready.
 fn create_ensembles<'a>(bench: &CheckContext<'a>) -> Result<[CheckContext<'a>; 2]> {
-    let full = json!({
+    let mut full = json!({
         "voters": {
             "storage": { "size": "1Gi" },
             "resources": { "limits": { "memory": "512Mi" } },
@@ -158,8 +186,16 @@ fn create_ensembles<'a>(bench: &CheckContext<'a>) -> Result<[CheckContext<'a>; 2
         "config": { "maxClientCnxns": "100" },
         "listeners": [{ "name": "inside", "type": "ClusterIP" }],
         "networkPolicy": {},
-        "backup": on_volume("released"),
     });
+    let crd = bench
+        .zke
+        .kubectl
+        .get("default", &["crd", "zkensembles.quorate.dev"])?;
+    let backup = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/backup";
+    let has_backups = crd.pointer(backup).is_some();
+    if has_backups {
+        set(&mut full, "/backup", on_volume("released"))?;
+    }
     let minimal = json!({
         "voters": { "storage": { "size": "1Gi" } },
         "volumes": { "whenDeleted": "Delete", "whenScaled": "Delete" },
@@ -179,7 +215,9 @@ fn create_ensembles<'a>(bench: &CheckContext<'a>) -> Result<[CheckContext<'a>; 2
         created.apply_ready(&manifest).map(|()| created)
     };
     let (minimal, full) = (create("minimal", minimal)?, create("full", full)?);
-    full.wait_condition("BackupHealthy", "True")?;
+    if has_backups {
+        full.wait_condition("BackupHealthy", "True")?;
+    }
     Ok([minimal, full])
 }
 

@@ -11,6 +11,7 @@ mod restart_monitor;
 mod site;
 pub(super) mod standby;
 pub(super) mod stretch;
+pub(super) mod upgrade;
 mod workload;
 
 use std::time::{Duration, Instant};

@@ -1,12 +1,12 @@
-//! Tests that data directories move between this version and servers that keep no mark and no timeline, under load.
+//! Tests that data directories move between this version, each release and Apache, under load.
 //! No write may be lost, and no server may report damage, refuse a leader, or need a person.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_lab::lab::{Lab, alarms};
 use quorate_testkit::peers::{Kind, Settings, admin};
+use quorate_testkit::released::{self, Release};
 
 const WRITERS: usize = 3;
 
@@ -20,10 +20,9 @@ const BETWEEN: u64 = 150;
 const MISSED: u64 = 700;
 
 #[derive(Debug, Clone, Copy)]
-enum Version {
+enum Version<'a> {
     Current,
-    /// The last release without a mark and a timeline.
-    Released,
+    Released(&'a Release),
     Apache,
 }
 
@@ -35,7 +34,7 @@ enum Stop {
 
 /// Runs `scenario` under load on servers that begin with `version`, and checks the writes and the logs.
 fn under_load(
-    version: Version,
+    version: Version<'_>,
     servers: usize,
     scenario: impl FnOnce(&mut Lab) -> Result<()>,
 ) -> Result<()> {
@@ -64,15 +63,11 @@ fn under_load(
 }
 
 /// Starts the stopped servers with `version`, and waits until all serve.
-fn start_as(lab: &mut Lab, version: Version) -> Result<()> {
+fn start_as(lab: &mut Lab, version: Version<'_>) -> Result<()> {
     let (kind, binary) = match version {
         Version::Current => (Kind::Quorate, None),
         Version::Apache => (Kind::Apache, None),
-        Version::Released => {
-            let binary = std::env::var_os("QUORATE_RELEASED_BIN");
-            let binary = binary.context("QUORATE_RELEASED_BIN is not set; use `./run interop`")?;
-            (Kind::Quorate, Some(PathBuf::from(binary)))
-        }
+        Version::Released(release) => (Kind::Quorate, Some(release.directory.join("quorate"))),
     };
     for server in lab.ensemble.servers.iter_mut().filter(|s| !s.is_started()) {
         server.become_kind(kind)?;
@@ -82,7 +77,7 @@ fn start_as(lab: &mut Lab, version: Version) -> Result<()> {
     lab.start_servers()
 }
 
-fn replace(lab: &mut Lab, ids: &[u8], stop: Stop, version: Version) -> Result<()> {
+fn replace(lab: &mut Lab, ids: &[u8], stop: Stop, version: Version<'_>) -> Result<()> {
     match stop {
         Stop::Clean => ids.iter().try_for_each(|id| lab.terminate(*id))?,
         Stop::Kill => lab.kill(ids)?,
@@ -93,7 +88,7 @@ fn replace(lab: &mut Lab, ids: &[u8], stop: Stop, version: Version) -> Result<()
 }
 
 /// Moves directories to `other` and back: a follower's, whose epoch stays the same, then the leader's, then all.
-fn round_trips(other: Version, servers: usize) -> Result<()> {
+fn round_trips(other: Version<'_>, servers: usize) -> Result<()> {
     under_load(Version::Current, servers, |lab| {
         for stop in [Stop::Clean, Stop::Kill] {
             let all = lab.restart_order()?;
@@ -129,9 +124,9 @@ fn check_one_lineage(lab: &Lab) -> Result<()> {
 }
 
 /// Upgrades, downgrades and upgrades again, one server at a time. Each server misses `missed` writes.
-fn roll(leader_first: bool, missed: u64) -> Result<()> {
-    under_load(Version::Released, 3, |lab| {
-        for version in [Version::Current, Version::Released, Version::Current] {
+fn roll(released: Version<'_>, leader_first: bool, missed: u64) -> Result<()> {
+    under_load(released, 3, |lab| {
+        for version in [Version::Current, released, Version::Current] {
             let mut order = lab.restart_order()?;
             if leader_first {
                 order.reverse();
@@ -150,6 +145,12 @@ fn roll(leader_first: bool, missed: u64) -> Result<()> {
     })
 }
 
+fn with_each_release(test: impl Fn(Version<'_>) -> Result<()>) -> Result<()> {
+    let releases = released::all()?;
+    let with = |release: &Release| test(Version::Released(release)).context(release.commit);
+    releases.iter().try_for_each(with)
+}
+
 #[test]
 fn standalone_data_directory_survives_round_trip_through_apache() -> Result<()> {
     round_trips(Version::Apache, 1)
@@ -161,23 +162,23 @@ fn ensemble_data_directories_survive_round_trip_through_apache() -> Result<()> {
 }
 
 #[test]
-fn standalone_data_directory_survives_round_trip_through_earlier_release() -> Result<()> {
-    round_trips(Version::Released, 1)
+fn standalone_data_directory_survives_round_trip_through_each_release() -> Result<()> {
+    with_each_release(|release| round_trips(release, 1))
 }
 
 #[test]
-fn ensemble_data_directories_survive_round_trip_through_earlier_release() -> Result<()> {
-    round_trips(Version::Released, 3)
+fn ensemble_data_directories_survive_round_trip_through_each_release() -> Result<()> {
+    with_each_release(|release| round_trips(release, 3))
 }
 
 #[test]
 fn rolling_upgrade_downgrade_and_upgrade_leave_all_servers_with_same_data_history_id() -> Result<()>
 {
-    roll(false, 1)
+    with_each_release(|release| roll(release, false, 1))
 }
 
 #[test]
 fn rolling_upgrade_under_load_succeeds_with_leader_restarted_first_and_lagging_servers()
 -> Result<()> {
-    roll(true, MISSED)
+    with_each_release(|release| roll(release, true, MISSED))
 }

@@ -1,0 +1,218 @@
+//! Upgrades a primary and a standby site from the last release with the manual's commands, and rolls them back. Both sites
+//! have TLS and a backup. No session, lock or acknowledged write may be lost, and the backup must restore in the end.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use quorate_testkit::peers::{Client, admin};
+use quorate_testkit::pki::Authority;
+use serde_json::{Value, json};
+
+use super::diagnostics::explain;
+use super::site::{ENSEMBLE, Site, ids_of};
+use super::workload::Workload;
+use super::{STAGE_LIMIT, eventually, on_host};
+use crate::checks::faults::check_writes;
+use crate::checks::plugin::plugin;
+use crate::checks::released::{Versions, with_release};
+use crate::checks::tls::{SECURE_PORT, SESSION, client_trusting};
+use crate::checks::validation::set;
+use crate::checks::{CheckContext, backups};
+use crate::zke::Zke;
+use crate::{connect, install};
+
+/// The Secret with a site's certificate.
+const CERTIFICATE: &str = "site-certificate";
+
+/// The folder of a site's backup.
+const FOLDER: &str = "orders";
+
+const LIFETIME: Duration = Duration::from_hours(24 * 365);
+
+/// The two sites, and what must hold between the steps.
+struct Sites<'a> {
+    primary: &'a Site<'a>,
+    standby: &'a Site<'a>,
+    authority: Authority,
+    clients: Workload,
+}
+
+pub(in crate::checks) fn from_last_release_and_back(bench: &CheckContext<'_>) -> Result<String> {
+    let release = quorate_testkit::released::latest()?;
+    with_release(bench, &release, |versions| {
+        on_host(bench, || {
+            let east = Site::prepare(bench, "east", 1..=3, 2)?;
+            let west = Site::prepare(bench, "west", 9..=11, 3)?;
+            let sites = Sites::create(&east, &west);
+            let outcome = sites.and_then(|sites| sites.upgrade_and_roll_back(bench, versions));
+            explain(&[&east, &west], outcome)
+        })
+    })
+}
+
+impl<'a> Sites<'a> {
+    fn create(primary: &'a Site<'a>, standby: &'a Site<'a>) -> Result<Self> {
+        let authority = Authority::new("authority of the tests");
+        for (site, role, other) in [(primary, "Voter", standby), (standby, "Standby", primary)] {
+            let service = format!("{ENSEMBLE}-client.{}.svc", site.namespace);
+            let names = vec![site.host("*"), service];
+            site.apply(&authority.secret(CERTIFICATE, names, Duration::ZERO, LIFETIME))?;
+            backups::create_volume(&site.bench())?;
+            let mut manifest = site.manifest(role, &other.hosts())?;
+            let tls = json!({
+                "client": { "mode": "Allow" }, "peer": { "mode": "Require" }, "secretName": CERTIFICATE,
+            });
+            set(&mut manifest, "/spec/tls", tls)?;
+            set(&mut manifest, "/spec/backup", backups::on_volume(FOLDER))?;
+            site.apply(&manifest)?;
+        }
+        primary.found()?;
+        standby.wait_ready()?;
+        let mut clients = Workload::default();
+        clients.start_lock(&[primary.address, standby.address])?;
+        clients.write_through(primary.address)?;
+        clients.write_through(standby.address)?;
+        Ok(Self {
+            primary,
+            standby,
+            authority,
+            clients,
+        })
+    }
+
+    fn upgrade_and_roll_back(
+        self,
+        bench: &CheckContext<'_>,
+        versions: &Versions,
+    ) -> Result<String> {
+        let (kubectl, primary, standby) = (bench.zke.kubectl, self.primary, self.standby);
+        let (old, new) = (versions.old.server.as_str(), versions.new.server.as_str());
+        self.check("the release", [old, old])?;
+        let revision = install::revision(kubectl)?;
+
+        let before = self.instances()?;
+        install::upgrade_images(kubectl, &versions.new.operator, old)?;
+        self.wait_reconciled(bench, "1h")?;
+        self.check("the new operator", [old, old])?;
+        let after = self.instances()?;
+        ensure!(
+            after == before,
+            "the operator's upgrade has restarted servers: {before} became {after}"
+        );
+
+        standby.bench().zke.patch(&json!({ "image": new }))?;
+        self.check("the new standby", [old, new])?;
+        install::upgrade_images(kubectl, &versions.new.operator, new)?;
+        self.check("the upgrade", [new, new])?;
+
+        install::roll_back(kubectl, revision)?;
+        self.wait_reconciled(bench, "2h")?;
+        self.check("the old primary", [old, new])?;
+        standby.bench().zke.patch(&json!({ "image": null }))?;
+        self.check("the rollback", [old, old])?;
+
+        let restored = self.restore_backup()?;
+        let summary = self.clients.finish(&[primary, standby], &[])?;
+        Ok(format!(
+            "{summary}; {restored} writes restored from the backup"
+        ))
+    }
+
+    fn instances(&self) -> Result<Value> {
+        let of = |site: &Site<'_>| site.bench().zke.instances();
+        Ok(json!([of(self.primary)?, of(self.standby)?]))
+    }
+
+    /// Proves that the installed operator has reconciled both sites, by a change that restarts nothing.
+    fn wait_reconciled(&self, bench: &CheckContext<'_>, timeout: &str) -> Result<()> {
+        install::wait_for_old_operators(bench.progress, bench.zke.kubectl)?;
+        for site in [self.primary, self.standby] {
+            let change = json!({ "voters": { "replaceUnavailableAfter": timeout } });
+            site.bench().zke.patch(&change)?;
+            eventually(bench.progress, "the status of the new generation", || {
+                site.condition("Ready", "True", None)
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the primary and the standby run `images`, and checks their votes, TLS, backups and clients.
+    fn check(&self, step: &str, images: [&str; 2]) -> Result<()> {
+        let check = || {
+            for (site, image) in [self.primary, self.standby].into_iter().zip(images) {
+                wait_image(site, image)?;
+                site.wait_ready()?;
+            }
+            for site in [self.primary, self.standby] {
+                site.wait_condition("Progressing", "False", None, &[])?;
+                site.wait_condition("Degraded", "False", None, &[])?;
+                self.check_servers(site)?;
+                back_up(site)?;
+            }
+            self.clients.wait_all()
+        };
+        self.primary
+            .bench()
+            .progress
+            .say(format!("checking {step}"));
+        check().with_context(|| format!("with {step}"))
+    }
+
+    /// Checks that each server has the primary's voters, and accepts a client with TLS.
+    fn check_servers(&self, site: &Site<'_>) -> Result<()> {
+        let trusted = client_trusting(&self.authority.pem)?;
+        let voters: Vec<i64> = ids_of(&[self.primary]).into_iter().map(i64::from).collect();
+        for (pod, mut address, admin) in site.bench().pods()? {
+            let mut report = admin::status(admin)?;
+            report.config.voters.sort_unstable();
+            ensure!(
+                report.config.voters == voters,
+                "{pod} has {:?}",
+                report.config
+            );
+            address.set_port(SECURE_PORT);
+            let client = Client::connect_tls(address, SESSION, trusted.clone(), &site.host(&pod));
+            client.context(pod)?.close()?;
+        }
+        Ok(())
+    }
+
+    /// Restores the primary's backup, which both versions have written, and returns the number of writes found in it.
+    fn restore_backup(&self) -> Result<usize> {
+        let (site, bench) = (self.primary, self.primary.bench());
+        let acknowledged = self.clients.writer(site.address)?.acknowledged_so_far();
+        back_up(site)?;
+        let restored = Zke {
+            name: "restored",
+            ..bench.zke.clone()
+        };
+        backups::begin(&restored, 1, &backups::on_volume(FOLDER))?;
+        restored.wait_ready(bench.progress, STAGE_LIMIT)?;
+        let pods = restored.pods()?;
+        let pod = pods.first().context("no restored server")?;
+        let mut client = connect::client(connect::pod(pod, crate::CLIENT_PORT)?)?;
+        check_writes(&mut client, &acknowledged).context("in the restored backup")?;
+        client.close()?;
+        Ok(acknowledged.len())
+    }
+}
+
+/// Waits until the site's voters and its backup server are ready with `image`.
+fn wait_image(site: &Site<'_>, image: &str) -> Result<()> {
+    let has_image = |pod: &Value| {
+        pod.pointer("/spec/containers/0/image") == Some(&json!(image))
+            && crate::zke::is_true(pod, "Ready")
+    };
+    site.bench().wait_objects("pods", |pods| {
+        pods.len() == site.ids.len() + 1 && pods.iter().all(has_image)
+    })
+}
+
+/// Waits until the site's backup has all writes so far.
+fn back_up(site: &Site<'_>) -> Result<()> {
+    let bench = site.bench();
+    eventually(bench.progress, "a backup", || {
+        plugin(&bench, &["backup", ENSEMBLE])
+    })?;
+    site.wait_condition("BackupHealthy", "True", None, &[])
+}

@@ -1,0 +1,43 @@
+//! Locates the builds of the released commits, which `e2e/released/commits.txt` lists.
+
+use std::env;
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, ensure};
+
+/// The released commits, oldest first.
+const COMMITS: &str = include_str!("../../e2e/released/commits.txt");
+
+/// A released commit that has been built.
+#[derive(Debug, Clone)]
+pub struct Release {
+    /// The abbreviated commit.
+    pub commit: &'static str,
+    /// Has the commit's sources, and the binaries `quorate` and `quorate-operator`.
+    pub directory: PathBuf,
+}
+
+/// Returns all releases, oldest first.
+///
+/// # Errors
+/// When one has not been built.
+pub fn all() -> Result<Vec<Release>> {
+    let remedy = "use `./run interop`, `./run e2e` or `./run e2e-long`";
+    let root = env::var_os("QUORATE_RELEASED").map(PathBuf::from);
+    let root = root.with_context(|| format!("QUORATE_RELEASED is not set; {remedy}"))?;
+    let release = |commit| {
+        let directory = root.join(commit);
+        let is_built = directory.join("complete").exists();
+        ensure!(is_built, "{commit} has not been built; {remedy}");
+        Ok(Release { commit, directory })
+    };
+    COMMITS.lines().map(release).collect()
+}
+
+/// Returns the newest release.
+///
+/// # Errors
+/// As [`all`].
+pub fn latest() -> Result<Release> {
+    all()?.pop().context("no commit is released")
+}
