@@ -4,20 +4,22 @@
 //! The suites run as released. Each module describes how it makes its suite start the server under test. The required
 //! helper programs and settings are in `e2e/suites`.
 
+mod application;
 pub mod baseline;
-pub mod checks;
-pub mod clickhouse;
+mod clickhouse;
 pub mod curator;
+mod driver;
 pub mod flaky;
 pub mod go;
-pub mod hbase;
+mod hbase;
+mod helix;
 pub mod junit;
-pub mod kafka;
+mod kafka;
 pub mod kazoo;
 pub mod report;
 pub mod result;
-pub mod servers;
-pub mod solr;
+mod servers;
+mod solr;
 pub mod workspace;
 
 use std::fs;
@@ -27,8 +29,13 @@ use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::peers::Kind;
 use quorate_testkit::progress::Progress;
 
+use clickhouse::ClickHouse;
+use hbase::HBase;
+use helix::Helix;
+use kafka::Kafka;
 use report::Comparison;
 use result::{TestResults, failed};
+use solr::Solr;
 use workspace::SuiteWorkspace;
 
 /// A third-party test suite or application.
@@ -50,6 +57,8 @@ pub enum Suite {
     Solr,
     /// Apache HBase.
     Hbase,
+    /// Apache Helix, the cluster manager of Pinot.
+    Helix,
 }
 
 impl Suite {
@@ -65,6 +74,7 @@ impl Suite {
             Self::Clickhouse => "clickhouse",
             Self::Solr => "solr",
             Self::Hbase => "hbase",
+            Self::Helix => "helix",
         }
     }
 }
@@ -77,7 +87,7 @@ pub struct Plan {
         long = "suite",
         value_enum,
         value_delimiter = ',',
-        default_value = "kazoo,go,curator,curator-framework,kafka,clickhouse,solr,hbase"
+        default_value = "kazoo,go,curator,curator-framework,kafka,clickhouse,solr,hbase,helix"
     )]
     pub suites: Vec<Suite>,
     /// Servers to test. Without Apache's servers, their results in e2e/suites/apache are used.
@@ -215,10 +225,11 @@ pub fn run_one(
 ) -> Result<TestResults> {
     progress.say(format!("{} on {}", suite.name(), kind.name()));
     let run: Run = match suite {
-        Suite::Kafka => return kafka::run(progress, kind),
-        Suite::Clickhouse => return clickhouse::run(progress, kind),
-        Suite::Solr => return solr::run(progress, kind),
-        Suite::Hbase => return hbase::run(progress, kind),
+        Suite::Kafka => return application::run(progress, kind, Kafka::new(progress)?),
+        Suite::Clickhouse => return application::run(progress, kind, ClickHouse::new()?),
+        Suite::Solr => return application::run(progress, kind, Solr::new(progress)?),
+        Suite::Hbase => return application::run(progress, kind, HBase::new(progress)?),
+        Suite::Helix => return application::run(progress, kind, Helix::new(progress)?),
         Suite::Kazoo => kazoo::run,
         Suite::Go => go::run,
         Suite::Curator => curator::run_recipes,

@@ -2,11 +2,10 @@
 
 use std::fs;
 use std::net::TcpStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result};
-use tempfile::TempDir;
 
 use super::support::{jars, sources, wait_ready};
 use crate::peers::{Process, ports};
@@ -25,22 +24,23 @@ pub struct Broker {
     pub overrides: Vec<String>,
     process: Option<Process>,
     jars: PathBuf,
-    directory: TempDir,
+    directory: PathBuf,
     port: u16,
 }
 
 impl Broker {
-    /// Writes the configuration of a broker that uses the servers of the connect string `servers`.
+    /// Writes the configuration of a broker that uses the servers of the connect string `servers`, and keeps
+    /// its files in `directory`.
     ///
     /// # Errors
     /// When Maven cannot fetch the jars.
-    pub fn configured(progress: &Progress, servers: &str) -> Result<Self> {
+    pub fn configured(progress: &Progress, servers: &str, directory: &Path) -> Result<Self> {
         let broker = Self {
             java_options: Vec::new(),
             overrides: Vec::new(),
             process: None,
             jars: jars(progress, "kafka")?,
-            directory: tempfile::Builder::new().prefix("kafka-").tempdir()?,
+            directory: directory.to_owned(),
             port: ports::free()?,
         };
         broker.configure(servers)?;
@@ -54,11 +54,11 @@ impl Broker {
     }
 
     fn settings(&self) -> PathBuf {
-        self.directory.path().join("server.properties")
+        self.directory.join("server.properties")
     }
 
     fn log(&self) -> PathBuf {
-        self.directory.path().join("broker.log")
+        self.directory.join("broker.log")
     }
 
     fn configure(&self, servers: &str) -> Result<()> {
@@ -70,7 +70,7 @@ impl Broker {
              offsets.topic.num.partitions=3\ntransaction.state.log.replication.factor=1\n\
              transaction.state.log.min.isr=1\ngroup.initial.rebalance.delay.ms=0\n",
             port = self.port,
-            logs = self.directory.path().join("logs").display(),
+            logs = self.directory.join("logs").display(),
         );
         fs::write(self.settings(), text)?;
         Ok(())
@@ -110,12 +110,6 @@ impl Broker {
             TcpStream::connect(("127.0.0.1", port))?;
             Ok(())
         })
-    }
-
-    /// Kills the broker, and returns the directory with its log.
-    #[must_use]
-    pub fn into_directory(self) -> TempDir {
-        self.directory
     }
 
     /// Stops the broker gracefully.

@@ -3,20 +3,17 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use quorate_testkit::applications::{sources, wait_ready};
-use quorate_testkit::peers::{Kind, Process, ports};
+use quorate_testkit::peers::{Process, ports};
 use quorate_testkit::plain_http;
-use quorate_testkit::progress::Progress;
 use quorate_testkit::tools::package_root::PackageRoot;
-use tempfile::TempDir;
 
-use super::checks::{self, Check, Program};
-use super::result::TestResults;
-use super::servers::{Servers, ensure_complete};
+use super::application::Application;
+use super::servers::Servers;
 
 const PROGRAM: &str = "sbin/clickhouse-server";
 
@@ -26,51 +23,11 @@ const ROOT: &str = "/clickhouse";
 /// Query timeout. After a fault, a query that creates a table waits for a new session.
 const QUERY_LIMIT: Duration = Duration::from_secs(60);
 
-const CHECKS: [Check<ClickHouse>; 6] = [
-    ("1 two replicas start on three servers", ClickHouse::start),
-    (
-        "2 makes a replicated table, and each replica reads what the other wrote",
-        |clickhouse| clickhouse.make_and_fill("first"),
-    ),
-    (
-        "3 has every acknowledged row after kill -9 of the servers' leader",
-        |clickhouse| {
-            let [first, second] = &clickhouse.replicas;
-            let write = |number| {
-                let replica = if number % 2 == 0 { first } else { second };
-                replica.insert("first", number)
-            };
-            clickhouse.acknowledged = clickhouse.servers.write_while_leader_is_killed(write)?;
-            clickhouse.ensure_complete()
-        },
-    ),
-    (
-        "4 makes another table while a server is missing",
-        |clickhouse| clickhouse.make_and_fill("second"),
-    ),
-    ("5 goes on when the killed server is back", |clickhouse| {
-        clickhouse.servers.start_killed()?;
-        clickhouse.make_and_fill("third")
-    }),
-    (
-        "6 stops, starts again and still has its tables and rows",
-        |clickhouse| {
-            clickhouse.stop()?;
-            clickhouse.start()?;
-            clickhouse.ensure_complete()?;
-            clickhouse.fill("second")
-        },
-    ),
-];
-
-/// The ClickHouse replicas and their ZooKeeper servers.
+/// Two ClickHouse servers. Each table has a replica on both.
 #[derive(Debug)]
-struct ClickHouse {
+pub(super) struct ClickHouse {
     replicas: [Replica; 2],
-    servers: Servers,
     root: PackageRoot,
-    directory: TempDir,
-    acknowledged: BTreeSet<u32>,
 }
 
 #[derive(Debug)]
@@ -82,43 +39,25 @@ struct Replica {
     process: Option<Process>,
 }
 
-/// Runs the checks.
-///
-/// # Errors
-/// When ClickHouse is not to be had, or the servers do not start.
-pub fn run(progress: &Progress, kind: Kind) -> Result<TestResults> {
-    let root = PackageRoot::bring("suite-clickhouse", &["clickhouse-server"], &[PROGRAM])?;
-    let servers = Servers::start(kind)?;
-    servers.create_root(ROOT)?;
-    let clickhouse = ClickHouse {
-        replicas: [Replica::new("one")?, Replica::new("two")?],
-        servers,
-        root,
-        directory: tempfile::Builder::new().prefix("clickhouse-").tempdir()?,
-        acknowledged: BTreeSet::new(),
-    };
-    Ok(checks::run(progress, kind, clickhouse, &CHECKS))
-}
-
-impl Program for ClickHouse {
-    const NAME: &'static str = "ClickHouse";
-
-    fn keep(self) -> [PathBuf; 2] {
-        self.servers.keep(self.directory)
+impl ClickHouse {
+    pub(super) fn new() -> Result<Self> {
+        Ok(Self {
+            replicas: [Replica::new("one")?, Replica::new("two")?],
+            root: PackageRoot::bring("suite-clickhouse", &["clickhouse-server"], &[PROGRAM])?,
+        })
     }
 }
 
-impl ClickHouse {
-    fn start(&mut self) -> Result<()> {
-        let servers = self.servers.ports();
+impl Application for ClickHouse {
+    const NAME: &'static str = "ClickHouse";
+    const KEEPS_SESSIONS: bool = false;
+
+    fn start(&mut self, servers: &Servers, directory: &Path) -> Result<()> {
+        servers.create_root(ROOT)?;
         for replica in &mut self.replicas {
-            let directory = self.directory.path().join(replica.name);
-            replica.start(&self.root, &directory, &servers)?;
+            replica.start(&self.root, &directory.join(replica.name), &servers.ports())?;
         }
-        for replica in &mut self.replicas {
-            replica.wait_ready()?;
-        }
-        Ok(())
+        self.replicas.iter_mut().try_for_each(Replica::wait_ready)
     }
 
     fn stop(&mut self) -> Result<()> {
@@ -129,38 +68,25 @@ impl ClickHouse {
         Ok(())
     }
 
-    fn make_and_fill(&self, table: &str) -> Result<()> {
+    fn create(&self, table: &str) -> Result<()> {
         for replica in &self.replicas {
             replica.query(&format!(
                 "CREATE TABLE {table} (number UInt32) \
                  ENGINE = ReplicatedMergeTree('/{table}', '{{replica}}') ORDER BY number"
             ))?;
         }
-        self.fill(table)
-    }
-
-    /// Writes to each replica, and reads it from the other.
-    fn fill(&self, table: &str) -> Result<()> {
-        let [first, second] = &self.replicas;
-        for (writer, reader) in [(first, second), (second, first)] {
-            let next = writer.numbers(table)?.last().map_or(0, |last| last + 1);
-            writer.insert(table, next)?;
-            let found = reader.numbers(table)?;
-            ensure!(
-                found.contains(&next),
-                "replica {} does not have row {next} of {table}",
-                reader.name
-            );
-        }
         Ok(())
     }
 
-    fn ensure_complete(&self) -> Result<()> {
-        for replica in &self.replicas {
-            ensure_complete(&self.acknowledged, &replica.numbers("first")?)
-                .with_context(|| format!("replica {}", replica.name))?;
-        }
-        Ok(())
+    fn add(&self, table: &str, number: u32) -> Result<()> {
+        let [even, odd] = &self.replicas;
+        let replica = if number.is_multiple_of(2) { even } else { odd };
+        replica.insert(table, number)
+    }
+
+    fn replicas(&self, table: &str) -> Result<Vec<BTreeSet<u32>>> {
+        let numbers = |replica: &Replica| replica.numbers(table);
+        self.replicas.iter().map(numbers).collect()
     }
 }
 

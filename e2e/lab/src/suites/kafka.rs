@@ -1,64 +1,66 @@
-//! Tests Apache Kafka 3.9 in ZooKeeper mode: a broker starts on three servers, creates topics, accepts and delivers
-//! messages, and survives the kill of the ZooKeeper leader.
+//! Tests Apache Kafka 3.9 in ZooKeeper mode, with one broker. Each write creates a topic, and so depends on ZooKeeper.
 
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::path::Path;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use quorate_testkit::applications::kafka::Broker;
-use quorate_testkit::peers::Kind;
 use quorate_testkit::progress::Progress;
 
-use super::checks::{self, Check, Program};
-use super::result::TestResults;
+use super::application::Application;
+use super::driver::Driver;
 use super::servers::Servers;
 
-const CHECKS: [Check<Kafka>; 6] = [
-    ("1 the broker starts on three servers", |kafka| {
-        kafka.broker.start()
-    }),
-    ("2 makes a topic, produces and consumes", |kafka| {
-        kafka.broker.messages("first")
-    }),
-    ("3 goes on after kill -9 of the servers' leader", |kafka| {
-        kafka.servers.kill_leader()?;
-        kafka.broker.messages("first")
-    }),
-    ("4 makes another topic, produces and consumes", |kafka| {
-        kafka.broker.messages("second")
-    }),
-    ("5 goes on when the killed server is back", |kafka| {
-        kafka.servers.start_killed()?;
-        kafka.broker.messages("third")
-    }),
-    ("6 stops, starts again and still has its topics", |kafka| {
-        kafka.broker.stop()?;
-        kafka.broker.start()?;
-        kafka.broker.messages("second")
-    }),
-];
-
-/// A Kafka broker and its ZooKeeper servers.
+/// A Kafka broker and its client.
 #[derive(Debug)]
-struct Kafka {
-    broker: Broker,
-    servers: Servers,
+pub(super) struct Kafka {
+    driver: Driver,
+    /// `None` before the first start.
+    broker: Option<Broker>,
+    progress: Progress,
 }
 
-/// Runs the checks.
-///
-/// # Errors
-/// When Java, Maven or the packages are not to be had.
-pub fn run(progress: &Progress, kind: Kind) -> Result<TestResults> {
-    let servers = Servers::start(kind)?;
-    let broker = Broker::configured(progress, &format!("{}/kafka", servers.connect_string()))?;
-    let kafka = Kafka { broker, servers };
-    Ok(checks::run(progress, kind, kafka, &CHECKS))
+impl Kafka {
+    pub(super) fn new(progress: &Progress) -> Result<Self> {
+        Ok(Self {
+            driver: Driver::compile(progress, "kafka", "Topics")?,
+            broker: None,
+            progress: progress.clone(),
+        })
+    }
 }
 
-impl Program for Kafka {
+impl Application for Kafka {
     const NAME: &'static str = "Kafka";
 
-    fn keep(self) -> [PathBuf; 2] {
-        self.servers.keep(self.broker.into_directory())
+    fn start(&mut self, servers: &Servers, directory: &Path) -> Result<()> {
+        let broker = match &mut self.broker {
+            Some(broker) => broker,
+            None => {
+                let servers = servers.connect_string() + "/kafka";
+                let broker = Broker::configured(&self.progress, &servers, directory)?;
+                self.broker.insert(broker)
+            }
+        };
+        broker.start()?;
+        let java = self.driver.java();
+        self.driver.start(java, &broker.address(), directory)
+    }
+
+    fn stop(&mut self) -> Result<()> {
+        self.driver.stop()?;
+        self.broker.as_mut().context("no broker")?.stop()
+    }
+
+    fn create(&self, table: &str) -> Result<()> {
+        self.driver.create(table)
+    }
+
+    fn add(&self, table: &str, number: u32) -> Result<()> {
+        self.driver.add(table, number)
+    }
+
+    fn replicas(&self, table: &str) -> Result<Vec<BTreeSet<u32>>> {
+        self.driver.replicas(table)
     }
 }

@@ -1,20 +1,20 @@
-//! Provides the three-server ensemble for an application test, and kills its leader while the application writes.
+//! Provides the three-server ensemble for an application test, and injects faults while the application writes.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
+use quorate_testkit::peers::client::NODE_EXISTS;
 use quorate_testkit::peers::client::flags::PERSISTENT;
-use quorate_testkit::peers::{Client, Ensemble, Kind, Settings, wait_for};
-use tempfile::TempDir;
+use quorate_testkit::peers::{Client, Ensemble, Kind, Settings, tree};
 
-/// Number of acknowledged writes before the leader is killed, and again after a new one is elected.
+/// Number of acknowledged writes before a fault, and again after it.
 const WRITES: usize = 50;
 
-/// Timeout for all writes. The application may have to establish a new session.
+/// Timeout for those writes. The application may have to establish a new session.
 const WRITES_LIMIT: Duration = Duration::from_secs(180);
 
 /// Delay before the next write after a failed one.
@@ -25,162 +25,145 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The three-server ensemble that an application under test uses.
 #[derive(Debug)]
-pub struct Servers {
+pub(super) struct Servers {
     ensemble: Ensemble,
-    killed: Option<u8>,
 }
 
 impl Servers {
-    /// Starts them.
-    ///
-    /// # Errors
-    /// When one does not serve.
-    pub fn start(kind: Kind) -> Result<Self> {
+    pub(super) fn start(kind: Kind) -> Result<Self> {
         let ensemble = Ensemble::start(kind, 3, &Settings::default())?;
-        Ok(Self {
-            ensemble,
-            killed: None,
-        })
+        Ok(Self { ensemble })
     }
 
-    /// Ends them, and keeps their directory and that of the program that used them.
-    #[must_use]
-    pub fn keep(self, mut program: TempDir) -> [PathBuf; 2] {
-        program.disable_cleanup(true);
-        [program.path().to_owned(), self.ensemble.keep()]
+    /// Kills the servers, and returns the directory with their logs.
+    pub(super) fn keep(self) -> PathBuf {
+        self.ensemble.keep()
     }
 
-    /// Their connect string.
-    #[must_use]
-    pub fn connect_string(&self) -> String {
+    pub(super) fn connect_string(&self) -> String {
         self.ensemble.connect_string()
     }
 
-    /// Their ports for clients, on loopback.
-    #[must_use]
-    pub fn ports(&self) -> Vec<u16> {
+    /// The client ports, on loopback.
+    pub(super) fn ports(&self) -> Vec<u16> {
         let addresses = self.ensemble.addresses();
-        addresses.iter().map(|address| address.port()).collect()
+        addresses.iter().map(SocketAddr::port).collect()
     }
 
-    /// Creates the path that a program has to itself and does not create.
-    ///
-    /// # Errors
-    /// When the servers refuse it.
-    pub fn create_root(&self, path: &str) -> Result<()> {
-        let addresses = self.ensemble.addresses();
-        let address = *addresses.first().context("no servers")?;
-        let mut client = Client::connect(address, SESSION_TIMEOUT)?;
-        client.create(path, b"", PERSISTENT)?;
-        Ok(client.close()?)
+    fn leaders_address(&self) -> Result<SocketAddr> {
+        let id = self.ensemble.leader()?;
+        let leader = self.ensemble.servers.iter().find(|server| server.id == id);
+        Ok(leader.context("no leader")?.client_address())
     }
 
-    /// Ends the leader with SIGKILL.
-    ///
-    /// # Errors
-    /// When none leads.
-    pub fn kill_leader(&mut self) -> Result<()> {
+    /// Creates an application's chroot, unless it exists.
+    pub(super) fn create_root(&self, path: &str) -> Result<()> {
+        let mut client = Client::connect(self.leaders_address()?, SESSION_TIMEOUT)?;
+        match client.create(path, b"", PERSISTENT) {
+            Err(error) if error.code() != Some(NODE_EXISTS) => Err(error.into()),
+            Ok(_) | Err(_) => Ok(client.close()?),
+        }
+    }
+
+    /// The sessions that have ephemeral nodes.
+    pub(super) fn ephemeral_owners(&self) -> Result<BTreeSet<i64>> {
+        let tree = tree::read(self.leaders_address()?)?;
+        let owners = tree.values().map(|(_, stat)| stat.ephemeral_owner);
+        Ok(owners.filter(|owner| *owner != 0).collect())
+    }
+
+    /// Kills the leader with SIGKILL, and waits for the next one.
+    pub(super) fn kill_leader(&mut self) -> Result<()> {
         let leader = self.ensemble.leader()?;
         self.ensemble.server(leader)?.kill()?;
-        self.killed = Some(leader);
-        Ok(())
+        self.ensemble.leader().map(drop)
     }
 
-    /// Starts the killed leader again.
-    ///
-    /// # Errors
-    /// When none was killed, or it does not serve.
-    pub fn start_killed(&mut self) -> Result<()> {
-        let killed = self.killed.take().context("no leader was killed")?;
-        self.ensemble.server(killed)?.start()?;
+    /// Starts the stopped servers, and waits until all serve.
+    pub(super) fn start_stopped(&mut self) -> Result<()> {
+        self.ensemble.start_all()?;
         self.ensemble.wait_serving()
     }
 
-    /// Kills the leader while `write` writes one number after the other, until some are written with the next leader.
-    /// Returns the numbers that were acknowledged.
-    ///
-    /// # Errors
-    /// When the program does not get to write again in time.
-    pub fn write_while_leader_is_killed(
-        &mut self,
-        mut write: impl FnMut(u32) -> Result<()>,
-    ) -> Result<BTreeSet<u32>> {
-        let written = AtomicUsize::new(0);
-        let has_next_leader = AtomicBool::new(false);
-        let fault = || {
-            wait_for("writes before the leader is killed", WRITES_LIMIT, || {
-                let written = written.load(Ordering::Relaxed);
-                let enough = (written >= WRITES).then_some(());
-                enough.ok_or_else(|| format!("{written} are acknowledged"))
-            })?;
-            self.kill_leader()?;
-            self.ensemble.leader()?;
-            has_next_leader.store(true, Ordering::Relaxed);
-            anyhow::Ok(())
-        };
-        thread::scope(|scope| {
-            let fault = scope.spawn(fault);
-            let began = Instant::now();
-            let mut acknowledged = BTreeSet::new();
-            let mut with_next_leader = 0;
-            let mut last_failure = None;
-            for number in 0.. {
-                let has_next_leader = has_next_leader.load(Ordering::Relaxed);
-                match write(number) {
-                    Ok(()) => {
-                        acknowledged.insert(number);
-                        written.store(acknowledged.len(), Ordering::Relaxed);
-                        with_next_leader += usize::from(has_next_leader);
-                    }
-                    Err(error) => {
-                        last_failure = Some(error);
-                        thread::sleep(RETRY_INTERVAL);
-                    }
-                }
-                if with_next_leader == WRITES || began.elapsed() > WRITES_LIMIT {
-                    break;
-                }
-            }
-            fault
-                .join()
-                .map_err(|_| anyhow!("the thread that kills the leader panicked"))??;
-            ensure!(
-                with_next_leader == WRITES,
-                "{with_next_leader} of {WRITES} writes were acknowledged with the next leader; the last failure: {:#}",
-                last_failure.unwrap_or_else(|| anyhow!("none"))
-            );
-            Ok(acknowledged)
+    /// Kills the leader, and starts it with an empty disk once the other servers have a leader.
+    pub(super) fn replace_leaders_disk(&mut self) -> Result<()> {
+        let leader = self.ensemble.leader()?;
+        self.kill_leader()?;
+        self.ensemble.server(leader)?.empty()?;
+        self.ensemble.configure()?;
+        self.start_stopped()
+    }
+
+    /// Restarts one server at a time with SIGTERM, the leader last.
+    pub(super) fn restart_each(&mut self) -> Result<()> {
+        let leader = self.ensemble.leader()?;
+        let mut ids: Vec<u8> = self.ensemble.servers.iter().map(|s| s.id).collect();
+        ids.sort_by_key(|id| *id == leader);
+        ids.into_iter().try_for_each(|id| {
+            self.ensemble.server(id)?.terminate()?;
+            self.start_stopped()
         })
+    }
+
+    /// Calls `write` with the numbers from `first` on: before `fault`, during it and after it. Returns the numbers that
+    /// were acknowledged.
+    pub(super) fn write_during(
+        &mut self,
+        fault: fn(&mut Self) -> Result<()>,
+        first: u32,
+        write: impl FnMut(u32) -> Result<()>,
+    ) -> Result<BTreeSet<u32>> {
+        let mut writer = Writer {
+            write,
+            next: first,
+            acknowledged: BTreeSet::new(),
+            last_failure: None,
+        };
+        writer.write_more().context("before the fault")?;
+        thread::scope(|scope| {
+            let fault = scope.spawn(|| fault(self));
+            while !fault.is_finished() {
+                writer.attempt();
+            }
+            fault.join().map_err(|_| anyhow!("the fault panicked"))?
+        })?;
+        writer.write_more().context("after the fault")?;
+        Ok(writer.acknowledged)
     }
 }
 
-/// Holds what a program has against what it acknowledged.
-///
-/// # Errors
-/// When something is missing.
-pub fn ensure_complete(acknowledged: &BTreeSet<u32>, found: &BTreeSet<u32>) -> Result<()> {
-    let missing: Vec<&u32> = acknowledged.difference(found).collect();
-    ensure!(
-        missing.is_empty(),
-        "{} of {} acknowledged writes are missing: {missing:?}",
-        missing.len(),
-        acknowledged.len()
-    );
-    Ok(())
+/// Writes consecutive numbers, and records which were acknowledged.
+struct Writer<F> {
+    write: F,
+    next: u32,
+    acknowledged: BTreeSet<u32>,
+    last_failure: Option<anyhow::Error>,
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+impl<F: FnMut(u32) -> Result<()>> Writer<F> {
+    fn attempt(&mut self) {
+        match (self.write)(self.next) {
+            Ok(()) => drop(self.acknowledged.insert(self.next)),
+            Err(error) => {
+                self.last_failure = Some(error);
+                thread::sleep(RETRY_INTERVAL);
+            }
+        }
+        self.next += 1;
+    }
 
-    #[test]
-    fn completeness_check_lists_missing_acknowledged_writes() {
-        let acknowledged = BTreeSet::from([1, 2, 3]);
-        ensure_complete(&acknowledged, &BTreeSet::from([1, 2, 3, 4])).unwrap();
-        let error = ensure_complete(&acknowledged, &BTreeSet::from([1, 3, 4])).unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            "1 of 3 acknowledged writes are missing: [2]"
-        );
+    /// Writes until [`WRITES`] more numbers are acknowledged.
+    fn write_more(&mut self) -> Result<()> {
+        let (began, before) = (Instant::now(), self.acknowledged.len());
+        while self.acknowledged.len() < before + WRITES {
+            ensure!(
+                began.elapsed() < WRITES_LIMIT,
+                "{} of {WRITES} writes were acknowledged; the last failure: {:#}",
+                self.acknowledged.len() - before,
+                self.last_failure.take().unwrap_or_else(|| anyhow!("none"))
+            );
+            self.attempt();
+        }
+        Ok(())
     }
 }

@@ -2,20 +2,18 @@
 //! leaders.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 use quorate_testkit::applications::jars;
 use quorate_testkit::applications::solr::Node;
-use quorate_testkit::peers::{Kind, wait_for};
+use quorate_testkit::peers::wait_for;
 use quorate_testkit::progress::Progress;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use super::checks::{self, Check, Program};
-use super::result::TestResults;
-use super::servers::{Servers, ensure_complete};
+use super::application::Application;
+use super::servers::Servers;
 
 /// Solr's chroot path in ZooKeeper.
 const ROOT: &str = "/solr";
@@ -23,131 +21,55 @@ const ROOT: &str = "/solr";
 /// Timeout for the replicas of a collection to become active.
 const ACTIVE_LIMIT: Duration = Duration::from_secs(120);
 
-const CHECKS: [Check<Solr>; 6] = [
-    ("1 two nodes start on three servers", Solr::start),
-    (
-        "2 makes a collection with two replicas, and each node reads what the other wrote",
-        |solr| solr.make_and_fill("first"),
-    ),
-    (
-        "3 has every acknowledged document after kill -9 of the servers' leader",
-        |solr| {
-            let [first, second] = &solr.nodes;
-            let write = |number| {
-                let node = if number % 2 == 0 { first } else { second };
-                node.add("first", number)
-            };
-            solr.acknowledged = solr.servers.write_while_leader_is_killed(write)?;
-            solr.ensure_complete()
-        },
-    ),
-    (
-        "4 makes another collection while a server is missing",
-        |solr| solr.make_and_fill("second"),
-    ),
-    ("5 goes on when the killed server is back", |solr| {
-        solr.servers.start_killed()?;
-        solr.make_and_fill("third")
-    }),
-    (
-        "6 stops, starts again and still has its collections and documents",
-        |solr| {
-            solr.stop()?;
-            solr.start()?;
-            solr.ensure_complete()?;
-            solr.fill("second")
-        },
-    ),
-];
-
-/// The nodes and what they use.
+/// Two Solr nodes. Each collection has a replica on both.
 #[derive(Debug)]
-struct Solr {
+pub(super) struct Solr {
     nodes: [Node; 2],
-    servers: Servers,
     jars: PathBuf,
-    directory: TempDir,
-    acknowledged: BTreeSet<u32>,
 }
 
-/// Runs the checks.
-///
-/// # Errors
-/// When Java, Maven or the packages are not to be had, or the servers do not start.
-pub fn run(progress: &Progress, kind: Kind) -> Result<TestResults> {
-    let jars = jars(progress, "solr")?;
-    let servers = Servers::start(kind)?;
-    servers.create_root(ROOT)?;
-    let solr = Solr {
-        nodes: [Node::new()?, Node::new()?],
-        servers,
-        jars,
-        directory: tempfile::Builder::new().prefix("solr-").tempdir()?,
-        acknowledged: BTreeSet::new(),
-    };
-    Ok(checks::run(progress, kind, solr, &CHECKS))
-}
-
-impl Program for Solr {
+impl Application for Solr {
     const NAME: &'static str = "Solr";
 
-    fn keep(self) -> [PathBuf; 2] {
-        self.servers.keep(self.directory)
-    }
-}
-
-impl Solr {
-    fn start(&mut self) -> Result<()> {
-        let servers = self.servers.connect_string() + ROOT;
+    fn start(&mut self, servers: &Servers, directory: &Path) -> Result<()> {
+        servers.create_root(ROOT)?;
+        let servers = servers.connect_string() + ROOT;
         for node in &mut self.nodes {
-            let home = self.directory.path().join(node.port.to_string());
-            node.start(&self.jars, &home, &servers)?;
+            node.start(&self.jars, &directory.join(node.port.to_string()), &servers)?;
         }
-        for node in &mut self.nodes {
-            node.wait_ready()?;
-        }
-        Ok(())
+        self.nodes.iter_mut().try_for_each(Node::wait_ready)
     }
 
     fn stop(&mut self) -> Result<()> {
         self.nodes.iter_mut().try_for_each(Node::stop)
     }
 
-    fn make_and_fill(&self, collection: &str) -> Result<()> {
+    fn create(&self, table: &str) -> Result<()> {
         let [node, _] = &self.nodes;
         node.get(&format!(
-            "admin/collections?action=CREATE&name={collection}&numShards=1&replicationFactor=2"
+            "admin/collections?action=CREATE&name={table}&numShards=1&replicationFactor=2"
         ))?;
-        self.fill(collection)
+        self.wait_active(table)
     }
 
-    /// Writes to each node, and reads it from the replica of the other.
-    fn fill(&self, collection: &str) -> Result<()> {
-        let [first, second] = &self.nodes;
-        for (writer, reader) in [(first, second), (second, first)] {
-            self.wait_active(collection)?;
-            let next = writer
-                .numbers(collection)?
-                .last()
-                .map_or(0, |last| last + 1);
-            writer.add(collection, next)?;
-            let found = reader.numbers(collection)?;
-            ensure!(
-                found.contains(&next),
-                "the replica at port {} does not have document {next} of {collection}",
-                reader.port
-            );
-        }
-        Ok(())
+    fn add(&self, table: &str, number: u32) -> Result<()> {
+        let [even, odd] = &self.nodes;
+        let node = if number.is_multiple_of(2) { even } else { odd };
+        node.add(table, number)
     }
 
-    fn ensure_complete(&self) -> Result<()> {
-        self.wait_active("first")?;
-        for node in &self.nodes {
-            ensure_complete(&self.acknowledged, &node.numbers("first")?)
-                .with_context(|| format!("the replica at port {}", node.port))?;
-        }
-        Ok(())
+    fn replicas(&self, table: &str) -> Result<Vec<BTreeSet<u32>>> {
+        self.wait_active(table)?;
+        self.nodes.iter().map(|node| node.numbers(table)).collect()
+    }
+}
+
+impl Solr {
+    pub(super) fn new(progress: &Progress) -> Result<Self> {
+        Ok(Self {
+            nodes: [Node::new()?, Node::new()?],
+            jars: jars(progress, "solr")?,
+        })
     }
 
     /// Waits until both replicas of a collection are synchronized.

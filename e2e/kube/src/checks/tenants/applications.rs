@@ -104,7 +104,8 @@ fn start_solr(owner: &CheckContext<'_>, secret: &Binding, directory: &Path) -> R
 fn start_kafka(owner: &CheckContext<'_>, secret: &Binding, directory: &Path) -> Result<Broker> {
     let jaas = directory.join("jaas.conf");
     fs::write(&jaas, secret.entry("jaas.conf")?)?;
-    let mut broker = Broker::configured(owner.progress, secret.entry("connect-string")?)?;
+    let mut broker =
+        Broker::configured(owner.progress, secret.entry("connect-string")?, directory)?;
     broker.java_options = vec![
         hosts_option(owner, secret, directory)?,
         format!("-Djava.security.auth.login.config={}", jaas.display()),

@@ -91,7 +91,8 @@ fn s3_queue_consumes_each_file_once() -> Result<()> {
 fn the_kafka_engine_keeps_its_offsets_in_the_ensemble() -> Result<()> {
     let mut ensemble = start_ensemble(&settings())?;
     let servers = format!("{}/kafka", ensemble.connect_string());
-    let mut broker = Broker::configured(&Progress::default(), &servers)?;
+    let directory = tempfile::tempdir()?;
+    let mut broker = Broker::configured(&Progress::default(), &servers, directory.path())?;
     broker.start()?;
     let (mut clickhouse, mut recorder) = recorded(&mut ensemble, "")?;
     let engine = format!("Kafka('{}', 'rows', 'group', 'CSV')", broker.address());
