@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use quorate_testkit::applications::{sources, wait_ready};
-use quorate_testkit::peers::{Process, ports};
+use quorate_testkit::peers::{Process, ports, wait_for};
 use quorate_testkit::plain_http;
 use quorate_testkit::tools::package_root::PackageRoot;
 
@@ -22,6 +22,9 @@ const ROOT: &str = "/clickhouse";
 
 /// Query timeout. After a fault, a query that creates a table waits for a new session.
 const QUERY_LIMIT: Duration = Duration::from_secs(60);
+
+/// Timeout for a replica to replace a lost session. Its tables refuse queries until then.
+const SESSION_LIMIT: Duration = Duration::from_secs(120);
 
 /// Two ClickHouse servers. Each table has a replica on both.
 #[derive(Debug)]
@@ -85,7 +88,11 @@ impl Application for ClickHouse {
     }
 
     fn replicas(&self, table: &str) -> Result<Vec<BTreeSet<u32>>> {
-        let numbers = |replica: &Replica| replica.numbers(table);
+        let numbers = |replica: &Replica| {
+            wait_for("a replica with a session", SESSION_LIMIT, || {
+                replica.numbers(table).map_err(|error| format!("{error:#}"))
+            })
+        };
         self.replicas.iter().map(numbers).collect()
     }
 }
