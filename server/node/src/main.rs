@@ -76,7 +76,7 @@ enum Command {
         /// joins with it, and has no vote until a reconfiguration adds it. {id} stands for the server id
         #[arg(long, env = "QUORATE_POD_HOST", requires = "pod_name")]
         pod_host: Option<String>,
-        /// Run this server as an observer, which never votes
+        /// Run this server as an observer, which has no vote unless a reconfiguration gives it one
         #[arg(long, env = "QUORATE_OBSERVER", requires = "pod_host")]
         observer: bool,
     },
