@@ -19,8 +19,8 @@ use crate::peers::wait_for;
 /// Repository directories that the documented commands refer to.
 const OF_CHECKOUT: [&str; 3] = ["charts", "deploy", "examples"];
 
-/// Timeout of a command block.
-const LIMIT: Duration = Duration::from_secs(60);
+/// Timeout of a command block. A changed setting can take two minutes to reach the pods.
+const LIMIT: Duration = Duration::from_secs(180);
 
 /// Timeout of a block marked `cluster long`.
 const LONG_LIMIT: Duration = Duration::from_secs(600);
