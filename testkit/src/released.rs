@@ -37,7 +37,7 @@ pub fn all() -> Result<Vec<Release>> {
 /// Returns the newest release.
 ///
 /// # Errors
-/// As [`all`].
+/// When a release has not been built.
 pub fn latest() -> Result<Release> {
     all()?.pop().context("no commit is released")
 }

@@ -37,7 +37,7 @@ pub struct FullTier {
     /// Repeat the stages that have passed.
     #[arg(long, conflicts_with = "since")]
     again: bool,
-    /// Start no stage after this many minutes. The same command resumes.
+    /// Start no stage after this many minutes. Run the command again to continue with the remaining stages.
     #[arg(long, value_name = "MINUTES")]
     stop_after: Option<u64>,
     /// The directory of the results and logs.

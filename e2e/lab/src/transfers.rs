@@ -236,7 +236,7 @@ fn change_leaders(
     }
     progress.say(format!("{} leadership transfers", plan.count));
     for _ in 0..plan.restarts {
-        for id in lab.restart_order()? {
+        for id in lab.ensemble.restart_order()? {
             stop_one(lab, id, LeaderChangeKind::Restart, &mut changes, away)?;
         }
     }

@@ -204,6 +204,17 @@ impl Ensemble {
         started.find(leads).map(|server| server.id)
     }
 
+    /// The order of a rolling restart: the leader last.
+    ///
+    /// # Errors
+    /// When there is no leader in time.
+    pub fn restart_order(&self) -> Result<Vec<u8>> {
+        let leader = self.leader()?;
+        let mut ids: Vec<u8> = self.servers.iter().map(|server| server.id).collect();
+        ids.sort_by_key(|id| *id == leader);
+        Ok(ids)
+    }
+
     /// Where clients find the servers.
     #[must_use]
     pub fn addresses(&self) -> Vec<SocketAddr> {

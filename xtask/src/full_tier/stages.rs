@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 pub struct Stage {
     /// `GROUP/NAME`.
     pub name: &'static str,
-    /// The arguments of `./run`.
+    /// The arguments with which `./run` executes this stage.
     pub job: &'static [&'static str],
 }
 

@@ -13,17 +13,6 @@ impl Lab {
         servers.map(|server| server.id).collect()
     }
 
-    /// The order of a rolling restart: the leader last.
-    ///
-    /// # Errors
-    /// When there is no leader in time.
-    pub fn restart_order(&self) -> Result<Vec<u8>> {
-        let leader = self.ensemble.leader()?;
-        let mut ids = self.ids();
-        ids.sort_by_key(|id| *id == leader);
-        Ok(ids)
-    }
-
     /// Sends SIGKILL to these servers.
     ///
     /// # Errors

@@ -66,7 +66,7 @@ impl Directories {
             stop(lab)?;
             lab.ensemble.set_settings(&settings(&["preAllocSize=16"]))?;
             lab.start_servers()?;
-            let mut quorum = lab.restart_order()?;
+            let mut quorum = lab.ensemble.restart_order()?;
             let lagging = quorum.remove(0);
             lab.terminate(lagging)?;
             write_batch(lab, &mut written)?;
@@ -124,7 +124,7 @@ fn write_batch(lab: &mut Lab, written: &mut Vec<String>) -> Result<()> {
 
 /// Stops the running servers. The leader is last, so that it cannot transfer the leadership.
 fn stop(lab: &mut Lab) -> Result<()> {
-    for id in lab.restart_order()? {
+    for id in lab.ensemble.restart_order()? {
         if lab.server(id)?.is_started() {
             lab.terminate(id)?;
         }

@@ -247,7 +247,7 @@ impl Scenario<'_> {
 
     /// Every server ends in order and comes back, the leader last.
     fn restart_all(&mut self, kind: Kind, short: bool) -> Result<()> {
-        let mut ids = self.lab.restart_order()?;
+        let mut ids = self.lab.ensemble.restart_order()?;
         if short {
             ids = ids.split_off(ids.len().saturating_sub(2));
         }

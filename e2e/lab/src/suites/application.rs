@@ -30,6 +30,12 @@ pub(super) trait Application {
     /// Stops its processes gracefully.
     fn stop(&mut self) -> Result<()>;
 
+    /// The client of the running application.
+    fn tables(&self) -> &impl Tables;
+}
+
+/// A client that creates, writes and reads the tables of an application.
+pub(super) trait Tables {
     /// Creates an empty table.
     fn create(&self, table: &str) -> Result<()>;
 
@@ -98,7 +104,7 @@ impl<A: Application> Run<'_, A> {
             run.application.start(&run.servers, run.directory)
         }),
         ("2 creates a table, writes and reads", |run| {
-            run.application.create(BUSY)?;
+            run.application.tables().create(BUSY)?;
             run.use_new_table("first")
         }),
         ("3 loses nothing when the leader is killed", |run| {
@@ -121,16 +127,16 @@ impl<A: Application> Run<'_, A> {
             run.application.stop()?;
             run.application.start(&run.servers, run.directory)?;
             run.check_replicas(BUSY, &run.acknowledged)?;
-            run.application.add("first", 2)?;
+            run.application.tables().add("first", 2)?;
             run.check_replicas("first", &BTreeSet::from([0, 1, 2]))
         }),
     ];
 
     /// Every application needs ZooKeeper to create a table, also if its writes bypass ZooKeeper.
     fn use_new_table(&self, table: &str) -> Result<()> {
-        self.application.create(table)?;
-        self.application.add(table, 0)?;
-        self.application.add(table, 1)?;
+        self.application.tables().create(table)?;
+        self.application.tables().add(table, 0)?;
+        self.application.tables().add(table, 1)?;
         self.check_replicas(table, &BTreeSet::from([0, 1]))
     }
 
@@ -139,7 +145,7 @@ impl<A: Application> Run<'_, A> {
         let before = self.servers.ephemeral_owners()?;
         ensure!(!before.is_empty(), "no session has an ephemeral node");
         let first = self.acknowledged.last().map_or(0, |last| last + 1);
-        let write = |number| self.application.add(BUSY, number);
+        let write = |number| self.application.tables().add(BUSY, number);
         let written = self.servers.write_during(fault, first, write)?;
         self.acknowledged.extend(written);
         self.check_replicas(BUSY, &self.acknowledged)?;
@@ -152,7 +158,7 @@ impl<A: Application> Run<'_, A> {
     }
 
     fn check_replicas(&self, table: &str, acknowledged: &BTreeSet<u32>) -> Result<()> {
-        let replicas = self.application.replicas(table)?;
+        let replicas = self.application.tables().replicas(table)?;
         check_complete(acknowledged, &replicas).with_context(|| format!("table {table}"))
     }
 }

@@ -12,7 +12,7 @@ use quorate_testkit::peers::{Process, ports, wait_for};
 use quorate_testkit::plain_http;
 use quorate_testkit::tools::package_root::PackageRoot;
 
-use super::application::Application;
+use super::application::{Application, Tables};
 use super::servers::Servers;
 
 const PROGRAM: &str = "sbin/clickhouse-server";
@@ -71,6 +71,12 @@ impl Application for ClickHouse {
         Ok(())
     }
 
+    fn tables(&self) -> &impl Tables {
+        self
+    }
+}
+
+impl Tables for ClickHouse {
     fn create(&self, table: &str) -> Result<()> {
         for replica in &self.replicas {
             replica.query(&format!(

@@ -14,6 +14,8 @@ use quorate_testkit::progress::Progress;
 use quorate_testkit::{plain_http, shell};
 use tempfile::TempDir;
 
+use super::application::Tables;
+
 /// Request timeout. The timeouts of the Java clients are shorter.
 const REQUEST_LIMIT: Duration = Duration::from_secs(120);
 
@@ -88,16 +90,18 @@ impl Driver {
         let mut process = self.process.take().context("the driver does not run")?;
         process.terminate().map(drop)
     }
+}
 
-    pub(super) fn create(&self, table: &str) -> Result<()> {
+impl Tables for Driver {
+    fn create(&self, table: &str) -> Result<()> {
         call(self.port, &format!("PUT /{table}"), "").map(drop)
     }
 
-    pub(super) fn add(&self, table: &str, number: u32) -> Result<()> {
+    fn add(&self, table: &str, number: u32) -> Result<()> {
         call(self.port, &format!("POST /{table}"), &number.to_string()).map(drop)
     }
 
-    pub(super) fn replicas(&self, table: &str) -> Result<Vec<BTreeSet<u32>>> {
+    fn replicas(&self, table: &str) -> Result<Vec<BTreeSet<u32>>> {
         let text = call(self.port, &format!("GET /{table}"), "")?;
         serde_json::from_str(&text).with_context(|| format!("no lists of numbers: {text}"))
     }

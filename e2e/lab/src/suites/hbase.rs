@@ -1,6 +1,5 @@
 //! Tests HBase with a master, a region server and a client, which all discover each other through ZooKeeper.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -11,7 +10,7 @@ use quorate_testkit::peers::{Process, ports};
 use quorate_testkit::progress::Progress;
 use quorate_testkit::shell;
 
-use super::application::Application;
+use super::application::{Application, Tables};
 use super::driver::Driver;
 use super::servers::Servers;
 
@@ -90,15 +89,7 @@ impl Application for HBase {
         running.master.wait(STOP_LIMIT).map(drop)
     }
 
-    fn create(&self, table: &str) -> Result<()> {
-        self.driver.create(table)
-    }
-
-    fn add(&self, table: &str, number: u32) -> Result<()> {
-        self.driver.add(table, number)
-    }
-
-    fn replicas(&self, table: &str) -> Result<Vec<BTreeSet<u32>>> {
-        self.driver.replicas(table)
+    fn tables(&self) -> &impl Tables {
+        &self.driver
     }
 }

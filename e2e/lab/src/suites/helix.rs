@@ -1,13 +1,12 @@
 //! Tests Apache Helix, the cluster manager of Pinot. A write assigns a segment to two participants, and completes when a
 //! spectator sees both online: controller, participants and spectator communicate only through ZooKeeper.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::Result;
 use quorate_testkit::progress::Progress;
 
-use super::application::Application;
+use super::application::{Application, Tables};
 use super::driver::Driver;
 use super::servers::Servers;
 
@@ -36,15 +35,7 @@ impl Application for Helix {
         self.driver.stop()
     }
 
-    fn create(&self, table: &str) -> Result<()> {
-        self.driver.create(table)
-    }
-
-    fn add(&self, table: &str, number: u32) -> Result<()> {
-        self.driver.add(table, number)
-    }
-
-    fn replicas(&self, table: &str) -> Result<Vec<BTreeSet<u32>>> {
-        self.driver.replicas(table)
+    fn tables(&self) -> &impl Tables {
+        &self.driver
     }
 }

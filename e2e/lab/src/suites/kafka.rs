@@ -1,13 +1,12 @@
 //! Tests Apache Kafka 3.9 in ZooKeeper mode, with one broker. Each write creates a topic, and so depends on ZooKeeper.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, Result};
 use quorate_testkit::applications::kafka::Broker;
 use quorate_testkit::progress::Progress;
 
-use super::application::Application;
+use super::application::{Application, Tables};
 use super::driver::Driver;
 use super::servers::Servers;
 
@@ -52,15 +51,7 @@ impl Application for Kafka {
         self.broker.as_mut().context("no broker")?.stop()
     }
 
-    fn create(&self, table: &str) -> Result<()> {
-        self.driver.create(table)
-    }
-
-    fn add(&self, table: &str, number: u32) -> Result<()> {
-        self.driver.add(table, number)
-    }
-
-    fn replicas(&self, table: &str) -> Result<Vec<BTreeSet<u32>>> {
-        self.driver.replicas(table)
+    fn tables(&self) -> &impl Tables {
+        &self.driver
     }
 }

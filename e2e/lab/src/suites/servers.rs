@@ -96,13 +96,13 @@ impl Servers {
 
     /// Restarts one server at a time with SIGTERM, the leader last.
     pub(super) fn restart_each(&mut self) -> Result<()> {
-        let leader = self.ensemble.leader()?;
-        let mut ids: Vec<u8> = self.ensemble.servers.iter().map(|s| s.id).collect();
-        ids.sort_by_key(|id| *id == leader);
-        ids.into_iter().try_for_each(|id| {
-            self.ensemble.server(id)?.terminate()?;
-            self.start_stopped()
-        })
+        self.ensemble
+            .restart_order()?
+            .into_iter()
+            .try_for_each(|id| {
+                self.ensemble.server(id)?.terminate()?;
+                self.start_stopped()
+            })
     }
 
     /// Calls `write` with the numbers from `first` on: before `fault`, during it and after it. Returns the numbers that

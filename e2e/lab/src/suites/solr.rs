@@ -12,7 +12,7 @@ use quorate_testkit::peers::wait_for;
 use quorate_testkit::progress::Progress;
 use serde_json::{Value, json};
 
-use super::application::Application;
+use super::application::{Application, Tables};
 use super::servers::Servers;
 
 /// Solr's chroot path in ZooKeeper.
@@ -44,6 +44,12 @@ impl Application for Solr {
         self.nodes.iter_mut().try_for_each(Node::stop)
     }
 
+    fn tables(&self) -> &impl Tables {
+        self
+    }
+}
+
+impl Tables for Solr {
     fn create(&self, table: &str) -> Result<()> {
         let [node, _] = &self.nodes;
         node.get(&format!(

@@ -91,7 +91,7 @@ fn replace(lab: &mut Lab, ids: &[u8], stop: Stop, version: Version<'_>) -> Resul
 fn round_trips(other: Version<'_>, servers: usize) -> Result<()> {
     under_load(Version::Current, servers, |lab| {
         for stop in [Stop::Clean, Stop::Kill] {
-            let all = lab.restart_order()?;
+            let all = lab.ensemble.restart_order()?;
             let groups = match *all.as_slice() {
                 [follower, .., leader] => vec![vec![follower], vec![leader], all],
                 _ => vec![all],
@@ -127,7 +127,7 @@ fn check_one_lineage(lab: &Lab) -> Result<()> {
 fn roll(released: Version<'_>, leader_first: bool, missed: u64) -> Result<()> {
     under_load(released, 3, |lab| {
         for version in [Version::Current, released, Version::Current] {
-            let mut order = lab.restart_order()?;
+            let mut order = lab.ensemble.restart_order()?;
             if leader_first {
                 order.reverse();
             }

@@ -18,7 +18,7 @@ pub struct SnapshotPart {
     effects: Effects,
 }
 
-/// What the znodes of a part add to the database besides the tree: ACL references, digest, size and owner indexes.
+/// The additions of a [`SnapshotPart`] to the database besides the tree: ACL references, digest, size and owner indexes.
 #[derive(Debug, Default)]
 struct Effects {
     /// Each ACL id with the number of consecutive nodes that use it.

@@ -134,7 +134,7 @@ pub(crate) fn read_stream<R: Read>(
     })
 }
 
-/// What one parsing step yields: a single session, ACL or znode, or many consecutive znodes.
+/// The result of one parsing step: a single session, ACL or znode, or many consecutive znodes.
 enum Piece {
     Item(SnapshotItem),
     Nodes(NodeRecords),

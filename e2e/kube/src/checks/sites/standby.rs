@@ -181,7 +181,8 @@ fn create(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
     east.wait_sees(west, "InSync")
 }
 
-fn start_clients(primary: SocketAddr, standby: &Site<'_>) -> Result<Workload> {
+/// Starts the clients of the lock, and a writer for each site.
+pub(super) fn start_clients(primary: SocketAddr, standby: &Site<'_>) -> Result<Workload> {
     let mut clients = Workload::default();
     clients.start_lock(&[primary, standby.address])?;
     clients.write_through(primary)?;

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::diagnostics::explain;
 use super::site::{ENSEMBLE, Site, ids_of};
+use super::standby::start_clients;
 use super::workload::Workload;
 use super::{STAGE_LIMIT, eventually, on_host};
 use crate::checks::faults::check_writes;
@@ -68,10 +69,7 @@ impl<'a> Sites<'a> {
         }
         primary.found()?;
         standby.wait_ready()?;
-        let mut clients = Workload::default();
-        clients.start_lock(&[primary.address, standby.address])?;
-        clients.write_through(primary.address)?;
-        clients.write_through(standby.address)?;
+        let clients = start_clients(primary.address, standby)?;
         Ok(Self {
             primary,
             standby,
