@@ -4,4 +4,4 @@ pub mod kafka;
 pub mod solr;
 mod support;
 
-pub use self::support::{jars, sources, wait_ready};
+pub use self::support::{jars, jvm, sources, wait_ready};

@@ -77,6 +77,14 @@ impl Suite {
             Self::Helix => "helix",
         }
     }
+
+    /// True if the tests are our own steps with an application. Unlike a client's tests, all of them must pass on both servers.
+    fn is_application(self) -> bool {
+        !matches!(
+            self,
+            Self::Kazoo | Self::Go | Self::Curator | Self::CuratorFramework
+        )
+    }
 }
 
 /// Command-line options of the third-party test suites.
@@ -116,8 +124,8 @@ pub struct Plan {
 /// Runs the suites and prints the tables.
 ///
 /// # Errors
-/// When a suite cannot run, a test passes on Apache's servers and not on ours, or one that is known to
-/// fail by chance does not.
+/// When a suite cannot run, a test passes on Apache's servers and not on ours, a step of an application fails, or a
+/// test that is known to fail by chance does not.
 pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
     if plan.flaky {
         return check_flaky(progress, &plan.kinds);
@@ -148,6 +156,14 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
             "{} tests pass on Apache's servers and not on ours:\n{}",
             worse.len(),
             worse.join("\n")
+        );
+    }
+    for (suite, comparison) in plan.suites.iter().zip(&comparisons) {
+        let steps = [failed(&comparison.apache), failed(&comparison.quorate)].concat();
+        ensure!(
+            !suite.is_application() || steps.is_empty(),
+            "{} has failed {steps:?}, so its later steps were not compared",
+            suite.name()
         );
     }
     if plan.suites.contains(&Suite::Curator) && plan.tests.is_empty() {

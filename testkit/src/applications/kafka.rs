@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use super::support::{jars, sources, wait_ready};
+use super::support::{jars, jvm, sources, wait_ready};
 use crate::peers::{Process, ports};
 use crate::progress::Progress;
 use crate::shell;
@@ -78,9 +78,8 @@ impl Broker {
 
     fn java(&self) -> Command {
         let log4j = sources("log4j.properties");
-        let mut command = Command::new("java");
+        let mut command = jvm();
         command
-            .args(["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"])
             .arg(format!("-Dlog4j.configuration=file:{}", log4j.display()))
             .arg("-cp")
             .arg(self.jars.join("*"));

@@ -4,13 +4,12 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use super::support::{sources, wait_ready};
+use super::support::{jvm, sources, wait_ready};
 use crate::peers::{Process, ports};
 use crate::plain_http;
 
@@ -48,9 +47,8 @@ impl Node {
         let sources = sources("solr");
         fs::create_dir_all(home)?;
         fs::copy(sources.join("solr.xml"), home.join("solr.xml"))?;
-        let mut command = Command::new("java");
+        let mut command = jvm();
         command
-            .args(["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"])
             .arg(format!("-Dservers={servers}"))
             .arg(format!("-Dport={}", self.port))
             .arg(format!("-Dsolr.log.dir={}", home.display()))

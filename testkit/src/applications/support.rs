@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
@@ -13,6 +14,14 @@ use crate::tools::maven;
 
 /// Timeout for an application to start responding.
 const READY_LIMIT: Duration = Duration::from_secs(180);
+
+/// A small JVM that starts quickly. Several of them share the machine with the servers.
+#[must_use]
+pub fn jvm() -> Command {
+    let mut command = Command::new("java");
+    command.args(["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
+    command
+}
 
 /// Where the suites' own files are: those of one in the directory with its name.
 #[must_use]

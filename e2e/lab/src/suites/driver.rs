@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use quorate_testkit::applications::{jars, sources, wait_ready};
+use quorate_testkit::applications::{jars, jvm, sources, wait_ready};
 use quorate_testkit::peers::{Process, ports};
 use quorate_testkit::progress::Progress;
 use quorate_testkit::{plain_http, shell};
@@ -62,9 +62,8 @@ impl Driver {
         let log4j = sources("log4j.properties");
         let (settings, jars) = (sources(self.suite), self.jars.join("*"));
         let class_path = [self.classes.path(), &settings, &jars].map(Path::as_os_str);
-        let mut command = Command::new("java");
+        let mut command = jvm();
         command
-            .args(["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"])
             .arg(format!("-Dlog4j.configuration=file:{}", log4j.display()))
             .arg("-cp")
             .arg(class_path.join(OsStr::new(":")));
