@@ -4,6 +4,8 @@
 mod stages;
 
 use std::collections::BTreeMap;
+use std::env;
+use std::ffi::OsStr;
 use std::fmt::Write;
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -64,8 +66,8 @@ impl FullTier {
 
     fn run_in(&self, progress: &Progress, checkout: &Path, stages: &[Stage]) -> Result<()> {
         fs::create_dir_all(&self.results)?;
-        let accepted = self.accepted_commits(checkout)?;
-        let began = Instant::now();
+        let (commit, began) = (head(checkout)?, Instant::now());
+        let accepted = self.accepted_commits(checkout, &commit)?;
         let (mut outcomes, mut open) = (BTreeMap::new(), Vec::new());
         for stage in stages {
             let mut outcome = self.read(stage)?;
@@ -76,7 +78,7 @@ impl FullTier {
             let has_time = self.stop_after.is_none_or(|limit| minutes < limit);
             if !passed && !self.summary && has_time {
                 passed = outcome
-                    .insert(self.execute(progress, checkout, stage)?)
+                    .insert(self.execute(progress, checkout, &commit, stage)?)
                     .passed;
             }
             outcomes.extend(outcome.map(|outcome| (stage.name, outcome)));
@@ -92,21 +94,20 @@ impl FullTier {
         Ok(())
     }
 
-    /// The commits whose passes count for the checkout.
-    fn accepted_commits(&self, checkout: &Path) -> Result<Vec<String>> {
-        let head = head(checkout)?;
+    /// The commits whose passes count for `head`.
+    fn accepted_commits(&self, checkout: &Path, head: &str) -> Result<Vec<String>> {
         if self.again || head.ends_with(DIRTY) {
             return Ok(Vec::new());
         }
         let Some(since) = &self.since else {
-            return Ok(vec![head]);
+            return Ok(vec![head.to_owned()]);
         };
         let since = format!("{since}^{{commit}}");
         let since = git(
             checkout,
             &["rev-parse", "--verify", "--end-of-options", &since],
         )?;
-        git(checkout, &["merge-base", "--is-ancestor", &since, &head])
+        git(checkout, &["merge-base", "--is-ancestor", &since, head])
             .context("--since must name an ancestor of HEAD")?;
         let later = git(
             checkout,
@@ -115,11 +116,18 @@ impl FullTier {
         Ok(later.lines().map(str::to_owned).chain([since]).collect())
     }
 
-    fn execute(&self, progress: &Progress, checkout: &Path, stage: &Stage) -> Result<Outcome> {
-        let (commit, log) = (head(checkout)?, self.file(stage, "log"));
+    /// Runs `stage` on `commit`. Fails without recording a pass if the checkout has changed by the end of the stage.
+    fn execute(
+        &self,
+        progress: &Progress,
+        checkout: &Path,
+        commit: &str,
+        stage: &Stage,
+    ) -> Result<Outcome> {
+        let log = self.file(stage, "log");
         // An interrupted repetition must not leave an earlier pass beside the new log.
         let mut outcome = Outcome {
-            commit,
+            commit: commit.to_owned(),
             passed: false,
             seconds: 0,
         };
@@ -128,12 +136,19 @@ impl FullTier {
         let (file, began) = (File::create(&log)?, Instant::now());
         let status = Command::new(checkout.join("run"))
             .args(stage.job)
+            .env_clear()
+            .envs(env::vars_os().filter(|(name, _)| is_inherited(name)))
             // Makes a skipped test a failure.
             .env("CI", "true")
             .stdin(Stdio::null())
             .stdout(file.try_clone()?)
             .stderr(file)
             .status()?;
+        ensure!(
+            head(checkout)? == commit,
+            "the checkout has changed during {}, which therefore does not count; run the command again",
+            stage.name
+        );
         (outcome.passed, outcome.seconds) = (status.success(), began.elapsed().as_secs());
         self.write(stage, &outcome)?;
         if !outcome.passed {
@@ -162,6 +177,12 @@ impl FullTier {
             serde_json::to_vec(outcome)?,
         )?)
     }
+}
+
+/// False for the variables that select another cluster, narrow a test to one seed or rewrite its expected output.
+fn is_inherited(variable: &OsStr) -> bool {
+    let name = variable.to_string_lossy();
+    name == "QUORATE_CACHE" || !(name == "KUBECONFIG" || name.starts_with("QUORATE_"))
 }
 
 fn git(checkout: &Path, words: &[&str]) -> Result<String> {

@@ -18,9 +18,13 @@ const TWO: [Stage; 2] = [
     },
 ];
 
-/// A job fails while the file `fail-JOB` exists beside the checkout.
-const RUN: &str =
-    "#!/bin/sh\ncd \"$(dirname \"$0\")/..\"\necho \"$1\" >>ran\n[ ! -e \"fail-$1\" ]\n";
+/// A job fails while the file `fail-JOB` exists beside the checkout. It moves the file `edit-JOB` into the checkout.
+const RUN: &str = r#"#!/bin/sh
+cd "$(dirname "$0")/.."
+echo "$1" >>ran
+[ ! -e "edit-$1" ] || mv "edit-$1" checkout/
+[ ! -e "fail-$1" ]
+"#;
 
 #[derive(Parser)]
 struct CommandLine {
@@ -98,6 +102,22 @@ fn result_of_a_checkout_with_uncommitted_changes_is_never_reused() {
     }
     fs::remove_file(fixture.path("checkout/new")).unwrap();
     assert_eq!(fixture.run(&[]), ("first second".into(), true));
+}
+
+#[test]
+fn stage_during_which_the_checkout_changes_stops_the_run_and_is_repeated() {
+    let fixture = Fixture::new();
+    fs::write(fixture.path("edit-first"), "").unwrap();
+    assert_eq!(fixture.run(&[]), ("first".into(), false));
+    fs::remove_file(fixture.path("checkout/edit-first")).unwrap();
+    assert_eq!(fixture.run(&[]), ("first second".into(), true));
+}
+
+#[test]
+fn stages_do_not_inherit_variables_that_change_a_test() {
+    let names = ["KUBECONFIG", "PATH", "QUORATE_BLESS", "QUORATE_CACHE"];
+    let inherited = names.map(|name| is_inherited(name.as_ref()));
+    assert_eq!(inherited, [false, true, false, true]);
 }
 
 #[test]
