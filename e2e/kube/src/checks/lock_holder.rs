@@ -2,6 +2,7 @@
 //! an acknowledged write.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread::{self, ScopedJoinHandle};
@@ -21,6 +22,9 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(40);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 const WRITE_PAUSE: Duration = Duration::from_millis(100);
 const RECONNECT_PAUSE: Duration = Duration::from_millis(500);
+
+/// Returns the address for a connection attempt.
+type Resolver<'a> = &'a (dyn Fn() -> Result<SocketAddr> + Sync);
 
 /// A handle to the running client.
 pub(super) struct LockHolder<'a> {
@@ -47,10 +51,19 @@ pub(super) fn with_lock(
     zke: &Zke<'_>,
     work: impl FnOnce(&LockHolder<'_>) -> Result<()>,
 ) -> Result<String> {
+    // Each attempt looks up the Service, as DNS would, because a recreated Service has another address.
+    with_lock_at(&|| zke.client_address(), work)
+}
+
+/// Like [`with_lock`], for a client that connects to `address`.
+pub(super) fn with_lock_at(
+    address: Resolver<'_>,
+    work: impl FnOnce(&LockHolder<'_>) -> Result<()>,
+) -> Result<String> {
     let writes = &AtomicUsize::new(0);
     thread::scope(|scope| {
         let (running, stop) = mpsc::sync_channel(0);
-        let thread = scope.spawn(move || hold(zke, writes, &stop));
+        let thread = scope.spawn(move || hold(address, writes, &stop));
         let holder = LockHolder { writes, thread };
         let worked = holder.wait_for_write().and_then(|()| work(&holder));
         let worked = worked.and_then(|()| holder.wait_for_write());
@@ -68,8 +81,8 @@ pub(super) fn with_lock(
 }
 
 /// Writes until the sender of `stop` is dropped, and then reads all acknowledged writes back.
-fn hold(zke: &Zke<'_>, writes: &AtomicUsize, stop: &Receiver<()>) -> Result<String> {
-    let mut client = connect(zke, None)?;
+fn hold(address: Resolver<'_>, writes: &AtomicUsize, stop: &Receiver<()>) -> Result<String> {
+    let mut client = connect(address, None)?;
     let base = format!("/held-{}", client.session_id());
     client.create(&base, b"", flags::PERSISTENT)?;
     let lock = client.create(&format!("{base}/lock"), b"", flags::EPHEMERAL)?;
@@ -86,7 +99,7 @@ fn hold(zke: &Zke<'_>, writes: &AtomicUsize, stop: &Receiver<()>) -> Result<Stri
             }
             Err(Failure::Lost(_)) => {
                 let xid = client.next_xid();
-                client = connect(zke, Some(client.session()))?;
+                client = connect(address, Some(client.session()))?;
                 client.number_from(xid);
             }
             Err(failure) => return Err(failure).context("the lock or a write failed"),
@@ -100,8 +113,7 @@ fn hold(zke: &Zke<'_>, writes: &AtomicUsize, stop: &Receiver<()>) -> Result<Stri
     ))
 }
 
-/// Looks up the Service for each attempt, as DNS would, because a recreated Service has another address.
-fn connect(zke: &Zke<'_>, session: Option<&ConnectResponse>) -> Result<Client> {
+fn connect(address: Resolver<'_>, session: Option<&ConnectResponse>) -> Result<Client> {
     let began = Instant::now();
     loop {
         let open = |at| {
@@ -112,7 +124,7 @@ fn connect(zke: &Zke<'_>, session: Option<&ConnectResponse>) -> Result<Client> {
                 session,
             )?)
         };
-        match zke.client_address().and_then(open) {
+        match address().and_then(open) {
             Err(error) if matches!(error.downcast_ref(), Some(Failure::Session)) => {
                 return Err(error);
             }

@@ -14,6 +14,7 @@ use super::standby::start_clients;
 use super::workload::Workload;
 use super::{STAGE_LIMIT, eventually, on_host};
 use crate::checks::faults::check_writes;
+use crate::checks::lock_holder::with_lock_at;
 use crate::checks::plugin::plugin;
 use crate::checks::released::{Versions, with_release};
 use crate::checks::tls::{SECURE_PORT, SESSION, client_trusting};
@@ -45,7 +46,7 @@ pub(in crate::checks) fn from_last_release_and_back(bench: &CheckContext<'_>) ->
             let east = Site::prepare(bench, "east", 1..=3, 2)?;
             let west = Site::prepare(bench, "west", 9..=11, 3)?;
             let sites = Sites::create(&east, &west);
-            let outcome = sites.and_then(|sites| sites.upgrade_and_roll_back(bench, versions));
+            let outcome = sites.and_then(|sites| sites.run(bench, versions));
             explain(&[&east, &west], outcome)
         })
     })
@@ -78,11 +79,19 @@ impl<'a> Sites<'a> {
         })
     }
 
-    fn upgrade_and_roll_back(
-        self,
-        bench: &CheckContext<'_>,
-        versions: &Versions,
-    ) -> Result<String> {
+    fn run(self, bench: &CheckContext<'_>, versions: &Versions) -> Result<String> {
+        let address = self.primary.address;
+        let held = with_lock_at(&|| Ok(address), |_| {
+            self.upgrade_and_roll_back(bench, versions)
+        })?;
+        let restored = self.restore_backup()?;
+        let summary = self.clients.finish(&[self.primary, self.standby], &[])?;
+        Ok(format!(
+            "{summary}; {held}; {restored} writes restored from the backup"
+        ))
+    }
+
+    fn upgrade_and_roll_back(&self, bench: &CheckContext<'_>, versions: &Versions) -> Result<()> {
         let (kubectl, primary, standby) = (bench.zke.kubectl, self.primary, self.standby);
         let (old, new) = (versions.old.server.as_str(), versions.new.server.as_str());
         self.check("the release", [old, old])?;
@@ -107,13 +116,7 @@ impl<'a> Sites<'a> {
         self.wait_reconciled(bench, "2h")?;
         self.check("the old primary", [old, new])?;
         standby.bench().zke.patch(&json!({ "image": null }))?;
-        self.check("the rollback", [old, old])?;
-
-        let restored = self.restore_backup()?;
-        let summary = self.clients.finish(&[primary, standby], &[])?;
-        Ok(format!(
-            "{summary}; {restored} writes restored from the backup"
-        ))
+        self.check("the rollback", [old, old])
     }
 
     fn instances(&self) -> Result<Value> {
