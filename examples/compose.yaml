@@ -2,7 +2,7 @@
 #
 #   REGISTRY=registry.example.com/zookeeper docker compose -f examples/compose.yaml up
 x-server: &server
-  image: ${REGISTRY:?set REGISTRY to the registry with the images}/quorate-for-official:0.1.0
+  image: ${REGISTRY:?set REGISTRY to the registry with the images}/quorate-for-official:0.2.0
   restart: unless-stopped
   healthcheck:
     test: [CMD, zkServer.sh, status]

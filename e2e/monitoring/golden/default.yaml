@@ -8,9 +8,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 # The deployment asks for its token itself.
 automountServiceAccountToken: false
 ---
@@ -23,9 +23,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 ---
 # Source: quorate-operator/templates/crd.yaml
 apiVersion: apiextensions.k8s.io/v1
@@ -37,8 +37,8 @@ metadata:
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: quorate-operator-0.2.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
   name: zkensembles.quorate.dev
 ---
 # Source: quorate-operator/templates/crd.yaml
@@ -51,8 +51,8 @@ metadata:
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: quorate-operator-0.2.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     servicebinding.io/provisioned-service: "true"
   name: zktenants.quorate.dev
 ---
@@ -65,9 +65,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
@@ -84,9 +84,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -106,9 +106,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 rules:
   - apiGroups: [quorate.dev]
     resources: [zkensembles]
@@ -197,9 +197,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 rules:
   # The zone of a pod is a label of its node.
   - apiGroups: [""]
@@ -218,9 +218,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -239,9 +239,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -261,9 +261,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -289,9 +289,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -310,9 +310,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   # One of them works, the others wait for its Lease. Ensembles serve on without any; they only heal
   # and change while one works.
@@ -326,9 +326,9 @@ spec:
       labels:
         app.kubernetes.io/name: quorate-operator
         app.kubernetes.io/instance: quorate
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: quorate-operator-0.2.0
+        helm.sh/chart: quorate-operator-0.3.0
     spec:
       serviceAccountName: quorate-quorate-operator
       automountServiceAccountToken: true
@@ -342,12 +342,12 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: "quorate.dev/quorate-operator:0.1.0"
+          image: "quorate.dev/quorate-operator:0.2.0"
           imagePullPolicy: Never
           args: [run]
           env:
             - name: QUORATE_IMAGE
-              value: "quorate.dev/quorate:0.1.0"
+              value: "quorate.dev/quorate:0.2.0"
             - name: QUORATE_CLUSTER_DOMAIN
               value: "cluster.local"
             - name: QUORATE_LEASE
@@ -415,9 +415,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   # A missing CRD must not keep the pods of other StatefulSets from starting.
   failurePolicy: Ignore
@@ -457,9 +457,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   matchConstraints:
     resourceRules:
@@ -493,9 +493,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -526,9 +526,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   policyName: quorate-quorate-operator-migration
   validationActions: [Deny]
@@ -545,9 +545,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   policyName: quorate-quorate-operator-migration-deletion
   validationActions: [Deny]
@@ -560,9 +560,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   policyName: quorate-quorate-operator-sites
   validationActions: [Warn]
@@ -593,7 +593,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: check
-      image: "quorate.dev/quorate-operator:0.1.0"
+      image: "quorate.dev/quorate-operator:0.2.0"
       imagePullPolicy: Never
       args: [check]
       env:

@@ -8,9 +8,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
   annotations:
     example.com/team: zoo
 # The deployment asks for its token itself.
@@ -25,9 +25,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     grafana_dashboard: "yes"
   annotations:
     grafana_folder: "Quorate"
@@ -41,9 +41,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     grafana_dashboard: "yes"
   annotations:
     grafana_folder: "Quorate"
@@ -57,9 +57,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     grafana_dashboard: "yes"
   annotations:
     grafana_folder: "Quorate"
@@ -73,9 +73,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     grafana_dashboard: "yes"
   annotations:
     grafana_folder: "Quorate"
@@ -89,9 +89,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 ---
 # Source: quorate-operator/templates/crd.yaml
 apiVersion: apiextensions.k8s.io/v1
@@ -103,8 +103,8 @@ metadata:
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: quorate-operator-0.2.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
   name: zkensembles.quorate.dev
 ---
 # Source: quorate-operator/templates/crd.yaml
@@ -117,8 +117,8 @@ metadata:
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: quorate-operator-0.2.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     servicebinding.io/provisioned-service: "true"
   name: zktenants.quorate.dev
 ---
@@ -131,9 +131,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
@@ -150,9 +150,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -172,9 +172,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 rules:
   - apiGroups: [quorate.dev]
     resources: [zkensembles]
@@ -263,9 +263,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 rules:
   # The zone of a pod is a label of its node.
   - apiGroups: [""]
@@ -284,9 +284,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -305,9 +305,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -327,9 +327,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -355,9 +355,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -376,9 +376,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   # One of them works, the others wait for its Lease. Ensembles serve on without any; they only heal
   # and change while one works.
@@ -392,9 +392,9 @@ spec:
       labels:
         app.kubernetes.io/name: quorate-operator
         app.kubernetes.io/instance: quorate
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: quorate-operator-0.2.0
+        helm.sh/chart: quorate-operator-0.3.0
         example.com/team: zoo
       annotations:
         example.com/note: hello
@@ -500,9 +500,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     release: prometheus
 spec:
   namespaceSelector:
@@ -532,9 +532,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     release: prometheus
 spec:
   namespaceSelector:
@@ -558,9 +558,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     release: prometheus
 ---
 # Source: quorate-operator/templates/migration-policy.yaml
@@ -574,9 +574,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   # A missing CRD must not keep the pods of other StatefulSets from starting.
   failurePolicy: Ignore
@@ -616,9 +616,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   matchConstraints:
     resourceRules:
@@ -652,9 +652,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -685,9 +685,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   policyName: quorate-quorate-operator-migration
   validationActions: [Deny]
@@ -704,9 +704,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   policyName: quorate-quorate-operator-migration-deletion
   validationActions: [Deny]
@@ -719,9 +719,9 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: quorate
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   policyName: quorate-quorate-operator-sites
   validationActions: [Warn]
