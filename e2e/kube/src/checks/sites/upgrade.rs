@@ -92,7 +92,7 @@ impl<'a> Sites<'a> {
     }
 
     fn upgrade_and_roll_back(&self, bench: &CheckContext<'_>, versions: &Versions) -> Result<()> {
-        let (kubectl, primary, standby) = (bench.zke.kubectl, self.primary, self.standby);
+        let (kubectl, standby) = (bench.zke.kubectl, self.standby);
         let (old, new) = (versions.old.server.as_str(), versions.new.server.as_str());
         self.check("the release", [old, old])?;
         let revision = install::revision(kubectl)?;
