@@ -94,12 +94,12 @@ fn lose_and_restore(bench: &CheckContext<'_>, service: SocketAddr) -> Result<Str
         ],
     )?;
     ensure!(history.contains("delete  /orders\n"), "{history}");
-    // Another session has emptied the queue.
+    // The deletion began when another session emptied the queue.
     let undo = plugin(
         bench,
         &["restore", "shop", "/orders", "--before-delete", "--dry-run"],
     )?;
-    ensure!(undo.contains(" 3 added"), "{undo}");
+    ensure!(undo.contains(&counts), "{undo}");
     let began = Instant::now();
     let done = plugin(bench, &[&restore[..], &["--yes"]].concat())?;
     let (took, gap) = (began.elapsed(), load.longest_gap_since(began));
