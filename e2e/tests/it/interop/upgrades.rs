@@ -191,7 +191,8 @@ fn rolling_upgrade_under_load_succeeds_with_leader_restarted_first_and_lagging_s
 fn chart_versions(root: &Path, chart: &str) -> Result<[Value; 2]> {
     let text = fs::read_to_string(root.join("charts").join(chart).join("Chart.yaml"))?;
     let metadata: Value = serde_saphyr::from_str(&text)?;
-    Ok(["version", "appVersion"].map(|key| metadata[key].clone()))
+    let field = |key| metadata.get(key).cloned().context(key);
+    Ok([field("version")?, field("appVersion")?])
 }
 
 /// `appVersion` is the default tag of the images. If a release had the same one, `helm upgrade` would replace no pod.
