@@ -3,6 +3,7 @@
 //! They need the server binary (`QUORATE_BIN`, or a release build), Java, Maven, Python and Chromium, and fail if one
 //! is missing. `.config/nextest.toml` lists the tests that must run alone.
 
+mod chart_versions;
 mod ensemble_chart;
 mod faults;
 mod helm;

@@ -1,16 +1,12 @@
 //! Tests that data directories move between this version, each release and Apache, under load.
 //! No write may be lost, and no server may report damage, refuse a leader, or need a person.
 
-use std::fs;
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_lab::lab::{Lab, alarms};
-use quorate_testkit::docs;
 use quorate_testkit::peers::{Kind, Settings, admin};
 use quorate_testkit::released::{self, Release};
-use serde_json::Value;
 
 const WRITERS: usize = 3;
 
@@ -185,27 +181,4 @@ fn rolling_upgrade_downgrade_and_upgrade_leave_all_servers_with_same_data_histor
 fn rolling_upgrade_under_load_succeeds_with_leader_restarted_first_and_lagging_servers()
 -> Result<()> {
     with_each_release(|release| roll(release, true, MISSED))
-}
-
-/// Returns `version` and `appVersion` of a chart in the sources at `root`.
-fn chart_versions(root: &Path, chart: &str) -> Result<[Value; 2]> {
-    let text = fs::read_to_string(root.join("charts").join(chart).join("Chart.yaml"))?;
-    let metadata: Value = serde_saphyr::from_str(&text)?;
-    let field = |key| metadata.get(key).cloned().context(key);
-    Ok([field("version")?, field("appVersion")?])
-}
-
-/// `appVersion` is the default tag of the images. If a release had the same one, `helm upgrade` would replace no pod.
-#[test]
-fn charts_and_their_default_images_have_other_versions_than_in_each_release() -> Result<()> {
-    for chart in ["quorate-operator", "quorate-ensemble"] {
-        let [version, tag] = chart_versions(&docs::root(), chart)?;
-        assert_eq!(tag, env!("CARGO_PKG_VERSION"), "{chart}");
-        for release in released::all()? {
-            let [old_version, old_tag] = chart_versions(&release.directory, chart)?;
-            assert_ne!(version, old_version, "{chart} of {}", release.commit);
-            assert_ne!(tag, old_tag, "{chart} of {}", release.commit);
-        }
-    }
-    Ok(())
 }
