@@ -78,13 +78,31 @@ impl Suite {
         }
     }
 
-    /// True if the tests are our own steps with an application. Unlike a client's tests, all of them must pass on both servers.
-    fn is_application(self) -> bool {
-        !matches!(
-            self,
-            Self::Kazoo | Self::Go | Self::Curator | Self::CuratorFramework
-        )
+    fn runner(self) -> Runner {
+        use Runner::{Application, Client};
+        use application::run;
+        match self {
+            Self::Kazoo => Client(kazoo::run),
+            Self::Go => Client(go::run),
+            Self::Curator => Client(curator::run_recipes),
+            Self::CuratorFramework => Client(curator::run_framework),
+            Self::Kafka => Application(|progress, kind| run(progress, kind, Kafka::new(progress)?)),
+            Self::Clickhouse => {
+                Application(|progress, kind| run(progress, kind, ClickHouse::new()?))
+            }
+            Self::Solr => Application(|progress, kind| run(progress, kind, Solr::new(progress)?)),
+            Self::Hbase => Application(|progress, kind| run(progress, kind, HBase::new(progress)?)),
+            Self::Helix => Application(|progress, kind| run(progress, kind, Helix::new(progress)?)),
+        }
     }
+}
+
+/// The function that runs a suite.
+enum Runner {
+    /// Runs a client's own tests, or those with the given names.
+    Client(fn(&Progress, &SuiteWorkspace, Option<&[String]>) -> Result<TestResults>),
+    /// Runs our steps with an application.
+    Application(fn(&Progress, Kind) -> Result<TestResults>),
 }
 
 /// Command-line options of the third-party test suites.
@@ -159,16 +177,22 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
         );
     }
     for (suite, comparison) in plan.suites.iter().zip(&comparisons) {
-        let steps = [failed(&comparison.apache), failed(&comparison.quorate)].concat();
-        ensure!(
-            !suite.is_application() || steps.is_empty(),
-            "{} has failed {steps:?}, so its later steps were not compared",
-            suite.name()
-        );
+        check_steps(*suite, comparison)?;
     }
     if plan.suites.contains(&Suite::Curator) && plan.tests.is_empty() {
         check_flaky(progress, &plan.kinds)?;
     }
+    Ok(())
+}
+
+/// Unlike a client's tests, all steps with an application must pass on both servers.
+fn check_steps(suite: Suite, comparison: &Comparison) -> Result<()> {
+    let steps = [failed(&comparison.apache), failed(&comparison.quorate)].concat();
+    ensure!(
+        matches!(suite.runner(), Runner::Client(_)) || steps.is_empty(),
+        "{} has failed {steps:?}, so its later steps were not compared",
+        suite.name()
+    );
     Ok(())
 }
 
@@ -226,9 +250,6 @@ fn compare(progress: &Progress, suite: Suite, plan: &Plan) -> Result<Comparison>
     })
 }
 
-/// Runs the tests of a suite, or those with these names.
-type Run = fn(&Progress, &SuiteWorkspace, Option<&[String]>) -> Result<TestResults>;
-
 /// Runs a suite. Each test has one try.
 ///
 /// # Errors
@@ -240,16 +261,9 @@ pub fn run_one(
     only: Option<&[String]>,
 ) -> Result<TestResults> {
     progress.say(format!("{} on {}", suite.name(), kind.name()));
-    let run: Run = match suite {
-        Suite::Kafka => return application::run(progress, kind, Kafka::new(progress)?),
-        Suite::Clickhouse => return application::run(progress, kind, ClickHouse::new()?),
-        Suite::Solr => return application::run(progress, kind, Solr::new(progress)?),
-        Suite::Hbase => return application::run(progress, kind, HBase::new(progress)?),
-        Suite::Helix => return application::run(progress, kind, Helix::new(progress)?),
-        Suite::Kazoo => kazoo::run,
-        Suite::Go => go::run,
-        Suite::Curator => curator::run_recipes,
-        Suite::CuratorFramework => curator::run_framework,
+    let run = match suite.runner() {
+        Runner::Application(run) => return run(progress, kind),
+        Runner::Client(run) => run,
     };
     let place = SuiteWorkspace::new(kind)?;
     let results = run(progress, &place, only)?;
@@ -260,4 +274,27 @@ pub fn run_one(
         ));
     }
     Ok(results)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::result::TestResult;
+    use super::*;
+
+    #[test]
+    fn failure_on_both_servers_is_error_for_application_but_not_for_client() {
+        let check = |suite: Suite, result: TestResult| {
+            let results = TestResults::from([("restart".to_owned(), result)]);
+            let comparison = Comparison {
+                suite: suite.name(),
+                apache: results.clone(),
+                quorate: results,
+            };
+            check_steps(suite, &comparison).map_err(|error| error.to_string())
+        };
+        let failure = || TestResult::Failed("timeout".to_owned());
+        assert_eq!(check(Suite::Kazoo, failure()), Ok(()));
+        assert_eq!(check(Suite::Solr, TestResult::Passed), Ok(()));
+        assert!(check(Suite::Solr, failure()).is_err_and(|error| error.contains("restart")));
+    }
 }
