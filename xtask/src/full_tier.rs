@@ -94,7 +94,7 @@ impl FullTier {
         Ok(())
     }
 
-    /// The commits whose passes count for `head`.
+    /// Returns the commits on which a stage may have passed to be skipped on `head`.
     fn accepted_commits(&self, checkout: &Path, head: &str) -> Result<Vec<String>> {
         if self.again || head.ends_with(DIRTY) {
             return Ok(Vec::new());
@@ -179,7 +179,8 @@ impl FullTier {
     }
 }
 
-/// False for the variables that select another cluster, narrow a test to one seed or rewrite its expected output.
+/// False for `KUBECONFIG` and every `QUORATE_*` variable except the cache's. They could select another cluster, narrow a
+/// test to one seed or rewrite its expected output.
 fn is_inherited(variable: &OsStr) -> bool {
     let name = variable.to_string_lossy();
     name == "QUORATE_CACHE" || !(name == "KUBECONFIG" || name.starts_with("QUORATE_"))
