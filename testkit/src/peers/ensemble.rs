@@ -210,9 +210,15 @@ impl Ensemble {
     /// When there is no leader in time.
     pub fn restart_order(&self) -> Result<Vec<u8>> {
         let leader = self.leader()?;
-        let mut ids: Vec<u8> = self.servers.iter().map(|server| server.id).collect();
+        let mut ids = self.ids();
         ids.sort_by_key(|id| *id == leader);
         Ok(ids)
+    }
+
+    /// The ids of all servers.
+    #[must_use]
+    pub fn ids(&self) -> Vec<u8> {
+        self.servers.iter().map(|server| server.id).collect()
     }
 
     /// Where clients find the servers.

@@ -9,8 +9,7 @@ impl Lab {
     /// The ids of all servers.
     #[must_use]
     pub fn ids(&self) -> Vec<u8> {
-        let servers = self.ensemble.servers.iter();
-        servers.map(|server| server.id).collect()
+        self.ensemble.ids()
     }
 
     /// Sends SIGKILL to these servers.

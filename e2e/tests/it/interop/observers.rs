@@ -66,8 +66,7 @@ fn behind_observer_masters(kinds: &[Kind], leads: Kind) -> Result<()> {
     // Each master goes once; its observers find another one and miss nothing.
     for master in (1..=VOTERS).filter(|id| *id != leader) {
         ensemble.server(master)?.kill()?;
-        let observers: Vec<u8> = ensemble.servers.iter().map(|s| s.id).collect();
-        for id in observers.into_iter().filter(|id| *id > VOTERS) {
+        for id in ensemble.ids().into_iter().filter(|id| *id > VOTERS) {
             let address = ensemble.server(id)?.client_address();
             write_again(address, &format!("/without-{master}-{id}"))?;
         }
