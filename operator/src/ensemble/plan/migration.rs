@@ -104,7 +104,7 @@ pub(super) fn keep_stopped(
         [] if is_given => ensemble.initial_membership().voters.into_iter().collect(),
         moved => moved.to_vec(),
     };
-    if conditions::report_old_servers(spec, observed, &mut plan.conditions) {
+    if conditions::report_old_servers(&ensemble.namespace, spec, observed, &mut plan.conditions) {
         plan.requeue_after = plan.requeue_after.min(REQUEUE_PROGRESSING);
     }
     let set = observed.old.set.as_ref();
@@ -167,17 +167,11 @@ fn restart(voters: &MigrationVoters<'_>, template: &str, now: Timestamp) -> Opti
     let may_disturb = all_serve
         && (voters.moved.is_empty() || voters.voter_problems().is_empty())
         && ensemble.updates.restart_hold(now).is_none();
-    let is_silent = |pod: &ServerPod| {
-        pod.report.is_none()
-            && pod
-                .unready_since
-                .is_some_and(|since| seconds_since(since, now) > START_GRACE_S)
-    };
     let has_no_use = |id: &u8, pod: &ServerPod| {
         !serves(pod)
             && (!voters.moved.contains(id)
                 || pod.is_stuck()
-                || (is_silent(pod) && voters.is_spare(*id)))
+                || may_restart_silent(voters, (*id, pod), revision, now))
     };
     let keeps_data = |pod: &ServerPod| {
         voters.leader().is_some()
@@ -193,6 +187,37 @@ fn restart(voters: &MigrationVoters<'_>, template: &str, now: Timestamp) -> Opti
         (true, true) => RestartReason::OutdatedFollower,
     };
     Some(Step::restart(*id, pod, why))
+}
+
+/// Whether a voter has been silent for too long, and may be restarted although it could be part of the quorum.
+///
+/// All other voters must be in sync, except those that waiting cannot repair, such as a second one with the same bad
+/// template. Among these, one that is known to take part goes after those that are not.
+fn may_restart_silent(
+    voters: &MigrationVoters<'_>,
+    (id, pod): (u8, &ServerPod),
+    revision: &String,
+    now: Timestamp,
+) -> bool {
+    let is_overdue = |pod: &ServerPod| {
+        let since = pod.unready_since;
+        since.is_some_and(|since| seconds_since(since, now) > START_GRACE_S)
+    };
+    let stays_unready = |pod: &ServerPod| {
+        // An updated pod that is silent suggests that the new template is bad too.
+        let is_new_failure = pod.revision.as_ref() == Some(revision) && pod.report.is_none();
+        is_overdue(pod) && !pod.terminating && !pod.is_stuck() && !is_new_failure
+    };
+    let need_not_wait = |other: u8| {
+        voters.moved.contains(&other)
+            && voters
+                .observed
+                .voters
+                .get(&other)
+                .is_some_and(stays_unready)
+            && (voters.takes_part(other) || !voters.takes_part(id))
+    };
+    pod.report.is_none() && is_overdue(pod) && voters.others_out_of_sync(id).all(need_not_wait)
 }
 
 /// Handles an id whose vote is assigned to the new server, which does not vote at the moment: lets the new server vote

@@ -52,6 +52,7 @@ pub(super) fn compute(
 /// After a finished migration, overrides `Degraded` if the old StatefulSet was scaled up again, and also `Ready` if old
 /// pods exist. Returns whether it changed a condition.
 pub(super) fn report_old_servers(
+    namespace: &str,
     spec: &MigrationSpec,
     observed: &Observed,
     conditions: &mut [Condition],
@@ -82,8 +83,15 @@ pub(super) fn report_old_servers(
         ),
         (true, false) => return false,
     };
-    let message =
-        format!("{what}; retire its owner, as kubectl quorate migrate plan {set} describes");
+    let message = match observed.old.set {
+        Some(_) => {
+            format!("{what}; retire its owner, as kubectl quorate migrate plan {set} describes")
+        }
+        None => format!(
+            "{what}; StatefulSet {set} is gone, so run kubectl delete pod {} -n {namespace}",
+            running.join(" ")
+        ),
+    };
     for condition in conditions {
         let status = match condition.kind {
             condition_type::DEGRADED => ConditionStatus::True,

@@ -165,10 +165,23 @@ impl<'a> MigrationVoters<'a> {
         })
     }
 
+    /// Returns the ids, except `id`, that have no in-sync voter.
+    pub(super) fn others_out_of_sync(&self, id: u8) -> impl Iterator<Item = u8> {
+        let ids = self.ids.iter().copied();
+        ids.filter(move |other| *other != id && self.voter_problem(*other).is_some())
+    }
+
     /// Whether every id except `id` has an in-sync voter.
-    pub(super) fn is_spare(&self, id: u8) -> bool {
-        let mut others = self.ids.iter().filter(|other| **other != id);
-        others.all(|other| self.voter_problem(*other).is_none())
+    fn is_spare(&self, id: u8) -> bool {
+        self.others_out_of_sync(id).next().is_none()
+    }
+
+    /// Whether other servers report `id` as their leader or as a follower in sync.
+    pub(super) fn takes_part(&self, id: u8) -> bool {
+        let report = self.leader().and_then(|id| report_of(self.observed, id));
+        let mut learners = report.iter().flat_map(|report| &report.learners);
+        self.leader() == Some(id)
+            || learners.any(|learner| learner.server_id == id && learner.synced)
     }
 
     /// Describes each id that has no in-sync voter.

@@ -6,7 +6,7 @@ use condition_type::{DEGRADED, QUORUM_AVAILABLE, READY};
 use quorate_crd::Risk;
 use quorate_preflight::Blocker;
 
-use super::tables::{moved, planned};
+use super::tables::{moved, planned, without_old_set};
 use super::*;
 use crate::ensemble::condition::ConditionStatus;
 
@@ -27,6 +27,19 @@ fn old_stateful_set_recreated_after_the_migration_is_scaled_to_zero_and_reported
     assert_eq!(condition(&plan, READY).status, ConditionStatus::False);
     world.take(&plan.step.unwrap());
     assert_eq!(world.set.ids, BTreeSet::new());
+}
+
+#[test]
+fn orphaned_old_pod_is_reported_with_the_command_that_deletes_it() {
+    let mut world = moved(&[1, 2, 3], Finish);
+    world.run_to(MigrationState::Finished, &mut SeededRng::new(1));
+    world.old.insert(1, false);
+    let plan = planned(&world, without_old_set);
+    let message = &condition(&plan, DEGRADED).message;
+    assert!(
+        message.ends_with("kubectl delete pod zookeeper-0 -n default"),
+        "{message}"
+    );
 }
 
 #[test]
