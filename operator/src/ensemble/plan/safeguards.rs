@@ -47,7 +47,8 @@ pub(super) fn apply(
             refuse_spec(ensemble, &mut plan, obstacle, of_restart.is_none());
         }
     }
-    let of_template = templates::exposed_failure(observed, &plan.pins);
+    let of_template = templates::exposed_failure(observed, &plan.pins)
+        .or_else(|| templates::exposed_trial(ensemble, observed, &plan.pins));
     if let Some(obstacle) = of_restart.as_ref().or(of_template.as_ref()) {
         report(&mut plan, DISRUPTION_SAFE, False, obstacle);
     }

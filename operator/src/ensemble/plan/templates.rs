@@ -163,6 +163,33 @@ pub(super) fn exposed_failure(observed: &Observed, pins: &Pins) -> Option<Obstac
         })
 }
 
+/// Reports that a recreated voter would be the second one to get a template with which no voter has served yet.
+pub(super) fn exposed_trial(
+    ensemble: &ValidatedEnsemble,
+    observed: &Observed,
+    pins: &Pins,
+) -> Option<Obstacle> {
+    let (set, proven) = observed.voter_set.as_ref().zip(pins.proven.as_ref())?;
+    let is_untried = pins.trial.is_none()
+        && set.template_fingerprint.as_ref() != Some(&proven.fingerprint)
+        && updated(observed, set).all(|(_, voter)| !serves(voter));
+    let gets_template = |id: &u8| {
+        let voter = observed.voters.get(id);
+        voter.is_none_or(|voter| voter.terminating || voter.revision == set.update_revision)
+    };
+    let first = ensemble
+        .first_ids(set.replicas)
+        .into_iter()
+        .find(gets_template)?;
+    is_untried.then(|| Obstacle {
+        reason: "NewSpecUntried",
+        message: format!(
+            "a recreated voter would get the new spec before {} has tried it",
+            ensemble.pod_of(first)
+        ),
+    })
+}
+
 /// Returns the trial to record; `None` while the next pod must get the desired template.
 fn next_trial(
     ensemble: &ValidatedEnsemble,

@@ -438,3 +438,33 @@ fn crashing_new_pod_template_without_a_last_good_one_sets_disruption_safe_false(
         );
     }
 }
+
+#[test]
+fn disruption_safe_is_false_while_a_second_voter_could_get_an_untried_template() {
+    type Change = fn(Observed) -> Observed;
+    let cases: [(bool, Change, &str); 5] = [
+        (false, |o| o.missing(5), "NewSpecUntried"),
+        // The StatefulSet returns to the proven template as soon as the pod exists.
+        (false, |o| o.starting(5, 2), "OneVoterMayLeave"),
+        (true, |o| o.starting(5, 2), "NewSpecUntried"),
+        (true, |o| o, "OneVoterMayLeave"),
+        (true, |o| o.outdated(&[5]), "OneVoterMayLeave"),
+    ];
+    for (n, (skips_trial, change, expected)) in cases.into_iter().enumerate() {
+        let spec = ValidatedEnsemble {
+            skips_trial,
+            ..valid(5)
+        };
+        let mut observed = change(healthy(&spec, 1).outdated(&[1, 2, 3, 4]));
+        observed.proven = Some(StoredTemplate {
+            template: PodTemplateSpec::default(),
+            fingerprint: "previous".to_owned(),
+        });
+        let mut plan = plan(&spec, &observed, now());
+        assert_eq!(
+            plan.condition_mut(DISRUPTION_SAFE).unwrap().reason,
+            expected,
+            "case {n}"
+        );
+    }
+}
