@@ -31,13 +31,16 @@ impl Cluster {
         let is_lost =
             |reference: &Value| owner(reference).is_none() || owner_awaits(reference, FOREGROUND);
         let is_void = |reference: &Value| is_lost(reference) || owner_awaits(reference, ORPHAN);
-        let has_dependents = |object: &Object| {
-            let mut references = all.iter().flat_map(|(_, other)| other.owners());
-            references.any(|reference| reference["uid"] == object.uid())
+        let references = || all.iter().flat_map(|(_, other)| other.owners());
+        let has_dependents = |object: &Object| references().any(|r| r["uid"] == object.uid());
+        let is_blocked = |object: &Object| {
+            references().any(|r| r["uid"] == object.uid() && r["blockOwnerDeletion"] == true)
         };
         for (resource, object) in all.iter().filter(|_| zab.dice.percent(percent)) {
             let (name, owners) = (object.name(), object.owners());
-            if (awaits(object, ORPHAN) || awaits(object, FOREGROUND)) && !has_dependents(object) {
+            if (awaits(object, ORPHAN) && !has_dependents(object))
+                || (awaits(object, FOREGROUND) && !is_blocked(object))
+            {
                 let finish = |object: &mut Value| {
                     retain_metadata(object, "finalizers", |f| f != ORPHAN && f != FOREGROUND)
                 };

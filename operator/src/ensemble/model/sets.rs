@@ -25,7 +25,7 @@ pub(super) fn split_ordinal(name: &str) -> (&str, u8) {
 
 fn controller_reference(kind: &str, owner: &Object) -> Value {
     let version = if kind == "Pod" { "v1" } else { "apps/v1" };
-    json!({"apiVersion": version, "kind": kind, "name": owner.name(), "uid": owner.uid(), "controller": true})
+    json!({"apiVersion": version, "kind": kind, "name": owner.name(), "uid": owner.uid(), "controller": true, "blockOwnerDeletion": true})
 }
 
 fn claim_name(template: &Value, pod: &str) -> String {

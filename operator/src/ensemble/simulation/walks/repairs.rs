@@ -10,7 +10,7 @@ use crate::ensemble::model::cluster::{Cluster, USERS_SECRET};
 use crate::ensemble::model::kubelet::Container;
 use crate::ensemble::model::old_ensemble::OLD;
 use crate::ensemble::model::settings::FATAL_SETTING;
-use crate::ensemble::model::store::{CLAIMS, text};
+use crate::ensemble::model::store::{CLAIMS, merge, text};
 use crate::ensemble::model::zab::Zab;
 use crate::ensemble::observe::ENSEMBLE_ID_ANNOTATION;
 
@@ -110,6 +110,39 @@ fn clear_way_for_backup(cluster: &mut Cluster, zab: &mut Zab) {
     }
 }
 
+/// Starts empty if a clone is requested, but all its volumes have been destroyed.
+fn give_up_clone(cluster: &mut Cluster, zab: &mut Zab) {
+    let message = text(cluster.condition("Degraded"), "/message");
+    if message.contains("to start empty") && zab.voters_with_data().is_empty() {
+        zab.journal
+            .record("the user withdraws the request for a clone, as advised");
+        cluster
+            .store
+            .change("zkensembles", &cluster.name, |object| {
+                merge(
+                    object,
+                    &json!({"metadata": {"annotations": {CLONE_ANNOTATION: null}}}),
+                )
+            });
+    }
+}
+
+/// Runs the `kubectl delete pod` that the condition `Degraded` suggests, if any.
+fn delete_named_pods(cluster: &mut Cluster, zab: &mut Zab) {
+    let message = text(cluster.condition("Degraded"), "/message").to_owned();
+    let (_, arguments) = message
+        .split_once("kubectl delete pod ")
+        .unwrap_or_default();
+    for pod in arguments
+        .split_whitespace()
+        .take_while(|word| *word != "-n")
+    {
+        zab.journal
+            .record(format!("the user deletes {pod}, as advised"));
+        cluster.delete_as_user("pods", pod, "Background");
+    }
+}
+
 /// Whether no quorum has data, and the user has deleted the claim of the voter from which a recovery would continue.
 fn is_survivor_deleted(cluster: &mut Cluster, zab: &mut Zab) -> bool {
     let with_data = zab.voters_with_data();
@@ -176,7 +209,11 @@ impl Walk {
             self.world.with(clear_way_for_backup);
         }
         match self.degraded_reason().as_str() {
-            "VolumesUnclear" if is_stalled => self.world.with(identify_volumes),
+            "VolumesUnclear" if is_stalled => {
+                self.world.with(identify_volumes);
+                self.world.with(give_up_clone);
+            }
+            "OldServerRunning" if is_stalled => self.world.with(delete_named_pods),
             "HistoryConflict" => self.world.zab().accept_losses(),
             "VolumesCopied" => self.request_clone(),
             "VolumesDeleted" if is_stalled => {
