@@ -58,6 +58,23 @@ pub(super) fn life_cycle(bench: &CheckContext<'_>) -> Result<String> {
     })
 }
 
+/// Runs `work` while the ensemble has a tenant with quotas for znodes and bytes.
+pub(super) fn with_quota(
+    bench: &CheckContext<'_>,
+    work: impl FnOnce() -> Result<()>,
+) -> Result<()> {
+    let tenant = Tenant {
+        owner: bench,
+        namespace: bench.zke.namespace,
+        name: "limited",
+    };
+    let quota = json!({"nodes": 100, "bytes": "1Mi"});
+    tenant.apply(json!({"root": "/limited", "quota": quota, "whenDeleted": "Delete"}))?;
+    let outcome = tenant.wait("Ready", "Provisioned").and_then(|_| work());
+    bench.zke.run(&["delete", TENANT_CRD, tenant.name])?;
+    outcome
+}
+
 fn rotate(app: &Tenant<'_>) -> Result<()> {
     app.client()?.create_private("/apps/a/data")?;
     ensure_refused(

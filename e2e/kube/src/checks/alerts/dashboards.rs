@@ -12,11 +12,11 @@ use serde_json::{Value, json};
 use super::{AlertMonitor, MINUTE, kill_server, nothing_lost};
 use crate::checks::observers::{with_observers, zones};
 use crate::checks::validation::set;
-use crate::checks::{CheckContext, as_before, backups};
+use crate::checks::{CheckContext, as_before, backups, sites, tenants};
 use crate::load::Load;
 use crate::monitoring::{self, dashboards};
 use crate::prometheus::Sample;
-use crate::zke::condition;
+use crate::zke::{Zke, condition};
 
 const WRITERS: usize = 2;
 
@@ -44,8 +44,14 @@ struct Query {
     expression: String,
 }
 
-/// Rolls, transfers the leadership, loses the leader, refuses a spec and connections, and looks at the queries all the
-/// time: each has to be answered with a number at some time.
+impl Query {
+    fn is_about_sites(&self) -> bool {
+        self.expression.contains("zke_site_")
+    }
+}
+
+/// Restarts the voters, kills the leader, has a spec and connections refused, and adds a tenant and two sites. Each query
+/// must return a number at some time.
 pub(in crate::checks) fn queries_are_answered(bench: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(bench.layout).is_some() {
         bail!("the containers of a cluster of somebody else are not killed");
@@ -66,8 +72,9 @@ pub(in crate::checks) fn queries_are_answered(bench: &CheckContext<'_>) -> Resul
     bench.zke.wait_ready(bench.progress, WORK_LIMIT)?;
     let watch = AlertMonitor::start(bench)?;
     let load = Load::start(bench.service()?, "/dashboards", WRITERS)?;
-    let mut open = queries(bench)?;
+    let mut open = queries(&bench.zke)?;
     let all = open.len();
+    open.retain(|query| !query.is_about_sites());
     let began = Instant::now();
     let template = json!({ "annotations": { "example.com/round": "dashboards" } });
     set(&mut wanted, "/spec/voters/template", template)?;
@@ -84,10 +91,7 @@ pub(in crate::checks) fn queries_are_answered(bench: &CheckContext<'_>) -> Resul
     kill_server(bench, &bench.zke.leader_pod()?)?;
     until_ready(&watch, &mut open).context("the loss of the leader")?;
     crowd(bench.service()?)?;
-    let last = Instant::now();
-    look_until(&watch, &mut open, SEEN_LIMIT + MINUTE, || {
-        Ok(last.elapsed() > SEEN_LIMIT)
-    })?;
+    with_tenant_and_sites(&watch, &mut open)?;
     let writes = nothing_lost(bench, load)?;
     as_before(bench)?;
     ensure!(
@@ -127,15 +131,28 @@ fn paused_with_a_backup(
     })
 }
 
-/// All of them, for this ensemble.
-fn queries(bench: &CheckContext<'_>) -> Result<Vec<Query>> {
+/// Adds the queries about sites, for a standby, and asks all queries until the last action has had time to appear.
+fn with_tenant_and_sites(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Result<()> {
+    tenants::with_quota(watch.bench, || {
+        sites::standby::with_small_standby(watch.bench, |standby| {
+            open.extend(queries(standby)?.into_iter().filter(Query::is_about_sites));
+            let last = Instant::now();
+            look_until(watch, open, SEEN_LIMIT + MINUTE, || {
+                Ok(last.elapsed() > SEEN_LIMIT)
+            })
+        })
+    })
+}
+
+/// Returns all queries, for the ensemble `zke`.
+fn queries(zke: &Zke<'_>) -> Result<Vec<Query>> {
     let mut all = Vec::new();
     for name in monitoring::names(dashboards::DIRECTORY)? {
         let dashboard = dashboards::read(&name)?;
         for (panel, expression) in dashboards::queries(&dashboard) {
             let expression = expression
-                .replace("$namespace", bench.zke.namespace)
-                .replace("$ensemble", bench.zke.name)
+                .replace("$namespace", zke.namespace)
+                .replace("$ensemble", zke.name)
                 .replace("$pod", ".*");
             all.push(Query {
                 place: format!("{name}: {panel}"),

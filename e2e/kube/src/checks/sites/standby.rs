@@ -20,6 +20,7 @@ use crate::checks::CheckContext;
 use crate::checks::drill::run_drill;
 use crate::checks::plugin::{plugin, refused};
 use crate::connect;
+use crate::zke::Zke;
 
 const PROMOTE: [&str; 5] = ["site", "promote", ENSEMBLE, "--yes", "--timeout-s=180"];
 
@@ -170,6 +171,17 @@ fn with_sites(
         let outcome = create(&east, &west).and_then(|()| check(&east, &west));
         explain(&[&east, &west], outcome)
     })
+}
+
+/// Runs `work` with the standby of two sites that have one server each, and are managed by the shared operator.
+pub(in crate::checks) fn with_small_standby(
+    bench: &CheckContext<'_>,
+    work: impl FnOnce(&Zke<'_>) -> Result<()>,
+) -> Result<()> {
+    let east = Site::prepare(bench, "east", 1..=1, 2)?;
+    let west = Site::prepare(bench, "west", 9..=9, 3)?;
+    create(&east, &west)?;
+    work(&west.bench().zke)
 }
 
 fn create(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
