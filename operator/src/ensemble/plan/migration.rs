@@ -7,6 +7,7 @@
 //! may start.
 
 mod conditions;
+mod restarts;
 mod tls;
 mod voters;
 
@@ -17,11 +18,11 @@ use quorate_crd::{MigrationStage, MigrationState, MigrationStatus};
 
 use self::voters::MigrationVoters;
 use super::{
-    Plan, Quorum, REQUEUE_AFTER_STEP, REQUEUE_PROGRESSING, RestartReason, START_GRACE_S, Step,
-    Wait, recovery, seconds_since, serves, settings, startup, volumes,
+    Plan, Quorum, REQUEUE_AFTER_STEP, REQUEUE_PROGRESSING, Step, Wait, recovery, seconds_since,
+    settings, volumes,
 };
 use crate::ensemble::build::ServerGroup;
-use crate::ensemble::observe::{Observed, ServerPod};
+use crate::ensemble::observe::Observed;
 use crate::ensemble::validate::ValidatedEnsemble;
 use crate::ensemble::validate::migration::MigrationSpec;
 use crate::ensemble::{build, certificates};
@@ -130,7 +131,10 @@ pub(super) fn keep_stopped(
 }
 
 fn next_step(voters: &mut MigrationVoters<'_>, template: &str, now: Timestamp) -> NextStep {
-    if let Some(step) = voters.scale().or_else(|| restart(voters, template, now)) {
+    if let Some(step) = voters
+        .scale()
+        .or_else(|| restarts::choose(voters, template, now))
+    {
         return Ok(Some(step));
     }
     if let Some(id) = voters.id_without_voter() {
@@ -153,71 +157,6 @@ fn check(blockers: Vec<String>) -> Result<(), Wait> {
         true => Ok(()),
         false => Err(Wait::MigrationBlocked(blockers)),
     }
-}
-
-/// Picks an outdated new server to restart, if that does not endanger the quorum.
-fn restart(voters: &MigrationVoters<'_>, template: &str, now: Timestamp) -> Option<Step> {
-    let (ensemble, observed) = (voters.ensemble, voters.observed);
-    let set = observed.voter_set.as_ref();
-    let set = set.filter(|set| set.template_fingerprint.as_deref() == Some(template))?;
-    let revision = set.update_revision.as_ref()?;
-    let pods = || observed.voters.iter().filter(|(_, pod)| !pod.terminating);
-    let outdated = || pods().filter(|(_, pod)| pod.revision.as_ref() != Some(revision));
-    let all_serve = pods().filter(|(_, pod)| serves(pod)).count() == voters.ids.len();
-    let may_disturb = all_serve
-        && (voters.moved.is_empty() || voters.voter_problems().is_empty())
-        && ensemble.updates.restart_hold(now).is_none();
-    let has_no_use = |id: &u8, pod: &ServerPod| {
-        !serves(pod)
-            && (!voters.moved.contains(id)
-                || pod.is_stuck()
-                || may_restart_silent(voters, (*id, pod), revision, now))
-    };
-    let keeps_data = |pod: &ServerPod| {
-        voters.leader().is_some()
-            || startup::deleted_claims(ensemble, observed, &pod.pod).is_empty()
-    };
-    let absent = outdated().find(|(id, pod)| has_no_use(id, pod) && keeps_data(pod));
-    let serving = outdated().min_by_key(|(id, _)| voters.leader() == Some(**id));
-    let (id, pod) = absent.or(serving.filter(|_| may_disturb))?;
-    let why = match (serves(pod), voters.moved.contains(id)) {
-        (false, _) => RestartReason::OutdatedAndAbsent,
-        (true, false) => RestartReason::OutdatedWithoutVote,
-        (true, true) if voters.leader() == Some(*id) => RestartReason::OutdatedLeader,
-        (true, true) => RestartReason::OutdatedFollower,
-    };
-    Some(Step::restart(*id, pod, why))
-}
-
-/// Whether a voter has been silent for too long, and may be restarted although it could be part of the quorum.
-///
-/// All other voters must be in sync, except those that waiting cannot repair, such as a second one with the same bad
-/// template. Among these, one that is known to take part goes after those that are not.
-fn may_restart_silent(
-    voters: &MigrationVoters<'_>,
-    (id, pod): (u8, &ServerPod),
-    revision: &String,
-    now: Timestamp,
-) -> bool {
-    let is_overdue = |pod: &ServerPod| {
-        let since = pod.unready_since;
-        since.is_some_and(|since| seconds_since(since, now) > START_GRACE_S)
-    };
-    let stays_unready = |pod: &ServerPod| {
-        // An updated pod that is silent suggests that the new template is bad too.
-        let is_new_failure = pod.revision.as_ref() == Some(revision) && pod.report.is_none();
-        is_overdue(pod) && !pod.terminating && !pod.is_stuck() && !is_new_failure
-    };
-    let need_not_wait = |other: u8| {
-        voters.moved.contains(&other)
-            && voters
-                .observed
-                .voters
-                .get(&other)
-                .is_some_and(stays_unready)
-            && (voters.takes_part(other) || !voters.takes_part(id))
-    };
-    pod.report.is_none() && is_overdue(pod) && voters.others_out_of_sync(id).all(need_not_wait)
 }
 
 /// Handles an id whose vote is assigned to the new server, which does not vote at the moment: lets the new server vote

@@ -2,6 +2,7 @@
 //! are lost or delayed, and servers crash and lose their disks.
 
 mod hazards;
+mod repairs;
 mod tables;
 mod tls;
 

@@ -120,68 +120,6 @@ fn outdated_server_restarts_during_a_migration_only_if_the_quorum_is_safe() {
     assert_eq!(planned(&paused, |o| o.outdated(ALL)).step, None);
 }
 
-/// Makes voters unready and unreachable for longer than a start takes. The other servers still count them as in sync.
-fn mute(observed: Observed, ids: &[u8]) -> Observed {
-    ids.iter().fold(observed, |o, id| {
-        o.silent(*id).unready(*id, START_GRACE_S + 1)
-    })
-}
-
-#[test]
-fn several_silent_voters_with_an_outdated_template_are_restarted_one_at_a_time() {
-    let cases: [(&str, Change, Option<u8>); 8] = [
-        ("two followers", |o| mute(o, &[1, 3]).outdated(ALL), Some(1)),
-        (
-            "the leader goes last",
-            |o| mute(o, &[2, 3]).outdated(ALL),
-            Some(3),
-        ),
-        ("all", |o| mute(o, ALL).outdated(ALL), Some(1)),
-        (
-            "a crashing one goes first",
-            |o| mute(o, &[1]).crashing(3).outdated(ALL),
-            Some(3),
-        ),
-        (
-            "one is starting",
-            |o| mute(o, &[1]).starting(3, 5).outdated(&[1]),
-            None,
-        ),
-        (
-            "the new template fails too",
-            |o| mute(o, &[1, 3]).outdated(&[1]),
-            None,
-        ),
-        (
-            "one is stopping",
-            |mut o| {
-                o.voter_mut(1).terminating = true;
-                mute(o, &[1, 3]).outdated(ALL)
-            },
-            None,
-        ),
-        (
-            "the updated one finds no leader",
-            |o| {
-                mute(o, &[2, 3])
-                    .unready(1, START_GRACE_S + 1)
-                    .leaderless()
-                    .outdated(&[2, 3])
-            },
-            Some(2),
-        ),
-    ];
-    for (name, change, expected) in cases {
-        let restarted = planned(&moved(ALL, Switch), change)
-            .step
-            .map(|step| match step {
-                Step::Restart { server_id, .. } => server_id,
-                other => panic!("{name}: {other:?}"),
-            });
-        assert_eq!(restarted, expected, "{name}");
-    }
-}
-
 #[test]
 fn ready_is_true_when_a_stage_is_reached_and_all_new_servers_serve() {
     let cases: [(&[u8], MigrationStage, Change, bool, &str); 6] = [
