@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::cluster::foreign_kubeconfig;
 use quorate_testkit::peers::wait_for;
 
@@ -21,7 +21,7 @@ const LEFT_PER_MILLE: u64 = 25;
 /// The `for` duration of the critical `ZkDiskWillFill` alert.
 const FULL_FOR: Duration = Duration::from_secs(60);
 
-/// The critical alert names the pod, and ends when there is room again.
+/// The critical alert names the pod, and ends when there is room again. The other files also take that pod's capacity.
 pub(in crate::checks) fn disk_fills(bench: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(bench.layout).is_some() {
         bail!("the volumes of a cluster of somebody else stay as they are");
@@ -46,10 +46,20 @@ pub(in crate::checks) fn disk_fills(bench: &CheckContext<'_>) -> Result<String> 
     small.fill(LEFT_PER_MILLE)?;
     let filled = Instant::now();
     let fired = watch.fires(&full, filled, FULL_FOR)?;
+    let labels = [("pod", victim.as_str()), ("resource", "disk")];
+    let low = watch.expected("ZkCapacityLow", "critical", &labels);
+    watch.fires(&low, filled, FULL_FOR)?;
     let emptied = Instant::now();
     small.free()?;
     let ended = watch.ends(&full, emptied, Duration::ZERO)?;
-    watch.nothing_but(&["ZkDiskWillFill"])?;
+    watch.nothing_but(&["ZkDiskWillFill", "ZkCapacityLow"])?;
+    let of_others =
+        format!(r#"count_over_time(ALERTS{{alertname="ZkCapacityLow", pod!="{victim}"}}[1h])"#);
+    let others = watch.prometheus.query(&of_others)?;
+    ensure!(
+        others.is_empty(),
+        "other pods lack capacity too: {others:?}"
+    );
     drop(small);
     // What was under the small file system is old by now, and must not come back.
     volume_loss::lose(bench, &load, &victim)?;
