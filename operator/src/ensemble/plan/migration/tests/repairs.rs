@@ -23,10 +23,11 @@ fn looking(mut observed: Observed, id: u8) -> Observed {
 
 /// Returns the id of the voter that is restarted. The leader is 2, which is an old server unless its vote has moved.
 fn restarted(moved_ids: &[u8], change: impl Fn(Observed) -> Observed) -> Option<u8> {
-    match planned(&moved(moved_ids, MigrationStage::Switch), change).step? {
-        Step::Restart { server_id, .. } => Some(server_id),
-        other => panic!("{other:?}"),
-    }
+    let step = planned(&moved(moved_ids, MigrationStage::Switch), change).step?;
+    let Step::Restart { server_id, .. } = step else {
+        panic!("{step:?}");
+    };
+    Some(server_id)
 }
 
 #[test]
