@@ -94,7 +94,8 @@ impl FullTier {
         Ok(())
     }
 
-    /// Returns the commits on which a stage may have passed to be skipped on `head`.
+    /// Returns `head` and, with `--since`, the commits from that one on. A stage that passed on one of them is skipped.
+    /// Returns none with `--again` or uncommitted changes.
     fn accepted_commits(&self, checkout: &Path, head: &str) -> Result<Vec<String>> {
         if self.again || head.ends_with(DIRTY) {
             return Ok(Vec::new());

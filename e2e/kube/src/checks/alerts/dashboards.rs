@@ -131,7 +131,7 @@ fn paused_with_a_backup(
     })
 }
 
-/// Adds the queries about sites, for a standby, and asks all queries until the last action has had time to appear.
+/// Creates a tenant and two sites, adds the standby's site queries to `open`, and polls all of them for [`SEEN_LIMIT`].
 fn with_tenant_and_sites(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Result<()> {
     tenants::with_quota(watch.bench, || {
         sites::standby::with_small_standby(watch.bench, |standby| {

@@ -21,7 +21,7 @@ const LEFT_PER_MILLE: u64 = 25;
 /// The `for` duration of the critical `ZkDiskWillFill` alert.
 const FULL_FOR: Duration = Duration::from_secs(60);
 
-/// The critical alert names the pod, and ends when there is room again. The other files also take that pod's capacity.
+/// The critical alert names the pod, and ends when there is room again. `ZkCapacityLow` fires too, for that pod only.
 pub(in crate::checks) fn disk_fills(bench: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(bench.layout).is_some() {
         bail!("the volumes of a cluster of somebody else stay as they are");

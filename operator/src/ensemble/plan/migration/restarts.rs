@@ -40,15 +40,16 @@ pub(super) fn choose(voters: &MigrationVoters<'_>, template: &str, now: Timestam
     Some(Step::restart(*id, pod, why))
 }
 
-/// Whether a pod cannot run without a restart, and nothing shows that its server takes part all the same.
+/// Whether a pod is failing to run, and no other server reports its server as leader or in sync.
 fn is_down(voters: &MigrationVoters<'_>, id: u8, pod: &ServerPod) -> bool {
     pod.is_stuck() && !voters.takes_part(id)
 }
 
 /// Whether an outdated voter that does not serve has been unready for too long, and is the next to be restarted.
 ///
-/// A silent voter may be part of the quorum, so all others must be in sync, except those that waiting cannot repair.
-/// Of these, the one that is least likely to take part goes first.
+/// A voter that does not answer the operator may still be part of the quorum, so the restart waits until the other voters
+/// are in sync. It does not wait for outdated voters that have been unready for too long as well. The order among these is:
+/// voters that answer, then unreachable ones, and last those that other servers report as leader or in sync.
 fn may_repair(
     voters: &MigrationVoters<'_>,
     (id, pod): (u8, &ServerPod),
@@ -61,7 +62,8 @@ fn may_repair(
         let since = pod.unready_since.filter(|_| !pod.terminating);
         since.is_some_and(|since| seconds_since(since, now) > START_GRACE_S)
     };
-    // Otherwise, an updated voter that is out of sync suggests that the new template is bad too.
+    // An updated voter that is out of sync stops the restarts, because the new template may be bad too. The exception is
+    // when there is no leader and the updated voters are too few to elect one.
     let updated_lack_quorum = voters.leader().is_none()
         && pods.values().filter(|pod| is_updated(pod)).count() <= voters.ids.len() / 2;
     let need_not_wait = |other_id: u8| {

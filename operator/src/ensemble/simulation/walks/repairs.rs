@@ -110,7 +110,7 @@ fn clear_way_for_backup(cluster: &mut Cluster, zab: &mut Zab) {
     }
 }
 
-/// Starts empty if a clone is requested, but all its volumes have been destroyed.
+/// Removes the clone annotation if the status advises it and no voter has data, so that the ensemble starts empty.
 fn give_up_clone(cluster: &mut Cluster, zab: &mut Zab) {
     let message = text(cluster.condition("Degraded"), "/message");
     if message.contains("to start empty") && zab.voters_with_data().is_empty() {
