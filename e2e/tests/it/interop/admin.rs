@@ -50,6 +50,9 @@ const COMMANDS: [&str; 24] = [
     "snapshot",
 ];
 
+/// The entry of the command index that Apache 3.9 lacks. The command is from Apache's master branch.
+const ADDED_LINK: &str = "<a href=\"/commands/shed_connections\">shed_connections</a>\n<br/>\n";
+
 /// A server's responses, keyed by command.
 type Responses = BTreeMap<String, String>;
 
@@ -223,9 +226,13 @@ fn four_letter_words_and_admin_commands_match_apache_output() -> Result<()> {
         }
     }
     ensure!(different.is_empty(), "{}", different.join("\n\n"));
+    let (theirs, ours) = (&apache_http["index"], &our_http["index"]);
+    let in_common = ours
+        .split_once(ADDED_LINK)
+        .map(|(before, after)| [before, after].concat());
     ensure!(
-        apache_http["index"] == our_http["index"],
-        "the list differs"
+        in_common.as_ref() == Some(theirs),
+        "index:\nApache:\n{theirs}\nQuorate:\n{ours}"
     );
     for command in [
         "ruok",
