@@ -8,7 +8,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_telemetry::{Levels, Log, ParseLevelsError};
+use quorate_tracing_setup::{Levels, Log, ParseLevelsError};
 use tokio::task::spawn_blocking;
 
 /// Interval at which the log level file is polled.

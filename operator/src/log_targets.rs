@@ -1,6 +1,6 @@
 //! Module paths from earlier releases that remain valid as log targets.
 
-use quorate_telemetry::MovedModules;
+use quorate_tracing_setup::MovedModules;
 
 /// Maps the old path of each moved module to its current path, so that existing log level settings keep working.
 pub const MOVED: MovedModules = MovedModules(&[

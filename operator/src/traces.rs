@@ -11,7 +11,7 @@ use std::fmt::Display;
 use kube::Client;
 use opentelemetry::trace::{FutureExt as _, SpanKind, Status, TraceContextExt as _, Tracer as _};
 use opentelemetry::{Context, KeyValue};
-use quorate_telemetry::traces::{Collector, Traces, TracesError};
+use quorate_tracing_setup::traces::{Collector, Traces, TracesError};
 use tokio::runtime::Handle;
 
 use client::TracedClient;

@@ -313,7 +313,7 @@ pub struct Backup {
     /// With history: print when this znode or its subtree was changed, and by which session
     pub path: Option<String>,
     /// With history: omit changes before this time, such as "2 hours ago"
-    #[arg(long, value_name = "TIME", requires = "path", value_parser = quorate_cli::time::parse)]
+    #[arg(long, value_name = "TIME", requires = "path", value_parser = quorate_zkcli::time::parse)]
     pub since: Option<Timestamp>,
     /// With history: print at most this many of the newest changes [default: 100]
     #[arg(long, requires = "path", value_parser = clap::value_parser!(u32).range(1..=5_000))]
@@ -331,7 +331,7 @@ pub struct Restore {
     #[arg(
         long,
         value_name = "TIME",
-        value_parser = quorate_cli::time::parse,
+        value_parser = quorate_zkcli::time::parse,
         required_unless_present_any = ["zxid", "before_delete"],
         conflicts_with = "zxid"
     )]

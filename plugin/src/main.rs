@@ -55,7 +55,7 @@ fn run(arguments: &Arguments) -> Result<u8, Failure> {
         // the shell's connections.
         Command::Zk(asked) => {
             let words = runtime.block_on(zk::prepare(&cluster()?, asked))?;
-            Ok(quorate_cli::run(words))
+            Ok(quorate_zkcli::run(words))
         }
     }
 }

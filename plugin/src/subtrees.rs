@@ -1,7 +1,7 @@
 //! `kubectl quorate subtrees`: runs `quorate subtrees` in a ready pod, where it can read the admin token.
 
 use kube::ResourceExt as _;
-use quorate_cli::terminal::{self, Shape};
+use quorate_zkcli::terminal::{self, Shape};
 
 use crate::admin::CONTAINER;
 use crate::arguments::{OutputFormat, Subtrees};

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kube::ResourceExt as _;
-use quorate_cli::arguments::Arguments;
 use quorate_crd::{ClientTlsMode, ZkEnsemble};
+use quorate_zkcli::arguments::Arguments;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use quorate_config::keys::PROPERTY_PREFIX;
-pub use quorate_config::keys::unprefixed as normalize_key;
-use quorate_config::kubernetes::owned_keys;
-pub use quorate_config::kubernetes::{ALLOWED_PREFIXES, OWNED_PREFIXES, is_owned};
+use quorate_zoo_cfg::keys::PROPERTY_PREFIX;
+pub use quorate_zoo_cfg::keys::unprefixed as normalize_key;
+use quorate_zoo_cfg::kubernetes::owned_keys;
+pub use quorate_zoo_cfg::kubernetes::{ALLOWED_PREFIXES, OWNED_PREFIXES, is_owned};
 use schemars::{Schema, SchemaGenerator, json_schema};
 
 /// Looks up a setting in `spec.config`. As on the server, the plain key takes precedence over the one with the

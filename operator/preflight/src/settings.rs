@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_config::kubernetes::default_integer;
 use quorate_crd::setting;
+use quorate_zoo_cfg::kubernetes::default_integer;
 
 use crate::Installation;
 
@@ -185,8 +185,8 @@ impl Settings {
 
 #[cfg(test)]
 mod tests {
-    use quorate_config::keys::{self, Kind, Support};
-    use quorate_config::kubernetes::is_owned;
+    use quorate_zoo_cfg::keys::{self, Kind, Support};
+    use quorate_zoo_cfg::kubernetes::is_owned;
 
     use super::*;
 

@@ -7,7 +7,7 @@ use hyper::{Request, Response, StatusCode};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::Api;
 use kube::client::Body;
-use quorate_telemetry::testing::{Span, TestCollector};
+use quorate_tracing_setup::testing::{Span, TestCollector};
 use tower::{BoxError, service_fn};
 
 use super::*;

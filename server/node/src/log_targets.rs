@@ -1,6 +1,6 @@
 //! Module paths from earlier releases that remain valid as log targets.
 
-use quorate_telemetry::MovedModules;
+use quorate_tracing_setup::MovedModules;
 
 /// Maps the old path of each moved module to its current path, so that existing log level settings keep working.
 /// The first matching entry wins and its result is not translated again, so a module must precede its parent.
@@ -52,7 +52,7 @@ pub const MOVED: MovedModules = MovedModules(&[
     ("quorate_server::context", "quorate_server::core_handle"),
     (
         "quorate_server::backup::page",
-        "quorate_tools::backup::status_api",
+        "quorate_subcommands::backup::status_api",
     ),
     ("quorate_server::config", "quorate_settings"),
     ("quorate_server::net::tls", "quorate_tls"),
@@ -68,13 +68,17 @@ pub const MOVED: MovedModules = MovedModules(&[
     ),
     ("quorate_server::memory", "quorate_process::memory"),
     ("quorate_server::shutdown", "quorate_process::shutdown"),
-    ("quorate_server::backup", "quorate_tools::backup"),
-    ("quorate_server::drill", "quorate_tools::drill"),
-    ("quorate_server::inspect", "quorate_tools::inspect"),
+    ("quorate_server::backup", "quorate_subcommands::backup"),
+    ("quorate_server::drill", "quorate_subcommands::drill"),
+    ("quorate_server::inspect", "quorate_subcommands::inspect"),
     (
         "quorate_backup::agent",
         "quorate_backup::archive::ownership",
     ),
+    ("quorate_cli", "quorate_zkcli"),
+    ("quorate_telemetry", "quorate_tracing_setup"),
+    ("quorate_tools", "quorate_subcommands"),
+    ("zk_disk", "zk_disk_executor"),
 ]);
 
 #[cfg(test)]
@@ -94,8 +98,9 @@ mod tests {
                 .1
                 .replace("server", "node")
                 .replace('_', "-");
-            let file = format!("{folder}/src/{}", module.replace("::", "/"));
-            assert!(server.join(file + ".rs").is_file(), "{current}");
+            let file = format!("{folder}/src/{}.rs", module.replace("::", "/"));
+            let exists = |parent| server.join(parent).join(&file).is_file();
+            assert!(exists(".") || exists(".."), "{current}");
         }
     }
 

@@ -14,14 +14,14 @@ use quorate_process::shutdown::exit_code;
 use quorate_server::lifecycle::{dev, serve};
 use quorate_server::log_targets;
 use quorate_settings::PodIdentity;
-use quorate_telemetry::{Levels, Log, LogFormat, Targets};
-use quorate_tools::backup::{self, Backup, RestoreArguments};
-use quorate_tools::drill::{self, DrillArguments};
-use quorate_tools::ensemble_status;
-use quorate_tools::inspect;
-use quorate_tools::inspect::Inspect;
-use quorate_tools::status;
-use quorate_tools::subtrees::{self, SubtreesArguments};
+use quorate_subcommands::backup::{self, Backup, RestoreArguments};
+use quorate_subcommands::drill::{self, DrillArguments};
+use quorate_subcommands::ensemble_status;
+use quorate_subcommands::inspect;
+use quorate_subcommands::inspect::Inspect;
+use quorate_subcommands::status;
+use quorate_subcommands::subtrees::{self, SubtreesArguments};
+use quorate_tracing_setup::{Levels, Log, LogFormat, Targets};
 
 /// A coordination server that is compatible with Apache ZooKeeper.
 #[derive(Debug, Parser)]
@@ -180,7 +180,7 @@ fn main() -> ExitCode {
         Command::Cli { words } => {
             // Log only warnings, so that log lines do not clutter the command's output.
             let _log = format.start(&Levels::warn());
-            quorate_cli::run(words).into()
+            quorate_zkcli::run(words).into()
         }
         Command::Inspect(what) => {
             let _log = format.start(&Levels::warn());

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use quorate_telemetry::LogFormat;
+use quorate_tracing_setup::LogFormat;
 use thiserror::Error;
 use tracing::warn;
 use zk_core::audit::AuditEntry;

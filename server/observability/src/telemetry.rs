@@ -3,8 +3,8 @@
 use opentelemetry::KeyValue;
 use quorate_process::clock::Clock;
 use quorate_settings::{Mode, PodIdentity, Settings};
-use quorate_telemetry::Log;
-use quorate_telemetry::traces::TracesError;
+use quorate_tracing_setup::Log;
+use quorate_tracing_setup::traces::TracesError;
 use thiserror::Error;
 use tokio::runtime::Handle;
 

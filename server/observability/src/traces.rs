@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use opentelemetry::KeyValue;
 use quorate_process::clock::Clock;
 use quorate_settings::TraceSettings;
-use quorate_telemetry::traces::{Sampler, Traces, TracesError};
+use quorate_tracing_setup::traces::{Sampler, Traces, TracesError};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;

@@ -1,11 +1,11 @@
-//! Tests that the checks of `quorate-config`, which the operator runs, predict the result of [`Settings::load`].
+//! Tests that the checks of `quorate-zoo-cfg`, which the operator runs, predict the result of [`Settings::load`].
 
 use std::fs;
 use std::path::Path;
 
-use quorate_config::keys::{self, Support};
-use quorate_config::kubernetes::{defaults, is_owned};
-use quorate_config::{check_password, check_settings, check_users};
+use quorate_zoo_cfg::keys::{self, Support};
+use quorate_zoo_cfg::kubernetes::{defaults, is_owned};
+use quorate_zoo_cfg::{check_password, check_settings, check_users};
 use tempfile::TempDir;
 
 use super::{ConfigError, JAAS_KEY, JvmFlags, Settings};

@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quorate_config::parser::auth::{
+use quorate_zoo_cfg::parser::auth::{
     DigestHash, JAAS_KEY, LEARNER_SASL_KEY, PEER_SASL_KEY, PeerSasl, USERS_DIR_KEY, digest_hash,
     enforced_schemes, missing_jaas_file, peer_sasl, schemes,
 };
-use quorate_config::parser::jaas::{self, JaasError, Section};
-use quorate_config::parser::{ConfigError, Reader};
+use quorate_zoo_cfg::parser::jaas::{self, JaasError, Section};
+use quorate_zoo_cfg::parser::{ConfigError, Reader};
 use zk_core::{AuthSettings, Credentials, DigestAlgorithm, Secret};
 
 use super::kerberos::{self, ClientKerberos, LearnerKerberos, ServiceKerberos};

@@ -6,7 +6,7 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use quorate_config::parser::ConfigError;
+use quorate_zoo_cfg::parser::ConfigError;
 use zk_wire::Sid;
 use zk_wire::text_file::decode_text;
 

@@ -7,7 +7,7 @@
 
 use std::net::Ipv6Addr;
 
-use quorate_config::parser::{ConfigError, Reader};
+use quorate_zoo_cfg::parser::{ConfigError, Reader};
 use zk_wire::membership::{HostPort, Membership, Role, ServerSpec};
 
 /// The default quorum and election ports, used if the members do not all have the same ports.

@@ -6,8 +6,8 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use quorate_config::parser::jaas::{JaasError, Krb5Options};
-use quorate_config::parser::{ConfigError, Reader, to_usize};
+use quorate_zoo_cfg::parser::jaas::{JaasError, Krb5Options};
+use quorate_zoo_cfg::parser::{ConfigError, Reader, to_usize};
 use zk_kerberos::{KEYTAB_LEN_MAX, Keytab, NameRules, Principal};
 use zk_wire::membership::HostPort;
 

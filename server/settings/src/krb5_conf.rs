@@ -14,8 +14,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use quorate_config::keys;
-use quorate_config::parser::Reader;
+use quorate_zoo_cfg::keys;
+use quorate_zoo_cfg::parser::Reader;
 use zk_wire::membership::HostPort;
 use zk_wire::text_file::decode_text;
 

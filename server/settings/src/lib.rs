@@ -4,7 +4,7 @@
 //! applicable, or not configurable), or it is rejected because ignoring it would be unsafe. The error for an invalid
 //! value gives the file, line, key and a remedy. No other module of the server reads configuration keys.
 //!
-//! The crate `quorate-config` declares the keys, and has the `Reader` and the rules that the operator also checks. The
+//! The crate `quorate-zoo-cfg` declares the keys, and has the `Reader` and the rules that the operator also checks. The
 //! topic modules here (`auth`, `members` and so on) add the parts that need files, the server's identity or the core's
 //! types. `settings` assembles the results, and `persist` writes membership changes back.
 
@@ -48,19 +48,19 @@ pub use login_files::LoginFiles;
 pub use migration::Migration;
 pub use mode::{MembershipSource, Mode};
 pub use persist::{ConfigFiles, persist_members};
-pub use quorate_config::keys::is_runtime;
-pub use quorate_config::parser::audit::AuditSettings;
-pub use quorate_config::parser::auth::{JAAS_KEY, SUPER_PASSWORD_KEY, USERS_DIR_KEY};
-pub use quorate_config::parser::monitoring::{AdminSettings, MetricsProvider, PageLogin};
-pub use quorate_config::parser::read_at_most;
-pub use quorate_config::parser::secrets;
-pub use quorate_config::parser::tls::bcfks_unsupported_message;
-pub use quorate_config::parser::tls::{
+pub use quorate_zoo_cfg::keys::is_runtime;
+pub use quorate_zoo_cfg::parser::audit::AuditSettings;
+pub use quorate_zoo_cfg::parser::auth::{JAAS_KEY, SUPER_PASSWORD_KEY, USERS_DIR_KEY};
+pub use quorate_zoo_cfg::parser::monitoring::{AdminSettings, MetricsProvider, PageLogin};
+pub use quorate_zoo_cfg::parser::read_at_most;
+pub use quorate_zoo_cfg::parser::secrets;
+pub use quorate_zoo_cfg::parser::tls::bcfks_unsupported_message;
+pub use quorate_zoo_cfg::parser::tls::{
     ClientAuth, ClientHostVerification, PeerTlsSettings, ServerHostVerification, StoreFile,
     StoreKind, StorePassword, TlsProtocols, TlsSettings, TlsVersion,
 };
-pub use quorate_config::parser::traces::TraceSettings;
-pub use quorate_config::parser::{
+pub use quorate_zoo_cfg::parser::traces::TraceSettings;
+pub use quorate_zoo_cfg::parser::{
     BindAddress, ConfigError, JvmFlags, MultiAddress, SystemProperty, Zones, bind, read_text,
 };
 pub use runtime::{RuntimeSettings, changed_keys, revision_of};

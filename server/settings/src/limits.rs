@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use quorate_config::keys;
-use quorate_config::parser::{ConfigError, Reader, ms, to_usize};
+use quorate_zoo_cfg::keys;
+use quorate_zoo_cfg::parser::{ConfigError, Reader, ms, to_usize};
 use zk_core::config::MultiReadLimits;
 
 use super::mode::Mode;

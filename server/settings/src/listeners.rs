@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 
-use quorate_config::parser::{BindAddress, ConfigError, Reader, address, bind};
+use quorate_zoo_cfg::parser::{BindAddress, ConfigError, Reader, address, bind};
 use zk_wire::membership::{HostPort, ServerSpec};
 
 use super::mode::Mode;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use quorate_config::parser::auth::{JAAS_KEY, SUPER_PASSWORD_KEY, USERS_DIR_KEY};
-use quorate_config::parser::passwords::{
+use quorate_zoo_cfg::parser::auth::{JAAS_KEY, SUPER_PASSWORD_KEY, USERS_DIR_KEY};
+use quorate_zoo_cfg::parser::passwords::{
     FILE_LEN_MAX, PasswordError, USERS_MAX, is_user, parse_password,
 };
-use quorate_config::parser::{ConfigError, JvmFlags, Reader};
+use quorate_zoo_cfg::parser::{ConfigError, JvmFlags, Reader};
 use zk_core::Secret;
 use zk_wire::text_file::decode_text;
 

@@ -4,8 +4,8 @@
 
 use std::path::Path;
 
-use quorate_config::keys::{self, Support};
-use quorate_config::parser::{ConfigError, Reader};
+use quorate_zoo_cfg::keys::{self, Support};
+use quorate_zoo_cfg::parser::{ConfigError, Reader};
 use zk_wire::Sid;
 use zk_wire::membership::{Membership, Role, ServerSpec};
 

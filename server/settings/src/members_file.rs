@@ -12,7 +12,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use quorate_config::parser::{ConfigError, Reader};
+use quorate_zoo_cfg::parser::{ConfigError, Reader};
 use tracing::info;
 use zk_wire::membership::Membership;
 use zk_wire::text_file::decode_text;

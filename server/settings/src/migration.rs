@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use quorate_config::parser::{ConfigError, Reader};
+use quorate_zoo_cfg::parser::{ConfigError, Reader};
 use zk_core::Configs;
 use zk_wire::Sid;
 use zk_wire::membership::{Membership, PeerAddress, Role, ServerSpec};

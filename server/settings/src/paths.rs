@@ -6,7 +6,7 @@
 
 use std::path::PathBuf;
 
-use quorate_config::parser::{ConfigError, Reader, typo_hint};
+use quorate_zoo_cfg::parser::{ConfigError, Reader, typo_hint};
 
 /// Returns a hint if the path contains syntax that `zoo.cfg` takes literally, such as quotes, `~`, variables or a drive
 /// letter.

@@ -4,7 +4,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use quorate_config::parser::ConfigError;
+use quorate_zoo_cfg::parser::ConfigError;
 use zk_core::Configs;
 use zk_wire::Sid;
 

@@ -1,6 +1,6 @@
 //! Validates `electionAlg`, and checks `peerType` against the role in this server's `server.N` line.
 
-use quorate_config::parser::{ConfigError, Reader};
+use quorate_zoo_cfg::parser::{ConfigError, Reader};
 use zk_wire::membership::{Role, ServerSpec};
 
 use super::mode::Mode;

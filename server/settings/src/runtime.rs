@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_config::parser::{ConfigError, JvmFlags, Reader, Zones, monitoring, ms, to_usize};
-use quorate_telemetry::Levels;
+use quorate_tracing_setup::Levels;
+use quorate_zoo_cfg::parser::{ConfigError, JvmFlags, Reader, Zones, monitoring, ms, to_usize};
 use zk_core::Credentials;
 
 use super::auth::{self, PeerAuthSettings};

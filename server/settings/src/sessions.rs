@@ -1,7 +1,7 @@
 //! Settings for session timeouts, client connections that stay open during a leader change, and optional session and
 //! znode types.
 
-use quorate_config::parser::{ConfigError, Reader, timeouts};
+use quorate_zoo_cfg::parser::{ConfigError, Reader, timeouts};
 use zk_core::{HoldSettings, NodeSettings, SessionModes};
 
 /// The allowed range of session timeouts and the enabled session types.

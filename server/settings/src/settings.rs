@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_config::keys::HAND_OVER_KEY;
-use quorate_config::parser::audit::{self, AuditSettings};
-use quorate_config::parser::monitoring::{self, AdminSettings, MetricsProvider};
-use quorate_config::parser::tls::{self, PeerTlsSettings, TlsSettings};
-use quorate_config::parser::traces::{self, TraceSettings};
-use quorate_config::parser::{
+use quorate_zoo_cfg::keys::HAND_OVER_KEY;
+use quorate_zoo_cfg::parser::audit::{self, AuditSettings};
+use quorate_zoo_cfg::parser::monitoring::{self, AdminSettings, MetricsProvider};
+use quorate_zoo_cfg::parser::tls::{self, PeerTlsSettings, TlsSettings};
+use quorate_zoo_cfg::parser::traces::{self, TraceSettings};
+use quorate_zoo_cfg::parser::{
     BindAddress, ConfigError, JvmFlags, MultiAddress, Reader, ms, read_text, timeouts, to_usize,
 };
 use zk_core::{AuthSettings, HoldSettings, NodeSettings, ReconfigSettings};

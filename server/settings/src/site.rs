@@ -6,8 +6,8 @@ use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
 use quorate_admin::ADMIN_PORT;
-use quorate_config::parser::passwords::{FILE_LEN_MAX, parse_site_secret};
-use quorate_config::parser::{ConfigError, Reader, comma_list};
+use quorate_zoo_cfg::parser::passwords::{FILE_LEN_MAX, parse_site_secret};
+use quorate_zoo_cfg::parser::{ConfigError, Reader, comma_list};
 use zk_wire::Sid;
 use zk_wire::membership::{HostPort, Membership, Role, ServerSpec};
 

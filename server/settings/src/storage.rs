@@ -3,8 +3,8 @@
 //! Mirrors `ZKDatabase`, `FilePadding` and `PurgeTxnLog` of Apache ZooKeeper 3.9, including their handling of
 //! out-of-range values.
 
-use quorate_config::keys;
-use quorate_config::parser::{ConfigError, Reader, to_usize};
+use quorate_zoo_cfg::keys;
+use quorate_zoo_cfg::parser::{ConfigError, Reader, to_usize};
 
 /// Reads `snapSizeLimitInKb` and converts it to bytes. Returns [`u64::MAX`] if the limit is disabled.
 pub(super) fn snap_bytes(r: &Reader) -> Result<u64, ConfigError> {

@@ -7,7 +7,7 @@
 
 use zk_core::Database;
 use zk_core::db::restored_epoch;
-use zk_disk::RecoveryPolicy;
+use zk_disk_executor::RecoveryPolicy;
 use zk_storage::mem_fs::MemFs;
 use zk_storage::{Storage, StorageConfig, StorageError};
 use zk_wire::recovery::SetAside;

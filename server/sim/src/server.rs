@@ -14,7 +14,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use zk_core::vote_move::VoteMove;
 use zk_core::{HistoryState, Input, Now, Peer};
-use zk_disk::Executor;
+use zk_disk_executor::Executor;
 use zk_storage::Storage;
 use zk_storage::mem_fs::{MemFs, Tearing};
 use zk_wire::Sid;
@@ -123,7 +123,7 @@ impl Server {
         maybe_set_crash_point(cx, &self.fs, 24, cx.params.crash_per_mille);
         let mut storage = Storage::open(self.fs.clone(), settings::storage_config(cx, &config))
             .map_err(|error| interrupt(cx, self.sid, &self.fs, &error))?;
-        let recovery = zk_disk::recover(&mut storage, policy, &mut policy.builder())
+        let recovery = zk_disk_executor::recover(&mut storage, policy, &mut policy.builder())
             .map_err(|error| interrupt(cx, self.sid, &self.fs, &error))?;
         self.fs.clear_crash_point();
         let end = recovery.database.last_applied();

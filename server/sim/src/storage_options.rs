@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use zk_disk::RecoveryPolicy;
+use zk_disk_executor::RecoveryPolicy;
 use zk_storage::StorageConfig;
 
 use crate::dice::Dice;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use quorate_telemetry::testing::{Span, TestCollector};
 use quorate_testkit::peers::Client;
+use quorate_tracing_setup::testing::{Span, TestCollector};
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;

@@ -130,7 +130,7 @@ fn operator_owned_config_keys_and_values_with_line_breaks_are_rejected() {
     check_create(with("4lw.commands.whitelist", "*"), None);
     check_create(with("zookeeper.4lw.commands.whitelist", "*"), None);
     for before in ["", "zookeeper."] {
-        for key in quorate_config::kubernetes::owned_keys() {
+        for key in quorate_zoo_cfg::kubernetes::owned_keys() {
             check_create(with(&format!("{before}{key}"), "x"), Some("remove"));
         }
         for prefix in ALLOWED_PREFIXES {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{Volume, VolumeMount};
-use quorate_config::Refusal;
+use quorate_zoo_cfg::Refusal;
 
 use super::volumes::{mount, secret_volume};
 use crate::ensemble::validate::ValidatedEnsemble;
@@ -69,11 +69,11 @@ pub(in crate::ensemble) fn check_passwords(
 ) -> Result<(), Refusal> {
     let password = data.get("password").map(Vec::as_slice).unwrap_or_default();
     if volume == USERS.volume {
-        quorate_config::check_users(data.iter().map(|(k, v)| (k.as_str(), v.as_slice())))
+        quorate_zoo_cfg::check_users(data.iter().map(|(k, v)| (k.as_str(), v.as_slice())))
     } else if volume == SUPER_USER.volume {
-        quorate_config::check_password("password", password)
+        quorate_zoo_cfg::check_password("password", password)
     } else if volume == SITE.volume {
-        quorate_config::check_site_secret("password", password)
+        quorate_zoo_cfg::check_site_secret("password", password)
     } else {
         Ok(())
     }

@@ -12,8 +12,8 @@ use std::fmt::Write as _;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use quorate_admin::ADMIN_PORT;
-use quorate_config::{keys, kubernetes};
 use quorate_crd::{PeerTlsPhase, normalize_key, setting};
+use quorate_zoo_cfg::{keys, kubernetes};
 use sha2::{Digest, Sha256};
 
 pub use self::file_settings::FileSettings;

@@ -115,7 +115,7 @@ mod tests {
     #[test]
     fn user_config_cannot_override_or_corrupt_operator_settings() {
         let known = read(&valid_with_tls(None));
-        let preset = quorate_config::kubernetes::defaults();
+        let preset = quorate_zoo_cfg::kubernetes::defaults();
         let overridden: Vec<&str> = preset.map(|(key, _)| key).collect();
         let ours: Vec<_> = known
             .iter()

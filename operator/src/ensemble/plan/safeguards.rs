@@ -1,9 +1,9 @@
 //! The last word on every plan: a bad change reaches at most one voter, and healthy means restartable.
 
 use k8s_openapi::jiff::Timestamp;
-use quorate_config::UnknownKey;
 use quorate_crd::condition_type::{DEGRADED, DISRUPTION_SAFE, PROGRESSING, READY};
 use quorate_crd::operation_type;
+use quorate_zoo_cfg::UnknownKey;
 
 use super::startup::{self, Obstacle};
 use super::wording::join_truncated;

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::jiff::Timestamp;
 use quorate_admin::status::SettingsPage;
-use quorate_config::keys;
 use quorate_crd::{normalize_key, operation_type};
+use quorate_zoo_cfg::keys;
 
 use super::seconds_since;
 use crate::ensemble::build::{

@@ -4,7 +4,7 @@
 //! or a claim is deleted.
 
 use k8s_openapi::api::core::v1::{PodTemplateSpec, ResourceRequirements};
-use quorate_config::Refusal;
+use quorate_zoo_cfg::Refusal;
 
 use super::custody::check_no_conflict;
 use super::wording::join_truncated;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
-use quorate_telemetry::{Levels, ParseLevelsError};
+use quorate_tracing_setup::{Levels, ParseLevelsError};
 use serde::{Deserialize, Serialize};
 
 use super::failure::failure;

@@ -15,7 +15,7 @@ use quorate_observability::telemetry::Telemetry;
 use quorate_process::clock::Clock;
 use quorate_process::shutdown::RestartSignal;
 use quorate_settings::{JvmFlags, PageLogin, Settings};
-use quorate_telemetry::Log;
+use quorate_tracing_setup::Log;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};

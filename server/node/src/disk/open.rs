@@ -10,7 +10,7 @@ use quorate_settings::{MembershipSource, Mode, Settings};
 use thiserror::Error;
 use tracing::warn;
 use zk_core::Recovery;
-use zk_disk::RecoveryPolicy;
+use zk_disk_executor::RecoveryPolicy;
 use zk_storage::{StdFs, Storage, StorageConfig, StorageError};
 use zk_wire::Zxid;
 
@@ -130,7 +130,7 @@ pub fn read(
     let began = clock.elapsed();
     let policy = policy(settings);
     let mut timed = TimedRecovery::new(clock, progress, policy.builder());
-    let recovery = match zk_disk::recover(&mut storage, policy, &mut timed) {
+    let recovery = match zk_disk_executor::recover(&mut storage, policy, &mut timed) {
         // The directory is marked as having diverged from a quorum's data. Its files are intact, so do not report them
         // as damaged. An administrator has to decide what to do.
         Err(outvoted @ StorageError::Outvoted { .. }) => return Err(outvoted.into()),
@@ -200,7 +200,7 @@ fn check_members(settings: &Settings, recovery: &Recovery) -> Result<(), OpenErr
 fn has_other_voters(settings: &Settings) -> bool {
     match &settings.mode {
         Mode::Standalone => false,
-        Mode::Ensemble { sid, membership } => zk_disk::has_other_voters(membership, *sid),
+        Mode::Ensemble { sid, membership } => zk_disk_executor::has_other_voters(membership, *sid),
     }
 }
 

@@ -12,7 +12,7 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tracing::{error, info, warn};
 use zk_core::{Configs, Database, DiskOp, DiskSeq, Input};
-use zk_disk::{Executor, Host, MARK_INTERVAL, SPACE_INTERVAL};
+use zk_disk_executor::{Executor, Host, MARK_INTERVAL, SPACE_INTERVAL};
 use zk_storage::{MarkFile, SnapshotOutcome, StdFs, Storage, StorageError, restored};
 use zk_wire::Zxid;
 

@@ -21,7 +21,7 @@ use quorate_process::shutdown::{
     self, RestartSignal, SHUTDOWN_MAX, ShutdownReason, exit_code, fatal, wait_for_signal,
 };
 use quorate_settings::{JvmFlags, PodIdentity, Settings};
-use quorate_telemetry::Log;
+use quorate_tracing_setup::Log;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_telemetry::testing::{Span, TestCollector};
+use quorate_tracing_setup::testing::{Span, TestCollector};
 use rustix::process::Signal;
 use tokio::runtime::Runtime;
 

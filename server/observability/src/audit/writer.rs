@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 
 use jiff::Timestamp;
 use quorate_process::clock::Clock;
-use quorate_telemetry::LogFormat;
+use quorate_tracing_setup::LogFormat;
 use serde_json::{Map, Value, json};
 use tracing::warn;
 

@@ -60,7 +60,7 @@ fn defaults_match_apache() {
     );
     let history = zk_core::HistoryLimits::default();
     assert_eq!(s.concurrent_snapshots, history.concurrent_snapshots);
-    let policy = zk_disk::RecoveryPolicy::default();
+    let policy = zk_disk_executor::RecoveryPolicy::default();
     assert_eq!(s.create_database, policy.db_autocreate);
     assert_eq!(s.vote_after_data_loss, policy.vote_after_data_loss);
     let storage = zk_storage::StorageConfig::new(&s.data_dir);

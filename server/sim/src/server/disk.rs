@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use zk_core::{Configs, Database, DiskOp, DiskSeq, Input};
-use zk_disk::{Executor, Host, MARK_INTERVAL};
+use zk_disk_executor::{Executor, Host, MARK_INTERVAL};
 use zk_storage::mem_fs::MemFs;
 use zk_storage::space::METADATA_BYTES;
 use zk_storage::{Fs, SnapshotJob, Storage, StorageError};

@@ -62,7 +62,8 @@ fn read_config(fs: &MemFs, path: &str) -> Option<Membership> {
 pub(super) fn storage_config(cx: &Context, peer: &PeerConfig) -> StorageConfig {
     let membership = peer.membership.as_ref();
     StorageConfig {
-        sole_voter: !membership.is_some_and(|members| zk_disk::has_other_voters(members, peer.sid)),
+        sole_voter: !membership
+            .is_some_and(|members| zk_disk_executor::has_other_voters(members, peer.sid)),
         ..cx.params.storage.config.clone()
     }
 }

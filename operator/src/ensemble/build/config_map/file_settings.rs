@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use quorate_config::{Refusal, UnknownKey};
 use quorate_crd::normalize_key;
+use quorate_zoo_cfg::{Refusal, UnknownKey};
 
 use super::{LEGACY_RESTART_KEYS, ZONE_KEY_PREFIX, is_runtime, lines, revision, settings};
 use crate::ensemble::build::{fingerprint, tls};
@@ -74,7 +74,7 @@ impl FileSettings {
 
     /// Runs the server's parser, and returns the keys that it ignores.
     pub(in crate::ensemble) fn check(&self) -> Result<Vec<UnknownKey>, Refusal> {
-        quorate_config::check_settings(&self.text(), &[tls::TLS_DIR])
+        quorate_zoo_cfg::check_settings(&self.text(), &[tls::TLS_DIR])
     }
 
     pub(in crate::ensemble) fn ensemble_id(&self) -> Option<&str> {

@@ -131,7 +131,7 @@ fn headers(zxid: Zxid, len: Option<u64>) -> impl IntoResponseParts {
 
 #[cfg(test)]
 mod tests {
-    use quorate_telemetry::Log;
+    use quorate_tracing_setup::Log;
     use tokio::runtime::Handle;
 
     use super::*;
