@@ -10,13 +10,14 @@ use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
 use quorate_kube::checks::{self, CheckSelection};
 use quorate_kube::{demo, monitoring};
-use quorate_lab::jobs::{self, PeerJob};
+use quorate_lab::faults::garbage;
 use quorate_lab::{
-    certificates, differential, disk_faults, gray, histories, limits, lost_data, migrate, mixed,
-    overload, reconfig, screenshots, suites, transfers, twin,
+    certificates, differential, disk_faults, gray, histories, kill_loop, limits, lost_data,
+    migrate, mixed, overload, reconfig, screenshots, suites, transfers, twin,
 };
 use quorate_testkit::cluster::{self, Layout, network};
 use quorate_testkit::image::{self, Image};
+use quorate_testkit::peers::programs;
 use quorate_testkit::progress::Progress;
 use quorate_testkit::tools::Tools;
 
@@ -46,8 +47,16 @@ enum Job {
     /// Build and load container images.
     #[command(subcommand)]
     Image(ImageJob),
-    #[command(flatten)]
-    Peers(PeerJob),
+    /// Run kazoo, Apache's Java client and the crate zookeeper-client against running servers.
+    Clients {
+        /// Connect string: comma-separated host:port pairs.
+        #[arg(long)]
+        connect: String,
+    },
+    /// Repeatedly kill servers under a write load, and check for lost writes.
+    Killloop(kill_loop::Plan),
+    /// Send malformed frames to the client, quorum and election ports of three servers.
+    Garbage(garbage::Plan),
     /// Render the alerts and dashboards of the chart.
     #[command(subcommand)]
     Monitoring(monitoring::Job),
@@ -224,7 +233,9 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
             };
         }
         Job::Image(job) => run_image(&progress, job)?,
-        Job::Peers(job) => jobs::run(&progress, job)?,
+        Job::Clients { connect } => run_clients(&connect)?,
+        Job::Killloop(plan) => kill_loop::run(&progress, plan)?,
+        Job::Garbage(plan) => garbage::run(&progress, plan)?,
         Job::Monitoring(job) => monitoring::run(&progress, &job)?,
         Job::Suites(plan) => suites::run(&progress, &plan)?,
         Job::Migrate(job) => migrate::run(&progress, &job)?,
@@ -245,6 +256,15 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Job::Twin(job) => twin::job::run(&progress, &job)?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn run_clients(connect: &str) -> Result<()> {
+    let own = std::env::current_exe()?;
+    let directory = own.parent().context("a program without a directory")?;
+    for outcome in programs::run_all(directory, connect)? {
+        println!("{}", outcome.report);
+    }
+    Ok(())
 }
 
 fn run_image(progress: &Progress, job: ImageJob) -> Result<()> {

@@ -6,7 +6,6 @@
 //! binary is compared with Apache's earlier results.
 
 mod drivers;
-mod injector;
 mod schedule;
 mod store;
 mod trial;

@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum};
-use quorate_testkit::disk::faulty::BadDisk;
 use quorate_testkit::peers::{Client, Settings, admin, wait_for};
 use quorate_testkit::plain_http;
 use quorate_testkit::progress::Progress;
 
 use crate::lab::Lab;
-use crate::lab::links::Links;
+use crate::lab::injector::{Cut, Effect, FOREVER, Fault, Injector};
+use crate::or_all;
 
 /// Maximum allowed time without an acknowledged write.
 const GAP_MAX: Duration = Duration::from_secs(10);
@@ -24,8 +24,8 @@ const GAP_MAX: Duration = Duration::from_secs(10);
 /// Duration of each failure. It exceeds both `syncLimit` and `GAP_MAX`.
 const FAILURE: Duration = Duration::from_secs(13);
 
-/// Latency of each fsync on the slow disk.
-const SLOW_SYNC: Duration = Duration::from_millis(1500);
+/// Pause after each write.
+const PAUSE: Duration = Duration::from_millis(20);
 
 /// The gray failure to inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -44,20 +44,25 @@ pub enum Failure {
     ElectionOut,
 }
 
+impl Failure {
+    fn effect(self) -> Effect {
+        match self {
+            Self::HungDisk => Effect::HungDisk,
+            Self::SlowDisk => Effect::SlowDisk { fsync: 1500 },
+            Self::QuorumIn => Effect::Partition(Cut::QuorumIn),
+            Self::QuorumOut => Effect::Partition(Cut::QuorumOut),
+            Self::ElectionIn => Effect::Partition(Cut::ElectionIn),
+            Self::ElectionOut => Effect::Partition(Cut::ElectionOut),
+        }
+    }
+}
+
 /// Command-line options of the gray failure tests.
 #[derive(Debug, Clone, Args)]
 pub struct Plan {
     /// Failures to inject. Defaults to all.
     #[arg(long, value_delimiter = ',')]
     pub failures: Vec<Failure>,
-}
-
-fn or_all<T: ValueEnum>(chosen: &[T]) -> &[T] {
-    if chosen.is_empty() {
-        T::value_variants()
-    } else {
-        chosen
-    }
 }
 
 /// Runs each failure on the leader.
@@ -72,87 +77,52 @@ pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
             .into(),
         ..Settings::default()
     };
-    let lab = Lab::in_network(&"qqq/q".parse()?, &settings, 1)?;
-    let directories = lab.ensemble.servers.iter().map(|s| s.data_directory());
-    let disks: Vec<BadDisk> = directories
-        .map(|dir| BadDisk::mounted_at(&dir))
-        .collect::<Result<_>>()?;
-    lab.run(|lab| {
-        let outcome = inflict_each(progress, plan, lab, &disks);
-        // A process that waits for a file system cannot be killed.
-        disks
-            .iter()
-            .for_each(|disk| disk.delay_syncs(Duration::ZERO));
-        for server in lab.ensemble.servers.iter_mut().filter(|s| s.is_started()) {
-            server.kill()?;
-        }
-        drop(disks);
-        outcome
+    Lab::in_network(&"qqq/q".parse()?, &settings, 1)?.run(|lab| {
+        // The new disks lack the `myid` files.
+        let mut injector = Injector::new(lab)?;
+        lab.ensemble.configure()?;
+        let outcome = lab.under_load(PAUSE, |lab| {
+            let mut failures = or_all(&plan.failures).iter();
+            failures.try_for_each(|failure| inject(progress, lab, &mut injector, *failure))
+        });
+        injector.shut_down(lab)?;
+        outcome.map(drop)
     })
 }
 
-fn inflict_each(progress: &Progress, plan: &Plan, lab: &mut Lab, disks: &[BadDisk]) -> Result<()> {
-    lab.ensemble.configure()?;
-    lab.start_servers()?;
-    lab.start_load(4, Duration::from_millis(20))?;
-    let mut links = Links::new(lab.network()?)?;
-    for &failure in or_all(&plan.failures) {
-        let sick = lab.ensemble.leader()?;
-        let disk = disks.get(usize::from(sick) - 1).context("no such disk")?;
-        inflict(lab, &mut links, (sick, disk), failure)?;
-        let gap = longest_gap(lab)?;
-        progress.say(format!(
-            "{failure:?}: writes paused for {} ms at most",
-            gap.as_millis()
-        ));
-        ensure!(gap <= GAP_MAX, "{failure:?}: writes paused for {gap:?}");
-        if failure == Failure::HungDisk {
-            fill_backlog(lab, sick)?;
-            check_stall(lab, sick)?;
-        }
-        disk.delay_syncs(Duration::ZERO);
-        links.heal(lab.network()?)?;
-        lab.ensemble.wait_serving()?;
-        lab.wait_writes(20)?;
-    }
-    lab.check().map(drop)
-}
-
-fn inflict(
+fn inject(
+    progress: &Progress,
     lab: &mut Lab,
-    links: &mut Links,
-    (sick, disk): (u8, &BadDisk),
+    injector: &mut Injector,
     failure: Failure,
 ) -> Result<()> {
-    let (is_election, is_inbound) = match failure {
-        Failure::HungDisk | Failure::SlowDisk => {
-            let is_hung = failure == Failure::HungDisk;
-            disk.delay_syncs(if is_hung { Duration::MAX } else { SLOW_SYNC });
-            return Ok(());
-        }
-        Failure::QuorumIn => (false, true),
-        Failure::QuorumOut => (false, false),
-        Failure::ElectionIn => (true, true),
-        Failure::ElectionOut => (true, false),
+    let sick = lab.ensemble.leader()?;
+    let fault = Fault {
+        effect: failure.effect(),
+        positions: 0..1,
+        time: 0..FOREVER,
     };
-    let ports = lab.ensemble.servers.iter().map(|server| match is_election {
-        true => server.ports.election,
-        false => server.ports.quorum,
-    });
-    let ports: Vec<u16> = ports.collect();
-    for other in lab.ids().into_iter().filter(|id| *id != sick) {
-        let (from, to) = if is_inbound {
-            (other, sick)
-        } else {
-            (sick, other)
-        };
-        links.cut_ports(lab.network()?, &[from], to, &ports)?;
-    }
-    if is_election {
+    injector.arm(&[fault], &[sick])?;
+    injector.advance(lab, 0)?;
+    if matches!(failure, Failure::ElectionIn | Failure::ElectionOut) {
         lab.kill(&[sick])?;
         lab.server(sick)?.start()?;
     }
-    Ok(())
+    let gap = longest_gap(lab)?;
+    progress.say(format!("{failure:?}: writes paused for {gap:.2?} at most"));
+    ensure!(gap <= GAP_MAX, "{failure:?}: writes paused for {gap:?}");
+    if failure == Failure::HungDisk {
+        fill_backlog(lab, sick)?;
+        check_stall(lab, sick)?;
+    }
+    injector.advance(lab, FOREVER)?;
+    ensure!(
+        injector.exits == 0,
+        "a server exited: {:?}",
+        injector.timeline
+    );
+    lab.ensemble.wait_serving()?;
+    lab.wait_writes(20)
 }
 
 /// The longest time without an acknowledged write while the failure lasts.

@@ -5,6 +5,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use clap::Args;
+use quorate_testkit::client_program::now_ms;
 use quorate_testkit::peers::{Kind, Settings};
 use quorate_testkit::progress::Progress;
 
@@ -13,33 +15,24 @@ use crate::lab::{Lab, alarms};
 /// Maximum time that the load runs between two kills.
 const BETWEEN_KILLS_MAX: Duration = Duration::from_millis(150);
 
-/// Number of writer threads.
-const WRITERS: usize = 4;
-
-/// Parameters of the kill loop.
-#[derive(Debug, Clone, Copy)]
+/// Command-line options of the kill loop.
+#[derive(Debug, Clone, Copy, Args)]
 pub struct Plan {
-    /// The server implementation under test.
+    /// Server implementation to test.
+    #[arg(long, value_enum, default_value = "quorate")]
     pub kind: Kind,
-    /// Number of servers.
+    /// Number of servers: 1, 3 or 5.
+    #[arg(long, default_value_t = 1)]
     pub servers: usize,
     /// Number of kills.
+    #[arg(long, default_value_t = 200)]
     pub kills: u32,
-    /// The `forceSync` setting. The page cache survives SIGKILL, so no write may be lost without it either.
-    pub force_sync: bool,
-    /// Random seed for the victims and the timing.
+    /// Run the servers with `forceSync=no`. The page cache survives SIGKILL, so no write may be lost then either.
+    #[arg(long)]
+    pub no_force_sync: bool,
+    /// Random seed for the victims and the timing. Defaults to the current time.
+    #[arg(long, default_value_t = now_ms(), hide_default_value = true)]
     pub seed: u64,
-}
-
-/// Results of the kill loop.
-#[derive(Debug)]
-pub struct Summary {
-    /// Number of acknowledged znodes that were verified.
-    pub nodes: usize,
-    /// Number of directories in which the servers have set files aside.
-    pub set_aside: usize,
-    /// Longest time from a kill to the next acknowledged write.
-    pub longest_gap: Duration,
 }
 
 /// Runs the loop and checks every server afterwards.
@@ -47,35 +40,27 @@ pub struct Summary {
 /// # Errors
 /// When a write is lost, servers differ, or one does not come back or raises a false alarm; the text names the
 /// directory that is kept.
-pub fn run(progress: &Progress, plan: Plan) -> Result<Summary> {
-    progress.say(format!(
-        "kill loop: quorate-e2e killloop --kind {} --servers {} --kills {} --seed {}{}",
-        plan.kind.name().to_lowercase(),
-        plan.servers,
-        plan.kills,
-        plan.seed,
-        if plan.force_sync {
-            ""
-        } else {
-            " --no-force-sync"
-        }
-    ));
-    // Small snapshots often, so that kills hit them too.
+pub fn run(progress: &Progress, plan: Plan) -> Result<()> {
+    progress.say(format!("kill loop: {plan:?}"));
+    // Frequent snapshots, so that kills interrupt them too.
     let mut settings = Settings {
         extra: vec!["snapCount=2000".to_owned()],
         ..Settings::default()
     };
-    if !plan.force_sync {
+    if plan.no_force_sync {
         settings.extra.push("forceSync=no".to_owned());
     }
     let lab = Lab::on_loopback(&vec![plan.kind; plan.servers], &settings, plan.seed)?;
-    lab.run(|lab| kill_and_check(progress, plan, lab))
-        .with_context(|| format!("seed {}", plan.seed))
+    lab.run(|lab| {
+        let nodes = lab.under_load(Duration::ZERO, |lab| kill_repeatedly(progress, plan, lab))?;
+        let set_aside = alarms::set_aside(&lab.ensemble)?.len();
+        println!("no acknowledged write lost: {nodes} nodes; {set_aside} directories set aside");
+        Ok(())
+    })
+    .with_context(|| format!("seed {}", plan.seed))
 }
 
-fn kill_and_check(progress: &Progress, plan: Plan, lab: &mut Lab) -> Result<Summary> {
-    lab.start_servers()?;
-    lab.start_load(WRITERS, Duration::ZERO)?;
+fn kill_repeatedly(progress: &Progress, plan: Plan, lab: &mut Lab) -> Result<()> {
     let mut longest_gap = Duration::ZERO;
     for kill in 1..=plan.kills {
         lab.wait_writes(1)
@@ -90,26 +75,19 @@ fn kill_and_check(progress: &Progress, plan: Plan, lab: &mut Lab) -> Result<Summ
             .with_context(|| format!("after kill {kill} of servers {victims:?}"))?;
         longest_gap = longest_gap.max(killed.elapsed());
         if plan.servers > 1 {
-            // The next kill must not find a minority, or it would test nothing but patience.
+            // Every kill must hit a complete ensemble.
             lab.ensemble.wait_serving()?;
         }
-        if let Some(load) = lab.load().filter(|_| kill % 20 == 0) {
+        if kill % 20 == 0 || kill == plan.kills {
             progress.say(format!(
-                "{kill} kills, {} writes acknowledged",
-                load.count()
+                "{kill} kills; longest time without a write {longest_gap:.2?}"
             ));
         }
     }
-    let nodes = lab.check()?.nodes();
-    alarms::check_none(&lab.ensemble)?;
-    Ok(Summary {
-        nodes,
-        set_aside: alarms::set_aside(&lab.ensemble)?.len(),
-        longest_gap,
-    })
+    Ok(())
 }
 
-/// The leader half of the time, any one else, now and then all.
+/// Chooses the victims: the leader (50 %), a random server (30 %), or all servers (20 %).
 fn choose(lab: &mut Lab) -> Vec<u8> {
     let ids = lab.ids();
     let one = match lab.random.below(10) {

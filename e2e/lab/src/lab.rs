@@ -1,12 +1,15 @@
 //! The shared fixture of the fault tests: an ensemble, a write load, fault injection, and verification that no
 //! acknowledged write is lost.
 //!
-//! `kill_loop`, `mixed`, `reconfig`, `migrate`, `transfers` and `histories` only define the fault schedule.
+//! `kill_loop`, `mixed` and `gray` are fault schedules for [`Lab::under_load`]. `reconfig` and `migrate` use the same load
+//! and check, but change the membership. `transfers`, `histories` and `differential` have their own clients and oracles.
 
 pub mod alarms;
 pub mod check;
+pub(crate) mod downtime;
 mod faults;
 pub mod hashes;
+pub(crate) mod injector;
 pub mod links;
 pub(crate) mod members;
 pub mod mix;
@@ -17,10 +20,13 @@ use anyhow::{Context, Result};
 use quorate_testkit::load::{Acknowledged, Load};
 use quorate_testkit::network::Network;
 use quorate_testkit::peers::ensemble::START_LIMIT;
-use quorate_testkit::peers::{Ensemble, Kind, Server, Settings};
+use quorate_testkit::peers::{Ensemble, Kind, Server, Settings, tree};
 use quorate_testkit::random::Random;
 
 pub use mix::Mix;
+
+/// Number of writer threads.
+const WRITERS: usize = 4;
 
 /// An ensemble under test, with its write load and its optional partitionable network.
 #[derive(Debug)]
@@ -34,6 +40,10 @@ pub struct Lab {
     pub random: Random,
     /// Number of kills, restarts and partitions so far.
     pub faults: u32,
+    /// Number of Apache servers that were restarted after a crash caused by a known Apache bug.
+    pub apache_crashes: u32,
+    /// Number of times that [`Lab::check`] retries a failed read of the trees. A wrong tree is never retried.
+    pub read_retries: u32,
 }
 
 impl Lab {
@@ -70,6 +80,8 @@ impl Lab {
             network,
             random: Random::new(seed),
             faults: 0,
+            apache_crashes: 0,
+            read_retries: 0,
         }
     }
 
@@ -80,6 +92,24 @@ impl Lab {
     pub fn run<T>(mut self, test: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         let outcome = test(&mut self);
         outcome.with_context(|| format!("kept {}", self.ensemble.keep().display()))
+    }
+
+    /// Starts the servers and the load, runs a fault schedule, and checks the servers' trees and logs. Returns the
+    /// number of acknowledged znodes.
+    ///
+    /// # Errors
+    /// When the schedule or [`Lab::check`] fails, or a server has raised a false alarm.
+    pub fn under_load(
+        &mut self,
+        pause: Duration,
+        schedule: impl FnOnce(&mut Self) -> Result<()>,
+    ) -> Result<usize> {
+        self.start_servers()?;
+        self.start_load(pause)?;
+        schedule(self)?;
+        let nodes = self.check()?.nodes();
+        alarms::check_none(&self.ensemble)?;
+        Ok(nodes)
     }
 
     /// The server with this id.
@@ -107,13 +137,23 @@ impl Lab {
         self.ensemble.wait_serving()
     }
 
-    /// Starts writers, each with a pause after each write.
+    /// Like [`Lab::start_servers`], and restarts Apache servers that crash because of a known bug.
+    ///
+    /// # Errors
+    /// As [`Ensemble::wait_serving_again`].
+    pub fn start_servers_restarting(&mut self) -> Result<()> {
+        self.ensemble.start_all()?;
+        self.apache_crashes += self.ensemble.wait_serving_again()?;
+        Ok(())
+    }
+
+    /// Starts the writers, which pause after each write.
     ///
     /// # Errors
     /// When the first server does not serve.
-    pub fn start_load(&mut self, writers: usize, pause: Duration) -> Result<()> {
+    pub fn start_load(&mut self, pause: Duration) -> Result<()> {
         let addresses = self.ensemble.addresses();
-        self.load = Some(Load::start_with_pause(&addresses, writers, pause)?);
+        self.load = Some(Load::start_with_pause(&addresses, WRITERS, pause)?);
         Ok(())
     }
 
@@ -132,26 +172,16 @@ impl Lab {
         load.wait_progress(more, START_LIMIT)
     }
 
-    /// The same, and restarts Apache's servers that end by a defect of their own. Returns how many did.
+    /// Like [`Lab::wait_writes`], and restarts Apache servers that crash because of a known bug.
     ///
     /// # Errors
     /// As [`Lab::wait_writes`] and [`Ensemble::start_ended`].
-    pub fn wait_writes_restarting(&mut self, more: u64) -> Result<u32> {
+    pub fn wait_writes_restarting(&mut self, more: u64) -> Result<()> {
         let load = self.load.as_ref().context("there is no load")?;
-        let mut ended = 0;
         load.wait_progress_with(more, START_LIMIT, || {
-            ended += self.ensemble.start_ended()?;
+            self.apache_crashes += self.ensemble.start_ended()?;
             Ok(())
-        })?;
-        Ok(ended)
-    }
-
-    /// Stops the writers, and returns what they know.
-    ///
-    /// # Errors
-    /// When one got an answer that it must not get.
-    pub fn stop_load(&mut self) -> Result<Acknowledged> {
-        self.load.take().context("there is no load")?.stop()
+        })
     }
 
     /// Stops the writers, forgets the servers that do not run, and checks that the others have equal trees with every
@@ -160,10 +190,18 @@ impl Lab {
     /// # Errors
     /// When not.
     pub fn check(&mut self) -> Result<Acknowledged> {
-        let acknowledged = self.stop_load()?;
+        let acknowledged = self.load.take().context("there is no load")?.stop()?;
         self.ensemble.servers.retain(Server::is_started);
         self.ensemble.wait_serving()?;
-        check::all(&self.ensemble, &acknowledged)?;
+        check::equal_digests(&self.ensemble)?;
+        let mut trees = tree::read_all(&self.ensemble.addresses());
+        for _ in 0..self.read_retries {
+            if trees.is_err() {
+                self.start_servers_restarting()?;
+                trees = tree::read_all(&self.ensemble.addresses());
+            }
+        }
+        check::trees(&self.ensemble, &trees?, &acknowledged)?;
         Ok(acknowledged)
     }
 }

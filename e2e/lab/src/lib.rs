@@ -10,7 +10,6 @@ pub mod faults;
 pub mod fill;
 pub mod gray;
 pub mod histories;
-pub mod jobs;
 pub mod kill_loop;
 pub mod lab;
 pub mod limits;
@@ -23,3 +22,11 @@ pub mod screenshots;
 pub mod suites;
 pub mod transfers;
 pub mod twin;
+
+/// The values selected on the command line. An empty list selects all.
+fn or_all<T: clap::ValueEnum>(selected: &[T]) -> &[T] {
+    match selected {
+        [] => T::value_variants(),
+        _ => selected,
+    }
+}

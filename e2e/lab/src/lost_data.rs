@@ -12,10 +12,11 @@ use std::num::NonZeroUsize;
 use std::thread;
 
 use anyhow::{Result, anyhow, ensure};
-use clap::{Args, ValueEnum};
+use clap::Args;
 use quorate_testkit::peers::Kind;
 use quorate_testkit::progress::Progress;
 
+use crate::or_all;
 use case::Case;
 pub use case::{FormerRole, Member};
 use fixture::Directories;
@@ -55,13 +56,6 @@ impl Plan {
             }
         }
         cases
-    }
-}
-
-fn or_all<T: ValueEnum>(selected: &[T]) -> &[T] {
-    match selected {
-        [] => T::value_variants(),
-        _ => selected,
     }
 }
 

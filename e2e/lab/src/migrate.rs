@@ -15,14 +15,15 @@ use quorate_testkit::peers::ensemble::START_LIMIT;
 use quorate_testkit::peers::{Kind, Settings, programs};
 use quorate_testkit::progress::Progress;
 
+use crate::lab::downtime::Downtimes;
+use crate::lab::members::RECONFIG_SETTINGS;
 use crate::lab::{Lab, alarms};
-use disconnects::MigrationStep;
 
 /// Number of clients per client program.
 const CLIENTS: usize = 6;
 
-/// Number of writer threads.
-const WRITERS: usize = 4;
+/// Maximum delay, in milliseconds, before a client reports a disconnect. Clients compete for CPU with starting servers.
+const LATE_MS: u64 = 5_000;
 
 /// Pause after each write, which leaves capacity for the third-party clients.
 const PAUSE: Duration = Duration::from_millis(2);
@@ -59,8 +60,7 @@ struct Migration<'a> {
     progress: &'a Progress,
     settings: Settings,
     lab: &'a mut Lab,
-    /// The completed steps, with their time intervals.
-    turns: Vec<MigrationStep>,
+    downtimes: Downtimes,
     /// Longest time without an acknowledged write.
     longest: Duration,
     replaced: u32,
@@ -80,7 +80,7 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
         .map(str::to_owned)
         .to_vec();
     if arguments.empty {
-        extra.extend(members::SETTINGS.map(str::to_owned));
+        extra.extend(RECONFIG_SETTINGS.map(str::to_owned));
     }
     let settings = Settings {
         extra,
@@ -101,12 +101,12 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
         }
         let connect = lab.ensemble.connect_string();
         let programs = Program::start(programs::migrating()?, &connect, CLIENTS)?;
-        lab.start_load(WRITERS, PAUSE)?;
+        lab.start_load(PAUSE)?;
         let mut migration = Migration {
             progress,
             settings,
             lab,
-            turns: Vec::new(),
+            downtimes: Downtimes::new(LATE_MS),
             longest: Duration::ZERO,
             replaced: 0,
         };
@@ -141,7 +141,7 @@ impl Migration<'_> {
     }
 
     fn end(self, programs: Vec<Program>) -> Result<()> {
-        let explain = |program| disconnects::explain(program, &self.turns);
+        let explain = |program| disconnects::explain(program, &self.downtimes);
         let reports = programs
             .into_iter()
             .map(explain)

@@ -2,15 +2,23 @@
 //! kills leaders, restarts servers, partitions the network, and lets learners fall far enough behind to need a
 //! snapshot. At the end, all members must have every acknowledged write and identical data.
 
-mod scenario;
+mod schedule;
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use quorate_testkit::peers::Settings;
 use quorate_testkit::progress::Progress;
 
-use crate::lab::Mix;
+use crate::certificates::pki::Pki;
+use crate::lab::{Lab, Mix, hashes};
+
+/// Pause after each write. The load is light because the test is about elections and server startup.
+const PAUSE: Duration = Duration::from_millis(2);
+
+/// An overloaded machine can cause an election while the trees are read.
+const READ_RETRIES: u32 = 3;
 
 /// Command-line options of the mixed ensemble tests.
 #[derive(Debug, Clone, Args)]
@@ -32,21 +40,6 @@ pub struct Arguments {
     pub seed: u64,
 }
 
-/// Results of the test of one mixed ensemble.
-#[derive(Debug, Default)]
-pub struct Summary {
-    /// Number of acknowledged znodes that were verified on every member.
-    pub nodes: usize,
-    /// Number of times that an Apache server led, and that a Quorate server led.
-    pub led: [u32; 2],
-    /// Number of kills, restarts and partitions.
-    pub faults: u32,
-    /// Number of Apache server crashes caused by known Apache bugs.
-    pub ended_itself: u32,
-    /// Number of digests that were compared at an equal zxid.
-    pub digests: usize,
-}
-
 /// Runs the mixes, one after the other.
 ///
 /// # Errors
@@ -64,21 +57,52 @@ pub fn run(progress: &Progress, arguments: &Arguments) -> Result<()> {
         if began.elapsed() > Duration::from_secs(arguments.minutes * 60) {
             break;
         }
-        let summary = scenario::run(progress, mix, arguments)
+        run_mix(progress, mix, arguments)
             .with_context(|| format!("mix {mix}, seed {}", arguments.seed))?;
         done += 1;
-        println!(
-            "{mix}: no acknowledged write lost: {} nodes, {} faults, Apache led {} times, Quorate \
-             {} times, {} digests compared, Apache ended itself {} times",
-            summary.nodes,
-            summary.faults,
-            summary.led[0],
-            summary.led[1],
-            summary.digests,
-            summary.ended_itself
-        );
     }
     ensure!(done > 0, "no time for a single mix");
     println!("{done} of {} mixes held", mixes.len());
+    Ok(())
+}
+
+fn run_mix(progress: &Progress, mix: &Mix, arguments: &Arguments) -> Result<()> {
+    progress.say(format!("mix {mix}"));
+    let tls = format!("sslQuorum={}", arguments.tls);
+    let settings = Settings {
+        extra: ["snapCount=700", "initLimit=40", "syncLimit=6", &tls]
+            .map(str::to_owned)
+            .to_vec(),
+        in_memory: true,
+        ..Settings::default()
+    };
+    Lab::in_network(mix, &settings, arguments.seed)?.run(|lab| {
+        if arguments.tls {
+            use_tls(lab)?;
+        }
+        lab.read_retries = READ_RETRIES;
+        let nodes = lab.under_load(PAUSE, |lab| schedule::run(progress, lab, mix, arguments.short))?;
+        let digests = hashes::check_equal(&lab.ensemble)?;
+        println!(
+            "{mix}: no acknowledged write lost: {nodes} nodes, {} faults, {digests} digests compared, \
+             {} crashes from known Apache bugs",
+            lab.faults, lab.apache_crashes
+        );
+        Ok(())
+    })
+}
+
+/// Gives each server a certificate for its own address.
+fn use_tls(lab: &mut Lab) -> Result<()> {
+    let pki = Pki::new(&lab.server(1)?.config_path().with_file_name("pki"))?;
+    let trusted = pki.usual_authority()?;
+    for server in &mut lab.ensemble.servers {
+        let name = format!("server-{}", server.id);
+        let own = pki.usual_identity(&name, server.client_address().ip())?;
+        let stores = [("keyStore", &own), ("trustStore", &trusted)];
+        server.give_properties(&stores.map(|(store, path)| {
+            format!("zookeeper.ssl.quorum.{store}.location={}", path.display())
+        }));
+    }
     Ok(())
 }

@@ -5,7 +5,6 @@
 //! or duplicated watch event shows in the events that precede a reply. The same restarts and kills also run against
 //! Apache servers, to compare the gaps between successful writes.
 
-mod downtime;
 mod gaps;
 mod session;
 
@@ -22,11 +21,14 @@ use quorate_testkit::peers::{Kind, Settings, admin, programs};
 use quorate_testkit::progress::Progress;
 
 use crate::lab::Lab;
-use downtime::{Downtimes, LostConnection};
+use crate::lab::downtime::{Cause, Downtimes};
 use session::{Ledger, Session};
 
 /// Pause between two leader changes.
 const CALM: Duration = Duration::from_millis(700);
+
+/// Maximum delay, in milliseconds, before a client reports a disconnect.
+const LATE_MS: u64 = 1_000;
 
 /// Maximum number of problems to print.
 const SHOWN_MAX: usize = 20;
@@ -155,8 +157,8 @@ fn test(progress: &Progress, kind: Kind, plan: &Plan, lab: &mut Lab) -> Result<(
         threads.push(thread::spawn(move || session.run()));
     }
     thread::sleep(CALM);
-    let mut away = Downtimes::default();
-    let changed = change_leaders(progress, lab, plan, &mut away);
+    let mut downtimes = Downtimes::new(LATE_MS);
+    let changed = change_leaders(progress, lab, plan, &mut downtimes);
     shared.stop.store(true, Ordering::SeqCst);
     let mut ledgers: Vec<Ledger> = Vec::new();
     for thread in threads {
@@ -164,7 +166,7 @@ fn test(progress: &Progress, kind: Kind, plan: &Plan, lab: &mut Lab) -> Result<(
         ledgers.push(ledger.map_err(|_| anyhow::anyhow!("a session's thread failed"))?);
     }
     let mut problems: Vec<String> = Vec::new();
-    let mut losses: Vec<LostConnection> = Vec::new();
+    let mut losses = Vec::new();
     for ledger in &mut ledgers {
         problems.append(&mut ledger.problems);
         losses.append(&mut ledger.losses);
@@ -178,16 +180,14 @@ fn test(progress: &Progress, kind: Kind, plan: &Plan, lab: &mut Lab) -> Result<(
             report.events
         ));
         problems.extend(report.errors.iter().map(|error| format!("{name}, {error}")));
-        for (at_ms, server) in report.losses() {
-            losses.push(LostConnection {
-                at_ms,
-                server: server.try_into()?,
-                what: format!("{name}: connection lost"),
-            });
+        let lost = |(at_ms, server)| (at_ms, server, format!("{name}: connection lost"));
+        losses.extend(report.losses().map(lost));
+    }
+    for (at_ms, server, what) in losses {
+        if downtimes.cause(at_ms, server).is_none() {
+            problems.push(format!("server {server}, {at_ms}: {what}"));
         }
     }
-    let unexplained = losses.iter().filter(|loss| !away.explains(loss));
-    problems.extend(unexplained.map(|l| format!("server {}, {}: {}", l.server, l.at_ms, l.what)));
     let changes = changed?;
     gaps::print(progress, kind.name(), &ledgers, &changes);
     let count = problems.len();
@@ -208,14 +208,14 @@ fn change_leaders(
     progress: &Progress,
     lab: &mut Lab,
     plan: &Plan,
-    away: &mut Downtimes,
+    downtimes: &mut Downtimes,
 ) -> Result<Vec<LeaderChange>> {
     let mut changes = Vec::new();
     for n in 0..plan.count {
         let leader = lab.ensemble.leader()?;
         let server = lab.server(leader)?;
         if server.kind == Kind::Apache {
-            stop_one(lab, leader, LeaderChangeKind::Kill, &mut changes, away)?;
+            stop_one(lab, leader, LeaderChangeKind::Kill, &mut changes, downtimes)?;
             continue;
         }
         let address = server.admin_address();
@@ -237,13 +237,13 @@ fn change_leaders(
     progress.say(format!("{} leadership transfers", plan.count));
     for _ in 0..plan.restarts {
         for id in lab.ensemble.restart_order()? {
-            stop_one(lab, id, LeaderChangeKind::Restart, &mut changes, away)?;
+            stop_one(lab, id, LeaderChangeKind::Restart, &mut changes, downtimes)?;
         }
     }
     progress.say(format!("{} rolling restarts", plan.restarts));
     for _ in 0..plan.kills {
         let leader = lab.ensemble.leader()?;
-        stop_one(lab, leader, LeaderChangeKind::Kill, &mut changes, away)?;
+        stop_one(lab, leader, LeaderChangeKind::Kill, &mut changes, downtimes)?;
     }
     progress.say(format!("{} leaders killed", plan.kills));
     Ok(changes)
@@ -255,9 +255,8 @@ fn stop_one(
     id: u8,
     what: LeaderChangeKind,
     changes: &mut Vec<LeaderChange>,
-    away: &mut Downtimes,
+    downtimes: &mut Downtimes,
 ) -> Result<()> {
-    // Apache's servers neither seal an epoch nor report which sessions moved, so the others must close their connections.
     let has = |kind| lab.ensemble.servers.iter().any(|s| s.kind == kind);
     let is_mixed = has(Kind::Apache) && has(Kind::Quorate);
     let is_unsealed = what == LeaderChangeKind::Kill || lab.server(id)?.kind == Kind::Apache;
@@ -273,12 +272,13 @@ fn stop_one(
         LeaderChangeKind::Transfer | LeaderChangeKind::Restart => lab.terminate(id)?,
     }
     lab.ensemble.leader()?;
-    for server in lab.ensemble.servers.iter().filter(|_| closes_all) {
-        away.until_now(server.id, from_ms);
+    if closes_all {
+        let ids = lab.ids().into_iter();
+        downtimes.allow(from_ms, ids.map(|id| (Cause::UnsealedEpoch, id.into())));
     }
     thread::sleep(CALM);
     lab.start_servers()?;
-    away.until_now(id, from_ms);
+    downtimes.allow(from_ms, [(Cause::Stopped, id.into())]);
     thread::sleep(CALM);
     Ok(())
 }

@@ -9,8 +9,7 @@ use std::ops::Range;
 
 use quorate_testkit::random::Random;
 
-/// The end of a fault that lasts while the ensemble recovers from the others.
-pub(super) const FOREVER: u64 = u64::MAX;
+use crate::lab::injector::{Cut, Effect, FOREVER, Fault};
 
 /// Number of the families of faults in [`effect`].
 const FAMILIES: u64 = 10;
@@ -33,57 +32,6 @@ pub(super) enum Profile {
     Operator,
     /// The operator's, without Quorate's heartbeats.
     NoHeartbeats,
-}
-
-/// The packets that a partition affects, seen from the faulty servers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cut {
-    Silent,
-    Reset,
-    Inbound,
-    Outbound,
-    QuorumPort,
-    ElectionPort,
-    /// All packets, including those of clients. Only for [`Schedule::escalated`].
-    Total,
-}
-
-/// Network faults affect the links between servers, in both directions.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Effect {
-    Delay {
-        one_way: u64,
-    },
-    Bandwidth {
-        mbit: u64,
-    },
-    Loss {
-        percent: u64,
-    },
-    Partition(Cut),
-    SlowDisk {
-        fsync: u64,
-    },
-    HungDisk,
-    CpuQuota {
-        percent: u64,
-    },
-    /// The process is stopped for most of each period. Unlike a quota, this does not favour the more efficient server.
-    Stall {
-        stopped: u64,
-        period: u64,
-    },
-    Kill,
-    Terminate,
-    /// The server is killed, and returns with an empty disk.
-    Replace,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Fault {
-    pub(super) effect: Effect,
-    pub(super) positions: Range<usize>,
-    pub(super) time: Range<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -15,10 +15,10 @@ use quorate_testkit::peers::{Client, Kind, Settings, apache, wait_for};
 use quorate_testkit::progress::Progress;
 
 use super::drivers::Drivers;
-use super::injector::Injector;
-use super::schedule::{FOREVER, Profile, Schedule, Traffic};
+use super::schedule::{Profile, Schedule, Traffic};
 use super::verdict::{Measure, Measurements};
 use super::workload::{LOCKS, VALUES, WRITES, Workload};
+use crate::lab::injector::{FOREVER, Injector};
 use crate::lab::{Lab, Mix};
 
 /// Resolution of the timers of clients and faults.

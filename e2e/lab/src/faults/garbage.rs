@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
+use clap::Args;
+use quorate_testkit::client_program::now_ms;
 use quorate_testkit::peers::client::{flags, framed};
 use quorate_testkit::peers::process::Memory;
 use quorate_testkit::peers::{Client, Ensemble, Kind, Settings};
@@ -40,24 +42,18 @@ const ANSWER_LEN_MAX: u64 = 1 << 20;
 /// A server id that is not a member, so that valid frames from it have no effect.
 const STRANGER: Sid = Sid(77);
 
-/// Parameters of the malformed-frame test.
-#[derive(Debug, Clone, Copy)]
+/// Command-line options of the malformed-frame test.
+#[derive(Debug, Clone, Copy, Args)]
 pub struct Plan {
-    /// The server implementation under test.
+    /// Server implementation to test.
+    #[arg(long, value_enum, default_value = "quorate")]
     pub kind: Kind,
-    /// Total number of frames to send.
+    /// Number of frames.
+    #[arg(long, default_value_t = 20_000)]
     pub frames: usize,
-    /// Random seed for the frames.
+    /// Random seed for the frames. Defaults to the current time.
+    #[arg(long, default_value_t = now_ms(), hide_default_value = true)]
     pub seed: u64,
-}
-
-/// Results of the malformed-frame test.
-#[derive(Debug)]
-pub struct Summary {
-    /// Number of frames sent to the client, quorum and election ports.
-    pub frames: [usize; 3],
-    /// Initial and peak resident memory of each server, in bytes.
-    pub memory: Vec<(u64, u64)>,
 }
 
 /// The port, and so the protocol, that receives the malformed frames.
@@ -72,7 +68,7 @@ enum Port {
 ///
 /// # Errors
 /// When one ended, restarted or grew, or does not serve.
-pub fn run(progress: &Progress, plan: Plan) -> Result<Summary> {
+pub fn run(progress: &Progress, plan: Plan) -> Result<()> {
     progress.say(format!(
         "garbage: quorate-e2e garbage --kind {} --frames {} --seed {}",
         plan.kind.name().to_lowercase(),
@@ -109,18 +105,20 @@ pub fn run(progress: &Progress, plan: Plan) -> Result<Summary> {
             );
         }
     }
-    let memory: Vec<(u64, u64)> = before
-        .iter()
-        .zip(&after)
-        .map(|(b, a)| (b.resident, a.peak))
-        .collect();
-    for (resident, peak) in &memory {
+    for (before, after) in before.iter().zip(&after) {
+        let (resident, peak) = (before.resident, after.peak);
+        println!(
+            "memory: {} MiB before, {} MiB at most",
+            resident >> 20,
+            peak >> 20
+        );
         ensure!(
-            *peak <= resident + GROWTH_MAX || plan.kind == Kind::Apache,
+            peak <= resident + GROWTH_MAX || plan.kind == Kind::Apache,
             "memory grew from {resident} to {peak} bytes"
         );
     }
-    Ok(Summary { frames, memory })
+    println!("still serving after {frames:?} frames");
+    Ok(())
 }
 
 fn first_address(ensemble: &Ensemble) -> Result<SocketAddr> {

@@ -121,9 +121,9 @@ impl Links {
         network: &Network,
         from: &[u8],
         to: u8,
-        ports: &[u16],
+        ports: impl Iterator<Item = u16>,
     ) -> Result<()> {
-        let ports: Vec<String> = ports.iter().map(u16::to_string).collect();
+        let ports: Vec<String> = ports.map(|port| port.to_string()).collect();
         let action = format!("-m multiport --ports {} -j DROP", ports.join(","));
         self.filter(network, from, to, &action)
     }

@@ -6,11 +6,18 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use quorate_testkit::peers::{Client, Ensemble, Failure, four_letter, wait_for};
+use quorate_testkit::peers::{Client, Ensemble, Failure, Server, Settings, four_letter, wait_for};
 use zk_wire::client::Request;
 use zk_wire::client::request::ReconfigRequest;
 
 use super::Lab;
+
+/// The `zoo.cfg` settings that allow any client to reconfigure an ensemble of any size.
+pub(crate) const RECONFIG_SETTINGS: [&str; 3] = [
+    "reconfigEnabled=true",
+    "skipACL=yes",
+    "standaloneEnabled=false",
+];
 
 /// Timeout for all servers to apply a membership change and assume their roles, on a busy machine.
 pub(crate) const SETTLE: Duration = Duration::from_secs(240);
@@ -102,6 +109,20 @@ pub(crate) fn request(
         new_members: None,
         from_config,
     }
+}
+
+/// Starts a server with an empty disk and a configuration that lists `members` and itself, and waits until it serves.
+pub(crate) fn start_joiner(
+    server: &mut Server,
+    settings: &Settings,
+    members: &Members,
+) -> Result<()> {
+    let mut lines: Vec<String> = members.values().cloned().collect();
+    lines.push(server.whole_line());
+    server.empty()?;
+    server.configure(settings, &lines)?;
+    server.start()?;
+    server.wait_serving(SETTLE).map(drop)
 }
 
 /// The code of a refusal, whatever wraps it.

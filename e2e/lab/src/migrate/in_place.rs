@@ -3,10 +3,10 @@
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
+use quorate_testkit::client_program::now_ms;
 use quorate_testkit::peers::Kind;
 
-use super::Migration;
-use super::disconnects::MigrationStep;
+use super::{Migration, disconnects};
 
 /// Exit code of a JVM that was stopped by SIGTERM.
 const JAVAS_END: i32 = 143;
@@ -15,8 +15,7 @@ impl Migration<'_> {
     /// Stops a server and starts one of the other kind in its place.
     pub(super) fn replace_in_place(&mut self, id: u8, kind: Kind) -> Result<()> {
         let ensemble = &mut self.lab.ensemble;
-        let port = ensemble.server(id)?.ports.client;
-        let turn = MigrationStep::begin(ensemble, Some(port));
+        let (expected, from_ms) = (disconnects::expected(ensemble, Some(id)), now_ms());
         let stopped = Instant::now();
         let was = ensemble.server(id)?.kind;
         let status = ensemble.server(id)?.terminate()?;
@@ -30,7 +29,7 @@ impl Migration<'_> {
             .with_context(|| format!("while server {id} is down"))?;
         let gap = stopped.elapsed();
         self.lab.start_servers()?;
-        self.turns.push(turn.end());
+        self.downtimes.allow(from_ms, expected);
         self.longest = self.longest.max(gap);
         self.progress.say(format!(
             "server {id} is of {} now; {:.2} s without a write",

@@ -3,19 +3,12 @@
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use quorate_testkit::peers::ensemble::START_LIMIT;
+use quorate_testkit::client_program::now_ms;
 use quorate_testkit::peers::{Ensemble, Kind, Settings};
 
-use super::Migration;
-use super::disconnects::MigrationStep;
-use crate::lab::members::{Members, ReconfigMode, bring, settled};
-
-/// The `zoo.cfg` settings that reconfiguration requires in this test.
-pub(super) const SETTINGS: [&str; 3] = [
-    "reconfigEnabled=true",
-    "skipACL=yes",
-    "standaloneEnabled=false",
-];
+use super::{Migration, disconnects};
+use crate::lab::downtime::Cause;
+use crate::lab::members::{Members, ReconfigMode, bring, settled, start_joiner};
 
 /// Makes the first `count` servers the members.
 pub(super) fn configure_first(ensemble: &Ensemble, count: u8, settings: &Settings) -> Result<()> {
@@ -43,28 +36,24 @@ impl Migration<'_> {
         let observes = number.is_multiple_of(2);
         let began = Instant::now();
 
-        let mut turn = MigrationStep::begin(&self.lab.ensemble, None);
-        let mut lines: Vec<String> = before.values().cloned().collect();
-        let settings = self.settings.clone();
+        let (expected, from_ms) = (disconnects::expected(&self.lab.ensemble, None), now_ms());
         let server = self.lab.server(new)?;
         server.become_kind(kind)?;
         server.observer = observes;
-        lines.push(server.whole_line());
-        server.empty()?;
-        server.configure(&settings, &lines)?;
-        server.start()?;
-        server.wait_serving(START_LIMIT)?;
+        start_joiner(server, &self.settings, &before)?;
         let mut after = before.clone();
         after.insert(new, server.whole_line());
         self.change(&before, &after)
             .with_context(|| format!("server {new} joins"))?;
-        self.turns.push(turn.end());
+        self.downtimes.allow(from_ms, expected);
 
         // An Apache leader is stopped before its removal, so that the reconfiguration does not change the leader.
-        let port = self.lab.server(old)?.ports.client;
         let leads = self.lab.ensemble.leader()? == old;
         let stops_first = leads && self.lab.server(old)?.kind == Kind::Apache;
-        turn = MigrationStep::begin(&self.lab.ensemble, Some(port));
+        let (mut expected, from_ms) = (
+            disconnects::expected(&self.lab.ensemble, Some(old)),
+            now_ms(),
+        );
         if stops_first {
             self.lab.terminate(old)?;
             self.lab.ensemble.leader()?;
@@ -74,7 +63,7 @@ impl Migration<'_> {
         let under_apache = self.lab.server(leader)?.kind == Kind::Apache;
         let server = self.lab.server(new)?;
         if observes && under_apache {
-            turn.turns(server.ports.client);
+            expected.push((Cause::PromotedUnderApache, server.ports.client));
         }
         server.observer = false;
         after.insert(new, server.whole_line());
@@ -84,7 +73,7 @@ impl Migration<'_> {
         if !stops_first {
             self.lab.terminate(old)?;
         }
-        self.turns.push(turn.end());
+        self.downtimes.allow(from_ms, expected);
         self.progress.say(format!(
             "server {new} of {} is there instead of server {old}: {:.1} s",
             kind.name(),

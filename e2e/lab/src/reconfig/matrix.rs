@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::peers::client::flags::PERSISTENT;
-use quorate_testkit::peers::ensemble::START_LIMIT;
 use quorate_testkit::peers::server::Ports;
 use quorate_testkit::peers::{Client, Kind, Server, Settings, ports};
 use quorate_testkit::progress::Progress;
@@ -14,8 +13,8 @@ use zk_wire::client::request::ReconfigRequest;
 
 use super::Summary;
 use crate::lab::members::{
-    Config, LIMIT, Members, NO_QUORUM, ReconfigMode, SETTLE, bring, code, moving, reconfigure,
-    request, settled,
+    Config, LIMIT, Members, NO_QUORUM, RECONFIG_SETTINGS, ReconfigMode, SETTLE, bring, code,
+    moving, reconfigure, request, settled, start_joiner,
 };
 use crate::lab::{Lab, Mix};
 
@@ -23,11 +22,8 @@ use crate::lab::{Lab, Mix};
 /// ones a committed change.
 const DEATHS_MAX_US: [usize; 3] = [1_000, 5_000, 30_000];
 
-/// Number of writer threads.
-const WRITERS: usize = 3;
-
 /// Pause of each writer after a write.
-const PAUSE: Duration = Duration::from_millis(3);
+const PAUSE: Duration = Duration::from_millis(4);
 
 /// Number of acknowledged writes to wait for after each change.
 const GOES_ON: u64 = 50;
@@ -70,24 +66,17 @@ pub(super) fn run(
 ) -> Result<Summary> {
     let how = if loses { ", losing leaders" } else { "" };
     progress.say(format!("matrix of {mix}{how}"));
-    let extra = [
-        "reconfigEnabled=true",
-        "skipACL=yes",
-        "standaloneEnabled=false",
-        "snapCount=500",
-    ];
+    let extra = RECONFIG_SETTINGS.into_iter().chain(["snapCount=500"]);
     let settings = Settings {
-        extra: extra.map(str::to_owned).into(),
+        extra: extra.map(str::to_owned).collect(),
         in_memory: true,
         ..Settings::default()
     };
     Lab::on_loopback(&mix.voters, &settings, seed)?.run(|lab| {
         let first = lab.server(1)?;
         let line = first.whole_line();
-        first.configure(&settings, std::slice::from_ref(&line))?;
-        first.start()?;
-        first.wait_serving(START_LIMIT)?;
-        lab.start_load(WRITERS, PAUSE)?;
+        start_joiner(first, &settings, &Members::new())?;
+        lab.start_load(PAUSE)?;
         let mut matrix = Matrix {
             progress,
             settings,
@@ -308,7 +297,7 @@ impl Matrix<'_> {
             .copied()
             .collect();
         for id in &joiners {
-            self.start_joiner(*id)
+            start_joiner(self.lab.server(*id)?, &self.settings, &self.members)
                 .with_context(|| format!("{what}: server {id} comes"))?;
         }
         let kind = self.server(leader)?.kind;
@@ -334,19 +323,6 @@ impl Matrix<'_> {
             kind.name(),
             began.elapsed().as_secs_f32()
         ));
-        Ok(())
-    }
-
-    /// A server that knows the members and itself, and has nothing.
-    fn start_joiner(&mut self, id: u8) -> Result<()> {
-        let mut lines: Vec<String> = self.members.values().cloned().collect();
-        let settings = self.settings.clone();
-        let server = self.server(id)?;
-        lines.push(server.whole_line());
-        server.empty()?;
-        server.configure(&settings, &lines)?;
-        server.start()?;
-        server.wait_serving(SETTLE)?;
         Ok(())
     }
 

@@ -11,7 +11,6 @@ use quorate_testkit::peers::client::flags::PERSISTENT;
 use quorate_testkit::peers::{Client, Failure};
 
 use super::Shared;
-use super::downtime::LostConnection;
 
 /// Session timeout, also used as the reply timeout.
 const LIMIT: Duration = Duration::from_secs(20);
@@ -27,8 +26,8 @@ const EVENT_MAX: Duration = Duration::from_secs(15);
 pub(crate) struct Ledger {
     /// The time and server id of each successful write.
     pub(crate) writes: Vec<(Instant, u8)>,
-    /// The session's lost connections.
-    pub(crate) losses: Vec<LostConnection>,
+    /// The Unix time in milliseconds, the server id and the error of each lost connection.
+    pub(crate) losses: Vec<(u64, u16, String)>,
     /// Descriptions of the violations that the session observed.
     pub(crate) problems: Vec<String>,
 }
@@ -149,11 +148,9 @@ impl Session {
 
     /// The connection is gone: expected only when its server was down.
     fn lost(&mut self, failure: &Failure) {
-        self.ledger.losses.push(LostConnection {
-            at_ms: now_ms(),
-            server: self.server_id(),
-            what: format!("session {}: {failure}", self.index),
-        });
+        let what = format!("session {}: {failure}", self.index);
+        let loss = (now_ms(), self.server_id().into(), what);
+        self.ledger.losses.push(loss);
         self.version = None;
         let began = Instant::now();
         while began.elapsed() < LIMIT && !self.shared.stop.load(Ordering::SeqCst) {

@@ -13,47 +13,33 @@ fn ensemble_keeps_serving_after_garbage_on_all_ports() -> Result<()> {
         frames: 20_000,
         seed: 20_000,
     };
-    garbage::run(&Progress::default(), plan)?;
-    Ok(())
+    garbage::run(&Progress::default(), plan)
+}
+
+/// `./run killloop` runs more kills.
+fn kill_repeatedly(servers: usize, kills: u32, no_force_sync: bool) -> Result<()> {
+    let plan = kill_loop::Plan {
+        kind: Kind::Quorate,
+        servers,
+        kills,
+        no_force_sync,
+        seed: kills.into(),
+    };
+    kill_loop::run(&Progress::default(), plan)
 }
 
 #[test]
-fn one_server_killed_200_times_loses_no_acknowledged_write() -> Result<()> {
-    let plan = kill_loop::Plan {
-        kind: Kind::Quorate,
-        servers: 1,
-        kills: 200,
-        force_sync: true,
-        seed: 200,
-    };
-    kill_loop::run(&Progress::default(), plan)?;
-    Ok(())
+fn one_server_killed_repeatedly_loses_no_acknowledged_write() -> Result<()> {
+    kill_repeatedly(1, 100, false)
 }
 
 #[test]
-fn three_servers_killed_100_times_lose_no_acknowledged_write() -> Result<()> {
-    let plan = kill_loop::Plan {
-        kind: Kind::Quorate,
-        servers: 3,
-        kills: 100,
-        force_sync: true,
-        seed: 100,
-    };
-    kill_loop::run(&Progress::default(), plan)?;
-    Ok(())
+fn three_servers_killed_repeatedly_lose_no_acknowledged_write() -> Result<()> {
+    kill_repeatedly(3, 50, false)
 }
 
 #[test]
 fn kills_without_force_sync_are_not_reported_as_data_loss() -> Result<()> {
-    for servers in [1, 3] {
-        let plan = kill_loop::Plan {
-            kind: Kind::Quorate,
-            servers,
-            kills: 40,
-            force_sync: false,
-            seed: 40,
-        };
-        kill_loop::run(&Progress::default(), plan)?;
-    }
-    Ok(())
+    kill_repeatedly(1, 40, true)?;
+    kill_repeatedly(3, 40, true)
 }

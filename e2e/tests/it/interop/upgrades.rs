@@ -8,8 +8,6 @@ use quorate_lab::lab::{Lab, alarms};
 use quorate_testkit::peers::{Kind, Settings, admin};
 use quorate_testkit::released::{self, Release};
 
-const WRITERS: usize = 3;
-
 /// Pause of a writer after each write.
 const PAUSE: Duration = Duration::from_millis(10);
 
@@ -50,15 +48,13 @@ fn under_load(
     };
     Lab::on_loopback(&vec![Kind::Quorate; servers], &settings, 1)?.run(|lab| {
         start_as(lab, version)?;
-        lab.start_load(WRITERS, PAUSE)?;
-        lab.wait_writes(BETWEEN)?;
-        scenario(lab)?;
-        let nodes = lab.check()?.nodes();
-        println!(
-            "{nodes} nodes; set aside: {:?}",
-            alarms::set_aside(&lab.ensemble)?
-        );
-        alarms::check_none(&lab.ensemble)
+        let nodes = lab.under_load(PAUSE, |lab| {
+            lab.wait_writes(BETWEEN)?;
+            scenario(lab)
+        })?;
+        let set_aside = alarms::set_aside(&lab.ensemble)?;
+        println!("{nodes} nodes; set aside: {set_aside:?}");
+        Ok(())
     })
 }
 

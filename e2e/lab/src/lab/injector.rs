@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -12,10 +13,68 @@ use quorate_testkit::network::CLIENTS;
 use quorate_testkit::peers::Server;
 use rustix::process::Signal;
 
-use super::schedule::{Cut, Effect, Fault};
-use crate::lab::Lab;
-use crate::lab::links::Links;
+use super::Lab;
+use super::links::Links;
 use crate::limits::cgroup::Cgroup;
+
+/// The end of a fault that lasts while the ensemble recovers from the others.
+pub(crate) const FOREVER: u64 = u64::MAX;
+
+/// The packets that a partition affects, seen from the faulty servers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cut {
+    Silent,
+    Reset,
+    Inbound,
+    Outbound,
+    QuorumPort,
+    ElectionPort,
+    QuorumIn,
+    QuorumOut,
+    ElectionIn,
+    ElectionOut,
+    /// All packets, including those of clients.
+    Total,
+}
+
+/// Network faults affect the links between servers, in both directions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Delay {
+        one_way: u64,
+    },
+    Bandwidth {
+        mbit: u64,
+    },
+    Loss {
+        percent: u64,
+    },
+    Partition(Cut),
+    SlowDisk {
+        fsync: u64,
+    },
+    HungDisk,
+    CpuQuota {
+        percent: u64,
+    },
+    /// The process is stopped for most of each period. Unlike a quota, this does not favour the more efficient server.
+    Stall {
+        stopped: u64,
+        period: u64,
+    },
+    Kill,
+    Terminate,
+    /// The server is killed, and returns with an empty disk.
+    Replace,
+}
+
+/// An effect on the servers at some positions (see [`Injector::arm`]), during an interval in milliseconds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Fault {
+    pub(crate) effect: Effect,
+    pub(crate) positions: Range<usize>,
+    pub(crate) time: Range<u64>,
+}
 
 /// A fault with the ids of its servers.
 struct Injection {
@@ -26,20 +85,22 @@ struct Injection {
 }
 
 #[derive(Default)]
-pub(super) struct Injector {
+pub(crate) struct Injector {
     injections: Vec<Injection>,
     disks: BTreeMap<u8, BadDisk>,
     quotas: BTreeMap<u8, Cgroup>,
     /// The queues outlive their fault, so that the last delayed packets are delivered.
     queues: Vec<DelayQueue>,
     stopped: BTreeSet<u8>,
+    /// Number of server processes that have exited.
+    pub(crate) exits: u32,
     /// Notable events with their Unix times in milliseconds.
-    pub(super) timeline: Vec<(u64, String)>,
+    pub(crate) timeline: Vec<(u64, String)>,
 }
 
 impl Injector {
     /// Mounts the servers' disks.
-    pub(super) fn new(lab: &Lab) -> Result<Self> {
+    pub(crate) fn new(lab: &Lab) -> Result<Self> {
         let mount =
             |server: &Server| Ok((server.id, BadDisk::mounted_at(&server.data_directory())?));
         let disks = lab
@@ -54,8 +115,9 @@ impl Injector {
         })
     }
 
-    /// Assigns faults to servers. `order` has the server id of each position.
-    pub(super) fn arm(&mut self, faults: &[Fault], order: &[u8]) -> Result<()> {
+    /// Replaces the faults, none of which may be active. `order` has the server id of each position.
+    pub(crate) fn arm(&mut self, faults: &[Fault], order: &[u8]) -> Result<()> {
+        self.injections.clear();
         for fault in faults.iter().cloned() {
             let ids = order
                 .get(fault.positions.clone())
@@ -71,7 +133,7 @@ impl Injector {
     }
 
     /// Brings the lab into the state that the schedule has after `elapsed` milliseconds.
-    pub(super) fn advance(&mut self, lab: &mut Lab, elapsed: u64) -> Result<()> {
+    pub(crate) fn advance(&mut self, lab: &mut Lab, elapsed: u64) -> Result<()> {
         for Injection { fault, ids, links } in &mut self.injections {
             if fault.time.contains(&elapsed) == links.is_some() {
                 continue;
@@ -149,6 +211,7 @@ impl Injector {
         if server.is_started() && (is_replaced || server.process()?.ended()?.is_some()) {
             let status = server.process()?.terminate()?;
             server.kill()?;
+            self.exits += 1;
             self.timeline
                 .push((now_ms(), format!("server {id} exited with {status}")));
             self.stopped.remove(&id);
@@ -184,7 +247,7 @@ impl Injector {
     }
 
     /// Kills the servers, and unmounts their disks.
-    pub(super) fn shut_down(self, lab: &mut Lab) -> Result<()> {
+    pub(crate) fn shut_down(self, lab: &mut Lab) -> Result<()> {
         for disk in self.disks.values() {
             disk.delay_syncs(Duration::ZERO);
         }
@@ -216,6 +279,7 @@ fn impair_links(
         (true, true) => *peer != id && !is_split,
         (this, other) => this || other,
     });
+    let servers = lab.ensemble.servers.iter();
     let mut filter = |action: &str| links.filter(network, &peers, id, action);
     match effect {
         Effect::Delay { one_way } => {
@@ -232,24 +296,20 @@ fn impair_links(
             links.filter(network, &[CLIENTS], id, "-j DROP")?;
             links.cut(network, id, CLIENTS)?;
         }
-        Effect::Partition(Cut::Inbound) if !is_faulty => {}
-        Effect::Partition(Cut::Outbound) if is_faulty && is_split => {}
+        Effect::Partition(Cut::Inbound | Cut::QuorumIn | Cut::ElectionIn) if !is_faulty => {}
+        Effect::Partition(Cut::Outbound | Cut::QuorumOut | Cut::ElectionOut)
+            if is_faulty && is_split => {}
         Effect::Partition(Cut::Silent | Cut::Total | Cut::Inbound | Cut::Outbound) => {
             filter("-j DROP")?
         }
         Effect::Partition(Cut::Reset) => {
             filter("--tcp-flags RST NONE -j REJECT --reject-with tcp-reset")?
         }
-        Effect::Partition(cut @ (Cut::QuorumPort | Cut::ElectionPort)) => {
-            let ports = lab.ensemble.servers.iter().map(|server| server.ports);
-            let ports = ports.map(|ports| {
-                if cut == Cut::QuorumPort {
-                    ports.quorum
-                } else {
-                    ports.election
-                }
-            });
-            links.cut_ports(network, &peers, id, &ports.collect::<Vec<_>>())?;
+        Effect::Partition(Cut::QuorumPort | Cut::QuorumIn | Cut::QuorumOut) => {
+            links.cut_ports(network, &peers, id, servers.map(|s| s.ports.quorum))?;
+        }
+        Effect::Partition(Cut::ElectionPort | Cut::ElectionIn | Cut::ElectionOut) => {
+            links.cut_ports(network, &peers, id, servers.map(|s| s.ports.election))?;
         }
         Effect::SlowDisk { .. }
         | Effect::HungDisk
