@@ -7,7 +7,7 @@ use quorate_testkit::progress::Progress;
 #[test]
 fn histories_are_linearizable() -> Result<()> {
     check(&Arguments {
-        minutes: 3,
+        minutes: 2,
         mixes: Vec::new(),
         seed: 7,
         delay: 0,

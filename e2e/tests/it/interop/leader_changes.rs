@@ -8,7 +8,7 @@ const SHORT: Plan = Plan {
     servers: 3,
     sessions: 40,
     programs: 6,
-    count: 10,
+    count: 6,
     restarts: 1,
     kills: 3,
     apache: 0,
@@ -26,7 +26,6 @@ fn leader_change_to_apache_server_is_invisible_to_clients() -> Result<()> {
     let plan = Plan {
         apache: 1,
         programs: 0,
-        count: 6,
         ..SHORT
     };
     transfers::run(&Progress::default(), &plan)

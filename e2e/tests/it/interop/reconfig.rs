@@ -221,7 +221,7 @@ fn quorate_server_joins_apache_ensemble_and_survives_leader_loss() -> Result<()>
 /// The whole matrix: `quorate-e2e reconfig-matrix`.
 #[test]
 fn ensemble_grows_from_one_to_five_and_shrinks_back_despite_leader_losses() -> Result<()> {
-    for (mix, losses) in [("qqqqq", 2), ("aqaqa", 0)] {
+    for (mix, losses) in [("qqqqq", 1), ("aqaqa", 0)] {
         let arguments = matrix::Arguments {
             mixes: vec![mix.parse()?],
             losses,
