@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_observability::metrics::{Limit, Metrics};
 use quorate_settings::Settings;
 use thiserror::Error;
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use tokio_rustls::server::TlsStream;
 use zk_wire::Id;
@@ -25,7 +24,7 @@ const HANDSHAKE: u8 = 0x16;
 /// Timeout for a TLS handshake. The same as Netty's, which Apache ZooKeeper uses.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Performs TLS handshakes on accepted client sockets, and limits how many run concurrently.
+/// The TLS configuration of the client ports, and their limit on concurrent handshakes.
 #[derive(Debug)]
 pub struct TlsAcceptor {
     /// The current TLS configuration, which is replaced when certificates are reloaded.
@@ -79,34 +78,13 @@ impl TlsAcceptor {
         first == HANDSHAKE
     }
 
-    /// Performs the TLS handshake within the concurrency limit, extracts the client's identity, and updates the
-    /// metrics.
+    /// Reserves one of the concurrent handshakes until the result is dropped. Without a limit, there is no permit.
     ///
     /// # Errors
-    /// Fails if too many handshakes are in progress, or if the handshake fails or times out.
-    pub async fn accept(
-        &self,
-        stream: TcpStream,
-        metrics: &Metrics,
-    ) -> Result<TlsConnection, TlsHandshakeError> {
-        let _permit = match &self.permits {
-            Some(permits) => Some(permits.try_acquire().map_err(|_| {
-                metrics.tls_handshake_exceeded.inc();
-                metrics.limits.count(Limit::Handshakes);
-                TlsHandshakeError::TooMany
-            })?),
-            None => None,
-        };
-        metrics.tls_handshakes_begun.inc();
-        let outcome = self.contexts.accept(stream).await;
-        metrics.tls_handshakes_ended.inc();
-        if let Err(refusal) = &outcome {
-            if matches!(refusal, TlsHandshakeError::BadCertificate(_)) {
-                metrics.tls_auth_failed.inc();
-            }
-            metrics.unsuccessful_handshake.inc();
-        }
-        outcome
+    /// Fails if too many handshakes are in progress.
+    pub fn permit(&self) -> Result<Option<SemaphorePermit<'_>>, TlsHandshakeError> {
+        let permit = self.permits.as_ref().map(Semaphore::try_acquire);
+        permit.transpose().map_err(|_| TlsHandshakeError::TooMany)
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
-use quorate_observability::metrics::CertificateValidity;
 use quorate_settings::{ClientAuth, TlsSettings, TlsVersion};
 use rustls::client::Resumption;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
@@ -229,11 +228,11 @@ impl ReloadableTls {
         )
     }
 
-    /// Sets the `validity` metrics to the validity period of the current certificate.
-    pub fn publish_validity(&self, validity: &CertificateValidity) {
+    /// The start and the end of the current certificate's validity, in seconds since the Unix epoch.
+    #[must_use]
+    pub fn validity(&self) -> (u64, u64) {
         let current = self.current();
-        validity.not_before.set(current.not_before);
-        validity.not_after.set(current.not_after);
+        (current.not_before, current.not_after)
     }
 
     pub(super) fn current(&self) -> Arc<TlsContext> {

@@ -35,5 +35,5 @@ pub use accept::{TlsAcceptor, TlsConnection, TlsHandshakeError};
 pub use context::ReloadableTls;
 pub use files::StoreError;
 pub use peer_stream::{PeerReader, PeerStream, PeerWriter};
-pub use peers::PeerSecurity;
-pub use watch::{Listener, watch};
+pub use peers::{HandshakeFailures, PeerSecurity};
+pub use watch::{Reload, watch};

@@ -4,10 +4,10 @@
 //! dials with TLS and accepts only TLS. With `portUnification`, it accepts both TLS and plaintext, which lets an
 //! ensemble switch between them in a rolling restart.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_observability::peer_failures::{Direction, PeerFailures};
 use quorate_settings::{PeerTlsSettings, ServerHostVerification};
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
@@ -36,8 +36,16 @@ struct PeerTls {
     settings: PeerTlsSettings,
     /// The host names or addresses at which the other servers dial this server.
     own_hosts: Vec<String>,
-    failures: Arc<PeerFailures>,
+    failures: Box<dyn HandshakeFailures>,
     handshake_timeout: Duration,
+}
+
+/// Receives the failed handshakes with other servers.
+pub trait HandshakeFailures: std::fmt::Debug + Send + Sync {
+    /// Records a failure of a connection to `host`.
+    fn outgoing(&self, host: &str, why: &str);
+    /// Records a failure of a connection from `address`.
+    fn incoming(&self, address: IpAddr, why: &str);
 }
 
 impl PeerTls {
@@ -68,13 +76,6 @@ impl PeerTls {
             && other.is_version_one
             && stream.peer_addr().is_ok_and(names_peer)
     }
-
-    /// Records a TLS failure for the log and the status page, and returns its message.
-    fn failed(&self, direction: Direction<'_>, why: &str) -> String {
-        let why = format!("TLS: {why}");
-        self.failures.record(direction, &why);
-        why
-    }
 }
 
 impl PeerSecurity {
@@ -84,7 +85,7 @@ impl PeerSecurity {
         contexts: Arc<ReloadableTls>,
         settings: PeerTlsSettings,
         own_hosts: Vec<String>,
-        failures: Arc<PeerFailures>,
+        failures: Box<dyn HandshakeFailures>,
         handshake_timeout: Duration,
     ) -> Self {
         Self {
@@ -148,7 +149,11 @@ impl PeerSecurity {
         let Some(tls) = self.tls.as_ref().filter(|tls| tls.settings.outbound_tls) else {
             return Ok(PeerStream::plain(stream));
         };
-        let failed = |why: &str| tls.failed(Direction::To(host), why);
+        let failed = |why: &str| {
+            let why = format!("TLS: {why}");
+            tls.failures.outgoing(host, &why);
+            why
+        };
         let context = tls.contexts.current();
         let config = context
             .client
@@ -197,7 +202,11 @@ impl PeerSecurity {
             .map_err(|e| e.to_string())?
             .ip()
             .to_canonical();
-        let failed = |why: &str| tls.failed(Direction::From(from), why);
+        let failed = |why: &str| {
+            let why = format!("TLS: {why}");
+            tls.failures.incoming(from, &why);
+            why
+        };
         let mut first = [0];
         let speaks_tls = match timeout(keys.detection_timeout, stream.peek(&mut first)).await {
             Ok(Ok(0)) => return Err("closed by the other side".into()),

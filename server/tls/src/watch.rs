@@ -8,7 +8,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_observability::metrics::{CertificateValidity, Metrics};
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 
@@ -47,28 +46,17 @@ enum PreviousPoll {
     Refused(Box<StoreContents>, String),
 }
 
-/// Identifies the ports that a TLS configuration belongs to.
+/// The outcome of a change of the TLS files.
 #[derive(Debug, Clone, Copy)]
-pub enum Listener {
-    /// The client port.
-    Client,
-    /// The election and quorum ports.
-    Quorum,
-}
-
-impl Listener {
-    /// Returns the metrics that report the validity period of this listener's certificate.
-    #[must_use]
-    pub fn validity(self, metrics: &Metrics) -> &CertificateValidity {
-        match self {
-            Self::Client => &metrics.client_certificate,
-            Self::Quorum => &metrics.quorum_certificate,
-        }
-    }
+pub enum Reload {
+    /// New connections use the new files.
+    Applied,
+    /// The new files are unreadable or invalid, and the previous configuration stays in use.
+    Refused,
 }
 
 /// Polls the TLS files and reloads the configuration when they change, until the task is cancelled.
-pub async fn watch(contexts: Arc<ReloadableTls>, metrics: Arc<Metrics>, listener: Listener) {
+pub async fn watch(contexts: Arc<ReloadableTls>, report: impl Fn(Reload)) {
     let mut last = PreviousPoll::Nothing;
     let mut complained: Option<String> = None;
     loop {
@@ -91,8 +79,7 @@ pub async fn watch(contexts: Arc<ReloadableTls>, metrics: Arc<Metrics>, listener
                 let (subject, ends) = (for_log(&keys.subject), time_text(keys.not_after));
                 info!("TLS: certificates renewed; this server uses {subject}, valid until {ends}");
                 contexts.replace(*keys);
-                contexts.publish_validity(listener.validity(&metrics));
-                metrics.tls_reloads.inc();
+                report(Reload::Applied);
                 complained = None;
                 continue;
             }
@@ -106,7 +93,7 @@ pub async fn watch(contexts: Arc<ReloadableTls>, metrics: Arc<Metrics>, listener
             warn!(
                 "TLS: the new certificate files are refused, and the old ones stay in use: {why}"
             );
-            metrics.tls_reload_failures.inc();
+            report(Reload::Refused);
             complained = Some(why);
         }
     }

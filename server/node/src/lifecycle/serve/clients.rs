@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use quorate_process::listen::listen;
 use quorate_settings::BindAddress;
-use quorate_tls::{Listener, TlsAcceptor};
+use quorate_tls::TlsAcceptor;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 
 use super::ServeError;
-use super::tls_keys::open_tls;
+use super::tls_keys::{Listener, open_tls};
 use crate::context::ServerContext;
 use crate::net::client_port::{self, ClientPort, ListenerMode};
 

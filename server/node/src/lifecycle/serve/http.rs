@@ -5,11 +5,10 @@ use std::sync::Arc;
 use quorate_admin::token;
 use quorate_process::listen::listen;
 use quorate_settings::{MetricsProvider, Mode};
-use quorate_tls::Listener;
 use tracing::{info, warn};
 
 use super::ServeError;
-use super::tls_keys::open_tls;
+use super::tls_keys::{Listener, open_tls};
 use crate::admin::{self, AdminContext};
 
 /// Binds the admin port and the metrics port, if they are enabled, and spawns their accept loops.

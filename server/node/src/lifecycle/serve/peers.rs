@@ -1,14 +1,15 @@
 //! Sets up the server-to-server ports: election, quorum and observer master.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_observability::metrics::Limit;
-use quorate_observability::peer_failures::PeerFailures;
+use quorate_observability::peer_failures::{Direction, PeerFailures};
 use quorate_process::memory::MemoryBudgets;
 use quorate_process::shutdown::{self, exit_code};
 use quorate_settings::{BindAddress, Settings, bind};
-use quorate_tls::{Listener, PeerSecurity};
+use quorate_tls::{HandshakeFailures, PeerSecurity};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tracing::info;
@@ -17,6 +18,7 @@ use zk_wire::Sid;
 use zk_wire::membership::{HostPort, ServerSpec};
 
 use super::ServeError;
+use super::tls_keys::{self, Listener};
 use crate::context::ServerContext;
 use crate::core_handle::CoreHandle;
 use crate::driver::PeerPorts;
@@ -37,7 +39,7 @@ fn open_tls(
     let Some(tls) = &context.settings.peer_tls else {
         return Ok(PeerSecurity::default());
     };
-    let contexts = super::tls_keys::open_tls(context, &tls.tls, Listener::Quorum)?;
+    let contexts = tls_keys::open_tls(context, &tls.tls, Listener::Quorum)?;
     let (subject, ends) = contexts.own_certificate();
     info!("TLS between servers: this server uses the certificate {subject}, valid until {ends}");
     let addresses = own_line
@@ -49,7 +51,8 @@ fn open_tls(
         .map(|address| zk_dns::certificate_name(&address.host).to_owned())
         .collect();
     let timeout = connect::handshake_timeout(&context.settings);
-    let security = PeerSecurity::new(contexts, tls.clone(), hosts, failures.clone(), timeout);
+    let failures = Box::new(TlsFailures(failures.clone()));
+    let security = PeerSecurity::new(contexts, tls.clone(), hosts, failures, timeout);
     tokio::spawn(security.clone().check_own_certificate());
     Ok(security)
 }
@@ -217,4 +220,18 @@ fn open_election_port(settings: &Settings, ports: &PeerPorts) {
             }
         }
     });
+}
+
+/// Passes failed TLS handshakes to the log and the status page.
+#[derive(Debug)]
+struct TlsFailures(Arc<PeerFailures>);
+
+impl HandshakeFailures for TlsFailures {
+    fn outgoing(&self, host: &str, why: &str) {
+        self.0.record(Direction::To(host), why);
+    }
+
+    fn incoming(&self, address: IpAddr, why: &str) {
+        self.0.record(Direction::From(address), why);
+    }
 }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock};
 
-use quorate_observability::metrics::Limit;
+use quorate_observability::metrics::{Limit, Metrics};
 use quorate_observability::repeated::RateLimitedLog;
 use quorate_tls::{TlsAcceptor, TlsConnection, TlsHandshakeError};
 use tokio::net::TcpStream;
@@ -82,7 +82,7 @@ pub(super) async fn negotiate(
         REFUSED.warn(Some(address.ip()), line);
         return Err(CloseReason::normal("plain connection to the TLS port"));
     }
-    match tls.accept(stream, metrics).await {
+    match handshake(tls, stream, metrics).await {
         Ok(accepted) => {
             let subject = accepted.identities.first();
             if let Some(subject) = subject.and_then(|id| id.id.as_deref()) {
@@ -105,4 +105,26 @@ pub(super) async fn negotiate(
             Err(CloseReason::normal("the TLS handshake failed"))
         }
     }
+}
+
+/// Performs the TLS handshake within the concurrency limit, and updates the metrics.
+async fn handshake(
+    tls: &TlsAcceptor,
+    stream: TcpStream,
+    metrics: &Metrics,
+) -> Result<TlsConnection, TlsHandshakeError> {
+    let _permit = tls.permit().inspect_err(|_| {
+        metrics.tls_handshake_exceeded.inc();
+        metrics.limits.count(Limit::Handshakes);
+    })?;
+    metrics.tls_handshakes_begun.inc();
+    let outcome = tls.contexts.accept(stream).await;
+    metrics.tls_handshakes_ended.inc();
+    if let Err(refusal) = &outcome {
+        if matches!(refusal, TlsHandshakeError::BadCertificate(_)) {
+            metrics.tls_auth_failed.inc();
+        }
+        metrics.unsuccessful_handshake.inc();
+    }
+    outcome
 }
