@@ -7,10 +7,13 @@
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+
+use crate::shell;
 
 /// The unprivileged uid and gid that images run as. The number is the convention of distroless images.
 pub const USER: &str = "65532:65532";
@@ -18,7 +21,8 @@ pub const USER: &str = "65532:65532";
 /// An image to be written.
 #[derive(Debug, Clone)]
 pub struct Image {
-    /// The static binary. It is copied to the image's root directory under the same file name.
+    /// The binary. It is copied to the image's root directory under the same file name. A dynamically linked binary,
+    /// as `cargo build` makes it, is accompanied by this machine's loader and libraries.
     pub binary: PathBuf,
     /// Name and tag, as pods refer to it.
     pub reference: String,
@@ -31,7 +35,7 @@ pub struct Image {
 /// Writes `image` to `out` and returns the digest of its config, which is the image id.
 ///
 /// # Errors
-/// When the binary cannot be read or is not static, the reference has no tag, or `out` cannot be
+/// When the binary or a library cannot be read, the reference has no tag, or `out` cannot be
 /// written.
 pub fn write(image: &Image, out: &Path) -> Result<String> {
     if !image
@@ -47,13 +51,10 @@ pub fn write(image: &Image, out: &Path) -> Result<String> {
     }
     let name = file_name(&image.binary)?;
     let binary = read(&image.binary)?;
-    if has_interpreter(&binary) {
-        bail!(
-            "{} is dynamically linked and could not start on an empty base; build it with \
-             RUSTFLAGS=\"-C target-feature=+crt-static\" and an explicit --target",
-            image.binary.display()
-        );
-    }
+    let libraries = match has_interpreter(&binary) {
+        true => shared_libraries(&image.binary)?,
+        false => Vec::new(),
+    };
     let sbom = match &image.sbom {
         Some(file) => Some((file_name(file)?, read(file)?)),
         None => None,
@@ -63,6 +64,9 @@ pub fn write(image: &Image, out: &Path) -> Result<String> {
         sbom.iter()
             .map(|(name, content)| (*name, 0o644, content.as_slice())),
     );
+    for (path, content) in &libraries {
+        files.push((path.trim_start_matches('/'), 0o755, content));
+    }
     let layer = tar(&files)?;
     let entrypoint = match image.entrypoint.as_slice() {
         [] => vec![format!("/{name}")],
@@ -114,6 +118,19 @@ pub fn write_layers(
         fs::File::create(out).with_context(|| format!("cannot write {}", out.display()))?;
     file.write_all(&archive)?;
     Ok(id)
+}
+
+/// The absolute paths and the contents of the loader and the shared libraries that `binary` needs.
+fn shared_libraries(binary: &Path) -> Result<Vec<(String, Vec<u8>)>> {
+    // Without Cargo's search path, `ldd` names the directories that the loader in the image searches.
+    let mut ldd = Command::new("ldd");
+    let listing = shell::run(ldd.arg(binary).env_remove("LD_LIBRARY_PATH"))?;
+    let paths = listing
+        .split_whitespace()
+        .filter(|word| word.starts_with('/'));
+    paths
+        .map(|path| Ok((path.to_owned(), read(Path::new(path))?)))
+        .collect()
 }
 
 fn file_name(path: &Path) -> Result<&str> {
@@ -262,20 +279,27 @@ mod tests {
     }
 
     #[test]
-    fn image_build_rejects_dynamically_linked_binary_and_name_without_tag() {
+    fn name_without_tag_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let out = directory.path().join("image.tar");
         assert!(write(&image(directory.path(), "host:5000/hello"), &out).is_err());
+        assert!(!out.exists());
+    }
+
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    #[test]
+    fn dynamically_linked_binary_is_accompanied_by_its_loader_and_libc() {
+        let directory = tempfile::tempdir().unwrap();
+        let out = directory.path().join("image.tar");
         let shell = Image {
             binary: "/bin/sh".into(),
             ..image(directory.path(), "hello:1")
         };
-        assert!(
-            write(&shell, &out)
-                .unwrap_err()
-                .to_string()
-                .contains("dynamically linked")
-        );
-        assert!(!out.exists());
+        write(&shell, &out).unwrap();
+        let files = files_in(&fs::read(&out).unwrap());
+        let names: Vec<_> = files_in(first_layer(&files)).into_keys().collect();
+        for part in ["/ld-linux", "/libc.so"] {
+            assert!(names.iter().any(|name| name.contains(part)), "{names:?}");
+        }
     }
 }

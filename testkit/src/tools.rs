@@ -16,7 +16,7 @@ pub mod clients;
 pub mod conda;
 /// Debian packages.
 pub mod debian;
-/// A sufficiently recent Go compiler.
+/// The Go compiler.
 pub mod go_compiler;
 /// The MIT Kerberos KDC.
 pub mod kerberos;
@@ -51,7 +51,7 @@ impl Tools {
         }
         debian::install(progress)?;
         clients::install(progress)?;
-        kubernetes::build(progress)?;
+        kubernetes::install(progress)?;
         Self::locate()
     }
 

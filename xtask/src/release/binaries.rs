@@ -7,6 +7,17 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::image::{architecture, has_interpreter, hex};
 
+/// Reads a binary for a release, and fails if it is dynamically linked.
+pub(super) fn read_static(path: &Path) -> Result<Vec<u8>> {
+    let content = fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+    ensure!(
+        !has_interpreter(&content),
+        "{} is dynamically linked and would not start everywhere; unset RUSTFLAGS, which overrides .cargo/static.toml",
+        path.display()
+    );
+    Ok(content)
+}
+
 /// Name of the checksum file, which is in the format of `sha256sum --check`.
 const CHECKSUMS: &str = "SHA256SUMS";
 
@@ -16,15 +27,9 @@ pub(super) fn write(binaries: &[PathBuf], directory: &Path) -> Result<Vec<String
         .with_context(|| format!("cannot make {}", directory.display()))?;
     let mut names = Vec::new();
     for path in binaries {
-        let content = fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+        let content = read_static(path)?;
         let machine = architecture(&content)
             .with_context(|| format!("{} is no program for x86_64 or ARM64", path.display()))?;
-        ensure!(
-            !has_interpreter(&content),
-            "{} is dynamically linked and would not start everywhere; build it with \
-             RUSTFLAGS=\"-C target-feature=+crt-static\" and an explicit --target",
-            path.display()
-        );
         let name = format!(
             "{}-linux-{machine}",
             path.file_name().unwrap_or_default().display()

@@ -23,6 +23,7 @@ const DOCKER_HUB: [&str; 4] = [
 
 /// Writes the image of the binary `name` as an archive.
 pub(super) fn write(name: &str, binaries: &Binaries, reference: &str, out: &Path) -> Result<()> {
+    super::binaries::read_static(&binaries.path(name))?;
     let scratch = tempfile::tempdir()?;
     let image = Image {
         binary: binaries.path(name),

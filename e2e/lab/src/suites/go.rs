@@ -51,7 +51,7 @@ pub fn run(
     place: &SuiteWorkspace,
     only: Option<&[String]>,
 ) -> Result<TestResults> {
-    let go = go_compiler::ensure(progress)?;
+    let go = go_compiler::locate()?;
     let copy = copy_of_module(&go, place.path())?;
     let mut command = Command::new(&go);
     command
