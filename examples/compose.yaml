@@ -1,33 +1,49 @@
-# Three servers with the variables and paths of the official ZooKeeper image. See docs/replace-image.md.
+# Three servers, built from this checkout. Needs Docker Compose 2.23.1 or newer.
 #
-#   REGISTRY=registry.example.com/zookeeper docker compose -f examples/compose.yaml up
+#   docker compose -f examples/compose.yaml up --wait
+#   docker compose -f examples/compose.yaml exec quorate-1 /quorate ensemble
+#
+# Clients on this machine connect to 127.0.0.1:2181,127.0.0.1:2182,127.0.0.1:2183. The page is http://127.0.0.1:8081.
+name: quorate
+
 x-server: &server
-  image: ${REGISTRY:?set REGISTRY to the registry with the images}/quorate-for-official:0.2.0
+  build: ..
+  # The server id is the number at the end of QUORATE_POD_NAME, plus the base.
+  command: [serve, /conf/zoo.cfg, --id-base, "0"]
+  configs: [{source: zoo.cfg, target: /conf/zoo.cfg}]
   restart: unless-stopped
   healthcheck:
-    test: [CMD, zkServer.sh, status]
+    test: [CMD, /quorate, container, status, /conf/zoo.cfg]
     interval: 5s
 
-x-members: &members server.1=zoo1:2888:3888;2181 server.2=zoo2:2888:3888;2181 server.3=zoo3:2888:3888;2181
-
 services:
-  zoo1:
+  quorate-1:
     <<: *server
-    hostname: zoo1
-    ports: ["127.0.0.1:2181:2181"]
-    environment: {ZOO_MY_ID: 1, ZOO_SERVERS: *members}
-    volumes: ["data1:/data", "log1:/datalog"]
-  zoo2:
+    environment: {QUORATE_POD_NAME: quorate-1}
+    ports: ["127.0.0.1:2181:2181", "127.0.0.1:8081:8080"]
+    volumes: ["quorate-1:/data"]
+  quorate-2:
     <<: *server
-    hostname: zoo2
-    ports: ["127.0.0.1:2182:2181"]
-    environment: {ZOO_MY_ID: 2, ZOO_SERVERS: *members}
-    volumes: ["data2:/data", "log2:/datalog"]
-  zoo3:
+    environment: {QUORATE_POD_NAME: quorate-2}
+    ports: ["127.0.0.1:2182:2181", "127.0.0.1:8082:8080"]
+    volumes: ["quorate-2:/data"]
+  quorate-3:
     <<: *server
-    hostname: zoo3
-    ports: ["127.0.0.1:2183:2181"]
-    environment: {ZOO_MY_ID: 3, ZOO_SERVERS: *members}
-    volumes: ["data3:/data", "log3:/datalog"]
+    environment: {QUORATE_POD_NAME: quorate-3}
+    ports: ["127.0.0.1:2183:2181", "127.0.0.1:8083:8080"]
+    volumes: ["quorate-3:/data"]
 
-volumes: {data1: {}, data2: {}, data3: {}, log1: {}, log2: {}, log3: {}}
+configs:
+  zoo.cfg:
+    content: |
+      dataDir=/data
+      clientPort=2181
+      tickTime=2000
+      initLimit=10
+      syncLimit=5
+      autopurge.purgeInterval=1
+      server.1=quorate-1:2888:3888
+      server.2=quorate-2:2888:3888
+      server.3=quorate-3:2888:3888
+
+volumes: {quorate-1: {}, quorate-2: {}, quorate-3: {}}
