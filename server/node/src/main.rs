@@ -62,6 +62,18 @@ impl Format {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Try Quorate: run a server or an ensemble on this machine, without any configuration
+    Dev {
+        /// Number of servers, from 1 to 7
+        #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=7))]
+        servers: u16,
+        /// Directory for configuration and data
+        #[arg(long, default_value = "quorate-dev")]
+        dir: PathBuf,
+        /// Client port of the first server; the others use the next ports
+        #[arg(long, default_value_t = 2181)]
+        port: u16,
+    },
     /// Run a server in the foreground
     Serve {
         /// Path of zoo.cfg
@@ -124,18 +136,6 @@ enum Command {
     /// Commands for the scripts of the drop-in images
     #[command(subcommand)]
     Container(Container),
-    /// Run an ensemble on this machine for development
-    Dev {
-        /// Number of servers, from 1 to 7
-        #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=7))]
-        servers: u16,
-        /// Directory for configuration and data
-        #[arg(long, default_value = "quorate-dev")]
-        dir: PathBuf,
-        /// Client port of the first server; the others use the next ports
-        #[arg(long, default_value_t = 2181)]
-        port: u16,
-    },
     /// Print a script that completes these commands in a shell
     Completion {
         /// The shell that will run the script

@@ -153,7 +153,8 @@ impl Shell {
     /// Runs one command, given as its name followed by its arguments, and records its exit code.
     pub fn run(&mut self, words: &[String]) -> Next {
         let name = words.first().map_or("", String::as_str);
-        if name == "quit" {
+        // zkCli has no `exit`, so the list of commands, which is zkCli's, omits it.
+        if matches!(name, "quit" | "exit") {
             return Next::Quit;
         }
         let mut out = Output::new(self.json, self.events.clone());

@@ -104,7 +104,7 @@ fn page_routes_send_security_headers_and_znode_reads_need_login() -> Result<()> 
         ensure!(!answer.to_lowercase().contains("set-cookie"), "{answer}");
     }
     // As Apache for whoever is no browser.
-    ensure!(get(admin, "/", None)?.0 == 404);
+    ensure!(get(admin, "/", None)?.0 == 303);
     ensure!(get(admin, "/ui/../../etc/passwd", None)?.0 == 404);
     // Without a login the overview is open, as the commands are, and the tree is not.
     ensure!(get(admin, "/v1/overview", None)?.0 == 200);

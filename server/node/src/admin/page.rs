@@ -14,7 +14,7 @@ mod znodes;
 use std::sync::Arc;
 
 use axum::extract::{Path, State};
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use quorate_settings::PageLogin;
 
@@ -72,14 +72,10 @@ impl UiState {
     }
 }
 
-/// Handles `GET /`: redirects browsers to the web UI. Other clients get 404, as from Apache ZooKeeper.
-pub(super) async fn root(headers: HeaderMap) -> Response {
-    let accepted = headers.get(header::ACCEPT).and_then(|v| v.to_str().ok());
-    if accepted.is_some_and(|kinds| kinds.contains("text/html")) {
-        // A relative redirect also works behind a proxy that adds a path prefix.
-        return Redirect::to("ui").into_response();
-    }
-    StatusCode::NOT_FOUND.into_response()
+/// Handles `GET /`: redirects to the web UI. The target is relative, so that it also works behind a proxy that adds a
+/// path prefix.
+pub(super) async fn root() -> Redirect {
+    Redirect::to("ui")
 }
 
 /// Serves the HTML document of the web UI.

@@ -167,12 +167,9 @@ pub static ROUTES: &[AdminRoute] = &[
     )
     .with_post_method()
     .available_while_loading(),
-    AdminRoute::get(
-        "/",
-        AccessPolicy::ANYONE,
-        "redirects browsers to the page",
-        |_| get(page::root),
-    )
+    AdminRoute::get("/", AccessPolicy::ANYONE, "redirects to the page", |_| {
+        get(page::root)
+    })
     .with_host_policy(HostPolicy::Linkable),
     AdminRoute::get("/ui", AccessPolicy::ANYONE, "the page, without data", |s| {
         get(page::page).with_state(s.page.clone())

@@ -50,6 +50,8 @@ pub(super) struct Core {
     stale: bool,
     /// Whether the current disk stall has already been logged.
     is_stall_logged: bool,
+    /// Whether the log last said that this server serves clients.
+    is_serving_logged: bool,
     refusal_log: RefusalLog,
     /// The deadline to which the driver's timer is currently set.
     alarm: Mono,
@@ -70,6 +72,7 @@ impl Core {
             quotas_at: now,
             stale: true,
             is_stall_logged: false,
+            is_serving_logged: false,
             refusal_log: RefusalLog::default(),
             alarm: now,
         }
@@ -348,6 +351,19 @@ impl Core {
         }
     }
 
+    /// Logs when this server starts or stops serving clients.
+    fn log_serving(&mut self, published: &PublishedStatus) {
+        let is_serving = published.status.serving;
+        match (
+            is_serving,
+            std::mem::replace(&mut self.is_serving_logged, is_serving),
+        ) {
+            (true, false) => info!("serving clients, mode {}", published.mode_name()),
+            (false, true) => info!("not serving clients"),
+            (true, true) | (false, false) => {}
+        }
+    }
+
     fn publish(&mut self, now: Mono) {
         self.router.context.metrics.collect_reads();
         let status = self.peer.status();
@@ -374,6 +390,7 @@ impl Core {
             served_at_ms,
         };
         self.log_stall(&published);
+        self.log_serving(&published);
         self.router.subscribers.core.publish(published);
         self.published_at = now;
         self.stale = false;

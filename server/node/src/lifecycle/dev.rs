@@ -3,17 +3,26 @@
 //! Each server is a separate process, as in production.
 
 mod labelled_log;
+mod ports;
 
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread::JoinHandle;
 
+use quorate_admin::four_letter;
 use quorate_process::shutdown;
 use thiserror::Error;
+use tokio::net::TcpStream;
 use tracing::debug;
 
-/// Interval between checks for a server process that has exited.
+use self::ports::{PortError, ServerPorts};
+
+/// Interval between checks of whether the servers serve, and whether one has exited.
 const POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(200);
+
+/// The prefix of the keys that tell each member the admin ports of the others.
+const ADMIN_PORT_KEY: &str = "quorate.site.adminPort.";
 
 /// An error that prevents the development ensemble from starting, or stops it.
 #[derive(Debug, Error)]
@@ -26,9 +35,9 @@ pub enum DevError {
         /// The underlying OS error.
         source: std::io::Error,
     },
-    /// The base port is so high that a port derived from it would exceed 65535.
-    #[error("--port {0} is too high: the other ports of the servers are above it")]
-    Ports(u16),
+    /// A port of a server is not available.
+    #[error(transparent)]
+    Ports(#[from] PortError),
     /// The server with this id exited unexpectedly.
     #[error("server {0} stopped ({1}); see its last log lines above")]
     Ended(u16, std::process::ExitStatus),
@@ -44,7 +53,8 @@ fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> DevError {
 /// # Errors
 /// Fails if the servers cannot be started, or if any of them exits.
 pub fn run(servers: u16, dir: &Path, port: u16) -> Result<(), DevError> {
-    let configs = write_configs(servers, dir, port)?;
+    let ports = ports::assign(servers, port)?;
+    let configs = write_configs(&ports, &directory_for(servers, dir)?)?;
     let binary = std::env::current_exe().map_err(io("the path of this program"))?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -58,32 +68,56 @@ pub fn run(servers: u16, dir: &Path, port: u16) -> Result<(), DevError> {
         }
         command
     }))?;
-    let list: Vec<String> = (0..servers)
-        .map(|n| format!("127.0.0.1:{}", port + n))
-        .collect();
-    for n in 1..=servers {
-        let admin = port + ADMIN_OFFSET + n - 1;
-        println!("The page of server {n} is http://127.0.0.1:{admin}/ui");
-    }
-    println!(
-        "Clients connect to {}; press Ctrl-C to stop.",
-        list.join(",")
-    );
     runtime.block_on(async {
-        // A signal would be lost if it arrived between two of these futures.
-        let mut signal = std::pin::pin!(shutdown::wait_for_signal());
-        loop {
-            tokio::select! {
-                requested = &mut signal => return requested.map_err(io("signals")),
-                () = tokio::time::sleep(POLL_INTERVAL) => {}
-            }
-            for (n, child) in (1..).zip(&mut children.processes) {
-                if let Some(status) = child.try_wait().map_err(io(format!("server {n}")))? {
-                    return Err(DevError::Ended(n, status));
-                }
-            }
+        let announce = async {
+            wait_until_serving(&ports).await;
+            print!("{}", ready_text(&ports));
+            std::future::pending().await
+        };
+        tokio::select! {
+            // The signal handlers are installed before anything is announced.
+            biased;
+            requested = shutdown::wait_for_signal() => requested.map_err(io("signals")),
+            error = children.first_exit() => Err(error),
+            never = announce => never,
         }
     })
+}
+
+async fn wait_until_serving(ports: &[ServerPorts]) {
+    for server in ports {
+        let is_serving = async || {
+            let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, server.client)).await?;
+            std::io::Result::Ok(four_letter::ask(stream, "isro").await? == "rw")
+        };
+        // The port is closed while the server loads its data.
+        while !is_serving().await.unwrap_or(false) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// The text that ends the start-up: the pages, the connect string and a command to try.
+fn ready_text(ports: &[ServerPorts]) -> String {
+    let page = |(n, server): (u16, &ServerPorts)| {
+        format!(
+            "The page of server {n} is http://127.0.0.1:{}/ui\n",
+            server.admin
+        )
+    };
+    let pages: String = (1..).zip(ports).map(page).collect();
+    let addresses = ports
+        .iter()
+        .map(|server| format!("127.0.0.1:{}", server.client));
+    let addresses = addresses.collect::<Vec<_>>().join(",");
+    // After `cargo run`, the program is not on the PATH.
+    let program = std::env::args_os().next().unwrap_or_default();
+    let program = program.to_string_lossy();
+    let program = shlex::try_quote(&program).unwrap_or("quorate".into());
+    format!(
+        "{pages}Quorate is ready. Clients connect to {addresses}; press Ctrl-C to stop.\n\
+         Try this in another terminal: {program} cli -server {addresses} ls /\n"
+    )
 }
 
 /// The running server processes. Dropping this value terminates them and waits until they have exited.
@@ -112,6 +146,20 @@ impl Servers {
         }
         Ok(servers)
     }
+
+    /// Waits until a process exits.
+    async fn first_exit(&mut self) -> DevError {
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            for (n, child) in (1..).zip(&mut self.processes) {
+                match child.try_wait() {
+                    Ok(None) => {}
+                    Ok(Some(status)) => return DevError::Ended(n, status),
+                    Err(e) => return io(format!("server {n}"))(e),
+                }
+            }
+        }
+    }
 }
 
 impl Drop for Servers {
@@ -139,31 +187,55 @@ impl Drop for Servers {
     }
 }
 
-/// Offset from a server's client port to its admin port. Port 2181 maps to 8080, the default of `quorate status`.
-const ADMIN_OFFSET: u16 = 5899;
+/// Returns `dir`, or a subdirectory if `dir` has the data of another number of servers. Empty servers could otherwise
+/// elect a leader that the server with the data refuses to follow.
+fn directory_for(servers: u16, dir: &Path) -> Result<PathBuf, DevError> {
+    let config = dir.join("server-1/zoo.cfg");
+    let text = match std::fs::read_to_string(&config) {
+        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(dir.to_owned()),
+        read => read.map_err(io(config.display().to_string()))?,
+    };
+    // A reconfiguration moves the `server.N` lines to another file, and early releases wrote no admin ports.
+    let count = |key| text.lines().filter(|line| line.starts_with(key)).count();
+    let previous = count("server.").max(count(ADMIN_PORT_KEY)).max(1);
+    if previous == usize::from(servers) {
+        return Ok(dir.to_owned());
+    }
+    let own = dir.join(format!("servers-{servers}"));
+    println!(
+        "{} has the data of --servers {previous}, so --servers {servers} uses {}",
+        dir.display(),
+        own.display()
+    );
+    Ok(own)
+}
 
 /// Writes a `zoo.cfg` and creates a data directory for each server, with `myid` in an ensemble. Existing data is kept.
-fn write_configs(servers: u16, dir: &Path, port: u16) -> Result<Vec<PathBuf>, DevError> {
-    let at = |offset: u16| port.checked_add(offset).ok_or(DevError::Ports(port));
+fn write_configs(ports: &[ServerPorts], dir: &Path) -> Result<Vec<PathBuf>, DevError> {
     let mut members = String::new();
-    if servers > 1 {
-        for n in 1..=servers {
-            let (quorum, election) = (at(700 + n)?, at(1700 + n)?);
+    for (n, server) in (1..).zip(ports) {
+        if let Some((quorum, election)) = server.peer {
             members.push_str(&format!("server.{n}=127.0.0.1:{quorum}:{election}\n"));
-            let admin = at(ADMIN_OFFSET + n - 1)?;
-            members.push_str(&format!("quorate.site.adminPort.{n}={admin}\n"));
+            members.push_str(&format!("{ADMIN_PORT_KEY}{n}={}\n", server.admin));
         }
     }
     // Use absolute paths, so that a server can be restarted by hand from any working directory.
     let dir = std::path::absolute(dir).map_err(io(format!("{}", dir.display())))?;
     let mut configs = Vec::new();
-    for n in 1..=servers {
+    for (
+        n,
+        ServerPorts {
+            client,
+            admin,
+            peer,
+        },
+    ) in (1..).zip(ports)
+    {
         let home = dir.join(format!("server-{n}"));
         let data = home.join("data");
         std::fs::create_dir_all(&data).map_err(io(format!("{}", data.display())))?;
-        let (client, admin) = (at(n - 1)?, at(ADMIN_OFFSET + n - 1)?);
         let text = format!(
-            "# Written by quorate dev.\ntickTime=2000\ninitLimit=10\nsyncLimit=5\n\
+            "# Overwritten by each `quorate dev`.\ntickTime=2000\ninitLimit=10\nsyncLimit=5\n\
              dataDir={}\nclientPort={client}\nclientPortAddress=127.0.0.1\n\
              admin.serverAddress=127.0.0.1\nadmin.serverPort={admin}\n\
              4lw.commands.whitelist=*\n{members}",
@@ -171,7 +243,7 @@ fn write_configs(servers: u16, dir: &Path, port: u16) -> Result<Vec<PathBuf>, De
         );
         let config = home.join("zoo.cfg");
         std::fs::write(&config, text).map_err(io(format!("{}", config.display())))?;
-        if servers > 1 {
+        if peer.is_some() {
             let my_id = data.join("myid");
             std::fs::write(&my_id, format!("{n}\n")).map_err(io(format!("{}", my_id.display())))?;
         }
@@ -197,8 +269,10 @@ mod tests {
         output
             .set_read_timeout(Some(Duration::from_secs(30)))
             .unwrap();
-        let mut first = Command::new("sleep");
-        first.arg("120").stdout(OwnedFd::from(stdout));
+        let mut first = Command::new("/bin/sh");
+        // The shell waits for a line that never comes.
+        first.args(["-c", "read line"]).stdin(Stdio::piped());
+        first.stdout(OwnedFd::from(stdout));
         let missing = Command::new(dir.path().join("missing"));
         let error = Servers::start([first, missing]).err().unwrap();
         assert!(error.to_string().contains("missing"), "{error}");
@@ -209,19 +283,19 @@ mod tests {
     #[test]
     fn generated_dev_configs_load_as_ensemble_or_standalone() {
         let dir = tempfile::tempdir().unwrap();
-        let configs = write_configs(3, dir.path(), 2181).unwrap();
+        let configs = write_configs(&ports::defaults(3, 2181).unwrap(), dir.path()).unwrap();
         for config in configs {
             let settings = Settings::load(&config, None, &JvmFlags::default()).unwrap();
             assert!(matches!(settings.mode, Mode::Ensemble { .. }));
             assert!(settings.warnings.is_empty(), "{:?}", settings.warnings);
         }
-        let alone = write_configs(1, &dir.path().join("one"), 2181).unwrap();
+        let alone =
+            write_configs(&ports::defaults(1, 2181).unwrap(), &dir.path().join("one")).unwrap();
         assert!(matches!(
             Settings::load(&alone[0], None, &JvmFlags::default())
                 .unwrap()
                 .mode,
             Mode::Standalone
         ));
-        assert!(write_configs(3, dir.path(), 65_000).is_err());
     }
 }

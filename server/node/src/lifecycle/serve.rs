@@ -28,6 +28,7 @@ use tokio::task::JoinSet;
 use tracing::{info, warn};
 use zk_core::Peer;
 use zk_storage::{StdFs, Storage};
+use zk_wire::APACHE_VERSION;
 
 use crate::admin::AdminContext;
 use crate::context::ServerContext;
@@ -59,6 +60,10 @@ const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Fails if the server cannot start or cannot re-execute itself.
 pub fn run(config: &Path, pod: Option<&PodIdentity>, log: &Log) -> Result<(), ServeError> {
     let clock = Clock::start();
+    info!(
+        "starting Quorate {}, compatible with ZooKeeper {APACHE_VERSION}",
+        env!("CARGO_PKG_VERSION")
+    );
     descriptors::raise();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(

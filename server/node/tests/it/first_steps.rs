@@ -1,14 +1,10 @@
-//! Tests what a new user sees: `quorate dev`, `quorate ensemble`, shell completion and the log.
+//! Tests what a new user sees: the help, `quorate ensemble` and the log.
 
-use std::fs::{self, File};
-use std::net::TcpListener;
+use std::fs;
 use std::path::Path;
-use std::process::{Child, Command};
-
-use rustix::process::{Pid, Signal, kill_process};
 
 use crate::ensemble::{configs, leader_of};
-use crate::process::{Server, ask, free_ports, quorate, wait_for};
+use crate::process::{Server, ask, quorate, wait_for};
 
 /// Starts three servers that know each other's admin ports, with `lines` in their configuration.
 fn start(dir: &Path, lines: &str) -> Vec<Server> {
@@ -35,7 +31,7 @@ fn start(dir: &Path, lines: &str) -> Vec<Server> {
 }
 
 /// Repeats `quorate ensemble` until it prints `wanted`, and returns its exit code and output.
-fn wait_for_table(admin: &str, wanted: &str) -> (i32, String) {
+pub(crate) fn wait_for_table(admin: &str, wanted: &str) -> (i32, String) {
     wait_for(wanted, || {
         let output = quorate()
             .args(["ensemble", "--admin", admin])
@@ -152,74 +148,23 @@ fn a_successful_leadership_transfer_logs_no_warning() {
     }
 }
 
-/// A running `quorate dev`, which stops its servers when this value is dropped.
-struct Dev(Child);
-
-impl Drop for Dev {
-    fn drop(&mut self) {
-        kill_process(Pid::from_child(&self.0), Signal::TERM).unwrap();
-        self.0.wait().unwrap();
-    }
-}
-
 #[test]
-fn dev_command_prints_web_ui_urls_and_labels_each_log_line_with_server_id() {
-    // The ports of `quorate dev` are at fixed distances from the first one.
-    let offsets = [0, 1, 701, 702, 1701, 1702, 5899, 5900];
-    let is_free = |port: &u16| {
-        offsets
-            .iter()
-            .all(|offset| TcpListener::bind(("127.0.0.1", port + offset)).is_ok())
-    };
-    let port = wait_for("free ports", || Some(free_ports::<2>()[0]).filter(is_free));
+fn log_names_the_version_and_says_when_the_server_serves() {
     let dir = tempfile::tempdir().unwrap();
-    let (out, log) = (dir.path().join("out"), dir.path().join("log"));
-    let mut command = quorate();
-    command
-        .args([
-            "dev",
-            "--servers",
-            "2",
-            "--port",
-            &port.to_string(),
-            "--dir",
-        ])
-        .arg(dir.path());
-    command
-        .stdout(File::create(&out).unwrap())
-        .stderr(File::create(&log).unwrap());
-    let dev = Dev(command.spawn().unwrap());
-    let second = format!("http://127.0.0.1:{}/ui", port + 5900);
-    wait_for_table(&format!("127.0.0.1:{}", port + 5899), &second);
-    drop(dev);
-    let [out, log] = [out, log].map(|path| fs::read_to_string(path).unwrap());
-    assert!(
-        out.contains(&format!("The page of server 2 is {second}")),
-        "{out}"
-    );
-    let counts = ["server 1 | ", "server 2 | "]
-        .map(|label| log.lines().filter(|line| line.starts_with(label)).count());
-    assert!(
-        !counts.contains(&0) && counts[0] + counts[1] == log.lines().count(),
-        "{log}"
-    );
+    let mut servers = start(dir.path(), "");
+    let leader = servers.remove(leader_of(&servers));
+    let wait_for_line = |line| wait_for(line, || leader.log_text().contains(line).then_some(()));
+    let first = leader.log_text().lines().next().unwrap().to_owned();
+    let version = concat!("starting Quorate ", env!("CARGO_PKG_VERSION"));
+    assert!(first.contains(version), "{first}");
+    wait_for_line("INFO serving clients, mode leader");
+    servers.into_iter().for_each(Server::kill);
+    wait_for_line("INFO not serving clients");
 }
 
 #[test]
-fn bash_completes_commands_and_options() {
-    let script = r#"source <("$0" completion bash); COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1))
-        _quorate quorate "${COMP_WORDS[-1]}" "${COMP_WORDS[-2]}"; echo "${COMPREPLY[*]}""#;
-    for (line, expected) in [
-        ("quorate ens", "ensemble\n"),
-        ("quorate dev --ser", "--servers\n"),
-    ] {
-        let mut bash = Command::new("bash");
-        bash.args(["-c", script])
-            .arg(quorate().get_program())
-            .args(line.split(' '));
-        assert_eq!(
-            String::from_utf8(bash.output().unwrap().stdout).unwrap(),
-            expected
-        );
-    }
+fn help_lists_dev_first() {
+    let help = quorate().arg("--help").output().unwrap().stdout;
+    let help = String::from_utf8(help).unwrap();
+    assert!(help.contains("Commands:\n  dev "), "{help}");
 }

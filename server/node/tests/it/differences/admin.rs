@@ -12,13 +12,14 @@ const SUPER_DIGEST: &str =
     "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=\n";
 
 #[test]
-fn root_redirects_browsers_to_ui() {
+fn root_redirects_to_ui() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::alone(dir.path(), "");
-    let answer = ask(&server.admin, "GET", "/", "Accept: text/html,*/*");
-    assert!(answer.starts_with("HTTP/1.1 303"), "{answer}");
-    assert!(answer.contains("\r\nlocation: ui\r\n"), "{answer}");
-    assert!(page(&server.admin, "/").starts_with("HTTP/1.1 404"));
+    for accept in ["Accept: text/html,*/*", "Accept: */*"] {
+        let answer = ask(&server.admin, "GET", "/", accept);
+        assert!(answer.starts_with("HTTP/1.1 303"), "{answer}");
+        assert!(answer.contains("\r\nlocation: ui\r\n"), "{answer}");
+    }
 }
 
 #[test]
