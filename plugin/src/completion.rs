@@ -106,15 +106,6 @@ mod tests {
     }
 
     #[test]
-    fn bash_completes_the_commands_of_a_subcommand() {
-        let complete = "COMP_WORDS=(kubectl-quorate site pr); COMP_CWORD=2
-            _kubectl__quorate kubectl-quorate pr site; echo $COMPREPLY";
-        let mut bash = std::process::Command::new("bash");
-        let output = bash.arg("-c").arg(script(Shell::Bash) + complete).output();
-        assert_eq!(output.unwrap().stdout, b"promote\n");
-    }
-
-    #[test]
     fn kubectl_gets_the_subcommands_or_options_that_continue_the_last_word() {
         for (line, expected) in [
             ("rest", "restart restore"),

@@ -13,7 +13,6 @@ mod provision;
 mod quota;
 mod records;
 mod release;
-#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,7 @@
 //! Tests `quorate cli` and the `zk-client` library against a real server, including across a server restart.
 
-use std::io::Write;
-use std::process::{Command, Stdio};
+use std::io::{BufRead, BufReader, Write};
+use std::process::Stdio;
 use std::time::Duration;
 
 use quorate_testkit::pki::Authority;
@@ -82,17 +82,22 @@ fn session_and_watches_survive_server_restart() {
     assert!(gone.unwrap_err().is(ErrorCode::NoNode));
 }
 
-/// `script` of util-linux gives the client a terminal; what that shows is what a person's would get.
+/// Runs `quorate` with a pseudoterminal as its output, and returns what the terminal receives.
 fn on_a_terminal(arguments: &[&str]) -> String {
-    let binary = quorate().get_program().to_string_lossy().into_owned();
-    let line = format!("'{binary}' {}", arguments.join(" "));
-    let output = Command::new("script")
-        .args(["--quiet", "--return", "--command", &line, "/dev/null"])
-        .stdin(Stdio::null())
-        .output()
+    let terminal = nix::pty::openpty(None, None).unwrap();
+    let mut command = quorate();
+    command.args(arguments).stdin(Stdio::null());
+    command.stdout(terminal.slave.try_clone().unwrap());
+    let status = command.stderr(terminal.slave.try_clone().unwrap()).status();
+    // A marker ends the output, because the processes of other tests may have inherited the terminal.
+    std::fs::File::from(terminal.slave)
+        .write_all(b"\0")
         .unwrap();
-    let shown = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{line}: {shown}");
+    let mut shown = Vec::new();
+    let mut master = BufReader::new(std::fs::File::from(terminal.master));
+    master.read_until(0, &mut shown).unwrap();
+    let shown = String::from_utf8_lossy(&shown).into_owned();
+    assert!(status.unwrap().success(), "{arguments:?}: {shown}");
     shown
 }
 
@@ -170,6 +175,14 @@ fn invalid_number_or_base64_is_reported_and_script_continues() {
     for refused in ["a number: many", "### is not valid base64"] {
         assert!(errors.contains(refused), "{errors}");
     }
+}
+
+#[test]
+fn exit_ends_the_shell_like_quit() {
+    let (server, _dir) = alone();
+    let (code, out, errors) = cli(&server, &[], "create /a\nexit\ncreate /b\n");
+    assert_eq!(code, Some(0), "{errors}");
+    assert!(out.ends_with("Created /a\n"), "{out}");
 }
 
 #[test]

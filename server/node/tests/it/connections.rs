@@ -21,7 +21,7 @@ const CROWD: usize = 220;
 
 /// The server, in a shell that sets its limit of open files.
 fn with_few_files() -> Command {
-    let mut command = Command::new("sh");
+    let mut command = Command::new("/bin/sh");
     let script = format!("ulimit -n {FILES}; exec \"$0\" \"$@\"");
     command.args(["-c", &script, env!("CARGO_BIN_EXE_quorate")]);
     command

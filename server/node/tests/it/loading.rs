@@ -13,13 +13,7 @@ fn loading_server_is_live_but_not_ready_and_reports_no_zxid() {
     std::fs::create_dir(&files).unwrap();
     // A snapshot that takes as long as the test wants: nobody writes to this pipe.
     let snapshot = files.join("snapshot.1");
-    assert!(
-        std::process::Command::new("mkfifo")
-            .arg(&snapshot)
-            .status()
-            .unwrap()
-            .success()
-    );
+    nix::unistd::mkfifo(&snapshot, nix::sys::stat::Mode::S_IRWXU).unwrap();
     let mut server = Server::start(&config);
     wait_for("the admin port", || TcpStream::connect(&server.admin).ok());
 

@@ -11,7 +11,7 @@ use super::patch::{SWITCH_VARIABLE, patched_files};
 use super::rule::Rule;
 
 /// The directories below `server/` that are copied.
-const CRATES: [&str; 5] = ["wire", "core", "storage", "disk", "sim"];
+const CRATES: [&str; 5] = ["wire", "core", "storage", "disk-executor", "sim"];
 
 /// Returns the directory `server/` of the checkout that this binary was built from.
 pub(super) fn server_dir() -> PathBuf {
