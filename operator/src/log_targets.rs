@@ -20,6 +20,7 @@ pub const MOVED: MovedModules = MovedModules(&[
         "quorate_operator::ensemble::rehearsal",
         "quorate_operator::ensemble::execute::dry_run",
     ),
+    ("quorate_telemetry", "quorate_tracing_setup"),
 ]);
 
 #[cfg(test)]
@@ -31,6 +32,7 @@ mod tests {
         for (_, current) in MOVED.0 {
             let path = current
                 .replace("quorate_operator", "src")
+                .replace("quorate_tracing_setup", "../tracing-setup/src/log")
                 .replace("::", "/");
             let file = format!("{}/{path}.rs", env!("CARGO_MANIFEST_DIR"));
             let source = std::fs::read_to_string(&file).unwrap();

@@ -12,7 +12,7 @@ const PERCENT: u64 = 4;
 
 fn seeds() -> Vec<u64> {
     let asked = std::env::var("QUORATE_SEED").ok();
-    asked.map_or((1..=SEEDS).collect(), |text| {
+    asked.map_or(super::seeds::sample(1..=SEEDS).collect(), |text| {
         vec![text.parse().expect("QUORATE_SEED is a number")]
     })
 }

@@ -1,6 +1,7 @@
 //! Tests that each operation completes if the operator crashes or gets an error at any failpoint, early or midway.
 
 use super::scenario::{FailpointCounts, OPERATIONS, Operation, outcome, precedes_read, tell};
+use super::seeds::sample;
 use crate::ensemble::model::World;
 use crate::failpoints::{Action, FailpointRule, Site};
 
@@ -37,16 +38,16 @@ fn errors(site: Site, often: u32, number: u32) -> Vec<FailpointRule> {
     times.into_iter().filter(|_| first).map(switch).collect()
 }
 
-/// Runs the scenario once for each failpoint that it reaches, with the faults that `how` returns, and asserts that the
+/// Runs the scenario once for each failpoint in a sample of those that it reaches, with the faults that `how` returns, and asserts that the
 /// end state equals that of a fault-free run.
 async fn disturb(operation: &Operation, how: impl Fn(Site, u32, u32) -> Vec<FailpointRule>) {
     let (world, reached) = undisturbed(operation).await;
     let expected = outcome(&world);
     let start = operation.prepare().await;
-    for (site, often) in reached
+    let sites = reached
         .into_iter()
-        .filter(|(site, _)| !precedes_read(*site))
-    {
+        .filter(|(site, _)| !precedes_read(*site));
+    for (site, often) in sample(sites) {
         let world = start.fork();
         let reported = tell(&world, |number| how(site, often, number)).await;
         let reported = reported.map_err(|why| format!("{} at {site}: {why}", operation.name));

@@ -1,6 +1,5 @@
-//! The choice of seeds for random walks.
+//! The choice of seeds for random walks, and of the cases that a short run tests.
 
-use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Maximum number of failed walks that are printed.
@@ -17,18 +16,29 @@ fn variable(name: &str) -> Option<u64> {
     )
 }
 
-/// Returns `QUORATE_PLANNER_RUNS` seeds from `QUORATE_PLANNER_SEED` on. The seed alone selects one walk.
-fn seeds(default_count: u64) -> Range<u64> {
+/// Returns the first and every tenth of `cases`, which keeps `cargo test` short. Returns all of them if
+/// `QUORATE_EXHAUSTIVE` is set, as it is in CI.
+pub(crate) fn sample<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+    let is_exhaustive = std::env::var_os("QUORATE_EXHAUSTIVE").is_some();
+    cases
+        .into_iter()
+        .step_by(if is_exhaustive { 1 } else { 10 })
+}
+
+/// Returns `QUORATE_PLANNER_RUNS` seeds from `QUORATE_PLANNER_SEED` on. The seed alone selects one walk. Without either,
+/// returns a [`sample`] of the first `default_count` seeds.
+fn seeds(default_count: u64) -> Vec<u64> {
     let first = variable("QUORATE_PLANNER_SEED");
-    let count = variable("QUORATE_PLANNER_RUNS").or(first.map(|_| 1));
-    let first = first.unwrap_or(0);
-    first..first + count.unwrap_or(default_count)
+    match variable("QUORATE_PLANNER_RUNS").or(first.map(|_| 1)) {
+        Some(count) => (0..count).map(|n| first.unwrap_or(0) + n).collect(),
+        None => sample(0..default_count).collect(),
+    }
 }
 
 /// Asserts that every walk succeeds. An error is the walk's journal, with the failure as its last line.
 #[track_caller]
 pub(crate) fn check_walks(default_count: u64, walk: impl Fn(u64) -> Result<(), String>) {
-    let failures = seeds(default_count).filter_map(|seed| {
+    let failures = seeds(default_count).into_iter().filter_map(|seed| {
         let result = catch_unwind(AssertUnwindSafe(|| walk(seed)));
         let journal = result
             .unwrap_or_else(|_| Err("the walk panics".to_owned()))

@@ -14,6 +14,7 @@ use quorate_crd::condition_type;
 use super::*;
 use crate::ensemble::observe::{OldPod, OldSet};
 use crate::ensemble::plan::tests::condition;
+use crate::ensemble::simulation::seeds::sample;
 use crate::fixtures::{healthy, now, seconds_ago, valid_from_ensemble};
 use crate::members::{ConfigVersion, OldReport, ReportedMigration};
 use crate::seeded_rng::SeededRng;
@@ -251,7 +252,7 @@ fn migration_moves_votes_one_at_a_time_with_the_leader_last_and_can_be_rolled_ba
 
 #[test]
 fn random_migrations_never_run_two_voters_with_one_id_and_reach_the_requested_stage() {
-    for seed in 0..SEEDS {
+    for seed in sample(0..SEEDS) {
         let dice = &mut SeededRng::new(seed);
         let voters = if dice.percent(70) { 3 } else { 5 };
         let any_id = |dice: &mut SeededRng| u8::try_from(dice.below(voters.into())).unwrap() + 1;

@@ -16,7 +16,7 @@ use crate::ensemble::model::store::{Object, text};
 use crate::ensemble::model::tap::Pause;
 use crate::ensemble::model::tenants::TENANTS;
 use crate::ensemble::model::{NAME, NAMESPACE};
-use crate::ensemble::simulation::seeds::{check_caught, check_walks};
+use crate::ensemble::simulation::seeds::{check_caught, check_walks, sample};
 use crate::members::digest_identity;
 
 /// The namespaces and names of the tenants. The fake API server tells objects apart by name only.
@@ -333,7 +333,11 @@ fn random_walks_with_tenants_and_administrator_mistakes_keep_roots_apart_and_con
 
 #[test]
 fn simulation_detects_injected_bugs_in_the_fencing_adoption_and_deletion_of_tenants() {
-    check_caught(Mutant::IgnoresRegistryVersion, "after its release", 0, walk);
-    check_caught(Mutant::AdoptsAnyRoot, "without consent", 0, walk);
-    check_caught(Mutant::DeletesRetainedRoot, "deletes /", 0, walk);
+    for (mutant, symptom, hint) in sample([
+        (Mutant::IgnoresRegistryVersion, "after its release", 0),
+        (Mutant::AdoptsAnyRoot, "without consent", 0),
+        (Mutant::DeletesRetainedRoot, "deletes /", 0),
+    ]) {
+        check_caught(mutant, symptom, hint, walk);
+    }
 }

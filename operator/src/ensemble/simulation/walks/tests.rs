@@ -7,7 +7,7 @@ use super::{Theme, Walk, edits, faults, walk};
 use crate::ensemble::model::cluster::Cluster;
 use crate::ensemble::model::mutants::Mutant;
 use crate::ensemble::model::zab::BACKUP_EPOCH;
-use crate::ensemble::simulation::seeds::{check_caught, check_walks};
+use crate::ensemble::simulation::seeds::{check_caught, check_walks, sample};
 use crate::fixtures::from_backup;
 
 #[test]
@@ -25,72 +25,87 @@ fn random_walks_through_a_migration_lose_no_data_and_converge() {
     check_walks(30, |seed| walk(Migration, seed, None));
 }
 
+/// Each case has a mutant, the theme of its walks, its symptom, and the seed that last caught it.
 #[track_caller]
-fn check_mutant(mutant: Mutant, theme: Theme, symptom: &str, hint: u64) {
-    check_caught(mutant, symptom, hint, |seed, mutant| {
-        walk(theme, seed, mutant)
-    });
+fn check_mutants<const N: usize>(cases: [(Mutant, Theme, &str, u64); N]) {
+    for (mutant, theme, symptom, hint) in sample(cases) {
+        check_caught(mutant, symptom, hint, |seed, mutant| {
+            walk(theme, seed, mutant)
+        });
+    }
 }
 
 #[test]
 fn simulation_detects_injected_bugs_that_scale_down_or_restart_voters_too_early() {
-    check_mutant(Mutant::ShrinksFirst, Faults, "is scaled away", 0);
-    check_mutant(Mutant::RestartsAtOnce, Faults, "is away", 5);
+    check_mutants([
+        (Mutant::ShrinksFirst, Faults, "is scaled away", 0),
+        (Mutant::RestartsAtOnce, Faults, "is away", 5),
+    ]);
 }
 
 #[test]
 fn simulation_detects_injected_bugs_that_bootstrap_or_force_recovery_despite_existing_data() {
-    check_mutant(
-        Mutant::BootstrapsAnyEmptyServer,
-        Faults,
-        "after the first election",
-        1,
-    );
-    check_mutant(
-        Mutant::RecoversWhileUnreachable,
-        Faults,
-        "a quorum has data",
-        32,
-    );
+    check_mutants([
+        (
+            Mutant::BootstrapsAnyEmptyServer,
+            Faults,
+            "after the first election",
+            1,
+        ),
+        (
+            Mutant::RecoversWhileUnreachable,
+            Faults,
+            "a quorum has data",
+            32,
+        ),
+    ]);
 }
 
 #[test]
 fn simulation_detects_injected_bugs_that_adopt_copied_volumes_or_refuse_orphaned_objects() {
-    check_mutant(Mutant::AdoptsCopies, Mistakes, "dials the original", 0);
-    check_mutant(Mutant::RefusesOrphans, Mistakes, "converge: NameTaken", 0);
+    check_mutants([
+        (Mutant::AdoptsCopies, Mistakes, "dials the original", 0),
+        (Mutant::RefusesOrphans, Mistakes, "converge: NameTaken", 0),
+    ]);
 }
 
 #[test]
 fn simulation_detects_injected_bugs_that_let_kubernetes_delete_volumes() {
-    check_mutant(
-        Mutant::DelegatesRetention("whenDeleted"),
-        Mistakes,
-        "did not ask",
-        0,
-    );
-    check_mutant(
-        Mutant::DelegatesRetention("whenScaled"),
-        Mistakes,
-        "did not ask",
-        2,
-    );
+    check_mutants([
+        (
+            Mutant::DelegatesRetention("whenDeleted"),
+            Mistakes,
+            "did not ask",
+            0,
+        ),
+        (
+            Mutant::DelegatesRetention("whenScaled"),
+            Mistakes,
+            "did not ask",
+            2,
+        ),
+    ]);
 }
 
 #[test]
 fn simulation_detects_injected_bugs_that_spread_a_bad_config_or_pod_template() {
-    check_mutant(Mutant::SharesOneConfigFile, Mistakes, "a bad change", 11);
-    check_mutant(Mutant::SkipsTrial, Faults, "a bad template", 36);
+    check_mutants([
+        (Mutant::SharesOneConfigFile, Mistakes, "a bad change", 11),
+        (Mutant::SkipsTrial, Faults, "a bad template", 36),
+    ]);
 }
 
 #[test]
 fn simulation_detects_injected_bugs_that_ignore_broken_secrets_or_deleted_pvcs() {
-    check_mutant(Mutant::IgnoresSecrets, Mistakes, "does not start", 63);
-    check_mutant(Mutant::IgnoresDeletedClaims, Mistakes, "volume is gone", 61);
+    check_mutants([
+        (Mutant::IgnoresSecrets, Mistakes, "does not start", 63),
+        (Mutant::IgnoresDeletedClaims, Mistakes, "volume is gone", 61),
+    ]);
 }
 
 #[test]
 fn simulation_detects_an_injected_bug_that_lets_old_servers_restart_after_a_migration() {
-    check_mutant(Mutant::ForgetsMigration, Migration, "the old server", 16);
+    check_mutants([(Mutant::ForgetsMigration, Migration, "the old server", 16)]);
 }
 
 #[test]
