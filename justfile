@@ -5,8 +5,9 @@ set shell := ["bash", "-euo", "pipefail", "-c"]
 target := env("CARGO_TARGET_DIR", justfile_directory() / "target")
 cache := env("QUORATE_CACHE", home_directory() / ".cache/quorate")
 host := arch() + if os() == "macos" { "-apple-darwin" } else { "-unknown-linux-gnu" }
-debug := target / host / "debug"
+debug := target / "debug"
 release := target / host / "release"
+released := "-p quorate-server -p quorate-operator -p kubectl-quorate"
 static := "--config .cargo/static.toml --target " + host
 
 # The binaries of the demo and of the quick tests.
@@ -20,17 +21,19 @@ xtask := debug / "xtask"
 export QUORATE_RELEASED := cache / "released"
 
 # Selects the optimized binaries, for tests that measure or load the servers.
-optimized := "QUORATE_BIN=" + release / "quorate" + " QUORATE_OPERATOR_BIN=" + release / "quorate-operator"
+optimized := "QUORATE_BIN=" + release / "quorate" + " QUORATE_PLUGIN_BIN=" + release / "kubectl-quorate" + " QUORATE_OPERATOR_BIN=" + release / "quorate-operator"
 
 # The backtrace of a returned error shows the test runner only, and pushes the message out of sight.
 export RUST_LIB_BACKTRACE := "0"
 
-# Cargo compiles dependencies again for each selection of packages, and again for tests. These always select the whole
-# workspace and the features of its dev-dependencies, so that `dev`, the demo and all tests share one build. `--examples`
-# selects those features and compiles nothing, because no crate has examples.
-build := "cargo build --workspace " + static + " --examples"
-nextest := "cargo nextest run --workspace " + static + " --no-tests fail"
-clippy := "cargo clippy --workspace --all-targets " + static
+# Cargo compiles dependencies again for each selection of packages. These commands select the whole workspace, as plain
+# `cargo run` and `cargo test` do, so that all share one build. `--examples` selects the features of the dev-dependencies
+# and compiles nothing, because no crate has examples.
+build := "cargo build --examples"
+nextest := "cargo nextest run --no-tests fail"
+
+# The folders of the crates whose unit tests `cargo test` leaves out.
+tools := "(bench|built|kube|lab|testkit|xtask)"
 
 # The fuzzer is a workspace of its own, whose lock file follows the dependencies of the server.
 fuzzer := "server/fuzz/libfuzzer/Cargo.toml"
@@ -45,10 +48,10 @@ allowed_tests := if is_root == "yes" { "all()" } else { "not (" + root_tests + "
 default:
     @just --list --list-heading $'Start with the jobs at the top: ./run JOB\n'
 
-# Run one server on this machine, on port 2181; `--servers 3` runs an ensemble.
+# The same as `cargo run -- dev`.
+[private]
 dev *args:
-    {{ build }} --bin quorate
-    {{ QUORATE_BIN }} dev {{ args }}
+    cargo run -- dev {{ args }}
 
 # Print the settings that put the demo's programs on the PATH and select its cluster: eval "$(./run env)"
 env:
@@ -59,16 +62,16 @@ env:
 check: lint
     cargo fmt --all --check
     cargo update --quiet --workspace --locked --manifest-path {{ fuzzer }}
-    {{ clippy }} -- -D warnings
-    {{ clippy }} --features quorate-operator/failpoints -- -D warnings
+    cargo clippy --all-targets -- -D warnings
+    cargo clippy --all-targets --features quorate-operator/failpoints -- -D warnings
     cargo deny --log-level error check licenses sources bans
-    shellcheck run .ci/run deploy/debian/p* deploy/drop-in/*.sh xtask/tests/*/*.sh
+    shellcheck deploy/debian/p* deploy/drop-in/*.sh xtask/tests/*/*.sh
     actionlint .github/workflows/*.yml
     xtask/tests/scripts/lint.sh
     xtask/tests/scripts/run.sh
 
 # Lint the Java, JavaScript, Python, Go and shell files, and check the types of the Python files.
-[group('tests')]
+[private]
 lint:
     .ci/lint/run
 
@@ -90,42 +93,50 @@ fix:
     cargo update --workspace --manifest-path {{ fuzzer }}
     just crds
 
-# Run the unit tests and the tests of each crate; FILTER selects.
+# Run the tests of each crate, also those of the tools and those that need other programs; FILTER selects.
 [group('tests')]
-unit filter="":
-    {{ nextest }} --lib --bins --test it --test pinned {{ filter }}
-    cargo test --workspace {{ static }} --doc {{ filter }}
+unit filter="": (_unit "all()" filter)
+
+# Run the part of `unit` that `cargo test` leaves out.
+[private]
+unit-tools: (_unit ("binary(programs) | package(/" + tools + "$/)") "")
+
+_unit selection filter: build
+    QUORATE_EXHAUSTIVE=1 QUORATE_BACKUP_SEEDS="${QUORATE_BACKUP_SEEDS:-100}" {{ nextest }} \
+        --lib --bin quorate-sim --test it --test pinned --test programs -E '{{ selection }}' {{ filter }}
 
 # Build and test one crate alone, named by its folder: just t core election
 t crate filter="":
     manifest="$(git ls-files ':(glob)**/{{ crate }}/Cargo.toml' | tail -1)"; \
-    cargo test --tests --manifest-path "${manifest:?no crate is in a folder {{ crate }}, see the members in Cargo.toml}" \
-        {{ if filter == "" { "" } else { "--profile edit" } }} {{ filter }}
+    cargo test --manifest-path "${manifest:?no crate is in a folder {{ crate }}, see the members in Cargo.toml}" \
+        {{ if crate =~ "^" + tools + "$" { "--lib" } else { "" } }} {{ filter }}
 
-# Simulate ensembles: 1,000 seeds, and every known bug must be found.
+# Simulate ensembles: 1,000 seeds, a short search, and every known bug (or only BUGS) must be found.
 [group('tests of the simulators')]
-sim seeds="1000": && sim-bugs
+sim seeds="1000" *bugs: (sim-quick seeds) (search "300") (sim-bugs bugs)
+
+# Run SEEDS seeds of the simulator.
+[private]
+sim-quick seeds="300": (_sim ("run --seeds " + seeds))
+
+_sim args:
     cargo build --profile sim -p zk-sim
-    {{ target }}/sim/quorate-sim run --seeds {{ seeds }}
-    {{ target }}/sim/quorate-sim search --runs 300
+    {{ target }}/sim/quorate-sim {{ args }}
 
 # Patch the known bugs of server/sim/bugs into a copy of the server; the simulator must find each. NAMES select.
 [group('tests of the simulators')]
-sim-bugs *names:
-    cargo build --profile sim -p zk-sim
-    {{ target }}/sim/quorate-sim bugs {{ names }}
+sim-bugs *names: (_sim ("bugs " + names))
 
 # Run the simulator's coverage-guided search.
 [group('tests of the simulators')]
-search runs="10000" *args:
-    cargo build --profile sim -p zk-sim
-    {{ target }}/sim/quorate-sim search --runs {{ runs }} {{ args }}
+search runs="10000" *args: (_sim ("search --runs " + runs + " " + args))
 
 # Run RUNS random walks of each kind with the operator in a simulated world.
 [group('tests of the simulators')]
 planner runs="500":
     QUORATE_PLANNER_RUNS={{ runs }} {{ nextest }} --lib ::random_walks_
 
+[private]
 alias walks := planner
 
 # Run the model of backups with SEEDS seeds, and measure their cost over DAYS simulated days.
@@ -136,19 +147,17 @@ backup-model seeds="2000" days="400":
 
 # Replay one seed of the simulator with its trace: just replay 8731 --servers 3
 [group('tests of the simulators')]
-replay seed *args:
-    cargo build --profile sim -p zk-sim
-    {{ target }}/sim/quorate-sim --seed {{ seed }} --trace {{ args }}
+replay seed *args: (_sim ("--seed " + seed + " --trace " + args))
 
 # Build the optimized static binaries, for the full tests.
-[group('builds')]
+[private]
 binaries:
-    cargo build --release {{ static }} -p quorate-server -p quorate-operator
+    cargo build --release {{ static }} {{ released }}
 
 # Build the operator with failpoints.
-[group('builds')]
+[private]
 failpoints: && binaries
-    cargo build --release {{ static }} -p quorate-server -p quorate-operator --features quorate-operator/failpoints
+    cargo build --release {{ static }} {{ released }} --features quorate-operator/failpoints
     cp {{ release }}/quorate-operator {{ release }}/quorate-operator-failpoints
 
 # Build server, operator, plugin and quorate-e2e, as the demo and the quick tests use them.
@@ -156,7 +165,9 @@ failpoints: && binaries
 build:
     {{ build }} --bin quorate --bin quorate-operator --bin kubectl-quorate --bin quorate-e2e --bin quorate-e2e-client
 
+[private]
 alias harness := build
+[private]
 alias plugin := build
 
 # The commits share a target directory. `tar -m` makes the sources newer than the previous commit's build.
@@ -196,7 +207,7 @@ interop filter="": binaries _released (_as-root "interop tests with mounts and n
     {{ optimized }} {{ nextest }} --test interop --profile interop -E '{{ allowed_tests }}' {{ filter }}
 
 # Run the interop tests of the quick tier.
-[group('tests')]
+[private]
 interop-quick filter="": build (_as-root "interop tests with mounts and namespaces" "true")
     {{ nextest }} --test interop --profile quick -E '{{ allowed_tests }}' {{ filter }}
 
@@ -234,7 +245,7 @@ release-test: _programs (_as-root "the tests of a release" (nextest + " --test r
 
 # Run each drop-in image's scripts and server in its root file system.
 [group('releases')]
-drop-in-test: _programs (_as-root "the tests of the drop-in images" (nextest + " --test drop_in --no-capture"))
+drop-in-test: binaries (_as-root "the tests of the drop-in images" (optimized + " " + nextest + " --test drop_in --no-capture"))
 
 # Write the bills of materials of the released binaries to sbom/ in the target directory.
 [group('releases')]
@@ -283,7 +294,7 @@ demo-test: build (_as-root "the tests of the demo" ("xtask/tests/scripts/demo.sh
 e2e *args: binaries build _released (_checks optimized args)
 
 # Run the checks on a cluster of the quick tier.
-[group('tests')]
+[private]
 e2e-quick *args: build (_checks "" ("--quick " + args))
 
 # Run clients, a lost leader, a backup and a restore on a cluster that has only IPv6.
@@ -304,8 +315,8 @@ e2e-long clusters="3" only="" *names: failpoints build _released
 [group('performance')]
 bench *args:
     cargo build --profile dist {{ static }} -p quorate-server
-    {{ build }} --bin quorate-bench --config .cargo/bench.toml
-    QUORATE_BIN={{ target }}/{{ host }}/dist/quorate {{ debug }}/quorate-bench {{ args }}
+    cargo build --release -p quorate-bench
+    QUORATE_BIN={{ target }}/{{ host }}/dist/quorate {{ target }}/release/quorate-bench {{ args }}
 
 # Count the server's instructions per request with valgrind, and compare them with their budgets; `--update` records them.
 [group('performance')]
@@ -331,8 +342,8 @@ killloop: (lab "killloop --servers 1 --kills 200") (lab "killloop --servers 3 --
 mutants *args:
     cargo fetch --locked
     mkdir -p {{ target }}/mutants
-    ulimit -d 6000000; QUORATE_PLANNER_RUNS=20 cargo gamma run --artifact-dir {{ target }}/mutants {{ args }} 2>&1 \
-        | tee {{ target }}/mutants/output
+    ulimit -d 6000000; QUORATE_EXHAUSTIVE=1 QUORATE_PLANNER_RUNS=20 \
+        cargo gamma run --artifact-dir {{ target }}/mutants {{ args }} 2>&1 | tee {{ target }}/mutants/output
     ! grep -E '^ *(SURVIVED|UNCOVERED) ' {{ target }}/mutants/output
 
 # Compare the answers of Apache and Quorate: scenarios, then at least a million random requests.
@@ -342,23 +353,11 @@ twin *args="--requests 1000000": binaries
     {{ optimized }} {{ target }}/release/quorate-e2e twin --scenarios
     {{ optimized }} {{ target }}/release/quorate-e2e twin {{ args }}
 
-# Run the quick tier, as CI does: lints, unit tests, a short simulation, and a part of the interop and cluster tests.
-test: _tests unit monitoring docs _interop-beside-lints e2e-quick
-
-_tests:
-    {{ build }} --tests --bins
-
-[parallel]
-_interop-beside-lints: interop-quick (_when-idle "check _short-simulation")
-
-_short-simulation:
-    {{ debug }}/quorate-sim run --seeds 300
+# Run everything that CI runs: `cargo test`, the linters, and a part of the interop and cluster tests.
+test:
+    CI="${CI:-}" .ci/run
 
 # Run the stages of the full tier that have not passed on this commit; --help has the options.
 [group('tests')]
 test-full *args: _xtask
     {{ xtask }} full-tier --results {{ cache }}/full-tier {{ args }}
-
-# For jobs that only compute: they get the time in which tests wait. Their output comes in one piece, at the end.
-_when-idle job:
-    nice -n 19 just {{ job }} 2>&1 | tac | tac

@@ -30,6 +30,8 @@ jobs:
           - test-full long/migration
           - test-full long/sites
           - test-full long/alerts
+          - sim-bugs
+          - planner
           - differential
           - backup-model
           - fuzz

@@ -51,4 +51,4 @@ jobs:
       - name: Publish the downloads
         env:
           GH_TOKEN: ${{ github.token }}
-        run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file CHANGELOG.md ~/.cache/quorate/target/downloads/*
+        run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file CHANGELOG.md target/downloads/*

@@ -20,7 +20,7 @@ jobs:
         with:
           job: test
       # The cluster and the fault tests need root.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ./run test
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
       - if: always()
         run: sudo chown -R "$USER" "$QUORATE_CACHE"
       - if: always()

@@ -136,6 +136,23 @@ mod tests {
         );
     }
 
+    /// A feature that only a dev-dependency enables would make `cargo test` compile that crate and its users again.
+    #[test]
+    fn cargo_run_and_cargo_test_enable_the_same_features_for_the_server() {
+        let server_tree = |edges: &str| -> BTreeSet<String> {
+            let mut cargo = Command::new(env!("CARGO"));
+            cargo.args(["tree", "--locked", "--workspace", "--edges", edges]);
+            cargo.args(["--prefix", "none", "--format", "{p} [{f}]", "--no-dedupe"]);
+            let trees = shell::run(cargo.current_dir(root())).unwrap();
+            let is_server = |tree: &&str| tree.starts_with("quorate-server ");
+            let tree = trees.split("\n\n").find(is_server).unwrap();
+            tree.lines().map(str::to_owned).collect()
+        };
+        let (run, test) = (server_tree("normal,build"), server_tree("normal,build,dev"));
+        let rebuilt: Vec<_> = run.difference(&test).collect();
+        assert!(rebuilt.is_empty(), "{rebuilt:#?}");
+    }
+
     #[test]
     fn crates_are_named_after_their_folders_and_zk_crates_depend_only_on_each_other() {
         let CrateGraph(crates) = CrateGraph::read().unwrap();

@@ -13,6 +13,7 @@ runs:
       run: |
         sudo ln -sf "$(command -v micromamba)" /usr/local/bin/micromamba
         echo "QUORATE_CACHE=/var/tmp/quorate" >>"$GITHUB_ENV"
+        echo "CARGO_TARGET_DIR=/var/tmp/quorate/target" >>"$GITHUB_ENV"
     - uses: actions/cache@v4
       with:
         path: /var/tmp/quorate

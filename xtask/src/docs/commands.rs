@@ -216,6 +216,9 @@ impl CommandChecker {
                 "there is no target {name}"
             );
         }
+        if cargo.job == "run" && cargo.package.is_empty() && cargo.bin.is_empty() {
+            check_with_help(&self.programs.server, &cargo.words)?;
+        }
         for name in &cargo.package {
             let package = self.package(name)?;
             package.check(&cargo)?;

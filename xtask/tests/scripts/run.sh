@@ -5,7 +5,7 @@ run=$(cd "$(dirname "$0")/../../.." && pwd)/run
 home=$(mktemp -d)
 trap 'rm -r "$home"' EXIT
 mkdir "$home/bin"
-for program in bash cat dirname find mkdir sed sort; do
+for program in bash dirname sort; do
     ln -s "$(command -v $program)" "$home/bin"
 done
 
@@ -29,27 +29,25 @@ expect() {
 }
 
 stub id 'echo 1000'
-stub uname "[ \$# -eq 0 ] && echo Linux || echo x86_64"
-expect dev 1 rustup.rs "C compiler" glibc-static just@ "Nothing was installed"
-expect demo 1 rustup.rs Docker "kind 0.27"
-expect test 1 rustup.rs just@ mdbook lychee cargo-nextest actionlint shellcheck golangci-lint JDK maven chromium
-expect release 1 cosign crane mmdebstrap crossbuild-essential-arm64
+stub uname 'echo Linux'
+expect dev 1 rustup.rs "C compiler" just@ "Nothing was installed"
+expect demo 1 rustup.rs Docker "kind 0.27" "kubectl and helm"
+expect test 1 rustup.rs just@ micromamba cargo-nextest actionlint shellcheck golangci-lint "javac 17" maven chromium
+expect release 1 mmdebstrap crossbuild-essential-arm64 aarch64-unknown-linux-gnu
 
-stub cargo 'echo cargo 1.100.0'
+stub cargo true
+stub cc true
 stub just 'echo just 1.42.0'
-stub cc 'echo libc.a'
-expect dev 1 glibc-static
-
-stub cc 'echo /usr/lib/libc.a'
 expect dev 0 "just 1.42.0"
 
 stub docker true
-stub pip true
+stub kubectl true
+stub helm true
 expect demo 1 "kind 0.27"
 stub kind 'echo kind version 0.31.0'
 expect demo 0 "just 1.42.0"
 
 stub just 'echo just 1.40.0'
-stub cargo 'echo cargo 1.9.0'
-stub rustup true
-expect dev 1 just@ "with rustup" "set CI=true"
+expect dev 1 just@ "set CI=true"
+stub micromamba true
+expect dev 1 just= "set CI=true"
