@@ -5,6 +5,7 @@
 mod labelled_log;
 mod ports;
 
+use std::fs::{File, TryLockError};
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -38,6 +39,9 @@ pub enum DevError {
     /// A port of a server is not available.
     #[error(transparent)]
     Ports(#[from] PortError),
+    /// Another `quorate dev` runs in this directory.
+    #[error("another `quorate dev` uses {0}. Stop it, or give this one its own --dir and --port")]
+    DirectoryInUse(String),
     /// The server with this id exited unexpectedly.
     #[error("server {0} stopped ({1}); see its last log lines above")]
     Ended(u16, std::process::ExitStatus),
@@ -53,8 +57,10 @@ fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> DevError {
 /// # Errors
 /// Fails if the servers cannot be started, or if any of them exits.
 pub fn run(servers: u16, dir: &Path, port: u16) -> Result<(), DevError> {
+    let dir = directory_for(servers, dir)?;
+    let _lock = lock(&dir)?;
     let ports = ports::assign(servers, port)?;
-    let configs = write_configs(&ports, &directory_for(servers, dir)?)?;
+    let configs = write_configs(&ports, &dir)?;
     let binary = std::env::current_exe().map_err(io("the path of this program"))?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -208,6 +214,18 @@ fn directory_for(servers: u16, dir: &Path) -> Result<PathBuf, DevError> {
         own.display()
     );
     Ok(own)
+}
+
+/// Creates `dir` and locks it until the result is dropped, so that no second run overwrites the configuration.
+fn lock(dir: &Path) -> Result<File, DevError> {
+    let name = dir.display().to_string();
+    std::fs::create_dir_all(dir).map_err(io(&name))?;
+    let file = File::open(dir).map_err(io(&name))?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::WouldBlock) => Err(DevError::DirectoryInUse(name)),
+        Err(TryLockError::Error(e)) => Err(io(name)(e)),
+    }
 }
 
 /// Writes a `zoo.cfg` and creates a data directory for each server, with `myid` in an ensemble. Existing data is kept.

@@ -141,6 +141,19 @@ fn taken_client_port_is_an_error_that_names_the_option() {
     assert!(error.contains(&port) && error.contains("--port"), "{error}");
 }
 
+#[test]
+fn second_run_in_one_directory_is_refused_before_it_changes_the_configuration() {
+    let (sandbox, other) = (Sandbox::new(), Sandbox::new());
+    let _first = sandbox.start(1);
+    let config = || fs::read(sandbox.dir.path().join("quorate-dev/server-1/zoo.cfg")).unwrap();
+    let before = config();
+    let second = other.command(1).current_dir(&sandbox.dir).output().unwrap();
+    let error = String::from_utf8(second.stderr).unwrap();
+    assert!(error.contains("its own --dir and --port"), "{error}");
+    assert_eq!(config(), before);
+    other.start(1);
+}
+
 #[tokio::test]
 async fn each_number_of_servers_keeps_its_own_data_in_one_directory() {
     let sandbox = Sandbox::new();
