@@ -33,12 +33,15 @@ stub uname 'echo Linux'
 expect dev 1 rustup.rs "C compiler" just@ "Nothing was installed"
 expect demo 1 rustup.rs Docker "kind 0.27" "kubectl and helm"
 expect test 1 rustup.rs just@ micromamba cargo-nextest actionlint shellcheck golangci-lint "javac 17" maven chromium
-expect release 1 mmdebstrap crossbuild-essential-arm64 aarch64-unknown-linux-gnu
+expect cross 1 zig aarch64-apple-darwin
+expect book 1 mdbook lychee
+expect release 1 cosign crane mmdebstrap crossbuild-essential-arm64 aarch64-unknown-linux-gnu
 
 stub cargo true
 stub cc true
 stub just 'echo just 1.42.0'
 expect dev 0 "just 1.42.0"
+expect --list 0 "just 1.42.0"
 
 stub docker true
 stub kubectl true
