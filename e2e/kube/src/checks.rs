@@ -88,6 +88,8 @@ struct CheckContext<'a> {
     progress: &'a Progress,
     layout: &'a Layout,
     zke: Zke<'a>,
+    /// True with `--soak`: checks use their large repetition counts and real-time durations.
+    is_soak: bool,
 }
 
 /// Prepares a cluster and runs the chosen checks on it; a cluster that was not there before is taken down.

@@ -16,8 +16,11 @@ use crate::load::Load;
 
 const WRITERS: usize = 2;
 
-/// Number of runs, and of scaling changes in each run.
-const RUNS: u64 = 10;
+/// Number of runs, by default and with `--soak`.
+const RUNS: u64 = 2;
+const SOAK_RUNS: u64 = 10;
+
+/// Number of scaling changes in each run.
 const CHANGES: u32 = 6;
 
 /// Maximum delay before the next scaling change, in seconds.
@@ -26,12 +29,13 @@ const PATIENCE_MAX_S: usize = 25;
 /// Timeout for the ensemble to converge at the end of a run, when up to six membership changes may be pending.
 const END_LIMIT: Duration = Duration::from_secs(300);
 
-/// Ten runs, from three voters to three.
+/// Each run starts and ends with three voters.
 pub(super) fn number_of_voters_changes(bench: &CheckContext<'_>) -> Result<String> {
     let load = Load::start(bench.service()?, "/scaled", WRITERS)?;
     let began = Instant::now();
     let mut said = Vec::new();
-    for seed in 1..=RUNS {
+    let runs = if bench.is_soak { SOAK_RUNS } else { RUNS };
+    for seed in 1..=runs {
         let mut random = Random::new(seed);
         let changes =
             one_run(bench, &mut random).with_context(|| format!("run {seed}: {said:?}"))?;
@@ -42,7 +46,7 @@ pub(super) fn number_of_voters_changes(bench: &CheckContext<'_>) -> Result<Strin
     let digest = equal_digests(bench)?;
     check_all_there(bench, &acknowledged)?;
     Ok(format!(
-        "{RUNS} runs in {:.0} s, {} acknowledged writes, all there on each pod, longest gap {:.2} s, \
+        "{runs} runs in {:.0} s, {} acknowledged writes, all there on each pod, longest gap {:.2} s, \
          digest {digest}\n      {}",
         began.elapsed().as_secs_f32(),
         acknowledged.len(),

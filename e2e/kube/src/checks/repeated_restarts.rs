@@ -1,4 +1,4 @@
-//! Runs many rolling restarts of voters and observers under load, triggered by the annotation, a setting or a pod
+//! Repeats rolling restarts of voters and observers under load, triggered by the annotation, a setting or a pod
 //! template change. Each must cause exactly one leadership transfer, and disconnect only the clients of the pod being
 //! restarted.
 
@@ -20,8 +20,9 @@ use crate::zke::{is_ready, uids};
 
 const WRITERS: usize = 2;
 
-/// Number of rolling restarts per ensemble.
-const ROUNDS: u32 = 20;
+/// Number of rolling restarts per ensemble: by default one for each trigger, and more with `--soak`.
+const ROUNDS: u32 = 3;
+const SOAK_ROUNDS: u32 = 20;
 
 /// Timeout for all pods to be replaced. Each voter takes a ten-second stabilization delay plus startup.
 const ROLLED_LIMIT: Duration = Duration::from_secs(300);
@@ -32,12 +33,12 @@ const LIST_INTERVAL: Duration = Duration::from_millis(400);
 /// Maximum allowed time without an acknowledged write. Clients of a stopping pod reconnect through the Service.
 const GAP_LIMIT: Duration = Duration::from_secs(3);
 
-/// Twenty restarts of three voters, with an observer in each zone.
+/// Restarts three voters, with an observer in each zone.
 pub(super) fn three_voters(bench: &CheckContext<'_>) -> Result<String> {
     many(bench, 3)
 }
 
-/// Twenty restarts of five voters, with an observer in each zone.
+/// Restarts five voters, with an observer in each zone.
 pub(super) fn five_voters(bench: &CheckContext<'_>) -> Result<String> {
     many(bench, 5)
 }
@@ -64,7 +65,8 @@ fn roll(bench: &CheckContext<'_>, zones: &Zones, voters: u8) -> Result<String> {
     let mut pinned = PinnedClients::new(bench.service()?);
     let began = Instant::now();
     let mut gaps = Vec::new();
-    for round in 0..ROUNDS {
+    let rounds = if bench.is_soak { SOAK_ROUNDS } else { ROUNDS };
+    for round in 0..rounds {
         let gap = one(bench, &mut pinned, &load, &mut wanted, round)
             .with_context(|| format!("restart {}", round + 1))?;
         gaps.push(gap);
@@ -78,11 +80,11 @@ fn roll(bench: &CheckContext<'_>, zones: &Zones, voters: u8) -> Result<String> {
     let (median, longest) = (gaps.get(gaps.len() / 2), gaps.last());
     let seconds = |gap: Option<&Duration>| gap.map_or(0.0, Duration::as_secs_f32);
     Ok(format!(
-        "{ROUNDS} restarts, one leadership transfer each, {:.0} s each; longest write gap of a restart: median \
+        "{rounds} restarts, one leadership transfer each, {:.0} s each; longest write gap of a restart: median \
          {:.2} s, longest {:.2} s; {operations} operations of clients of one server each, of which none \
          failed and no session ended but for the restart of that server; {} acknowledged writes, all \
          there, digest {digest}",
-        took.as_secs_f64() / f64::from(ROUNDS),
+        took.as_secs_f64() / f64::from(rounds),
         seconds(median),
         seconds(longest),
         acknowledged.len(),

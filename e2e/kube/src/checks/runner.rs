@@ -148,6 +148,7 @@ impl Run {
                 namespace,
                 name: ENSEMBLE,
             },
+            is_soak: self.choice.soak,
         }
     }
 }

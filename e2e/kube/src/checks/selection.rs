@@ -24,6 +24,9 @@ pub struct CheckSelection {
     /// Run the long checks instead of the short ones.
     #[arg(long)]
     pub(super) long: bool,
+    /// Run the long checks at full length, which takes hours: many repetitions, and alerts with their shipped durations.
+    #[arg(long, requires = "long")]
+    pub(super) soak: bool,
     /// Write a JUnit report to this file.
     #[arg(long, value_name = "FILE")]
     pub(super) junit: Option<PathBuf>,
@@ -87,6 +90,7 @@ impl CheckSelection {
         let mut words = vec!["--namespace", &self.namespace, "--only", &self.only];
         words.extend(self.quick.then_some("--quick"));
         words.extend(self.long.then_some("--long"));
+        words.extend(self.soak.then_some("--soak"));
         for (option, path) in [("--junit", &self.junit), ("--claims", &self.claims)] {
             if let Some(path) = path {
                 let path = path
@@ -130,6 +134,13 @@ mod tests {
         assert_eq!(names(&["--long", "idle"]), ["idle::node_is_lost"]);
         let all = CHECKS.len() + CLUSTER_CHECKS.len() + LONG_CHECKS.len();
         assert_eq!(names(&[]).len() + names(&["--long"]).len(), all);
+    }
+
+    #[test]
+    fn soak_is_passed_on_to_other_processes() {
+        let passed_on = |words: &[&str]| choice(&choice(words).arguments().unwrap()).soak;
+        assert!(passed_on(&["--long", "--soak"]));
+        assert!(!passed_on(&["--long"]));
     }
 
     #[test]

@@ -47,12 +47,11 @@ pub(super) fn volumes_grow(bench: &CheckContext<'_>) -> Result<String> {
     kubectl.ensure_namespace(NAMESPACE)?;
     make_class(kubectl, CLASS)?;
     let bench = CheckContext {
-        progress: bench.progress,
-        layout: bench.layout,
         zke: Zke {
             namespace: NAMESPACE,
             ..bench.zke.clone()
         },
+        ..*bench
     };
     apply(&bench, "1Gi")?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;

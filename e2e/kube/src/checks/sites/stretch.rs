@@ -86,12 +86,12 @@ fn start_clusters(progress: &Progress, layouts: &[Layout]) -> Result<Vec<Prepare
 
 fn context_of<'a>(cluster: &'a PreparedCluster, main: &CheckContext<'a>) -> CheckContext<'a> {
     CheckContext {
-        progress: main.progress,
         layout: &cluster.layout,
         zke: Zke {
             kubectl: &cluster.kubectl,
             ..main.zke
         },
+        ..*main
     }
 }
 
