@@ -8,8 +8,10 @@ mod api;
 mod config;
 mod responses;
 mod targets;
+mod time_scale;
 
 pub(super) use responses::{Alert, Sample};
+pub(super) use time_scale::TimeScale;
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -44,10 +46,10 @@ impl Prometheus {
     ///
     /// # Errors
     /// When there is none to be had, or it does not start; the text has the end of its log.
-    pub(super) fn start(progress: &Progress, kubectl: &Kubectl) -> Result<Self> {
+    pub(super) fn start(progress: &Progress, kubectl: &Kubectl, scale: TimeScale) -> Result<Self> {
         let program = debian::prometheus(progress)?;
         let directory = tempfile::tempdir()?;
-        let jobs = config::write(directory.path())?;
+        let jobs = config::write(directory.path(), scale)?;
         let discovery = Discovery::start(kubectl.clone(), jobs)?;
         let address = free_address()?;
         let log = directory.path().join("log");

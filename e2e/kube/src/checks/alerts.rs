@@ -1,5 +1,8 @@
 //! Tests the shipped alerting rules with a real Prometheus and real faults. Each alert must fire in time, carry the
 //! labels of the affected pod or zone, and resolve when the fault ends.
+//!
+//! The checks state durations as the shipped rules have them. Without `--soak`, a [`TimeScale`] shortens both the rules
+//! and the waits.
 
 /// The alerts for an ensemble that a client fills.
 pub(super) mod capacity;
@@ -35,17 +38,20 @@ use super::faults::check_all_there;
 use super::{CheckContext, READY_LIMIT};
 use crate::OPERATOR_NAMESPACE;
 use crate::load::Load;
-use crate::prometheus::{Alert, Prometheus};
+use crate::prometheus::{Alert, Prometheus, TimeScale};
 use crate::zke::{is_ready, pod_name};
 
 /// Timeout for the first scrape of all pods.
 const SEEN_LIMIT: Duration = Duration::from_secs(120);
 
-/// Allowance for the scrape and evaluation intervals, added to an alert's `for` duration.
-const SLACK: Duration = Duration::from_secs(120);
+/// Allowance for Kubernetes, the operator and the servers to notice a fault or its end. It is not scaled.
+const REACTION_TIME: Duration = Duration::from_secs(60);
 
-/// Polling interval for Prometheus. Rules are evaluated every 30 s.
-const LOOK_PAUSE: Duration = Duration::from_secs(2);
+/// The shipped scrape interval plus the shipped evaluation interval.
+const SAMPLING_DELAY: Duration = Duration::from_secs(60);
+
+/// Polling interval for Prometheus.
+const LOOK_PAUSE: Duration = Duration::from_secs(1);
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -53,6 +59,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 struct AlertMonitor<'a> {
     bench: &'a CheckContext<'a>,
     prometheus: Prometheus,
+    scale: TimeScale,
     began: Instant,
 }
 
@@ -92,10 +99,15 @@ impl ExpectedAlert {
 impl<'a> AlertMonitor<'a> {
     /// Starts a Prometheus, and waits until it has seen every server and an operator that works.
     fn start(bench: &'a CheckContext<'a>) -> Result<Self> {
-        let prometheus = Prometheus::start(bench.progress, bench.zke.kubectl)?;
+        let scale = match bench.is_soak {
+            true => TimeScale::SHIPPED,
+            false => TimeScale::FAST,
+        };
+        let prometheus = Prometheus::start(bench.progress, bench.zke.kubectl, scale)?;
         let watch = Self {
             bench,
             prometheus,
+            scale,
             began: Instant::now(),
         };
         let pods: BTreeSet<String> = bench.zke.pods()?.iter().map(pod_name).collect();
@@ -173,7 +185,8 @@ impl<'a> AlertMonitor<'a> {
             if fires { "fire" } else { "end" }
         );
         self.bench.progress.say(format!("waiting for {what}"));
-        let limit = (wait + SLACK).saturating_sub(from.elapsed());
+        let slack = REACTION_TIME + self.scale.interval(SAMPLING_DELAY);
+        let limit = (wait + slack).saturating_sub(from.elapsed());
         wait_for(&what, limit, || {
             let alerts = self.prometheus.alerts();
             let alerts = alerts.map_err(|error| format!("{error:#}"))?;

@@ -1,12 +1,15 @@
-//! Rewrites the shipped Prometheus configuration to use file-based instead of Kubernetes service discovery.
+//! Rewrites the shipped Prometheus configuration to use file-based instead of Kubernetes service discovery, and to
+//! run at a [`TimeScale`].
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
+use super::time_scale::{self, TimeScale};
 use crate::monitoring;
 
 /// Interval at which Prometheus rereads a target file, in case it misses a change notification.
@@ -37,8 +40,8 @@ pub(super) fn file(directory: &Path) -> PathBuf {
     directory.join("prometheus.yaml")
 }
 
-/// Writes the configuration into `directory`, and gives its jobs.
-pub(super) fn write(directory: &Path) -> Result<Vec<Job>> {
+/// Writes the configuration and the rules into `directory`, and returns the scrape jobs.
+pub(super) fn write(directory: &Path, scale: TimeScale) -> Result<Vec<Job>> {
     let mut config: Value = serde_saphyr::from_str(&monitoring::text(monitoring::PROMETHEUS)?)?;
     let jobs = with_files(&mut config, directory).context(monitoring::PROMETHEUS)?;
     let rules = monitoring::file(monitoring::RULES);
@@ -49,10 +52,43 @@ pub(super) fn write(directory: &Path) -> Result<Vec<Job>> {
         "the rules are not beside {}: {files}",
         monitoring::PROMETHEUS
     );
-    *files = json!([rules]);
+    let scaled = directory.join("rules.yaml");
+    *files = json!([scaled]);
+    for pointer in ["/global/scrape_interval", "/global/evaluation_interval"] {
+        let interval = config.pointer_mut(pointer).context(pointer)?;
+        scale_duration(interval, |shipped| scale.interval(shipped))?;
+    }
     // JSON is YAML.
+    let rules = scaled_rules(scale).context(monitoring::RULES)?;
+    fs::write(scaled, serde_json::to_vec_pretty(&rules)?)?;
     fs::write(file(directory), serde_json::to_vec_pretty(&config)?)?;
     Ok(jobs)
+}
+
+fn scaled_rules(scale: TimeScale) -> Result<Value> {
+    let text = monitoring::text(monitoring::RULES)?;
+    time_scale::check_thresholds(&text)?;
+    let mut file: Value = serde_saphyr::from_str(&text)?;
+    let groups = file.get_mut("groups").and_then(Value::as_array_mut);
+    for group in groups.context("no groups")? {
+        let rules = group.get_mut("rules").and_then(Value::as_array_mut);
+        for rule in rules.context("a group without rules")? {
+            let Some(Value::String(expression)) = rule.get_mut("expr") else {
+                bail!("a rule without an expression");
+            };
+            *expression = scale.expression(expression);
+            if let Some(duration) = rule.get_mut("for") {
+                scale_duration(duration, |shipped| scale.wait(shipped))?;
+            }
+        }
+    }
+    Ok(file)
+}
+
+fn scale_duration(value: &mut Value, scale: impl Fn(Duration) -> Duration) -> Result<()> {
+    let text = value.as_str().context("a duration that is no string")?;
+    *value = json!(time_scale::rewrite(text, scale)?);
+    Ok(())
 }
 
 fn with_files(config: &mut Value, directory: &Path) -> Result<Vec<Job>> {
@@ -95,7 +131,7 @@ mod tests {
     #[test]
     fn shipped_config_is_rewritten_to_file_discovery_for_both_jobs() {
         let directory = tempfile::tempdir().unwrap();
-        let jobs = write(directory.path()).unwrap();
+        let jobs = write(directory.path(), TimeScale::FAST).unwrap();
         assert_eq!(jobs.len(), 2);
         assert!(jobs.iter().all(|job| job.file.exists()));
         let text = fs::read_to_string(file(directory.path())).unwrap();

@@ -12,8 +12,7 @@ use serde_json::{Map, Value, json};
 use super::config::Job;
 use crate::Kubectl;
 
-/// Polling interval for the pods. Real service discovery sees changes at once, but this is shorter than the scrape
-/// interval.
+/// Polling interval for the pods. Prometheus applies the updates of any service discovery at the same interval.
 const LOOK_PAUSE: Duration = Duration::from_secs(5);
 
 /// Interval at which the polling thread checks the stop flag.

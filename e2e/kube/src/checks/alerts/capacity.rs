@@ -138,7 +138,7 @@ fn fill_slowly(watch: &AlertMonitor<'_>) -> Result<(u32, Duration)> {
         .pointer("/ensembles/0/members/0/capacity/disk/limitBytes")
         .and_then(Value::as_u64);
     let limit = u32::try_from(limit.with_context(|| format!("no disk limit in {status}"))?)?;
-    let interval = FILL_TIME * NODE_BYTES / limit.max(NODE_BYTES);
+    let interval = watch.scale.wait(FILL_TIME) * NODE_BYTES / limit.max(NODE_BYTES);
     let low = watch.expected("ZkCapacityLow", "critical", &[("resource", "disk")]);
     let (began, mut fired) = (Instant::now(), None);
     let nodes = fill(bench, |created| {

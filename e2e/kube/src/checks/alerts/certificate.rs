@@ -33,7 +33,7 @@ const LEFT: Duration = Duration::from_secs(5 * 3600);
 /// Lifetime of the renewed certificate.
 const RENEWED: Duration = Duration::from_secs(100 * 3600);
 
-/// Both severities fire after their quarter of an hour, and end when the servers have the renewed one.
+/// Both severities fire after their `for` duration, and end when the servers have the renewed one.
 pub(in crate::checks) fn certificate_expires(bench: &CheckContext<'_>) -> Result<String> {
     let bench = &CheckContext {
         zke: Zke {
@@ -64,7 +64,7 @@ pub(in crate::checks) fn certificate_expires(bench: &CheckContext<'_>) -> Result
     });
     let mut fired = Duration::ZERO;
     for expected in &both {
-        fired = watch.fires(expected, seen, EXPIRING_FOR)?;
+        fired = watch.fires(expected, seen, watch.scale.wait(EXPIRING_FOR))?;
     }
     let renewed = Instant::now();
     kubectl.apply(

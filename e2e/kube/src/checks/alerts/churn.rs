@@ -1,4 +1,4 @@
-//! Tests the `ZkElectionChurn` alert by killing the leader four times within ten minutes.
+//! Tests the `ZkElectionChurn` alert by killing the leader four times within the window of the rule.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ const WRITERS: usize = 1;
 
 const KILLS: u32 = 4;
 
-/// Interval between leader kills, so that all four fall within ten minutes.
+/// Interval between leader kills, so that all four fall within [`WINDOW`].
 const PAUSE: Duration = Duration::from_secs(120);
 
 /// The time window over which the alerting rule counts elections.
@@ -23,7 +23,7 @@ const WINDOW: Duration = Duration::from_secs(15 * 60);
 /// Number of writes between two leader kills.
 const BETWEEN: usize = 200;
 
-/// The alert fires after the third or fourth, and ends when they are a quarter of an hour ago.
+/// The alert fires after the third or fourth, and ends when the kills have left the window.
 pub(in crate::checks) fn leaders_die(bench: &CheckContext<'_>) -> Result<String> {
     if foreign_kubeconfig(bench.layout).is_some() {
         bail!("the containers of a cluster of somebody else are not killed");
@@ -37,7 +37,7 @@ pub(in crate::checks) fn leaders_die(bench: &CheckContext<'_>) -> Result<String>
         std::thread::sleep(if kill == 0 {
             Duration::ZERO
         } else {
-            PAUSE.saturating_sub(last.elapsed())
+            watch.scale.interval(PAUSE).saturating_sub(last.elapsed())
         });
         last = Instant::now();
         let leader = bench.zke.leader_pod()?;
@@ -45,7 +45,7 @@ pub(in crate::checks) fn leaders_die(bench: &CheckContext<'_>) -> Result<String>
     }
     let fired = watch.fires(&churn, last, Duration::ZERO)?;
     let writes = nothing_lost(bench, load)?;
-    let ended = watch.ends(&churn, last, WINDOW)?;
+    let ended = watch.ends(&churn, last, watch.scale.interval(WINDOW))?;
     watch.nothing_but(&["ZkElectionChurn"])?;
     Ok(format!(
         "{KILLS} leaders died, ZkElectionChurn fired {:.0} s after the last and ended {:.0} s after it; \

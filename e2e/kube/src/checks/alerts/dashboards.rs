@@ -26,8 +26,8 @@ const WORK_LIMIT: Duration = Duration::from_secs(420);
 /// Timeout for the effect of an action to appear in a scrape.
 const SEEN_LIMIT: Duration = Duration::from_secs(120);
 
-/// Polling interval for the queries. Targets are scraped every 30 s.
-const LOOK_PAUSE: Duration = Duration::from_secs(5);
+/// Polling interval for the queries.
+const LOOK_PAUSE: Duration = Duration::from_secs(2);
 
 /// The `maxClientCnxns` setting: maximum connections per client address on each server.
 const CONNECTIONS_MAX: usize = 10;
@@ -85,7 +85,7 @@ pub(in crate::checks) fn queries_are_answered(bench: &CheckContext<'_>) -> Resul
     let policy = json!({ "clientFrom": [labels] });
     set(&mut refused, "/spec/networkPolicy", policy)?;
     apply(&refused)?;
-    look_until(&watch, &mut open, MINUTE, || degraded(bench)).context("a refused spec")?;
+    look_until(&watch, &mut open, MINUTE, |_| degraded(bench)).context("a refused spec")?;
     apply(&wanted)?;
     until_ready(&watch, &mut open)?;
     kill_server(bench, &bench.zke.leader_pod()?)?;
@@ -124,21 +124,22 @@ fn paused_with_a_backup(
     backups::with_volume(watch.bench, || {
         zke.kubectl.apply(zke.namespace, &paused)?;
         let both = "zke_waiting and on (ensemble) zke_backup_archived_at_seconds";
-        let scraped = || Ok(!watch.prometheus.query(both)?.is_empty());
+        let scraped = |_: &[Query]| Ok(!watch.prometheus.query(both)?.is_empty());
         look_until(watch, open, SEEN_LIMIT, scraped).context("a paused restart and a backup")?;
         look(|expression| watch.prometheus.query(expression), open)?;
         zke.kubectl.apply(zke.namespace, wanted).map(drop)
     })
 }
 
-/// Creates a tenant and two sites, adds the standby's site queries to `open`, and polls all of them for [`SEEN_LIMIT`].
+/// Creates a tenant and two sites, adds the standby's site queries to `open`, and polls until all are answered, for
+/// at most [`SEEN_LIMIT`].
 fn with_tenant_and_sites(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Result<()> {
     tenants::with_quota(watch.bench, || {
         sites::standby::with_small_standby(watch.bench, |standby| {
             open.extend(queries(standby)?.into_iter().filter(Query::is_about_sites));
             let last = Instant::now();
-            look_until(watch, open, SEEN_LIMIT + MINUTE, || {
-                Ok(last.elapsed() > SEEN_LIMIT)
+            look_until(watch, open, SEEN_LIMIT + MINUTE, |open| {
+                Ok(open.is_empty() || last.elapsed() > SEEN_LIMIT)
             })
         })
     })
@@ -189,7 +190,7 @@ fn reported(open: &[Query]) -> String {
 
 /// Looks at the queries until the ensemble is as wished.
 fn until_ready(watch: &AlertMonitor<'_>, open: &mut Vec<Query>) -> Result<()> {
-    look_until(watch, open, WORK_LIMIT, || {
+    look_until(watch, open, WORK_LIMIT, |_| {
         let object = watch.bench.zke.get()?;
         let ready = condition(&object, "Ready").context("no condition Ready")?;
         Ok(ready.get("status") == Some(&json!("True"))
@@ -204,17 +205,17 @@ fn degraded(bench: &CheckContext<'_>) -> Result<bool> {
     Ok(degraded == Some(&json!("True")))
 }
 
-/// Asks the queries that were not answered, again and again until something is so.
+/// Polls the unanswered queries until `is_done`, which is given those that remain.
 fn look_until(
     watch: &AlertMonitor<'_>,
     open: &mut Vec<Query>,
     limit: Duration,
-    is_so: impl Fn() -> Result<bool>,
+    is_done: impl Fn(&[Query]) -> Result<bool>,
 ) -> Result<()> {
     wait_for("the work to be done", limit, || {
         let text = |error: anyhow::Error| format!("{error:#}");
         look(|expression| watch.prometheus.query(expression), open).map_err(text)?;
-        if is_so().map_err(text)? {
+        if is_done(open).map_err(text)? {
             return Ok(());
         }
         std::thread::sleep(LOOK_PAUSE);

@@ -45,10 +45,11 @@ pub(in crate::checks) fn disk_fills(bench: &CheckContext<'_>) -> Result<String> 
     );
     small.fill(LEFT_PER_MILLE)?;
     let filled = Instant::now();
-    let fired = watch.fires(&full, filled, FULL_FOR)?;
+    let full_for = watch.scale.wait(FULL_FOR);
+    let fired = watch.fires(&full, filled, full_for)?;
     let labels = [("pod", victim.as_str()), ("resource", "disk")];
     let low = watch.expected("ZkCapacityLow", "critical", &labels);
-    watch.fires(&low, filled, FULL_FOR)?;
+    watch.fires(&low, filled, full_for)?;
     let emptied = Instant::now();
     small.free()?;
     let ended = watch.ends(&full, emptied, Duration::ZERO)?;

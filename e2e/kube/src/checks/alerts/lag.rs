@@ -20,14 +20,15 @@ const DATA_LEN: usize = 2000;
 
 const RATE: &str = "200kbit";
 
-/// Time until `ZkVoterSyncLag` fires: the five-minute average must exceed the threshold for two minutes.
-const VOTER_FOR: Duration = Duration::from_secs((5 + 2) * 60);
+/// The window over which both rules take the median of the lag.
+const WINDOW: Duration = Duration::from_secs(5 * 60);
 
-/// Time until `ZkObserverSyncLag` fires: the five-minute average must exceed the threshold for five minutes.
-const OBSERVER_FOR: Duration = Duration::from_secs((5 + 5) * 60);
+/// The `for` durations of `ZkVoterSyncLag` and `ZkObserverSyncLag`.
+const VOTER_FOR: Duration = Duration::from_secs(2 * 60);
+const OBSERVER_FOR: Duration = Duration::from_secs(5 * 60);
 
-/// Timeout for the alerts to resolve: the backlog must drain, and the average must fall again.
-const OVER_WITHIN: Duration = Duration::from_secs(7 * 60);
+/// Timeout for a member to catch up once its link is restored.
+const CATCH_UP_LIMIT: Duration = Duration::from_secs(2 * 60);
 
 /// Alerts that are allowed to fire. A member that is repeatedly disconnected also counts as unavailable.
 const ALONG: [&str; 4] = [
@@ -56,12 +57,17 @@ pub(in crate::checks) fn networks_are_slow(bench: &CheckContext<'_>) -> Result<S
     let slow = [slow(bench, &follower)?, slow(bench, &observer)?];
     let voter_lags = about(&watch, "ZkVoterSyncLag", &follower)?;
     let observer_lags = about(&watch, "ZkObserverSyncLag", &observer)?;
-    let voter_fired = watch.fires(&voter_lags, from, VOTER_FOR)?;
-    let observer_fired = watch.fires(&observer_lags, from, OBSERVER_FOR)?;
+    let window = watch.scale.interval(WINDOW);
+    let voter_fired = watch.fires(&voter_lags, from, window + watch.scale.wait(VOTER_FOR))?;
+    let observer_fired = watch.fires(
+        &observer_lags,
+        from,
+        window + watch.scale.wait(OBSERVER_FOR),
+    )?;
     let good = Instant::now();
     drop(slow);
-    let observer_ended = watch.ends(&observer_lags, good, OVER_WITHIN)?;
-    let voter_ended = watch.ends(&voter_lags, good, OVER_WITHIN)?;
+    let observer_ended = watch.ends(&observer_lags, good, CATCH_UP_LIMIT + window)?;
+    let voter_ended = watch.ends(&voter_lags, good, CATCH_UP_LIMIT + window)?;
     let writes = nothing_lost(bench, load)?;
     watch.nothing_but(&ALONG)?;
     as_before(bench)?;

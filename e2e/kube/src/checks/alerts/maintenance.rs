@@ -1,4 +1,4 @@
-//! Tests that no alert fires during 30 minutes of rolling restarts, scaling and leadership transfers.
+//! Tests that no alert fires during rolling restarts, scaling and leadership transfers.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -18,7 +18,8 @@ use crate::zke::pod_name;
 /// A single writer, because every write is read back from every pod at the end.
 const WRITERS: usize = 1;
 
-const HALF_AN_HOUR: Duration = Duration::from_secs(30 * 60);
+/// Minimum duration of the work, which is longer than the `for` duration of the alerts that it could fire.
+const WORK_TIME: Duration = Duration::from_secs(30 * 60);
 
 /// Timeout for a rolling restart or a scaling operation.
 const DONE_LIMIT: Duration = Duration::from_secs(420);
@@ -29,7 +30,7 @@ const BETWEEN: usize = 100;
 /// Initial number of voters and observers.
 const BEFORE: (u8, usize) = (3, 3);
 
-/// The numbers of voters and observers that the test cycles through.
+/// The numbers of voters and observers that the test cycles through, at least once.
 const SIZES: [(u8, usize); 4] = [(5, 3), (5, 6), (3, 6), BEFORE];
 
 /// None of the alerts fires.
@@ -42,7 +43,7 @@ pub(in crate::checks) fn planned_work_is_quiet(bench: &CheckContext<'_>) -> Resu
     let mut rounds = 0;
     let mut passed_on = 0;
     for sizes in SIZES.iter().cycle() {
-        if began.elapsed() >= HALF_AN_HOUR {
+        if rounds >= SIZES.len() && began.elapsed() >= watch.scale.wait(WORK_TIME) {
             break;
         }
         rounds += 1;
@@ -71,7 +72,7 @@ fn size(
     bench: &CheckContext<'_>,
     zones: &Zones,
     (voters, observers): (u8, usize),
-    round: u32,
+    round: usize,
 ) -> Result<()> {
     let mut wanted = with_observers(zones, observers)?;
     set(&mut wanted, "/spec/voters/replicas", json!(voters))?;

@@ -15,14 +15,14 @@ const WRITERS: usize = 1;
 /// The `for` duration of `ZkeOperatorAbsent`.
 const ABSENT_FOR: Duration = Duration::from_secs(600);
 
-/// The alert fires after its ten minutes, and ends when operators are back; the ensemble serves on.
+/// The alert fires after its `for` duration, and ends when operators are back; the ensemble serves on.
 pub(in crate::checks) fn operators_are_gone(bench: &CheckContext<'_>) -> Result<String> {
     let watch = AlertMonitor::start(bench)?;
     let load = Load::start(bench.service()?, "/no-operator", WRITERS)?;
     let absent = ExpectedAlert::of_all("ZkeOperatorAbsent", "warning");
     let gone = Instant::now();
     let stopped = StoppedOperator::new(bench.zke.kubectl)?;
-    let fired = watch.fires(&absent, gone, ABSENT_FOR)?;
+    let fired = watch.fires(&absent, gone, watch.scale.wait(ABSENT_FOR))?;
     let back = Instant::now();
     drop(stopped);
     let ended = watch.ends(&absent, back, Duration::ZERO)?;

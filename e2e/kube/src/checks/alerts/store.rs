@@ -1,10 +1,10 @@
-//! Tests the backup condition and alert while the object store fails for ten minutes. Four ensembles each have their
-//! own store, with a different fault.
+//! Tests the backup condition and alert while the object store fails. Four ensembles each have their own store, with a
+//! different fault.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use serde_json::Value;
 
 use super::{AlertMonitor, ExpectedAlert, MINUTE};
@@ -28,6 +28,7 @@ const FAULTS: [(&str, StoreFault); 4] = [
     ("full", StoreFault::Full),
 ];
 
+/// Minimum duration of the faults. They also last until all alerts have fired.
 const FAULT_TIME: Duration = Duration::from_secs(600);
 
 /// Timeout for the backup condition to report the fault: an upload must become due, and a slow upload must time out.
@@ -50,10 +51,7 @@ struct Case<'a> {
 
 /// Writes go on, the condition and the alert say so, and the backup catches up.
 pub(in crate::checks) fn stores_fail(bench: &CheckContext<'_>) -> Result<String> {
-    let cases = FAULTS
-        .iter()
-        .map(|(name, fault)| Case::start(bench, name, *fault));
-    let mut cases = cases.collect::<Result<Vec<_>>>()?;
+    let mut cases = concurrently(FAULTS, |(name, fault)| Case::start(bench, name, fault))?;
     let watch = AlertMonitor::start(bench)?;
     let first = cases.first().map(|case| case.zke.client_address());
     let locks = first
@@ -66,11 +64,17 @@ pub(in crate::checks) fn stores_fail(bench: &CheckContext<'_>) -> Result<String>
     }
     let failed = Instant::now();
     let mut reported = Vec::new();
+    let due = NOTICED_LIMIT + watch.scale.wait(ALERT_FOR);
     for case in &cases {
-        watch.fires(&case.alert(&watch), failed, NOTICED_LIMIT + ALERT_FOR)?;
+        watch.fires(&case.alert(&watch), failed, due)?;
         reported.push(case.condition()?);
     }
-    thread::sleep(FAULT_TIME.saturating_sub(failed.elapsed()));
+    thread::sleep(
+        watch
+            .scale
+            .wait(FAULT_TIME)
+            .saturating_sub(failed.elapsed()),
+    );
 
     for case in &mut cases {
         case.store.repair(case.fault)?;
@@ -87,10 +91,23 @@ pub(in crate::checks) fn stores_fail(bench: &CheckContext<'_>) -> Result<String>
     ));
     watch.nothing_but(&["ZkBackupFailing"])?;
     reported.extend(locks.map(LibraryClients::finish).transpose()?);
-    for case in cases {
-        reported.push(case.has_caught_up(bench)?);
-    }
+    reported.extend(concurrently(cases, |case| case.has_caught_up(bench))?);
     Ok(reported.join("\n      "))
+}
+
+/// Runs `work` on each item in a thread of its own, and returns the results in order.
+fn concurrently<T: Send, R: Send>(
+    items: impl IntoIterator<Item = T>,
+    work: impl Fn(T) -> Result<R> + Sync,
+) -> Result<Vec<R>> {
+    thread::scope(|scope| {
+        let spawn = |item| scope.spawn(|| work(item));
+        let threads: Vec<_> = items.into_iter().map(spawn).collect();
+        let results = threads.into_iter().map(|thread| thread.join());
+        results
+            .map(|result| result.map_err(|_| anyhow!("a case panicked"))?)
+            .collect()
+    })
 }
 
 impl<'a> Case<'a> {

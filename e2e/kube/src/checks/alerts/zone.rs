@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use quorate_testkit::cluster::{Node, foreign_kubeconfig, network};
 use quorate_testkit::peers::wait_for;
+use quorate_testkit::progress::PollResult;
 use serde_json::Value;
 
 use super::{AlertMonitor, nothing_lost};
@@ -53,9 +54,9 @@ pub(in crate::checks) fn zone_is_cut(bench: &CheckContext<'_>) -> Result<String>
     let empty = watch.expected("ZkObserverZoneEmpty", "warning", &[("zone", &zone)]);
     let gone = Instant::now();
     network::isolate(&node)?;
-    let cut = IsolatedNode(node);
-    let risk_fired = watch.fires(&at_risk, gone, AT_RISK_FOR)?;
-    let empty_fired = watch.fires(&empty, gone, ZONE_EMPTY_FOR)?;
+    let cut = IsolatedNode(node.clone());
+    let risk_fired = watch.fires(&at_risk, gone, watch.scale.wait(AT_RISK_FOR))?;
+    let empty_fired = watch.fires(&empty, gone, watch.scale.wait(ZONE_EMPTY_FOR))?;
     let back = Instant::now();
     drop(cut);
     let risk_ended = watch.ends(&at_risk, back, Duration::ZERO)?;
@@ -63,6 +64,7 @@ pub(in crate::checks) fn zone_is_cut(bench: &CheckContext<'_>) -> Result<String>
     let writes = nothing_lost(bench, load)?;
     watch.nothing_but(&ALONG)?;
     as_before(bench)?;
+    wait_schedulable(bench, &node)?;
     spread_again(bench, &voter)?;
     Ok(format!(
         "the leader's zone {zone} was cut off: ZkQuorumAtRisk fired after {:.0} s and ended {:.0} s after it was \
@@ -74,8 +76,20 @@ pub(in crate::checks) fn zone_is_cut(bench: &CheckContext<'_>) -> Result<String>
     ))
 }
 
-/// Kubernetes has evicted the voter. Its volume belongs to no zone, so it may have come back in another one, which
-/// would make an alert fire in later checks.
+/// Waits until Kubernetes has removed the node's taints. Its servers rejoin sooner than its kubelet reconnects.
+fn wait_schedulable(bench: &CheckContext<'_>, node: &Node) -> Result<()> {
+    let what = format!("node {} to accept pods", node.name);
+    bench.progress.wait(&what, READY_LIMIT, || {
+        let object = bench.zke.kubectl.get("default", &["node", &node.name])?;
+        Ok(match object.pointer("/spec/taints/0/key") {
+            None => PollResult::Done(()),
+            Some(taint) => PollResult::Waiting(format!("it has the taint {taint}")),
+        })
+    })
+}
+
+/// Kubernetes evicts the voter in an outage of more than five minutes. Its volume belongs to no zone, so it may have
+/// come back in another one, which would make an alert fire in later checks.
 fn spread_again(bench: &CheckContext<'_>, voter: &str) -> Result<()> {
     let zke = &bench.zke;
     zke.kubectl.delete_pods(zke.namespace, &[voter])?;
