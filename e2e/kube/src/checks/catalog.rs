@@ -108,7 +108,7 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long alerts::lag::networks_are_slow "alerts about slow networks";
     Long alerts::disk::disk_fills "alerts about a full disk";
     Long alerts::capacity::ensemble_fills "alerts about a full ensemble";
-    Long alerts::maintenance::planned_work_is_quiet "no alerts in half an hour of work";
+    Long alerts::maintenance::planned_work_is_quiet "no alerts during planned work";
     Long alerts::store::stores_fail "alerts about the store of a backup";
     Long disaster_recovery::large_tree_in_s3 "a large backup in S3 is restored";
     Long disaster_recovery::large_tree_on_a_volume "a large backup on a volume is restored";
@@ -147,9 +147,9 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long sites::standby::primary_is_lost "sites: a forced promotion while the primary is down";
     Long sites::standby::drill_failover_failback "sites: a drill, a forced promotion while the primary is cut off, and a failback";
     Long sites::upgrade::from_last_release_and_back "sites: an upgrade from the last release and a rollback, with TLS and backups";
-    Long repeated_restarts::three_voters "many rolling restarts of three voters";
-    Long repeated_restarts::five_voters "many rolling restarts of five voters";
+    Long repeated_restarts::three_voters "repeated rolling restarts of three voters";
+    Long repeated_restarts::five_voters "repeated rolling restarts of five voters";
     Long random_scaling::number_of_voters_changes "random changes of the number of voters";
     Long docs::long_commands_in_the_pages "commands in the pages that take long";
-    Long steady_state::nothing_in_ten_minutes "nothing is written in ten minutes";
+    Long steady_state::nothing_is_written_for_minutes "nothing is written for minutes";
 };

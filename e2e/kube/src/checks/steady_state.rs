@@ -23,17 +23,18 @@ const KINDS: [&str; 7] = [
 /// The mutating verbs, as labelled in the API server's request metrics.
 const VERBS: [&str; 5] = ["APPLY", "PATCH", "POST", "PUT", "DELETE"];
 
-/// Observation period of the long check.
-const LONG: Duration = Duration::from_secs(600);
+/// Observation periods of the long check, by default and with `--soak`.
+const LONG: Duration = Duration::from_secs(125);
+const SOAK: Duration = Duration::from_secs(600);
 
 /// Counts, at the API server, what is written while nothing has to be.
 pub(super) fn nothing_is_written_at_rest(bench: &CheckContext<'_>) -> Result<String> {
     watch(bench, WATCHED)
 }
 
-/// The same for ten minutes.
-pub(super) fn nothing_in_ten_minutes(bench: &CheckContext<'_>) -> Result<String> {
-    watch(bench, LONG)
+/// Counts the writes over a longer period.
+pub(super) fn nothing_is_written_for_minutes(bench: &CheckContext<'_>) -> Result<String> {
+    watch(bench, if bench.is_soak { SOAK } else { LONG })
 }
 
 fn watch(bench: &CheckContext<'_>, watched: Duration) -> Result<String> {
