@@ -30,6 +30,8 @@ jobs:
           - test-full long/migration
           - test-full long/sites
           - test-full long/alerts
+          - e2e-long 1 "" --soak alerts
+          - e2e-long 1 "" --soak repeated_restarts random_scaling steady_state
           - sim-bugs
           - planner
           - differential
