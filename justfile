@@ -32,6 +32,12 @@ export RUST_LIB_BACKTRACE := "0"
 build := "cargo build --examples"
 nextest := "cargo nextest run --no-tests fail"
 
+# The operator's simulations save more time with optimization than it costs, unless they test only a sample.
+fast_operator := "--config profile.dev.package.quorate-operator.opt-level=1"
+
+# The modules with tests that `cargo test` runs on a sample of their cases.
+sampled := "test(/^(ensemble::(simulation|plan::site::tests::random|plan::migration)|tests::model)::/)"
+
 # The folders of the crates whose unit tests `cargo test` leaves out.
 tools := "(bench|built|kube|lab|testkit|xtask)"
 
@@ -63,7 +69,7 @@ check: lint
     cargo fmt --all --check
     cargo update --quiet --workspace --locked --manifest-path {{ fuzzer }}
     cargo clippy --all-targets -- -D warnings
-    cargo clippy --all-targets --features quorate-operator/failpoints -- -D warnings
+    cargo clippy --lib --bins --examples --features quorate-operator/failpoints -- -D warnings
     cargo deny --log-level error check licenses sources bans
     shellcheck deploy/debian/p* deploy/drop-in/*.sh xtask/tests/*/*.sh
     actionlint .github/workflows/*.yml
@@ -97,12 +103,12 @@ fix:
 [group('tests')]
 unit filter="": (_unit "all()" filter)
 
-# Run the part of `unit` that `cargo test` leaves out.
+# Run the part of `unit` that `cargo test` leaves out or only samples.
 [private]
-unit-tools: (_unit ("binary(programs) | package(/" + tools + "$/)") "")
+unit-rest: (_unit ("binary(programs) | package(/" + tools + "$/) | " + sampled) "")
 
 _unit selection filter: build
-    QUORATE_EXHAUSTIVE=1 QUORATE_BACKUP_SEEDS="${QUORATE_BACKUP_SEEDS:-100}" {{ nextest }} \
+    QUORATE_EXHAUSTIVE=1 QUORATE_BACKUP_SEEDS="${QUORATE_BACKUP_SEEDS:-100}" {{ nextest }} {{ fast_operator }} \
         --lib --bin quorate-sim --test it --test pinned --test programs -E '{{ selection }}' {{ filter }}
 
 # Build and test one crate alone, named by its folder: just t core election
@@ -134,7 +140,7 @@ search runs="10000" *args: (_sim ("search --runs " + runs + " " + args))
 # Run RUNS random walks of each kind with the operator in a simulated world.
 [group('tests of the simulators')]
 planner runs="500":
-    QUORATE_PLANNER_RUNS={{ runs }} {{ nextest }} --lib ::random_walks_
+    QUORATE_PLANNER_RUNS={{ runs }} {{ nextest }} {{ fast_operator }} --lib ::random_walks_
 
 [private]
 alias walks := planner

@@ -14,6 +14,7 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Dispatch, Event, Metadata, Subscriber};
 
 use super::scenario::{OPERATIONS, lease_runs_out, tell};
+use super::seeds::sample;
 use crate::ensemble::model::api::client;
 use crate::ensemble::model::cluster::Cluster;
 use crate::ensemble::model::members::NOT_AUTHORIZED;
@@ -68,7 +69,7 @@ async fn key_rotation_completes_without_restarts_after_an_operator_crash_at_any_
     let before = start.cluster().pod_uids();
     let world = start.fork();
     let reached = tell(&world, |_| Vec::new()).await.unwrap();
-    for (site, often) in reached {
+    for (site, often) in sample(reached) {
         let world = start.fork();
         let switches = |number| {
             let nth = if number == 1 { 1 } else { often / 2 + 1 };

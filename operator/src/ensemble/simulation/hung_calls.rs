@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::process::{ProcessExit, live};
 use super::scenario::{OPERATIONS, Operation, lease_runs_out, outcome, tell};
+use super::seeds::sample;
 use crate::ensemble::model::World;
 use crate::ensemble::model::tap::is_time_limited;
 use crate::failpoints::{Action, Barrier, FailpointRule, Failpoints, Site, When};
@@ -47,7 +48,7 @@ async fn operators_take_turns(operation: &Operation) {
     let reached = tell(&world, |_| Vec::new()).await.unwrap();
     let expected = outcome(&world);
     let may_hang = |site: &Site| site.when == When::After || !is_time_limited(site.call);
-    for (site, often) in reached.into_iter().filter(|(site, _)| may_hang(site)) {
+    for (site, often) in sample(reached.into_iter().filter(|(site, _)| may_hang(site))) {
         let world = start.fork();
         hang(&world, site, often / 2 + 1).await;
         let reported = tell(&world, |_| Vec::new()).await;

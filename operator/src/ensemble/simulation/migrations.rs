@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::process::live;
 use super::scenario::{FailpointCounts, lease_runs_out};
+use super::seeds::sample;
 use super::two_operators::{operator_with, work};
 use crate::ensemble::model::admission::refusal;
 use crate::ensemble::model::cluster::Cluster;
@@ -110,7 +111,7 @@ pub(super) async fn migrate(switches: &[FailpointRule]) -> FailpointCounts {
 #[tokio::test]
 async fn migration_resumes_after_an_operator_crash() {
     let sites = migrate(&[]).await.into_keys();
-    for site in sites.filter(|site| CALLS.contains(&site.call)) {
+    for site in sample(sites.filter(|site| CALLS.contains(&site.call))) {
         let (nth, action) = (
             1 + u32::from(site.call != "reconfigure-server"),
             Action::Unwind,

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use crate::ensemble::model::cluster::Cluster;
 
 use super::scenario::{lease_runs_out, tell};
+use super::seeds::sample;
 use crate::ensemble::model::store::text;
 use crate::ensemble::model::{NAME, World};
 use crate::ensemble::simulation::rejected_objects::condition;
@@ -142,9 +143,9 @@ async fn orphaned_objects_are_adopted_without_pod_restarts_after_an_operator_cra
             .await
             .unwrap()
             .into_keys();
-        for site in reached
-            .filter(|site| site.call.starts_with("patch-") || site.call.starts_with("apply-"))
-        {
+        let writes = reached
+            .filter(|site| site.call.starts_with("patch-") || site.call.starts_with("apply-"));
+        for site in sample(writes) {
             let (world, rule) = (
                 start.fork(),
                 FailpointRule {

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::process::{context, leadership};
 use super::scenario::{FailpointCounts, precedes_read};
+use super::seeds::sample;
 use super::two_operators::Operator;
 use crate::ensemble::model::api::client;
 use crate::ensemble::model::cluster::Cluster;
@@ -255,10 +256,8 @@ pub(super) async fn calls_of_sites() -> BTreeSet<Site> {
 async fn crash_everywhere(start: &Sites, scenario: impl AsyncFn(&mut Sites) -> Result<(), String>) {
     let mut undisturbed = start.copy(&[]);
     scenario(&mut undisturbed).await.unwrap();
-    for (site, often) in undisturbed.reached() {
-        if precedes_read(site) {
-            continue;
-        }
+    let reached = undisturbed.reached().into_iter();
+    for (site, often) in sample(reached.filter(|(site, _)| !precedes_read(*site))) {
         let action = Action::Unwind;
         let rules = [1, 2, often / 2 + 2].map(|nth| FailpointRule {
             site,
@@ -290,7 +289,7 @@ async fn primary_to_standby_switchover_completes_despite_failed_requests_to_the_
         "reconfigure-server",
         "transfer-leadership",
     ];
-    for site in Site::all().filter(|site| calls.contains(&site.call)) {
+    for site in sample(Site::all().filter(|site| calls.contains(&site.call))) {
         let rules = [1, 2, 4].map(|nth| FailpointRule {
             site,
             nth,
