@@ -8,6 +8,7 @@ host := arch() + if os() == "macos" { "-apple-darwin" } else { "-unknown-linux-g
 debug := target / "debug"
 release := target / host / "release"
 released := "-p quorate-server -p quorate-operator -p kubectl-quorate"
+exhaustive := "--config .cargo/exhaustive.toml"
 static := "--config .cargo/static.toml --target " + host
 
 # The binaries of the demo and of the quick tests.
@@ -31,12 +32,6 @@ export RUST_LIB_BACKTRACE := "0"
 # and compiles nothing, because no crate has examples.
 build := "cargo build --examples"
 nextest := "cargo nextest run --no-tests fail"
-
-# The operator's simulations save more time with optimization than it costs, unless they test only a sample.
-fast_operator := "--config profile.dev.package.quorate-operator.opt-level=1"
-
-# The modules with tests that `cargo test` runs on a sample of their cases.
-sampled := "test(/^(ensemble::(simulation|plan::site::tests::random|plan::migration)|tests::model)::/)"
 
 # The folders of the crates whose unit tests `cargo test` leaves out.
 tools := "(bench|built|kube|lab|testkit|xtask)"
@@ -103,13 +98,12 @@ fix:
 [group('tests')]
 unit filter="": (_unit "all()" filter)
 
-# Run the part of `unit` that `cargo test` leaves out or only samples.
+# Run the part of `unit` that `cargo test` leaves out.
 [private]
-unit-rest: (_unit ("binary(programs) | package(/" + tools + "$/) | " + sampled) "")
+unit-tools: (_unit ("binary(programs) | package(/" + tools + "$/)") "")
 
 _unit selection filter: build
-    QUORATE_EXHAUSTIVE=1 QUORATE_BACKUP_SEEDS="${QUORATE_BACKUP_SEEDS:-100}" {{ nextest }} {{ fast_operator }} \
-        --lib --bin quorate-sim --test it --test pinned --test programs -E '{{ selection }}' {{ filter }}
+    {{ nextest }} {{ exhaustive }} --lib --bin quorate-sim --test it --test pinned --test programs -E '{{ selection }}' {{ filter }}
 
 # Build and test one crate alone, named by its folder: just t core election
 t crate filter="":
@@ -140,7 +134,7 @@ search runs="10000" *args: (_sim ("search --runs " + runs + " " + args))
 # Run RUNS random walks of each kind with the operator in a simulated world.
 [group('tests of the simulators')]
 planner runs="500":
-    QUORATE_PLANNER_RUNS={{ runs }} {{ nextest }} {{ fast_operator }} --lib ::random_walks_
+    QUORATE_PLANNER_RUNS={{ runs }} {{ nextest }} {{ exhaustive }} --lib ::random_walks_
 
 [private]
 alias walks := planner
