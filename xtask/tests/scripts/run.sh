@@ -17,9 +17,10 @@ stub() {
 
 # expect JOB STATUS TEXT..: the job ends with STATUS, and prints each TEXT.
 expect() {
-    local job=$1 wanted=$2 status=0 output text
+    local job=$1 wanted=$2 status=0 output text words
+    read -ra words <<<"$job"
     shift 2
-    output=$(env -i HOME="$home" PATH="$home/bin" "$run" "$job" 2>&1 </dev/null) || status=$?
+    output=$(env -i HOME="$home" PATH="$home/bin" "$run" "${words[@]}" 2>&1 </dev/null) || status=$?
     for text in "$@"; do
         if [ "$status" -ne "$wanted" ] || [[ $output != *"$text"* ]]; then
             printf '%s\n%s\n' "$output" "./run $job ended with $status; expected $wanted and: $text" >&2
@@ -34,6 +35,7 @@ expect dev 1 rustup.rs "C compiler" just@ "Nothing was installed"
 expect demo 1 rustup.rs Docker "kind 0.27" "kubectl and helm"
 expect test 1 rustup.rs just@ micromamba cargo-nextest actionlint shellcheck golangci-lint "javac 17" maven chromium
 expect cross 1 zig aarch64-apple-darwin
+expect "cross x86_64-unknown-freebsd" 1 "with rustup: x86_64-unknown-freebsd"
 expect book 1 mdbook lychee
 expect release 1 cosign crane mmdebstrap crossbuild-essential-arm64 aarch64-unknown-linux-gnu
 
