@@ -132,9 +132,9 @@ impl Settings {
     /// Returns the `spec.config` entries that preserve the behaviour of the old servers.
     pub fn carried_over(&self) -> BTreeMap<String, String> {
         let carried = self.with_rules().filter(|(key, rule, value)| {
-            // An interval of 0 disables purging. Do not copy it, or the volume would fill up.
+            // Do not copy an interval that disables purging, or the volume would fill up.
             let keeps_all_files = *key == "autopurge.purgeInterval"
-                && value.trim_end_matches(char::is_alphabetic) == "0";
+                && quorate_zoo_cfg::parser::purge::enables_purging(value) == Some(false);
             !matches!(rule, Rule::Auth | Rule::Informational)
                 && is_literal(value)
                 && !is_off(value)

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use quorate_settings::ClientTlsSettings;
 use rustls::ClientConfig;
 
-use super::certificate::Certificate;
 use super::context::{certified_key, provider, versions};
 use super::files::{KeyFiles, StoreError, TrustFiles};
 use super::stores::Identity;
@@ -37,8 +36,6 @@ pub fn client_config(settings: &ClientTlsSettings) -> Result<ClientConfig, Store
     let files = KeyFiles::read(key_store)?;
     let bad = |why: String| StoreError::content(files.chain_path(), why);
     let Identity { chain, key } = files.identity()?;
-    let own = chain.first().and_then(|own| Certificate::parse(own));
-    let own = own.ok_or_else(|| bad("cannot read the first certificate".into()))?;
-    let own = certified_key(&chain, key, &own, &provider).map_err(bad)?;
+    let (_, own) = certified_key(&chain, key, &provider).map_err(bad)?;
     Ok(builder.with_client_cert_resolver(own))
 }

@@ -64,11 +64,9 @@ impl TlsContext {
             None => builder.with_no_client_auth(),
         };
         let Identity { chain, key } = files.own.identity()?;
-        let own = chain.first().and_then(|own| Certificate::parse(own));
-        let own = own.ok_or_else(|| bad("cannot read the first certificate".into()))?;
+        let (own, resolver) = certified_key(&chain, key, &provider).map_err(bad)?;
         let subject = name::rfc2253(own.subject).unwrap_or_default();
         let (not_before, not_after) = (own.not_before, own.not_after);
-        let own = certified_key(&chain, key, &own, &provider).map_err(bad)?;
         let client = match verifier.clone().filter(|_| settings.used_for_outbound) {
             Some(verifier) => {
                 let builder = ClientConfig::builder_with_provider(provider);
@@ -78,13 +76,13 @@ impl TlsContext {
                 let builder = builder
                     .dangerous()
                     .with_custom_certificate_verifier(verifier);
-                let mut config = builder.with_client_cert_resolver(own.clone());
+                let mut config = builder.with_client_cert_resolver(resolver.clone());
                 config.resumption = Resumption::disabled();
                 Some(Arc::new(config))
             }
             None => None,
         };
-        let mut config = builder.with_cert_resolver(own);
+        let mut config = builder.with_cert_resolver(resolver);
         // Disable session resumption: a resumed session does not present its certificate again, which may have expired
         // or become untrusted since. Connections last for days, so full handshakes cost little.
         config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -121,13 +119,14 @@ impl TlsContext {
     }
 }
 
-/// Pairs the server's certificate chain with its private key, after checking that they match.
-pub(super) fn certified_key(
-    chain: &[CertificateDer<'static>],
+/// Pairs a certificate chain with its private key, after checking that they match. Also returns the first certificate.
+pub(super) fn certified_key<'a>(
+    chain: &'a [CertificateDer<'static>],
     key: PrivateKeyDer<'static>,
-    own: &Certificate<'_>,
     provider: &CryptoProvider,
-) -> Result<Arc<SingleCertAndKey>, String> {
+) -> Result<(Certificate<'a>, Arc<SingleCertAndKey>), String> {
+    let own = chain.first().and_then(|own| Certificate::parse(own));
+    let own = own.ok_or("cannot read the first certificate")?;
     if let Some(why) = chain.first().and_then(|own| unsupported_key(own)) {
         return Err(format!("the certificate {why}"));
     }
@@ -141,7 +140,7 @@ pub(super) fn certified_key(
     if !key.public_key().is_none_or(matches) {
         return Err(mismatch.into());
     }
-    Ok(Arc::new(CertifiedKey::new(chain.to_vec(), key).into()))
+    Ok((own, Arc::new(CertifiedKey::new(chain.to_vec(), key).into())))
 }
 
 /// Builds the verifier for remote certificates. Returns `None` if they are not verified or no trust store is

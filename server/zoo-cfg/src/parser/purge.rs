@@ -11,17 +11,20 @@ const UNITS: [&str; 5] = ["ms", "s", "m", "h", "d"];
 /// # Errors
 /// Fails if the value is not a whole number with an optional unit.
 pub fn is_enabled(r: &Reader) -> Result<bool, ConfigError> {
-    let text = r.text_or_default(KEY).to_ascii_lowercase();
+    enables_purging(r.text_or_default(KEY)).ok_or_else(|| {
+        let why = format!(
+            "this is not a whole number of hours, nor one with the unit ms, s, m, h or d; write for example {KEY}=1"
+        );
+        r.invalid(KEY, why)
+    })
+}
+
+/// Whether this value of the interval turns purging on; `None` if it is malformed.
+#[must_use]
+pub fn enables_purging(interval: &str) -> Option<bool> {
+    let text = interval.to_ascii_lowercase();
     let number = UNITS.iter().find_map(|unit| text.strip_suffix(unit));
-    match number.unwrap_or(&text).parse::<i32>() {
-        Ok(interval) => Ok(interval > 0),
-        Err(_) => {
-            let why = format!(
-                "this is not a whole number of hours, nor one with the unit ms, s, m, h or d; write for example {KEY}=1"
-            );
-            Err(r.invalid(KEY, why))
-        }
-    }
+    Some(number.unwrap_or(&text).parse::<i32>().ok()? > 0)
 }
 
 #[cfg(test)]
