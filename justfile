@@ -236,8 +236,8 @@ crds: build
     {{ QUORATE_OPERATOR_BIN }} crd --tenant > crds/zktenants.quorate.dev.yaml
     cp crds/*.yaml charts/quorate-operator/files/
     {{ QUORATE_OPERATOR_BIN }} chart-schema > charts/quorate-ensemble/values.schema.json
-    {{ QUORATE_OPERATOR_BIN }} api-reference > docs/api.md
-    {{ QUORATE_OPERATOR_BIN }} reason-reference > docs/conditions.md
+    {{ QUORATE_OPERATOR_BIN }} api-reference > docs/reference/api.md
+    {{ QUORATE_OPERATOR_BIN }} reason-reference > docs/operate/conditions.md
 
 # Build the images for this machine's architecture as archives; `--push REGISTRY` pushes them.
 [group('releases')]

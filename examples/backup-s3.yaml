@@ -1,4 +1,4 @@
-# Continuous, encrypted backup to Amazon S3. See docs/backup-kubernetes.md. Create the Secrets first, and keep a copy of
+# Continuous, encrypted backup to Amazon S3. See docs/recover/restore.md. Create the Secrets first, and keep a copy of
 # key.txt outside the cluster:
 #
 #   kubectl create secret generic orders-quorate-backup --from-literal=AWS_REGION=eu-central-1 \

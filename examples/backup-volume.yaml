@@ -1,4 +1,4 @@
-# Continuous backup to a volume. See docs/backup-kubernetes.md.
+# Continuous backup to a volume. See docs/recover/restore.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

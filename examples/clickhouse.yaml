@@ -1,4 +1,4 @@
-# An ensemble for ClickHouse, with Keeper's protocol extensions. docs/clickhouse.md has a matching
+# An ensemble for ClickHouse, with Keeper's protocol extensions. docs/applications/clickhouse.md has a matching
 # ClickHouseInstallation.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble

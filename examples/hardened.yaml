@@ -1,5 +1,5 @@
 # An ensemble with TLS between its servers, passwords from Secrets, and a separate volume for the transaction log.
-# See docs/credentials.md. Create the Secrets first:
+# See docs/security/credentials.md. Create the Secrets first:
 #
 #   kubectl create secret generic orders-users-quorate-files --from-literal=solr=PASSWORD
 #   kubectl create secret generic orders-super-quorate-files --from-literal=password=PASSWORD

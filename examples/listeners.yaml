@@ -1,5 +1,5 @@
 # A load balancer for clients outside the cluster. The operator creates the Service orders-listener-edge and reports its
-# address in status.endpoints. See docs/expose.md.
+# address in status.endpoints. See docs/kubernetes/network.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

@@ -1,5 +1,5 @@
 # A second volume per voter for the transaction log, so that snapshots do not delay writes. You can choose this only when
-# you create the ensemble. See docs/kubernetes.md.
+# you create the ensemble. See docs/kubernetes/change.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

@@ -1,4 +1,4 @@
-# Live migration from an Apache ZooKeeper StatefulSet in the same namespace. Read docs/migration-kubernetes.md first.
+# Live migration from an Apache ZooKeeper StatefulSet in the same namespace. Read docs/migrate/from-statefulset.md first.
 # `kubectl quorate migrate plan zookeeper --name orders` prints this manifest with your resources and settings.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble

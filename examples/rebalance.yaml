@@ -1,4 +1,4 @@
-# The operator evens out the client connections after restarts and scaling. See docs/rebalance.md.
+# The operator evens out the client connections after restarts and scaling. See docs/kubernetes/rebalance.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

@@ -1,4 +1,4 @@
-# A new ensemble, restored from the backup of backup-s3.yaml. See docs/backup-kubernetes.md.
+# A new ensemble, restored from the backup of backup-s3.yaml. See docs/recover/restore.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

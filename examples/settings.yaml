@@ -1,4 +1,4 @@
-# Server settings, with the keys of zoo.cfg. See docs/configuration.md.
+# Server settings, with the keys of zoo.cfg. See docs/reference/configuration.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

@@ -1,6 +1,6 @@
 # The target of a move: joins the ensemble orders in the namespace shop, from another namespace and with another
 # StorageClass. That ensemble must already be a site, and both namespaces need the Secret sites-quorate-files.
-# See docs/sites-move.md.
+# See docs/migrate/between-clusters.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

@@ -1,7 +1,7 @@
 # Three voters in one cluster, and three standby servers in another.
 # Each cluster needs the Multi-Cluster Services API, the namespace shop and the Secret sites-quorate-files.
 # Apply one object to each cluster, for example with `kubectl apply -n shop -l site=east -f FILE`.
-# See docs/sites-standby.md.
+# See docs/sites/standby.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

@@ -1,7 +1,7 @@
 # Five voters in three clusters: the ensemble survives the loss of any one cluster.
 # Each cluster needs the Multi-Cluster Services API, the namespace shop and the Secret sites-quorate-files.
 # Apply one object to each cluster, for example with `kubectl apply -n shop -l site=east -f FILE`.
-# See docs/sites-stretch.md.
+# See docs/sites/stretch.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

@@ -1,5 +1,5 @@
 # Kafka and Solr share one ensemble. Each gets a root, a login, a quota, and the Secret NAME-zookeeper to connect with.
-# See docs/tenants.md.
+# See docs/applications/tenants.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

@@ -1,4 +1,4 @@
-# TLS with a certificate from cert-manager. The issuer must exist. See docs/tls.md.
+# TLS with a certificate from cert-manager. The issuer must exist. See docs/security/tls.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

@@ -1,5 +1,5 @@
 # TLS for clients and between servers, with certificates that the operator issues and renews. Clients need ca.crt from the
-# Secret orders-tls. See docs/tls.md.
+# Secret orders-tls. See docs/security/tls.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

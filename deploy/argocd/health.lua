@@ -1,4 +1,4 @@
--- Argo CD's health check for a ZkEnsemble or a ZkTenant. See docs/platforms.md.
+-- Argo CD's health check for a ZkEnsemble or a ZkTenant. See docs/kubernetes/platforms.md.
 
 local status = obj.status or {}
 if status.observedGeneration ~= obj.metadata.generation then

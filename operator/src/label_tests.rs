@@ -1,4 +1,4 @@
-//! Tests that `docs/labels.md` lists exactly the labels and annotations that the product uses.
+//! Tests that `docs/reference/labels.md` lists exactly the labels and annotations that the product uses.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -48,10 +48,14 @@ fn labels_doc_lists_exactly_the_keys_used_in_the_source() {
         .iter()
         .flat_map(|folder| keys_below(&root.join(folder)))
         .collect();
-    let page = fs::read_to_string(root.join("docs/labels.md")).unwrap();
+    let page = fs::read_to_string(root.join("docs/reference/labels.md")).unwrap();
     let first_cells = page.lines().filter_map(|row| row.split('|').nth(1));
     let listed: BTreeSet<String> = first_cells.flat_map(keys_in).collect();
     assert!(used.contains("ensemble"));
-    assert_eq!(&used - &listed, [].into(), "not in docs/labels.md");
+    assert_eq!(
+        &used - &listed,
+        [].into(),
+        "not in docs/reference/labels.md"
+    );
     assert_eq!(&listed - &used, [].into(), "not used");
 }

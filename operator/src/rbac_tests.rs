@@ -1,4 +1,4 @@
-//! Tests that `docs/operator-rights.md` matches the Helm chart's RBAC rules, and that its example admission policy
+//! Tests that `docs/security/rbac.md` matches the Helm chart's RBAC rules, and that its example admission policy
 //! works as described.
 
 use std::collections::BTreeSet;
@@ -71,9 +71,9 @@ fn granted() -> BTreeSet<Rule> {
     rules
 }
 
-/// Parses the RBAC rules from the table in `docs/operator-rights.md`.
+/// Parses the RBAC rules from the table in `docs/security/rbac.md`.
 fn documented() -> BTreeSet<Rule> {
-    let page = file("docs/operator-rights.md");
+    let page = file("docs/security/rbac.md");
     let (_, table) = page
         .split_once("\n| where | resource | verbs | what for |\n")
         .unwrap();
@@ -104,14 +104,14 @@ fn rbac_doc_lists_exactly_the_rules_of_the_role() {
     let invented: Vec<_> = reported.difference(&granted).collect();
     assert!(
         missing.is_empty(),
-        "not in docs/operator-rights.md: {missing:?}"
+        "not in docs/security/rbac.md: {missing:?}"
     );
     assert!(invented.is_empty(), "not in the role: {invented:?}");
 }
 
 /// Evaluates the documented admission policy on an ensemble modified by `change`, and returns the violation messages.
 fn policy_violations(change: impl FnOnce(&mut ZkEnsemble)) -> Vec<String> {
-    let page = file("docs/operator-rights.md");
+    let page = file("docs/security/rbac.md");
     let (_, policy) = page
         .split_once("```yaml\napiVersion: admissionregistration")
         .unwrap();

@@ -1,6 +1,6 @@
 /*
  * A model of the rules that Quorate adds to Zab: witnesses, rejoining after a loss of data, and early commit.
- * docs/safety.md argues for them and states the bounds. `check` lists the cases.
+ * docs/internals/safety.md argues for them and states the bounds. `check` lists the cases.
  *
  * The election is left out: any voter may stand at any time, with any epoch above its own promise. There are no
  * connections either. A server may act on anything that a leader has ever sent, and a leader on any reply that it has

@@ -57,7 +57,7 @@ pub fn up(progress: &Progress, layout: Layout) -> Result<()> {
          kubectl quorate -n {NAMESPACE} transfer demo\n  \
          kubectl quorate -n {NAMESPACE} restart demo --watch\n  \
          ./run demo-down        # removes what the demo created\n\n\
-         docs/get-started.md continues from here."
+         docs/start/get-started.md continues from here."
     );
     Ok(())
 }

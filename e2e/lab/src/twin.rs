@@ -2,7 +2,7 @@
 //! compares every byte of every reply and event.
 //!
 //! `reply` normalizes values that cannot be equal: timestamps, session ids, passwords, ports and the order of unordered
-//! lists. For intentional differences (`docs/differences.md`), the test asserts the difference itself.
+//! lists. For intentional differences (`docs/reference/differences.md`), the test asserts the difference itself.
 //!
 //! `scenarios` reads the scripts in `e2e/twin/`, using the syntax of `text`. `random` generates scripts from a seed,
 //! and `shrink` minimizes a script that shows a difference.

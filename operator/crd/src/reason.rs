@@ -1,4 +1,4 @@
-//! The reasons of the conditions of a `ZkEnsemble`, each with its meaning and the next step. `docs/conditions.md` is
+//! The reasons of the conditions of a `ZkEnsemble`, each with its meaning and the next step. `docs/operate/conditions.md` is
 //! generated from this table. Alerts and users' programs match the names, so a released name never changes.
 
 mod page;
@@ -20,7 +20,7 @@ macro_rules! reasons {
         /// The `reason` of a condition. The operator's steps also have one, for their Events and metrics.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Reason {
-            $($(#[doc = concat!("`", stringify!($name), "`: see `docs/conditions.md`.")] $name,)+)+
+            $($(#[doc = concat!("`", stringify!($name), "`: see `docs/operate/conditions.md`.")] $name,)+)+
         }
 
         impl Reason {
@@ -61,10 +61,10 @@ impl PartialEq<Reason> for String {
 reasons! {
     "Reasons of Degraded" "These reasons make `Degraded` True. Its message names the pod or object, and one next step. If there are \
     several problems, it shows the one to solve first." {
-        VoterCrashing "a voter crashes repeatedly" => "read the server's last error in the message. The cause is often an invalid setting. `OOMKilled`: raise `resources.limits.memory`. `No space left on device`: [enlarge the volumes](kubernetes.md#enlarge-the-volumes)";
+        VoterCrashing "a voter crashes repeatedly" => "read the server's last error in the message. The cause is often an invalid setting. `OOMKilled`: raise `resources.limits.memory`. `No space left on device`: [enlarge the volumes](../kubernetes/change.md#enlarge-the-volumes)";
         ObserverCrashing "an observer crashes repeatedly" => "the same";
         ContainerCrashing "another container of the pod crashes" => "read its log";
-        RestoreFailed "the backup in `spec.bootstrap` cannot be restored" => "[read the message](backup-kubernetes.md#if-the-restore-fails): it has the reason";
+        RestoreFailed "the backup in `spec.bootstrap` cannot be restored" => "[read the message](../recover/restore.md#if-the-restore-fails): it has the reason";
         ImageNotPulled "the image does not exist or needs a pull secret, or it is below `quorate.dev` and not on the node" => "correct the image, or set `template.imagePullSecrets`";
         ContainerNotCreated "pods need something that is missing, such as a Secret or one of its keys" => "create it, or revert the spec";
         NoNodeFits "the pod cannot be scheduled" => "add capacity, or change resources, tolerations or `voters.spread`. If its volume is on a lost node, run the command in the message";
@@ -72,15 +72,15 @@ reasons! {
         VotersUnavailable "a voter has not been ready for two minutes" => "look at its pod and node";
         ObserversUnavailable "an observer has not been ready for two minutes" => "the same";
         DeadlineExceeded "a pod has not been ready for ten minutes. Restarts have stopped" => "fix the cause, or revert the change";
-        VoterReplaced "a replacement has the vote of an unavailable voter" => "[bring the node back, or delete the pod](kubernetes.md#replace-a-voter-whose-node-is-lost)";
-        DuplicateServerId "the leader has refused a second running server with a member's id" => "stop that server: an old one from before a migration, a clone, or a force-deleted pod. If it is an observer of another site, [change its ids](sites.md#server-ids)";
-        QuorumLost "no leader has a quorum" => "see the runbook [ZkQuorumLost](runbooks/ZkQuorumLost.md)";
-        HistoryConflict "a server refuses the leader, which lacks its writes, for example after a recovery" => "[choose one history](runbooks/ZkMemberBlocked.md#two-histories-conflict). `kubectl quorate export-diff` saves the writes, and `kubectl quorate accept-loss` gives them up";
-        WitnessMissing "a running voter has lost data, so the election waits for an absent one" => "[start the absent voter](runbooks/ZkMemberBlocked.md#a-witness-is-missing)";
-        QuorumDataLost "too few voters have data to elect a leader" => "[continue with the data that is left](runbooks/ZkQuorumLost.md#continue-with-the-data-that-is-left)";
+        VoterReplaced "a replacement has the vote of an unavailable voter" => "[bring the node back, or delete the pod](../kubernetes/change.md#replace-a-voter-whose-node-is-lost)";
+        DuplicateServerId "the leader has refused a second running server with a member's id" => "stop that server: an old one from before a migration, a clone, or a force-deleted pod. If it is an observer of another site, [change its ids](../sites/set-up.md#server-ids)";
+        QuorumLost "no leader has a quorum" => "see the runbook [ZkQuorumLost](../runbooks/ZkQuorumLost.md)";
+        HistoryConflict "a server refuses the leader, which lacks its writes, for example after a recovery" => "[choose one history](../runbooks/ZkMemberBlocked.md#two-histories-conflict). `kubectl quorate export-diff` saves the writes, and `kubectl quorate accept-loss` gives them up";
+        WitnessMissing "a running voter has lost data, so the election waits for an absent one" => "[start the absent voter](../runbooks/ZkMemberBlocked.md#a-witness-is-missing)";
+        QuorumDataLost "too few voters have data to elect a leader" => "[continue with the data that is left](../runbooks/ZkQuorumLost.md#continue-with-the-data-that-is-left)";
         MembersUnreachable "the operator cannot connect to ready servers" => "allow it through NetworkPolicies to port 8080";
         StopBlocked "`spec.stopped` is set, but stopping now could lose data" => "unset it, and solve the problem in the message first";
-        OldEnsembleNotFound "the StatefulSet in `bootstrap.fromEnsemble` cannot be used" => "[troubleshoot the migration](migration-kubernetes.md#troubleshooting)";
+        OldEnsembleNotFound "the StatefulSet in `bootstrap.fromEnsemble` cannot be used" => "[troubleshoot the migration](../migrate/from-statefulset.md#troubleshooting)";
         MigrationBlocked "votes cannot move" => "the same";
         OldServerRunning "an old server runs although its vote has moved" => "the same";
         OldServersRecreated "the old StatefulSet was scaled up after the migration" => "the same";
@@ -88,17 +88,17 @@ reasons! {
     "Settings and volumes" "These reasons make `Degraded` True too." {
         SettingsRefused "a server could not start with a value in `spec.config`, a password Secret or a mounted file" => "correct it as the message describes";
         SettingsNotTaken "a server has not applied new settings after five minutes" => "look at the pod. Its kubelet may not update the ConfigMap";
-        MemoryFull "the leader refuses writes that grow the data, or the server in the message has no memory [capacity](capacity.md) left. `Ready` stays True" => "[delete znodes, or add capacity](runbooks/ZkWritesRefused.md#what-to-do)";
+        MemoryFull "the leader refuses writes that grow the data, or the server in the message has no memory [capacity](capacity.md) left. `Ready` stays True" => "[delete znodes, or add capacity](../runbooks/ZkWritesRefused.md#what-to-do)";
         DiskFull "the same for disk capacity" => "the same";
         VolumeNotBound "a claim gets no volume: the cluster has no default StorageClass, the class does not exist, or its provisioner fails" => "set `storageClassName` to a class that works. The operator replaces the claim";
         VolumesCannotGrow "the StorageClass or a quota does not allow larger volumes" => "set `allowVolumeExpansion: true`, raise the quota, or lower the size again";
         VolumesCannotMove "the new StorageClass does not exist, or there are too few voters to keep the data while a volume is replaced" => "correct the class, or set `voters.replicas` to 3";
-        VolumesDeleted "a claim was deleted, and lasts only as long as its pod" => "delete no pod. `kubectl quorate restart` copies the data to new volumes, one at a time. Scale a single voter to three first. Without a quorum, [rescue the claim](snapshots.md#rescue-a-deleted-claim)";
-        VolumesCopied "the volumes are copies from another namespace or name" => "[make a clone](snapshots.md#make-a-clone)";
-        VolumesUnclear "the volumes of a deleted ensemble of this name are from different or unknown ensembles, or a clone has no copied claim" => "[delete or annotate the claims in the message](uninstall.md#use-the-data-again)";
+        VolumesDeleted "a claim was deleted, and lasts only as long as its pod" => "delete no pod. `kubectl quorate restart` copies the data to new volumes, one at a time. Scale a single voter to three first. Without a quorum, [rescue the claim](../recover/volume-snapshots.md#rescue-a-deleted-claim)";
+        VolumesCopied "the volumes are copies from another namespace or name" => "[make a clone](../recover/volume-snapshots.md#make-a-clone)";
+        VolumesUnclear "the volumes of a deleted ensemble of this name are from different or unknown ensembles, or a clone has no copied claim" => "[delete or annotate the claims in the message](../kubernetes/uninstall.md#use-the-data-again)";
         ObjectsMissing "the StatefulSet or `zoo.cfg` is missing, and the operator may not write it" => "unset `suspend`, or correct the spec";
         InvalidSpec "the spec fails the operator's validation" => "correct the field that the message names";
-        NameTaken "an object with a name that the ensemble needs has another owner, or lacks its [labels](labels.md#labels)" => "rename that object, or choose another name for the ensemble";
+        NameTaken "an object with a name that the ensemble needs has another owner, or lacks its [labels](../reference/labels.md#labels)" => "rename that object, or choose another name for the ensemble";
         EarlierEnsembleLeaving "objects of a deleted ensemble of this name are still there" => "wait until Kubernetes has deleted them";
     }
     "Parts of the spec without effect" "These reasons leave `Degraded` False, and come with a warning event." {
@@ -122,12 +122,12 @@ reasons! {
         SecretUnusable "the Secret has no usable certificate" => "put a certificate and its key into `tls.crt` and `tls.key`";
         SecretRefused "the Secret belongs to the operator or another ensemble" => "use your own";
         AuthorityMissing "the servers would trust no certificate" => "add the CA as `ca.crt`";
-        AuthorityEnding "the CA of `site.caSecretName` expires soon" => "replace it in all [sites](sites.md#tls)";
+        AuthorityEnding "the CA of `site.caSecretName` expires soon" => "replace it in all [sites](../sites/set-up.md#tls)";
         NamesMissing "the certificate lacks a server's name" => "create it with the name in the message";
         Ended "the certificate has expired" => "renew it";
         NotYetValid "the certificate is not valid yet" => "renew it";
         IssuerMissing "cert-manager is not installed" => "install it, or remove `tls.issuerRef`";
-        IssuerNotAllowed "the operator may not use this issuer" => "[choose one that your administrator allows](operator-rights.md#limit-issuers-and-names)";
+        IssuerNotAllowed "the operator may not use this issuer" => "[choose one that your administrator allows](../security/rbac.md#limit-issuers-and-names)";
         HostNameNotAllowed "the operator may not request this name" => "the same";
         Issuing "the certificate is being issued" => "wait. If it persists, run `kubectl describe certificate`";
         EndsSoon "the certificate is valid for less than three days" => "find out why it has not been renewed";
@@ -141,7 +141,7 @@ reasons! {
         BackupStarting "the pod starts, or uploads the first snapshot" => "wait";
         BackupFailed "an upload fails" => "correct what the message names, such as the URL or the credentials";
         BackupNotRunning "the pod cannot start" => "create the missing Secret or volume";
-        BackupLate "the backup lacks writes that are older than five minutes" => "read the logs of both containers of the pod `NAME-backup-0`: [ZkBackupLate](runbooks/ZkBackupLate.md)";
+        BackupLate "the backup lacks writes that are older than five minutes" => "read the logs of both containers of the pod `NAME-backup-0`: [ZkBackupLate](../runbooks/ZkBackupLate.md)";
         BackupNotAnswering "the pod does not answer the operator" => "the same";
     }
     "Fault tolerance" "The reasons of `DisruptionSafe`, `NodeFaultTolerant`, `ZoneFaultTolerant` and `SiteFaultTolerant`. \
@@ -161,21 +161,21 @@ reasons! {
         VotersElsewhere "the answer depends on the voters of other sites" => "check their placement yourself";
         NoVotes "this site has no votes";
         SpreadOverSites "any one site may fail";
-        SiteHoldsQuorum "the loss of one site would cost the quorum, as is normal with a standby" => "[stretch the voters over three sites](sites-stretch.md) if that matters";
+        SiteHoldsQuorum "the loss of one site would cost the quorum, as is normal with a standby" => "[stretch the voters over three sites](../sites/stretch.md) if that matters";
     }
-    "Conditions of a site" "The reasons of `VotesMovable`, and those of the other conditions that only a [site](sites.md) has. A healthy \
+    "Conditions of a site" "The reasons of `VotesMovable`, and those of the other conditions that only a [site](../sites/set-up.md) has. A healthy \
     standby is `Ready`." {
         Movable "votes can move to and from this site";
         NotJoined "this site has not joined an ensemble" => "repair the seeds that the message names. In the first site of a new ensemble, run `kubectl quorate site bootstrap`";
         VoterOutOfSync "a voter does not follow the leader" => "wait, or repair the server in the message";
         Reconfiguring "a reconfiguration is in progress" => "wait";
-        Unreachable "a member cannot be reached" => "open [the address and port](sites.md#network) in the message";
-        StaticMembers "a server ignores reconfigurations" => "[enable reconfiguration](sites-move-in.md#static-members) on it";
-        WildcardAddress "a server line has the address `0.0.0.0`" => "[replace it](sites-move-in.md#static-members) with the server's name";
+        Unreachable "a member cannot be reached" => "open [the address and port](../sites/set-up.md#network) in the message";
+        StaticMembers "a server ignores reconfigurations" => "[enable reconfiguration](../migrate/from-machines.md#static-members) on it";
+        WildcardAddress "a server line has the address `0.0.0.0`" => "[replace it](../migrate/from-machines.md#static-members) with the server's name";
         TooFewVoters "too few voters would remain" => "give votes to other members first";
-        IdConflict "another member has this site's name or one of its ids" => "create the site again with another name or [other ids](sites.md#server-ids). For observers, remove their zone from this site and add it again";
-        Fenced "another site was promoted by force" => "see [ZkSiteFenced](runbooks/ZkSiteFenced.md)";
-        Yielded "another side serves without this site's promotion" => "[choose one side](runbooks/ZkQuorumLost.md#a-site-has-yielded)";
+        IdConflict "another member has this site's name or one of its ids" => "create the site again with another name or [other ids](../sites/set-up.md#server-ids). For observers, remove their zone from this site and add it again";
+        Fenced "another site was promoted by force" => "see [ZkSiteFenced](../runbooks/ZkSiteFenced.md)";
+        Yielded "another side serves without this site's promotion" => "[choose one side](../runbooks/ZkQuorumLost.md#a-site-has-yielded)";
         AwaitingSite "another site has a later promotion that does not serve yet, or has another secret" => "let that site start or stop it, or make the secrets match";
         SplitBrain "two sides serve clients, and can grant the same lock" => "stop the side that should not serve. Apache servers cannot be fenced";
         VolumesPromoted "a new `Standby` has the volumes of a promoted site, so no server starts" => "if this site has the current data, set the role `Voter`. Otherwise delete its claims";
@@ -194,7 +194,7 @@ reasons! {
         Creating "the operator creates the StatefulSets and other objects";
         UpdatingObjects "the operator writes the new spec to them";
         Forming "the operator bootstraps a new ensemble, once all its voters have answered";
-        Following "in a [migration](migration-kubernetes.md), the new servers follow the old ones without a vote";
+        Following "in a [migration](../migrate/from-statefulset.md), the new servers follow the old ones without a vote";
         Switching "votes move to the new servers";
         Switched "the new servers have all votes";
         RollingBack "votes move back to the old servers";
@@ -202,9 +202,9 @@ reasons! {
         Finished "the migration is complete";
         RollingOut "servers restart one at a time";
         ChangingSettings "the servers apply settings that need no restart";
-        GrowingVolumes "[the volumes grow](kubernetes.md#enlarge-the-volumes)";
+        GrowingVolumes "[the volumes grow](../kubernetes/change.md#enlarge-the-volumes)";
         ReplacingVolumes "the volumes are replaced by ones of another StorageClass";
-        EnablingPeerTls "[TLS between the servers is turned on](tls.md#between-the-servers-of-a-running-ensemble)";
+        EnablingPeerTls "[TLS between the servers is turned on](../security/tls.md#between-the-servers-of-a-running-ensemble)";
         ScalingUp "voters are added";
         ScalingDown "voters or observers are removed";
         ReplacingVoter "a server takes over the vote of another one";
@@ -213,7 +213,7 @@ reasons! {
         WaitingForVoters "the operator waits for a voter";
         WaitingForObservers "the operator waits for an observer";
         WaitingForLeader "the operator waits for an election";
-        WaitingForWindow "restarts wait for a window of [`spec.updates`](upgrade.md#restart-only-at-certain-times)";
+        WaitingForWindow "restarts wait for a window of [`spec.updates`](../kubernetes/upgrade.md#restart-only-at-certain-times)";
         UpdatesPaused "`spec.updates.paused` is set";
         WaitingForTurn "the operator restarts another ensemble first, after an upgrade";
         Suspended "the operator changes nothing, because `spec.suspend` is set";
@@ -226,7 +226,7 @@ reasons! {
         OutdatedWithoutVote "restarts a server of the voters' StatefulSet that has no vote";
         OutdatedAndAbsent "restarts a server that is down";
         OutdatedAndUnready "restarts a server that stays unready";
-        FallingBack "returns a voter to the previous spec after [a bad change](upgrade.md#a-bad-change)";
+        FallingBack "returns a voter to the previous spec after [a bad change](../kubernetes/upgrade.md#a-bad-change)";
         Restored "restarts the first voter without access to the backup that it has restored";
         Recovering "restarts a server with the members after a recovery";
         VolumePending "restarts a voter so that its file system can grow";

@@ -1,4 +1,4 @@
-//! Generates the API reference `docs/api.md`, which `quorate-operator api-reference` prints. The page is derived from
+//! Generates the API reference `docs/reference/api.md`, which `quorate-operator api-reference` prints. The page is derived from
 //! the CRD, so that it matches what the API server enforces.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,7 +37,7 @@ const BOUNDS: [(&str, &str, &str); 4] = [
     ("minProperties", "maxProperties", " keys"),
 ];
 
-/// Returns the exact contents of `docs/api.md`.
+/// Returns the exact contents of `docs/reference/api.md`.
 ///
 /// # Errors
 /// Fails if the CRD cannot be serialized as JSON, which would be a bug in this crate.
@@ -327,7 +327,7 @@ mod tests {
     #[test]
     fn checked_in_api_reference_matches_the_generated_one() {
         let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
-        let file = "docs/api.md";
+        let file = "docs/reference/api.md";
         let found = std::fs::read_to_string(format!("{root}/{file}")).unwrap_or_default();
         assert!(
             found == api_reference().unwrap(),

@@ -48,7 +48,7 @@
 //! # Not covered
 //!
 //! Expiry alone does not guarantee that a client notices a disconnect before its locks are released. Session leases do
-//! (`request/clients/lease.rs`), under the timing assumption in `docs/safety.md`. The connect handshake is in
+//! (`request/clients/lease.rs`), under the timing assumption in `docs/internals/safety.md`. The connect handshake is in
 //! `peer/clients.rs`. Session passwords are derived from the id, as in Apache, and are not stored.
 
 mod check;

@@ -64,7 +64,7 @@
 //! # Beyond Apache ZooKeeper
 //!
 //! Quorate and Apache servers can form one ensemble: a learner announces the extensions that it supports in
-//! FOLLOWERINFO, and the leader uses only those. `docs/safety.md` argues why the extensions are safe.
+//! FOLLOWERINFO, and the leader uses only those. `docs/internals/safety.md` argues why the extensions are safe.
 //!
 //! - `sync` is linearizable, because a quorum confirms the leader before it answers (`leader/confirmation.rs`). Under
 //!   an Apache leader, a learner has an empty multi committed instead, unless the two servers are a quorum

@@ -1,7 +1,7 @@
 //! The keys of `zoo.cfg`, each declared once, and their parser.
 //!
 //! [`keys`] declares the name, type and default of each key, whether a running server reloads it, and whether the
-//! operator reserves it. The tables of `docs/configuration.md` are generated from these declarations. The server reads
+//! operator reserves it. The tables of `docs/reference/configuration.md` are generated from these declarations. The server reads
 //! its settings with `parser`, and the operator runs the same parser in `check_settings` before it restarts a server.
 //!
 //! The crate depends on neither the server's core nor Kubernetes. Rules that need a server's identity or data directory

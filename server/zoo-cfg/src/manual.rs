@@ -1,4 +1,4 @@
-//! Generates the tables of `docs/configuration.md` from the catalog, and tests that the manual is current.
+//! Generates the tables of `docs/reference/configuration.md` from the catalog, and tests that the manual is current.
 
 use std::path::Path;
 use std::{env, fs};
@@ -80,7 +80,7 @@ fn ignored_row(key: &Key) -> Option<String> {
 
 #[test]
 fn tables_in_configuration_docs_match_key_definitions() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/configuration.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
     let current = fs::read_to_string(&path).unwrap();
     let mut page = current.clone();
     let rows = keys::all().filter_map(|key| Some(row(&[&name(key), key.reload?])));
@@ -109,13 +109,16 @@ fn tables_in_configuration_docs_match_key_definitions() {
     } else {
         let remedy =
             "edit server/zoo-cfg/src/keys, then run QUORATE_BLESS=1 cargo test -p quorate-zoo-cfg";
-        assert!(page == current, "docs/configuration.md differs: {remedy}");
+        assert!(
+            page == current,
+            "docs/reference/configuration.md differs: {remedy}"
+        );
     }
 }
 
 #[test]
 fn the_api_reference_lists_the_keys_that_users_can_change_without_a_restart() {
-    let page = include_str!("../../../docs/api.md");
+    let page = include_str!("../../../docs/reference/api.md");
     let (_, rest) = page.split_once("applied without a restart:").unwrap();
     let sentence = rest.split(". ").next().unwrap().lines().next().unwrap();
     let words = sentence.split_whitespace().filter(|word| *word != "and");

@@ -11,8 +11,7 @@
 //!   validated against the existing recipes, subcommands and options.
 //! - `<!-- commands: not run: WHY -->`: not tested, for the given reason.
 //!
-//! `console` blocks include their output. The server's tests run them, with one server for each page directly in
-//! `docs/`.
+//! `console` blocks include their output. The server's tests run them, with one server for each page in `docs/`.
 
 use std::path::{Path, PathBuf};
 
@@ -185,10 +184,10 @@ fn is_commands(page: &Path, info: &str) -> Result<bool> {
     if OTHER_SHELLS.contains(&language) {
         bail!("write sh instead of {language}");
     }
-    let in_docs = page.parent() == Some(Path::new(DOCS));
+    let in_docs = page.starts_with(DOCS);
     ensure!(
         language != "console" || in_docs,
-        "blocks in console are run on pages directly in {DOCS} only; write sh"
+        "blocks in console are run on pages in {DOCS} only; write sh"
     );
     Ok(language == "sh")
 }

@@ -1,4 +1,4 @@
-//! Checks that each row of `docs/differences.md` cites tests that exist. The tests are listed in an HTML comment at the
+//! Checks that each row of `docs/reference/differences.md` cites tests that exist. The tests are listed in an HTML comment at the
 //! end of the row, separated by `; `.
 //!
 //! A citation has the form `PATH::NAME`, with the path relative to the repository root. The name is a Rust test
@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 use quorate_testkit::docs::{DOCS, root};
 
-const PAGE: &str = "docs/differences.md";
+const PAGE: &str = "docs/reference/differences.md";
 const TWIN_SCENARIOS: &str = "e2e/twin";
 const PROTOCOL_SCENARIOS: &str = "server/core/tests/scenarios";
 const KNOWN_BUGS: &str = "server/sim/bugs";
@@ -108,8 +108,7 @@ fn find(test: &str) -> Result<()> {
         .strip_prefix(DOCS)
         .is_some_and(|page| page.ends_with(".md"))
     {
-        // Others than those directly in this directory are not run.
-        file.matches('/').count() == 1 && shows(&source, name)
+        shows(&source, name)
     } else {
         file.ends_with(".rs") && has_test(&source, name)
     };
@@ -142,7 +141,7 @@ fn each_documented_difference_from_zookeeper_cites_an_existing_test() {
 
 #[test]
 fn each_documented_cve_cites_an_existing_test() {
-    let page = fs::read_to_string(root().join("docs/cves.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/security/cves.md")).unwrap();
     assert!(rows(&page).len() > 15, "{} rows", rows(&page).len());
     let wrong = wrong(&page);
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
@@ -160,7 +159,7 @@ fn reference_to_a_nonexistent_test_is_reported() {
             "{HERE}::each_documented_difference_from_zookeeper_cites_an_existing_test; {KNOWN_BUGS}::skip_trunc"
         ),
         format!("{CREATES}::a write that does not decode is refused"),
-        "docs/cli.md::quorate cli get /app".to_owned(),
+        "docs/reference/cli.md::quorate cli get /app".to_owned(),
     ] {
         assert_eq!(wrong(&named(&good)), Vec::<String>::new());
     }
@@ -180,7 +179,7 @@ fn reference_to_a_nonexistent_test_is_reported() {
         (format!("{CREATES}::a write"), "no test of this name"),
         (format!("{CREATES}::delete"), "no test of this name"),
         (
-            "docs/cli.md::quorate cli get".to_owned(),
+            "docs/reference/cli.md::quorate cli get".to_owned(),
             "no test of this name",
         ),
         (

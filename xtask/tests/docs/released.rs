@@ -63,13 +63,13 @@ fn released_crd_fields_and_chart_values_still_exist() {
 /// A test of the server compares the page of keys with the code.
 #[test]
 fn released_config_keys_and_operator_metrics_are_still_documented() {
-    let configuration = read("docs/configuration.md");
+    let configuration = read("docs/reference/configuration.md");
     let (with_effect, _) = configuration
         .split_once("\n## Keys without effect\n")
         .unwrap();
     for (list, page) in [
         ("keys", with_effect),
-        ("operator-metrics", &read("docs/metrics.md")),
+        ("operator-metrics", &read("docs/reference/metrics.md")),
     ] {
         for name in read(&format!("e2e/released/{list}.txt")).lines() {
             let (name, page) = match name {
@@ -84,5 +84,19 @@ fn released_config_keys_and_operator_metrics_are_still_documented() {
                 "{list}: {name} is missing"
             );
         }
+    }
+}
+
+/// The link check of the book covers the targets.
+#[test]
+fn pages_that_released_messages_name_link_to_their_successors() {
+    for (page, target) in [
+        ("docs/api.md", "reference/api.md"),
+        (
+            "docs/snapshots.md",
+            "recover/volume-snapshots.md#rescue-a-deleted-claim",
+        ),
+    ] {
+        assert!(read(page).contains(&format!("]({target})")), "{page}");
     }
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Follows docs/servers.md and the runbooks on four machines, which are namespaces with overlays of /etc, /usr and /var.
+# Follows docs/machines/servers.md and the runbooks on four machines, which are namespaces with overlays of /etc, /usr and /var.
 # The commands and files come from the manual and deploy/. Functions replace sudo, apt, systemctl and journalctl, and
 # Prometheus gets shorter intervals.
 #
@@ -99,12 +99,12 @@ prints() {
     grep -qE -- "$3" <<<"$output" || { echo "expected $3 in: $output" >&2 && false; }
 }
 
-# block HEADING N: prints the Nth code block in a section of docs/servers.md.
+# block HEADING N: prints the Nth code block in a section of docs/machines/servers.md.
 block() {
     awk -v heading="## $1" -v wanted="$2" '
         /^## / { in_section = $0 == heading }
         in_section && /^ *```/ { fences++; next }
-        in_section && fences == 2 * wanted - 1 { sub(/^ +/, ""); print }' "$repo/docs/servers.md" | grep .
+        in_section && fences == 2 * wanted - 1 { sub(/^ +/, ""); print }' "$repo/docs/machines/servers.md" | grep .
 }
 
 # runbook TEXT: prints the command for machines from the row of docs/runbooks.md whose first cell contains TEXT.

@@ -2,7 +2,7 @@
 # zookeeperd.sh PACKAGE: boots a container with systemd and Debian's zookeeperd, replaces that service with the commands of
 # the manual, and brings it back. The service requires a login. The container has no network but its own loopback.
 set -Eeuo pipefail
-manual=$(dirname "$0")/../../../docs/migration.md
+manual=$(dirname "$0")/../../../docs/migrate/in-place.md
 scratch=$(mktemp -d)
 root=$scratch/root container=
 trap '[[ -z $container ]] || { kill "$container"; wait; }; rm -rf --one-file-system "$scratch"' EXIT

@@ -84,7 +84,7 @@ pub(super) fn operators_key_is_rotated(bench: &CheckContext<'_>) -> Result<Strin
     ))
 }
 
-/// What docs/credentials.md tells people to do.
+/// What docs/security/credentials.md tells people to do.
 fn rotate(kubectl: &Kubectl) -> Result<()> {
     let secrets = kubectl.get(OPERATOR_NAMESPACE, &["secrets"])?;
     let secrets = secrets.pointer("/items").and_then(Value::as_array);

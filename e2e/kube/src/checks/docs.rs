@@ -33,6 +33,15 @@ const IMAGES: &str = "images.yaml";
 /// The ensemble name used in the documentation.
 const ENSEMBLE: &str = "orders";
 
+/// Pages that run after all others, in this order. Their commands start changes without waiting for the end, which would
+/// disturb a leadership transfer on another page.
+const LAST_PAGES: [&str; 4] = [
+    "kubernetes/change.md",
+    "operate/sizing.md",
+    "kubernetes/uninstall.md",
+    "kubernetes/upgrade.md",
+];
+
 /// Commands that look, and those that change little.
 pub(super) fn commands_in_the_pages(bench: &CheckContext<'_>) -> Result<String> {
     run(bench, RunEnvironment::Cluster)
@@ -46,7 +55,12 @@ pub(super) fn long_commands_in_the_pages(bench: &CheckContext<'_>) -> Result<Str
 fn run(bench: &CheckContext<'_>, wanted: RunEnvironment) -> Result<String> {
     let is_wanted =
         |block: &Block| matches!(block.treatment, Treatment::Run { place, .. } if place == wanted);
-    let blocks: Vec<Block> = blocks::all()?.into_iter().filter(is_wanted).collect();
+    let mut blocks: Vec<Block> = blocks::all()?.into_iter().filter(is_wanted).collect();
+    blocks.sort_by_key(|block| {
+        LAST_PAGES
+            .iter()
+            .position(|page| block.page.ends_with(page))
+    });
     ensure!(!blocks.is_empty(), "no page has such a block");
     let kubectl = bench.zke.kubectl;
     kubectl.ensure_namespace(NAMESPACE)?;

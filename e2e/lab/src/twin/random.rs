@@ -2,7 +2,7 @@
 //! request bursts and reconnects. Valid and invalid paths come from a small pool, so that they collide.
 //!
 //! The generator omits cases that have no single correct result on Apache: requests that crash or hang it
-//! (`docs/differences.md`), timing-dependent behavior, and auth or close requests in the middle of a burst, whose
+//! (`docs/reference/differences.md`), timing-dependent behavior, and auth or close requests in the middle of a burst, whose
 //! replies can overtake others.
 
 use quorate_testkit::random::Random;
@@ -386,7 +386,7 @@ impl ScriptGenerator {
             op::RECONFIG => ops::reconfig((), "3", (), -1),
             // A check alone closes the connection; it belongs into a multi.
             op::CHECK => ops::multi(vec![ops::check(self.path(), self.version())]),
-            // Apache gives it a zxid, we do not (docs/differences.md): all later ones would differ.
+            // Apache gives it a zxid, we do not (docs/reference/differences.md): all later ones would differ.
             op::CREATE_SESSION => ops::ping(),
             // An ensemble of Apache's is not to be trusted after that.
             _ if self.ensemble => ops::ping(),

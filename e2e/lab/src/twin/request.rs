@@ -1,6 +1,6 @@
 //! Represents requests as lists of fields, so that tests can build malformed requests as easily as valid ones.
 //!
-//! The layouts follow Apache's `zookeeper.jute`. `docs/differences.md` lists what is compared.
+//! The layouts follow Apache's `zookeeper.jute`. `docs/reference/differences.md` lists what is compared.
 
 /// ZooKeeper's operation codes.
 #[allow(missing_docs, reason = "each is the name of Apache's operation")]

@@ -1,4 +1,4 @@
-//! Reads the scenarios and their setups from `e2e/twin/`. `docs/scenarios.md` has the syntax.
+//! Reads the scenarios and their setups from `e2e/twin/`. `docs/internals/scenarios.md` has the syntax.
 
 mod snapshot;
 

@@ -129,7 +129,7 @@ pub struct Line {
     pub differs: Option<ExpectedDifference>,
 }
 
-/// An intentional difference from Apache; see `docs/differences.md`.
+/// An intentional difference from Apache; see `docs/reference/differences.md`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExpectedDifference {
     /// Text that Apache's formatted responses must contain.

@@ -1,4 +1,4 @@
-//! Parses and prints the text format of scripts. A printed script can be pasted into a scenario. `docs/scenarios.md`
+//! Parses and prints the text format of scripts. A printed script can be pasted into a scenario. `docs/internals/scenarios.md`
 //! describes the syntax.
 
 mod arguments;

@@ -13,7 +13,7 @@ use zk_wire::client::{ReadOp, Request};
 use super::admin::get;
 use super::{LIMIT, write_some};
 
-/// What is not counted here (docs/metrics.md): what Apache has for each learner.
+/// What is not counted here (docs/reference/metrics.md): what Apache has for each learner.
 fn is_absent(name: &str) -> bool {
     [
         "_learner_handler_qp_size",

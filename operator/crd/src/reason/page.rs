@@ -1,4 +1,4 @@
-//! Generates `docs/conditions.md`, which `quorate-operator reason-reference` prints.
+//! Generates `docs/operate/conditions.md`, which `quorate-operator reason-reference` prints.
 
 use super::{SECTIONS, Section};
 
@@ -48,10 +48,10 @@ const TAIL: &str = "
 `Evicted`, `Preempted`, `NodeLost` and `StoppedByKubelet` report why a pod was terminated. `ServerEnded` has the last
 error of a server that exited. `ChangeUndone` names the field manager whose change to an object the operator reverted.
 
-`Rebalanced` and `NotRebalanced` report the end or a failure of a run of [`spec.rebalance`](rebalance.md).
+`Rebalanced` and `NotRebalanced` report the end or a failure of a run of [`spec.rebalance`](../kubernetes/rebalance.md).
 ";
 
-/// Returns the exact contents of `docs/conditions.md`.
+/// Returns the exact contents of `docs/operate/conditions.md`.
 pub fn reason_reference() -> String {
     let sections: String = SECTIONS.iter().map(section).collect();
     format!("{HEAD}{sections}{TAIL}")
@@ -78,10 +78,13 @@ mod tests {
 
     #[test]
     fn checked_in_page_matches_the_generated_one() {
-        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/conditions.md");
+        let file = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../docs/operate/conditions.md"
+        );
         assert!(
             std::fs::read_to_string(file).unwrap() == reason_reference(),
-            "docs/conditions.md is out of date: write `quorate-operator reason-reference` to it"
+            "docs/operate/conditions.md is out of date: write `quorate-operator reason-reference` to it"
         );
     }
 }

@@ -164,7 +164,7 @@ fn check_claims(
     let remedy = match observed.voters.values().any(super::serves) {
         true => format!("copy the data to new volumes one at a time, {first}run kubectl quorate restart {name} -n {namespace}"),
         false => "keep the data while there is no quorum, first set persistentVolumeReclaimPolicy: Retain on its \
-                  PersistentVolume, and see \"Rescue a deleted claim\" in docs/snapshots.md".to_owned(),
+                  PersistentVolume, and see \"Rescue a deleted claim\" in docs/recover/volume-snapshots.md".to_owned(),
     };
     let message = format!(
         "the claim {claims} was deleted, and its data ends with its pod, so delete no pod. To {remedy}"

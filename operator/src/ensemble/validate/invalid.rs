@@ -47,7 +47,9 @@ pub enum InvalidSpec {
     #[error("listener {0:?} is not valid: {1}")]
     Listener(String, &'static str),
     /// A backup or restore field is invalid: its name and value.
-    #[error("{0} of a backup is {1:?}, which is not valid; see the rules of backup in docs/api.md")]
+    #[error(
+        "{0} of a backup is {1:?}, which is not valid; see the rules of backup in docs/reference/api.md"
+    )]
     Backup(&'static str, String),
     /// A Secret or service account for backups lacks the name suffix that opts it in.
     #[error(
@@ -112,7 +114,7 @@ pub enum InvalidSpec {
     )]
     ClaimKey(String),
     /// The named field of `bootstrap.fromEnsemble` is invalid.
-    #[error("bootstrap.fromEnsemble.{0} is not valid; see its rules in docs/api.md")]
+    #[error("bootstrap.fromEnsemble.{0} is not valid; see its rules in docs/reference/api.md")]
     FromEnsemble(&'static str),
     /// A field of `spec.site` is invalid: its name, its value and the remedy.
     #[error("site.{0} cannot be {1:?}; {2}")]

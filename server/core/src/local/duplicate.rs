@@ -2,7 +2,7 @@
 //!
 //! No server can tell whether the other process has ended or is cut off, and two data directories that vote under one id
 //! can form two quorums. So a voter with data is locked out until a person restarts it. Any other server asks again after
-//! `syncLimit`. See "Copies and clones" in `docs/safety.md`.
+//! `syncLimit`. See "Copies and clones" in `docs/internals/safety.md`.
 
 use zk_wire::Sid;
 

@@ -1,5 +1,5 @@
 //! Golden tests that run the scripts in `tests/scenarios/` and compare the servers' output with the recorded output.
-//! `docs/scenarios.md` describes the syntax.
+//! `docs/internals/scenarios.md` describes the syntax.
 
 mod player;
 

@@ -1,4 +1,4 @@
-//! Tests the differences from Apache ZooKeeper listed in `docs/differences.md` that no other test covers.
+//! Tests the differences from Apache ZooKeeper listed in `docs/reference/differences.md` that no other test covers.
 
 mod admin;
 mod members;

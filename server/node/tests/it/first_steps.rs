@@ -93,7 +93,7 @@ fn status_with_required_login_lists_servers_discoverable_without_login() {
 
 #[test]
 fn the_recommended_log_filter_shows_votes_and_synchronization() {
-    let page = include_str!("../../../../docs/logs.md");
+    let page = include_str!("../../../../docs/operate/logs.md");
     let (_, rest) = page.split_once(r#""quorate.log.level":""#).unwrap();
     let (filter, _) = rest.split_once('"').unwrap();
     let dir = tempfile::tempdir().unwrap();

@@ -9,7 +9,7 @@ use crate::process::{Server, free_ports, metric, page, wait_for, write_config};
 use crate::raw_client::Client;
 
 /// The reference page that lists Quorate's own metrics.
-const PAGE: &str = include_str!("../../../../docs/metrics.md");
+const PAGE: &str = include_str!("../../../../docs/reference/metrics.md");
 
 /// Metrics that public alerting rules for Apache ZooKeeper use: those of Apache's monitoring guide, the mixins, and
 /// distributors.

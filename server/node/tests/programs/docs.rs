@@ -1,4 +1,4 @@
-//! Runs the examples in `docs/*.md` against a real server and checks their output.
+//! Runs the examples in `docs/` against a real server and checks their output.
 //!
 //! A page that has a fenced `console` block is run from top to bottom:
 //!
@@ -232,12 +232,8 @@ fn run(path: &Path) -> Option<String> {
 #[test]
 fn console_examples_produce_documented_output() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
-    let mut pages: Vec<PathBuf> = fs::read_dir(docs)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-        .filter(|path| path.extension().is_some_and(|e| e == "md"))
-        .collect();
-    pages.sort();
+    let pages = quorate_testkit::docs::pages(&docs).unwrap();
+    let pages: Vec<PathBuf> = pages.iter().map(|page| docs.join(page)).collect();
     let wrong: Vec<String> = pages.iter().filter_map(|page| run(page)).collect();
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n\n"));
 }

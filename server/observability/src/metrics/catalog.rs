@@ -1,4 +1,4 @@
-//! The catalog of Quorate-specific (`zk_`) metrics, with the help texts used in HELP lines and in docs/metrics.md.
+//! The catalog of Quorate-specific (`zk_`) metrics, with the help texts used in HELP lines and in docs/reference/metrics.md.
 
 /// The Prometheus metric type, as written in TYPE lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub(super) fn find(name: &str) -> Option<&'static MetricInfo> {
 
 use MetricType::{Counter, Gauge, Histogram};
 
-/// All Quorate-specific metrics. A test checks that docs/metrics.md has the same list.
+/// All Quorate-specific metrics. A test checks that docs/reference/metrics.md has the same list.
 #[rustfmt::skip]
 pub(super) const CATALOG: &[MetricInfo] = &[
     metric(Gauge, "zk_role", &["role"], "", "1 for the role of this member: leader, follower, observer, looking, or standalone"),
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     /// The documentation page that lists the Quorate-specific metrics.
-    const PAGE: &str = include_str!("../../../../docs/metrics.md");
+    const PAGE: &str = include_str!("../../../../docs/reference/metrics.md");
 
     #[test]
     fn docs_table_matches_metric_catalog() {

@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     /// The manual page that must list every limit.
-    const PAGE: &str = include_str!("../../../../docs/limits.md");
+    const PAGE: &str = include_str!("../../../../docs/reference/limits.md");
 
     #[test]
     fn docs_table_has_row_for_each_limit() {

@@ -13,7 +13,7 @@ pub(super) const ACCESS: &[Key] = &[
         .doc("digest logins"),
     key("DigestAuthenticationProvider.superDigest", Prefixed, TEXT)
         .reloads("logins, also on open connections")
-        .doc("`super:HASH` of [the super user](credentials.md#create-a-super-user)"),
+        .doc("`super:HASH` of [the super user](../security/credentials.md#create-a-super-user)"),
     key("DigestAuthenticationProvider.digestAlg", Prefixed, text("SHA1"))
         .doc("`SHA1`, `SHA-256`, `SHA-384` or `SHA-512`"),
     key("authProvider.N", Prefixed, TEXT)
@@ -26,9 +26,9 @@ pub(super) const ACCESS: &[Key] = &[
         .doc("additional SASL super users"),
     key("quorate.operatorDigest", Prefixed, LIST)
         .reloads("logins, also on open connections")
-        .doc("a second super user, for the operator. At the start it also registers the scheme `sasl`, for [tenants](tenants.md)"),
+        .doc("a second super user, for the operator. At the start it also registers the scheme `sasl`, for [tenants](../applications/tenants.md)"),
     key("quorate.superPasswordFile", Prefixed, PATH)
-        .doc("[a file](credentials.md#take-passwords-from-secrets) with the password of the digest user `super`"),
+        .doc("[a file](../security/credentials.md#take-passwords-from-secrets) with the password of the digest user `super`"),
     key("quorate.sasl.usersDir", Prefixed, PATH)
         .doc("a directory with a password file for each SASL user. It also registers the scheme `sasl`"),
     key("enforce.auth.enabled", Prefixed, Boolean(false))
@@ -40,8 +40,8 @@ pub(super) const ACCESS: &[Key] = &[
     key("ensembleAuthName", Prefixed, TEXT)
         .doc("names that the scheme `ensemble` accepts"),
     key("java.security.auth.login.config", Bare, PATH)
-        .doc("JAAS file with [SASL users](credentials.md#let-clients-log-in-with-sasl) or the \
-             [Kerberos](kerberos.md) keytab"),
+        .doc("JAAS file with [SASL users](../security/credentials.md#let-clients-log-in-with-sasl) or the \
+             [Kerberos](../security/kerberos.md) keytab"),
     key("sasl.serverconfig", Prefixed, text("Server"))
         .doc("JAAS section with the client logins"),
     key("SASLAuthenticationProvider.superPassword", Prefixed, TEXT)

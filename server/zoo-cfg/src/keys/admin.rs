@@ -33,9 +33,9 @@ pub(super) const ADMIN: &[Key] = &[
         .doc("`required`: the admin port shows clients, paths and settings only after a login"),
     key("quorate.admin.trustLoopback", Prefixed, Boolean(true))
         .effective_default("`true`, `false` with `quorate.operatorDigest`")
-        .doc("whether a connection from loopback is [a local caller](security.md#local-callers)"),
+        .doc("whether a connection from loopback is [a local caller](../security/overview.md#local-callers)"),
     key("quorate.admin.hosts", Prefixed, LIST)
-        .doc("additional host names for the admin port, separated by commas: [browsers](security.md#browsers)"),
+        .doc("additional host names for the admin port, separated by commas: [browsers](../security/overview.md#browsers)"),
     key("quorate.zone", Prefixed, TEXT)
         .reloads("the admin page, and the next read of `/keeper/availability_zone`. The operator sets it")
         .doc("zone of this server, for the admin page and for ClickHouse"),
@@ -59,9 +59,9 @@ pub(super) const ADMIN: &[Key] = &[
         .doc("turns on [changes without a restart](#settings-that-need-no-restart)"),
     key("quorate.log.level", Prefixed, TEXT)
         .reloads("the next log line")
-        .doc("[log levels](logs.md), such as `info,quorate_server=debug`"),
+        .doc("[log levels](../operate/logs.md), such as `info,quorate_server=debug`"),
     key("audit.enable", Prefixed, Boolean(false))
-        .doc("write an [audit log](logs.md#audit-log)"),
+        .doc("write an [audit log](../operate/logs.md#audit-log)"),
     key("quorate.audit.file", Prefixed, PATH)
         .doc("absolute path of the audit log. Without it, standard error"),
     key("quorate.audit.fileBytesMax", Prefixed, at_least(64 << 20, 65_536, "67108864"))
@@ -69,7 +69,7 @@ pub(super) const ADMIN: &[Key] = &[
     key("quorate.audit.filesMax", Prefixed, at_least(10, 1, "10"))
         .doc("files to keep"),
     key("quorate.traces.endpoint", Prefixed, TEXT)
-        .doc("OpenTelemetry collector, such as `http://collector:4318`: [traces](traces.md)"),
+        .doc("OpenTelemetry collector, such as `http://collector:4318`: [traces](../operate/traces.md)"),
     key("quorate.traces.caFile", Prefixed, PATH)
         .doc("CA of a collector with `https`"),
     key("quorate.traces.ratio", Prefixed, custom("fraction", "0.01"))

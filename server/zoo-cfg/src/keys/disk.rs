@@ -38,8 +38,8 @@ pub(super) const DISK: &[Key] = &[
              part. `false`: an empty server does not vote until a leader has synchronized it, unless there is a \
              file `initialize`"),
     key("quorate.enforceCapacity", Prefixed, Boolean(true))
-        .doc("`false`: this server's memory and volumes do not [limit the data](capacity.md)"),
+        .doc("`false`: this server's memory and volumes do not [limit the data](../operate/capacity.md)"),
     key("quorate.voteAfterDataLoss", Prefixed, Boolean(false))
         .doc("`true`: an empty or shortened history votes like a complete one, as in Apache. This [can lose \
-             acknowledged writes](lost-data.md#no-leader-is-elected)"),
+             acknowledged writes](../recover/lost-disks.md#no-leader-is-elected)"),
 ];

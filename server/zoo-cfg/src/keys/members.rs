@@ -24,20 +24,20 @@ pub(super) const MEMBERS: &[Key] = &[
         .operator_default("5")
         .doc("ticks without an answer after which a server counts as lost. A silent Quorate leader is normally \
              replaced earlier, after `quorate.heartbeat.timeoutMs`. After half of `syncLimit`, [a disk counts as \
-             stalled](slow-disks.md#when-a-disk-hangs)"),
+             stalled](../operate/slow-disks.md#when-a-disk-hangs)"),
     key("quorate.heartbeat.timeoutMs", Prefixed, at_least(2000, 0, "2000"))
         .doc("ms without an answer after which Quorate servers replace their leader, and a leader reports a server \
              as out of sync. It doubles if leaders keep failing. At least 500. 0: only `syncLimit` applies"),
     key("quorate.leadershipTransfer", Prefixed, Boolean(true))
         .doc("allow [leadership transfers](admin.md#transfer-the-leadership), on request and before the leader stops"),
     key("quorate.earlyCommit", Prefixed, Boolean(true))
-        .doc("with three voters, a follower [commits a write](concepts.md#early-commit) as soon as it and the leader have \
+        .doc("with three voters, a follower [commits a write](../start/concepts.md#early-commit) as soon as it and the leader have \
              it on disk, which saves a round trip. `false`: this server neither offers that nor uses it"),
     key("dynamicConfigFile", Field, PATH)
         .reserved()
         .doc("file with the `server.`, `group.` and `weight.` lines"),
     key("quorate.members.file", Prefixed, PATH)
-        .doc("file on the volume for [the list of members](servers.md#keep-the-list-of-members-on-the-volume)"),
+        .doc("file on the volume for [the list of members](../machines/servers.md#keep-the-list-of-members-on-the-volume)"),
     key("quorate.members.version", Prefixed, text("0"))
         .doc("version of the `server.` lines in `zoo.cfg`, hexadecimal"),
     key("quorate.migration.from.N", Prefixed, TEXT)

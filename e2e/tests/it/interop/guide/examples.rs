@@ -50,7 +50,7 @@ pub(super) struct ConfigExample {
     pub(super) id: Option<i64>,
     /// The expected startup outcome.
     pub(super) outcome: Outcome,
-    /// Apache's outcome, if Quorate differs intentionally (docs/differences.md).
+    /// Apache's outcome, if Quorate differs intentionally (docs/reference/differences.md).
     pub(super) apache: Option<Outcome>,
     /// Queries for both servers, each with a substring that the response must contain.
     pub(super) answers: &'static [(ProbeQuery, &'static str)],

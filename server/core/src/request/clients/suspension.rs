@@ -54,7 +54,7 @@
 //! A local session whose connection does not resume ends, as in Apache. New connections are refused while there
 //! is no leader, except in read-only mode. With `quorate.hold.timeMaxMs=0`, nothing is suspended.
 //!
-//! See "Suspended connections" in `docs/safety.md` for the safety argument.
+//! See "Suspended connections" in `docs/internals/safety.md` for the safety argument.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! The leader's rules for servers that may have lost data. See "Witnesses" in `docs/safety.md`.
+//! The leader's rules for servers that may have lost data. See "Witnesses" in `docs/internals/safety.md`.
 //!
 //! Such a server has forgotten its acknowledgements, so discovery needs witnesses in every quorum that it could have been
 //! part of. It has also forgotten its promises, and another candidate may still count one. It therefore begins this
