@@ -1,5 +1,5 @@
 # A HorizontalPodAutoscaler scales the observers with their CPU usage. It never changes the voters.
-# Needs metrics-server, or another provider of the API metrics.k8s.io. See docs/kubernetes/change.md.
+# Needs metrics-server, or another provider of the API metrics.k8s.io. See docs/kubernetes/observers.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

@@ -1,5 +1,5 @@
-# Continuous, encrypted backup to Amazon S3. See docs/recover/restore.md. Create the Secrets first, and keep a copy of
-# key.txt outside the cluster:
+# Continuous, encrypted backup to Amazon S3.
+# See docs/production/back-up.md. Create the Secrets first, and keep a copy of key.txt outside the cluster:
 #
 #   kubectl create secret generic orders-quorate-backup --from-literal=AWS_REGION=eu-central-1 \
 #     --from-literal=AWS_ACCESS_KEY_ID=KEY --from-literal=AWS_SECRET_ACCESS_KEY=SECRET

@@ -1,4 +1,4 @@
-# Continuous backup to a volume. See docs/recover/restore.md.
+# Continuous backup to a volume. See docs/production/back-up.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

@@ -1,4 +1,5 @@
-# Live migration from an Apache ZooKeeper StatefulSet in the same namespace. Read docs/migrate/from-statefulset.md first.
+# Live migration from an Apache ZooKeeper StatefulSet in the same namespace. Read docs/migrate/from-statefulset.md
+# first.
 # `kubectl quorate migrate plan zookeeper --name orders` prints this manifest with your resources and settings.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble

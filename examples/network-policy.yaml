@@ -1,4 +1,5 @@
-# Restricts access to the servers. The cluster's network plugin must enforce NetworkPolicies. See docs/kubernetes/change.md.
+# Restricts access to the servers. The cluster's network plugin must enforce NetworkPolicies.
+# See docs/kubernetes/network.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

@@ -1,5 +1,5 @@
 # Observers serve reads in their zone and do not vote. The connect string, in the ConfigMap orders-connect, prefers the
-# servers in a client's zone. See docs/kubernetes/change.md.
+# servers in a client's zone. See docs/kubernetes/observers.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

@@ -1,5 +1,6 @@
-# An ensemble with common platform customizations. See docs/kubernetes/platforms.md. It needs the service account `orders`, your own
-# images for the two extra containers, and these values in the operator's chart:
+# An ensemble with common platform customizations.
+# See docs/kubernetes/platforms.md. It needs the service account `orders`, your own images for the two extra containers,
+# and these values in the operator's chart:
 #
 #   pods: {allow: [containers, securityContext], allowedServiceAccounts: [orders]}
 apiVersion: quorate.dev/v1alpha1

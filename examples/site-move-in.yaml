@@ -1,4 +1,5 @@
-# Joins three Apache ZooKeeper servers with the ids 1 to 3 that run on machines. Read docs/migrate/from-machines.md first.
+# Joins three Apache ZooKeeper servers with the ids 1 to 3 that run on machines. Read docs/migrate/from-machines.md
+# first.
 # It needs the Secret sites-quorate-files, internal load balancers, and DNS records for the names in `host`.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble

@@ -1,4 +1,5 @@
-# Rolling restarts happen only in maintenance windows. Failing servers are restarted at any time. See docs/kubernetes/upgrade.md.
+# Rolling restarts happen only in maintenance windows. Failing servers are restarted at any time.
+# See docs/kubernetes/upgrade.md.
 apiVersion: quorate.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

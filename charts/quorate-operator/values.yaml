@@ -108,8 +108,8 @@ tolerations: []
 affinity: {}
 priorityClassName: ""
 
-# Objects for Prometheus and Grafana, see docs/operate/prometheus.md. Off by default, because the cluster may not have the
-# resource types of the Prometheus operator.
+# Objects for Prometheus and Grafana, see docs/production/monitor.md. Off by default, because the cluster may not have
+# the resource types of the Prometheus operator.
 monitoring:
   # One PodMonitor for the servers of all ensembles, in all namespaces, and one for the operators.
   podMonitor:

@@ -2,7 +2,8 @@
 //! Apache ZooKeeper accept.
 //!
 //! Each case is used as the client certificate against a standalone server, and as the identity of both servers of an
-//! ensemble. Quorate must log the real cause of a rejection, and docs/security/tls.md must list each difference from Apache.
+//! ensemble. Quorate must log the real cause of a rejection, and docs/reference/certificates.md must list each
+//! difference from Apache.
 
 mod cases;
 mod files;
@@ -56,7 +57,7 @@ type Outcome = (bool, String);
 /// # Errors
 /// When a result is unexpected, or a difference is undocumented.
 pub fn run(progress: &Progress, plan: &Plan) -> Result<()> {
-    let manual = fs::read_to_string(root().join("docs/security/tls.md"))?;
+    let manual = fs::read_to_string(root().join("docs/reference/certificates.md"))?;
     let is_chosen = |case: &&Case| {
         plan.only.is_empty() || plan.only.iter().any(|part| case.name.contains(part))
     };
@@ -100,7 +101,7 @@ fn judge(progress: &Progress, case: &Case, manual: &str, alone: bool) -> Result<
     }
     ensure!(
         case.documented.is_none_or(|words| manual.contains(words)),
-        "docs/security/tls.md lacks {:?}",
+        "docs/reference/certificates.md lacks {:?}",
         case.documented
     );
     let is_as_documented =

@@ -45,10 +45,10 @@ fn each_runbook_has_title_then_one_kubectl_command_then_standard_sections() {
 /// The table in the documentation lists every alert with its severities and links to its page.
 #[test]
 fn each_alert_is_in_the_documentation() {
-    let page = text("docs/operate/prometheus.md").unwrap();
+    let page = text("docs/runbooks.md").unwrap();
     for rule in rules().unwrap() {
         let Some(alert) = rule.alert else { continue };
-        let link = format!("| [{alert}](../runbooks/{alert}.md) | ");
+        let link = format!("| [{alert}](runbooks/{alert}.md) | ");
         let row = page.lines().find(|line| line.starts_with(&link));
         let row = row.unwrap_or_else(|| panic!("no row begins with {link}"));
         let severity = &rule.labels["severity"];

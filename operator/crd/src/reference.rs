@@ -1,5 +1,5 @@
-//! Generates the API reference `docs/reference/api.md`, which `quorate-operator api-reference` prints. The page is derived from
-//! the CRD, so that it matches what the API server enforces.
+//! Generates the API reference `docs/reference/api.md`, which `quorate-operator api-reference` prints. The page is
+//! derived from the CRD, so that it matches what the API server enforces.
 
 use std::collections::{BTreeMap, BTreeSet};
 

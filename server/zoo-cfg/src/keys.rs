@@ -1,8 +1,8 @@
 //! The catalog of configuration keys.
 //!
 //! Covers all keys in the administrator's guide and source code of Apache ZooKeeper 3.9, plus Quorate's own. To add a
-//! key, declare it in the table of its topic, read it by name with a `Reader`, and regenerate `docs/reference/configuration.md`
-//! with `QUORATE_BLESS=1 cargo test -p quorate-zoo-cfg`.
+//! key, declare it in the table of its topic, read it by name with a `Reader`, and regenerate
+//! `docs/reference/configuration.md` with `QUORATE_BLESS=1 cargo test -p quorate-zoo-cfg`.
 
 mod access;
 mod admin;

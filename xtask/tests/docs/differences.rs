@@ -1,5 +1,5 @@
-//! Checks that each row of `docs/reference/differences.md` cites tests that exist. The tests are listed in an HTML comment at the
-//! end of the row, separated by `; `.
+//! Checks that each row of `docs/reference/differences.md` cites tests that exist. The tests are listed in an HTML
+//! comment at the end of the row, separated by `; `.
 //!
 //! A citation has the form `PATH::NAME`, with the path relative to the repository root. The name is a Rust test
 //! function, a scenario in a text file, an injected bug in `server/sim/bugs` that the simulator must find, or a

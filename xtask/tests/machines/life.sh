@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Follows docs/machines/servers.md and the runbooks on four machines, which are namespaces with overlays of /etc, /usr and /var.
+# Follows docs/machines/servers.md and the runbooks on four machines, which are namespaces with overlays of /etc, /usr
+# and /var.
 # The commands and files come from the manual and deploy/. Functions replace sudo, apt, systemctl and journalctl, and
 # Prometheus gets shorter intervals.
 #

@@ -33,8 +33,8 @@ const IMAGES: &str = "images.yaml";
 /// The ensemble name used in the documentation.
 const ENSEMBLE: &str = "orders";
 
-/// Pages that run after all others, in this order. Their commands start changes without waiting for the end, which would
-/// disturb a leadership transfer on another page.
+/// Pages that run after all others, in this order. Their commands start changes without waiting for the end, which
+/// would disturb a leadership transfer on another page.
 const LAST_PAGES: [&str; 4] = [
     "kubernetes/change.md",
     "operate/sizing.md",

@@ -58,7 +58,7 @@ pub(super) struct Case {
     /// The cause that Quorate must log when it rejects the certificate from a client, and from a peer. `None` if
     /// accepted.
     pub(super) refused: [Option<&'static str>; 2],
-    /// A phrase that docs/security/tls.md must contain if Apache's results differ.
+    /// A phrase that docs/reference/certificates.md must contain if Apache's results differ.
     pub(super) documented: Option<&'static str>,
 }
 

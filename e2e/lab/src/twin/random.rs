@@ -2,8 +2,8 @@
 //! request bursts and reconnects. Valid and invalid paths come from a small pool, so that they collide.
 //!
 //! The generator omits cases that have no single correct result on Apache: requests that crash or hang it
-//! (`docs/reference/differences.md`), timing-dependent behavior, and auth or close requests in the middle of a burst, whose
-//! replies can overtake others.
+//! (`docs/reference/differences.md`), timing-dependent behavior, and auth or close requests in the middle of a burst,
+//! whose replies can overtake others.
 
 use quorate_testkit::random::Random;
 

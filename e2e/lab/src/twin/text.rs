@@ -1,5 +1,5 @@
-//! Parses and prints the text format of scripts. A printed script can be pasted into a scenario. `docs/internals/scenarios.md`
-//! describes the syntax.
+//! Parses and prints the text format of scripts. A printed script can be pasted into a scenario.
+//! `docs/internals/scenarios.md` describes the syntax.
 
 mod arguments;
 mod requests;

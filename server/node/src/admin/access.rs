@@ -49,7 +49,7 @@ impl Grant {
         }
     }
 
-    /// Returns the label of this grant in the access table of docs/security/overview.md.
+    /// Returns the label of this grant in the access table of docs/reference/access.md.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

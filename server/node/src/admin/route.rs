@@ -22,11 +22,11 @@ pub struct AdminRoute {
     pub method: &'static str,
     /// The URL path. For an Apache command, it is relative to `admin.commandURL`.
     pub(super) path: &'static str,
-    /// Other paths with the same handler, access policy and audit record. docs/security/overview.md does not list them.
+    /// Other paths with the same handler, access policy and audit record. docs/reference/access.md does not list them.
     aliases: &'static [&'static str],
     /// The classes of caller that may use the route.
     pub access: AccessPolicy,
-    /// The description of the route in docs/security/overview.md.
+    /// The description of the route in docs/reference/access.md.
     pub description: &'static str,
     /// The operation name in the audit log; `None` if the route is not audited.
     pub(super) audit_operation: Option<&'static str>,

@@ -1,6 +1,6 @@
 //! The table of all admin routes with their access policies.
 //!
-//! The router is built from the route table alone. A test checks that docs/security/overview.md matches the table.
+//! The router is built from the route table alone. A test checks that docs/reference/access.md matches the table.
 
 use axum::extract::DefaultBodyLimit;
 use axum::routing::{get, post};
@@ -391,9 +391,9 @@ mod tests {
     use crate::net::client_port::{FOUR_LETTER_WORDS, FourLetterWordInfo};
     use quorate_settings::PageLogin;
 
-    /// Returns the body rows of the table in docs/security/overview.md whose header row starts with `head`.
+    /// Returns the body rows of the table in docs/reference/access.md whose header row starts with `head`.
     fn documented(head: &str) -> Vec<&'static str> {
-        let page = include_str!("../../../../docs/security/overview.md");
+        let page = include_str!("../../../../docs/reference/access.md");
         let lines = page.lines().skip_while(|line| !line.starts_with(head));
         lines.skip(2).take_while(|l| l.starts_with('|')).collect()
     }

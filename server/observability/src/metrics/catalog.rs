@@ -1,4 +1,5 @@
-//! The catalog of Quorate-specific (`zk_`) metrics, with the help texts used in HELP lines and in docs/reference/metrics.md.
+//! The catalog of Quorate-specific (`zk_`) metrics, with the help texts used in HELP lines and in
+//! docs/reference/metrics.md.
 
 /// The Prometheus metric type, as written in TYPE lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -48,7 +48,7 @@ const CACHES: &str = "replies are not cached";
 const FORWARDED: &str = "requests of learners do not wait in a queue of the leader's own clients";
 const POOL: &str = "there is no thread pool to wait for";
 
-/// All Apache metrics that never change in Quorate. A test checks that docs/operate/prometheus.md has the same list.
+/// All Apache metrics that never change in Quorate. A test checks that docs/reference/metrics.md has the same list.
 #[rustfmt::skip]
 pub const INACTIVE_METRICS: &[InactiveMetric] = &[
     inactive(COUNTER, "add_dead_watcher_stall_time", WATCHES),
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     /// The documentation page that lists the inactive metrics.
-    const PAGE: &str = include_str!("../../../../docs/operate/prometheus.md");
+    const PAGE: &str = include_str!("../../../../docs/reference/metrics.md");
 
     #[test]
     fn docs_table_matches_inactive_metrics() {

@@ -6,8 +6,8 @@
 //! Another client could take the lock as soon as the session expires, so the check does not wait for that to happen.
 //!
 //! Silence does not stop a busy kazoo client or an idle ClickHouse in time (`client/timers.rs`), so their server must
-//! also have closed the connection. As docs/internals/safety.md states, a server is excused if it is paused, down, or cut off
-//! from the client.
+//! also have closed the connection. As docs/internals/safety.md states, a server is excused if it is paused, down, or
+//! cut off from the client.
 //!
 //! A server cannot limit how long the network delays a frame, so delay beyond a thirtieth of the session timeout is
 //! ignored.

@@ -26,9 +26,11 @@ pub(super) const ACCESS: &[Key] = &[
         .doc("additional SASL super users"),
     key("quorate.operatorDigest", Prefixed, LIST)
         .reloads("logins, also on open connections")
-        .doc("a second super user, for the operator. At the start it also registers the scheme `sasl`, for [tenants](../applications/tenants.md)"),
+        .doc("a second super user, for the operator. At the start it also registers the scheme `sasl`, for \
+             [tenants](../applications/tenants.md)"),
     key("quorate.superPasswordFile", Prefixed, PATH)
-        .doc("[a file](../security/credentials.md#take-passwords-from-secrets) with the password of the digest user `super`"),
+        .doc("[a file](../security/credentials.md#take-passwords-from-secrets) with the password of the digest user \
+             `super`"),
     key("quorate.sasl.usersDir", Prefixed, PATH)
         .doc("a directory with a password file for each SASL user. It also registers the scheme `sasl`"),
     key("enforce.auth.enabled", Prefixed, Boolean(false))

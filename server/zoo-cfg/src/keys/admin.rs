@@ -33,9 +33,9 @@ pub(super) const ADMIN: &[Key] = &[
         .doc("`required`: the admin port shows clients, paths and settings only after a login"),
     key("quorate.admin.trustLoopback", Prefixed, Boolean(true))
         .effective_default("`true`, `false` with `quorate.operatorDigest`")
-        .doc("whether a connection from loopback is [a local caller](../security/overview.md#local-callers)"),
+        .doc("whether a connection from loopback is [a local caller](access.md#local-callers)"),
     key("quorate.admin.hosts", Prefixed, LIST)
-        .doc("additional host names for the admin port, separated by commas: [browsers](../security/overview.md#browsers)"),
+        .doc("additional host names for the admin port, separated by commas: [browsers](access.md#browsers)"),
     key("quorate.zone", Prefixed, TEXT)
         .reloads("the admin page, and the next read of `/keeper/availability_zone`. The operator sets it")
         .doc("zone of this server, for the admin page and for ClickHouse"),

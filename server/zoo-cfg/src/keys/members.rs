@@ -31,25 +31,26 @@ pub(super) const MEMBERS: &[Key] = &[
     key("quorate.leadershipTransfer", Prefixed, Boolean(true))
         .doc("allow [leadership transfers](admin.md#transfer-the-leadership), on request and before the leader stops"),
     key("quorate.earlyCommit", Prefixed, Boolean(true))
-        .doc("with three voters, a follower [commits a write](../start/concepts.md#early-commit) as soon as it and the leader have \
-             it on disk, which saves a round trip. `false`: this server neither offers that nor uses it"),
+        .doc("with three voters, a follower [commits a write](../start/concepts.md#early-commit) as soon as it and \
+             the leader have it on disk, which saves a round trip. `false`: this server neither offers that nor uses it"),
     key("dynamicConfigFile", Field, PATH)
         .reserved()
         .doc("file with the `server.`, `group.` and `weight.` lines"),
     key("quorate.members.file", Prefixed, PATH)
-        .doc("file on the volume for [the list of members](../machines/servers.md#keep-the-list-of-members-on-the-volume)"),
+        .doc("file on the volume for [the list of \
+             members](../machines/statefulset.md#keep-the-list-of-members-on-the-volume)"),
     key("quorate.members.version", Prefixed, text("0"))
         .doc("version of the `server.` lines in `zoo.cfg`, hexadecimal"),
     key("quorate.migration.from.N", Prefixed, TEXT)
-        .doc("line of voter N of the ensemble that is [migrated](admin.md#move-a-vote-in-a-migration), instead of \
-             `server.N`"),
+        .doc("line of voter N of the ensemble that is \
+             [migrated](../internals/site-protocol.md#move-a-vote-in-a-migration), instead of `server.N`"),
     key("quorate.migration.to.N", Prefixed, TEXT)
         .doc("line of the new server that replaces voter N"),
     key("quorate.site.secretFile", Prefixed, PATH)
-        .doc("file with the secret that all [sites](admin.md#sites) share. Needs `quorate.members.file` and \
-             `--pod-host`"),
+        .doc("file with the secret that all [sites](../internals/site-protocol.md#sites) share. Needs \
+             `quorate.members.file` and `--pod-host`"),
     key("quorate.site.seeds", Prefixed, LIST)
-        .reloads("the next query of [other sites](admin.md#sites)")
+        .reloads("the next query of [other sites](../internals/site-protocol.md#sites)")
         .doc("other members, as comma-separated `host[:clientPort[:adminPort]]`. The ports default to 2181 and 8080"),
     key("quorate.site.peerPorts", Prefixed, TEXT)
         .effective_default("`2888:3888`")

@@ -48,7 +48,7 @@ pub(super) const CLIENTS: &[Key] = &[
         .doc("client certificates: `need`, `want` or `none`"),
     key("ssl.crl", Prefixed, Boolean(false))
         .effective_default("`true` with a location")
-        .doc("check [revocation lists](../security/tls.md#revoke-certificates)"),
+        .doc("check [revocation lists](../machines/tls.md#revoke-certificates)"),
     key("ssl.crl.location", Prefixed, PATH)
         .effective_default("the trust store")
         .doc("the file with these lists"),
@@ -73,7 +73,7 @@ pub(super) const SERVERS: &[Key] = &[
         .doc("the ports between servers accept connections with and without TLS"),
     key("fips-mode", Prefixed, Boolean(true))
         .reserved()
-        .doc("`false`: no [exception for certificates of version 1](../security/tls.md#host-names). Does not select FIPS \
+        .doc("`false`: no [exception for certificates of version 1](certificates.md#host-names). Does not select FIPS \
              cryptography"),
     key("ssl.quorum.keyStore.location", Prefixed, PATH)
         .doc("as `ssl.keyStore.location`, for connections between servers"),
@@ -106,7 +106,7 @@ pub(super) const SERVERS: &[Key] = &[
         .doc("certificates of servers that connect: `need`, `want` or `none`"),
     key("ssl.quorum.crl", Prefixed, Boolean(false))
         .effective_default("`true` with a location")
-        .doc("check [revocation lists](../security/tls.md#revoke-certificates)"),
+        .doc("check [revocation lists](../machines/tls.md#revoke-certificates)"),
     key("ssl.quorum.crl.location", Prefixed, PATH)
         .effective_default("the trust store")
         .doc("the file with these lists"),

@@ -1,4 +1,4 @@
-//! The table of all four-letter words. A test of the admin routes checks that docs/security/overview.md matches it.
+//! The table of all four-letter words. A test of the admin routes checks that docs/reference/access.md matches it.
 
 /// A four-letter word. These commands arrive on the client port without authentication.
 #[derive(Debug, Clone, Copy)]
@@ -9,7 +9,7 @@ pub struct FourLetterWordInfo {
     pub always: bool,
     /// Whether the command is one of ClickHouse Keeper, and exists only with `quorate.keeperExtensions`.
     pub keeper: bool,
-    /// The description of the command in docs/security/overview.md.
+    /// The description of the command in docs/reference/access.md.
     pub description: &'static str,
 }
 
