@@ -45,7 +45,7 @@ fn each_runbook_has_title_then_one_kubectl_command_then_standard_sections() {
 /// The table in the documentation lists every alert with its severities and links to its page.
 #[test]
 fn each_alert_is_in_the_documentation() {
-    let page = text("docs/monitoring.md").unwrap();
+    let page = text("docs/runbooks.md").unwrap();
     for rule in rules().unwrap() {
         let Some(alert) = rule.alert else { continue };
         let link = format!("| [{alert}](runbooks/{alert}.md) | ");
