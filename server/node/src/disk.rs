@@ -15,9 +15,11 @@ mod worker;
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::task::Waker;
 use std::time::Duration;
 
-use tokio::sync::{Notify, oneshot};
+use futures::task::AtomicWaker;
+use tokio::sync::oneshot;
 use zk_core::{Database, DiskOp, DiskSeq, Input};
 use zk_storage::CommitPoint;
 use zk_wire::Zxid;
@@ -27,6 +29,9 @@ pub use progress::LoadProgress;
 pub use restored::StagedRestore;
 pub use worker::spawn;
 
+/// Maximum capacity of an empty job list that is reused for the next batch.
+const JOBS_KEPT: usize = 1024;
+
 /// The queue of operations for the storage thread, and the queue of its completion reports for the driver.
 #[derive(Debug, Default)]
 pub struct DiskQueue {
@@ -35,7 +40,7 @@ pub struct DiskQueue {
     pending: Mutex<PendingJobs>,
     work_available: Condvar,
     reports: Mutex<VecDeque<Input>>,
-    reported: Notify,
+    driver: AtomicWaker,
 }
 
 /// The result of saving a snapshot that an administrator requested.
@@ -138,9 +143,9 @@ impl DiskQueue {
         self.work_available.notify_one();
     }
 
-    /// Waits until the storage thread signals new reports. Spurious wakeups are possible.
-    pub async fn wait_for_reports(&self) {
-        self.reported.notified().await;
+    /// Sets the task that the storage thread wakes next. The driver must call this before each turn.
+    pub fn register_driver(&self, waker: &Waker) {
+        self.driver.register(waker);
     }
 
     /// Pops the oldest report. The caller must hold the core's lock, so that reports are handled in order.
@@ -155,9 +160,9 @@ impl DiskQueue {
         self.lock().ops.is_empty()
     }
 
-    /// Takes all queued jobs. Without any, first waits for a job, the end of a snapshot or `timeout`. Returns `None` once
-    /// the queue is closed and empty.
-    fn take(&self, timeout: Duration) -> Option<VecDeque<Job>> {
+    /// Moves all queued jobs to `jobs`. Without any, first waits for a job, the end of a snapshot or `timeout`. Returns
+    /// false once the queue is closed and empty.
+    fn take(&self, jobs: &mut VecDeque<Job>, timeout: Duration) -> bool {
         let is_idle = |todo: &mut PendingJobs| {
             todo.worker_is_asleep = todo.ops.is_empty() && !todo.closed && !todo.snapshot_ended;
             todo.worker_is_asleep
@@ -167,7 +172,14 @@ impl DiskQueue {
             .wait_timeout_while(self.lock(), timeout, is_idle);
         let (mut todo, _) = waited.unwrap_or_else(PoisonError::into_inner);
         todo.snapshot_ended = false;
-        Some(std::mem::take(&mut todo.ops)).filter(|ops| !(ops.is_empty() && todo.closed))
+        let is_open = !(todo.ops.is_empty() && todo.closed);
+        if jobs.is_empty() {
+            jobs.shrink_to(JOBS_KEPT);
+            std::mem::swap(jobs, &mut todo.ops);
+        } else {
+            jobs.append(&mut todo.ops);
+        }
+        is_open
     }
 
     /// Wakes the storage thread, whose operations may be waiting for the space that a snapshot frees.
@@ -183,7 +195,7 @@ impl DiskQueue {
     }
 
     fn wake_driver(&self) {
-        self.reported.notify_one();
+        self.driver.wake();
     }
 
     /// Queues a report without waking the driver. Consecutive `DiskDone` reports are coalesced into the newest.
@@ -223,8 +235,10 @@ mod tests {
             queue.push(seq, op, Duration::ZERO);
         }
         queue.close();
-        assert_eq!(queue.take(Duration::ZERO).map(|ops| ops.len()), Some(3));
-        assert!(queue.take(Duration::ZERO).is_none());
+        let mut jobs = VecDeque::new();
+        assert!(queue.take(&mut jobs, Duration::ZERO));
+        assert!(!queue.take(&mut jobs, Duration::ZERO));
+        assert_eq!(jobs.len(), 3);
         queue.push_report(Input::DiskDone {
             through: DiskSeq(1),
         });

@@ -20,9 +20,12 @@ mod subscribers;
 mod turn;
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
+use futures::{pending, poll};
 use quorate_process::clock::Clock;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, spawn_blocking, yield_now};
@@ -68,45 +71,41 @@ impl Driver {
     #[must_use]
     pub fn spawn(self, peer: Peer, router: Router) -> JoinHandle<()> {
         let (clock, disk) = (router.context.clock, router.disk.clone());
-        self.core.put(Core::new(peer, router));
-        tokio::spawn(self.run(clock, disk))
+        let (core, mut stop) = (self.core.clone(), self.stop.clone());
+        core.put(Core::new(peer, router));
+        // A separate task waits for `stop`, so that the driver need not poll it before each turn.
+        let driver = tokio::spawn(self.run(clock, disk));
+        tokio::spawn(async move {
+            drop(stop.wait_for(|stop| *stop).await);
+            driver.abort();
+            let is_cancelled = driver.await.is_err_and(|e| e.is_cancelled());
+            assert!(is_cancelled, "the driver has panicked");
+            let core = core.take();
+            // Drop the core on a blocking thread, because freeing a large tree takes seconds.
+            spawn_blocking(move || drop(core));
+        })
     }
 
+    /// Runs a turn at each wakeup. Every source is polled once per turn: that collects its inputs, and registers the
+    /// next wakeup.
     async fn run(mut self, clock: Clock, disk: Arc<DiskQueue>) {
         let mut clients = VecDeque::with_capacity(TURN_MAX);
         let mut peers = VecDeque::with_capacity(TURN_MAX);
-        let mut stop = pin!(async move { drop(self.stop.wait_for(|stop| *stop).await) });
-        let mut timer = pin!(sleep_until(clock.instant(clock.now().mono)));
-        let mut next = self.core.turn(Core::start);
+        let first_alarm = self.core.turn(Core::start).alarm;
+        let mut timer = pin!(sleep_until(clock.instant(first_alarm.unwrap_or_default())));
         loop {
-            if let Some(at) = next.alarm {
-                timer.as_mut().reset(clock.instant(at));
-            }
-            let has_work = next.has_work || !peers.is_empty() || !clients.is_empty();
-            if has_work {
-                // Yield between consecutive batches of inputs, so that the socket tasks on this thread can run.
-                yield_now().await;
-            }
             let mut query = None;
-            tokio::select! {
-                () = &mut stop => break,
-                () = std::future::ready(()), if has_work => {}
-                () = disk.wait_for_reports() => {}
-                Some(message) = self.peers.recv(), if !has_work => peers.push_back(message),
-                Some(message) = self.clients.recv(), if !has_work => {
-                    clients.push_back(message);
-                    // Writes must wait for the busy disk anyway, so let other ready connections add their requests to
-                    // this batch.
-                    if disk.is_busy() {
-                        yield_now().await;
-                    }
+            let has_more = poll_fn(|cx| {
+                disk.register_driver(cx.waker());
+                if let Poll::Ready(asked) = self.queries.poll_recv(cx) {
+                    query = asked;
                 }
-                Some(asked) = self.queries.recv() => query = Some(asked),
-                () = &mut timer => {}
-            }
-            fill_batch(&mut self.peers, &mut peers);
-            fill_batch(&mut self.clients, &mut clients);
-            next = self.core.turn(|core| {
+                let is_full = fill_batch(cx, &mut self.peers, &mut peers)
+                    | fill_batch(cx, &mut self.clients, &mut clients);
+                Poll::Ready(is_full || query.is_some())
+            });
+            let has_more = has_more.await;
+            let next = self.core.turn(|core| {
                 core.disk_reports();
                 core.peer_messages(&mut peers);
                 core.client_messages(&mut clients);
@@ -114,16 +113,36 @@ impl Driver {
                     core.query(query);
                 }
             });
+            if let Some(at) = next.alarm {
+                timer.as_mut().reset(clock.instant(at));
+            }
+            let has_work = has_more || next.has_work || !peers.is_empty() || !clients.is_empty();
+            if has_work || poll!(&mut timer).is_ready() {
+                // Yield between consecutive batches of inputs, so that the socket tasks on this thread can run.
+                yield_now().await;
+                continue;
+            }
+            pending!();
+            // Writes must wait for the busy disk anyway, so let other ready connections add their requests to this
+            // batch.
+            if !self.clients.is_empty() && self.peers.is_empty() && disk.is_busy() {
+                yield_now().await;
+            }
         }
-        let core = self.core.take();
-        // Drop the core on a blocking thread, because freeing a large tree takes seconds.
-        spawn_blocking(move || drop(core));
     }
 }
 
-/// Moves waiting messages from the channel into `turn`, the next batch of inputs for the core, until it holds
-/// `TURN_MAX`. Never blocks.
-fn fill_batch<T>(queue: &mut mpsc::Receiver<T>, turn: &mut VecDeque<T>) {
-    let room = TURN_MAX.saturating_sub(turn.len());
-    turn.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(room));
+/// Moves waiting messages from the channel into `turn`, the next batch of inputs for the core. Returns true if the
+/// batch is full. Otherwise the next message wakes the task.
+fn fill_batch<T>(
+    cx: &mut Context<'_>,
+    queue: &mut mpsc::Receiver<T>,
+    turn: &mut VecDeque<T>,
+) -> bool {
+    let mut batch = Vec::from(std::mem::take(turn));
+    while let room @ 1.. = TURN_MAX - batch.len()
+        && let Poll::Ready(1..) = queue.poll_recv_many(cx, &mut batch, room)
+    {}
+    *turn = batch.into();
+    turn.len() == TURN_MAX
 }

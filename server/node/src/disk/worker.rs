@@ -128,10 +128,8 @@ impl Worker {
                     .set_aside_bytes
                     .set(executor.set_aside_bytes());
             }
-            match self.queue.take(poll_at.saturating_sub(now)) {
-                None => return Ok(()),
-                Some(new) if jobs.is_empty() => jobs = new,
-                Some(new) => jobs.extend(new),
+            if !self.queue.take(&mut jobs, poll_at.saturating_sub(now)) {
+                return Ok(());
             }
             if !jobs.is_empty() {
                 self.batch(executor, &mut jobs)?;
@@ -151,6 +149,7 @@ impl Worker {
         // A batch drains the whole queue, so the batch size is also the queue length.
         metrics.stages.log_queue.observe(count);
 
+        let mut now = self.context.clock.elapsed();
         while let Some(job) = ops.pop_front() {
             if let Some(op) = job.op()
                 && !executor.make_room(op, ops.iter().filter_map(Job::op), self)?
@@ -172,14 +171,12 @@ impl Worker {
             };
             let appends = matches!(op, DiskOp::Append { .. });
             let installs = matches!(op, DiskOp::InstallSnapshot { .. });
-            let began = self.context.clock.elapsed();
             executor.execute(seq, op, self)?;
+            let began = std::mem::replace(&mut now, self.context.clock.elapsed());
             if appends {
                 let processors = &self.context.metrics.processors;
                 processors.log_wait.observe_ms(began.saturating_sub(since));
-                processors
-                    .log_write
-                    .observe_ms(self.context.clock.elapsed().saturating_sub(began));
+                processors.log_write.observe_ms(now.saturating_sub(began));
             } else if installs {
                 note_snapshot(&self.context);
                 self.discard_restored()?;

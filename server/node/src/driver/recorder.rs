@@ -22,7 +22,7 @@ use crate::net::client_port::Client;
 #[derive(Debug)]
 pub(super) struct Recorder {
     context: Arc<ServerContext>,
-    /// The cached clock reading. It is refreshed only twice per input: more reads would cost a tenth of the time spent
+    /// The cached clock reading. It is usually refreshed once per input: more reads would cost a tenth of the time spent
     /// under the core's lock.
     pub(super) time: ClockReading,
     /// Per-request timing state for the latency metrics of each processing stage.
@@ -72,7 +72,7 @@ impl Recorder {
     /// Records the stage timings of one input after its outputs were dispatched. The core received the input at `began`
     /// and returned at `decided`.
     pub(super) fn end_step(&mut self, began: Duration, decided: Duration) {
-        let done = self.read_clock();
+        let done = self.time.elapsed;
         self.flow.end_step(
             &self.context.metrics,
             StepTimes {

@@ -109,6 +109,10 @@ impl Router {
         }
     }
 
+    pub(super) fn has_feedback(&self) -> bool {
+        !self.feedback.is_empty()
+    }
+
     /// Pops the next input that notifies the core of the effect of an output.
     pub(super) fn next_feedback(&mut self) -> Option<Input> {
         self.feedback.pop_front()

@@ -4,9 +4,8 @@
 //! Both queue their replies and notifications before they unlock, so each connection gets its frames in the order of
 //! the states that they show. Sockets are written to outside of the lock.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 
-use crossbeam_utils::sync::{ShardedLock, ShardedLockWriteGuard};
 use zk_core::{Mono, Peer};
 
 use super::turn::Core;
@@ -14,7 +13,7 @@ use crate::net::client_port::SharedPeer;
 
 /// The reader-writer lock around the core. It holds `None` before the driver starts and after it stops.
 #[derive(Debug, Default)]
-pub struct SharedCore(ShardedLock<Option<Core>>);
+pub struct SharedCore(RwLock<Option<Core>>);
 
 /// Tells the driver when to run the next turn (the core's handling of one batch of inputs).
 #[derive(Debug, Default)]
@@ -26,7 +25,7 @@ pub(super) struct NextTurn {
 }
 
 impl SharedCore {
-    fn lock(&self) -> ShardedLockWriteGuard<'_, Option<Core>> {
+    fn lock(&self) -> RwLockWriteGuard<'_, Option<Core>> {
         // Lock poisoning can be ignored, because a panic terminates the process.
         self.0.write().unwrap_or_else(PoisonError::into_inner)
     }
@@ -48,7 +47,7 @@ impl SharedCore {
         };
         let touched = core.turn(inputs);
         let next = NextTurn {
-            has_work: core.peer().has_work(),
+            has_work: core.has_work,
             alarm: core.set_alarm(),
         };
         drop(locked);
@@ -70,11 +69,11 @@ impl SharedCore {
         };
         // Leave the reports to the driver if the core has deferred work. Doing that work on the storage thread would
         // delay disk writes.
-        let Some(core) = locked.as_mut().filter(|core| !core.peer().has_work()) else {
+        let Some(core) = locked.as_mut().filter(|core| !core.has_work) else {
             return false;
         };
         let touched = core.turn(Core::disk_reports);
-        let is_in_time = core.alarm_is_in_time() && !core.peer().has_work();
+        let is_in_time = core.alarm_is_in_time() && !core.has_work;
         drop(locked);
         touched.flush();
         is_in_time

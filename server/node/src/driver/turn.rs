@@ -30,6 +30,10 @@ const PUBLISH_IDLE_MS: u64 = 1000;
 /// batch.
 const SOURCE_BUDGET: Duration = Duration::from_millis(5);
 
+/// The clock is not read again after this many outputs or fewer. Their dispatch takes microseconds, and both the core and
+/// the metrics of its stages count milliseconds.
+const UNTIMED_OUTPUTS_MAX: usize = 16;
+
 /// Capacity to which the output buffer shrinks after each input.
 const OUTPUTS_KEPT: usize = 4096;
 
@@ -57,6 +61,10 @@ pub(super) struct Core {
     refusal_log: RefusalLog,
     /// The deadline to which the driver's timer is currently set.
     alarm: Mono,
+    /// The time at which the next turn is due, as of the end of the last turn.
+    wake_at: Mono,
+    /// Whether the last turn has left deferred work.
+    pub(super) has_work: bool,
 }
 
 impl Core {
@@ -78,6 +86,8 @@ impl Core {
             is_serving_logged: false,
             refusal_log: RefusalLog::default(),
             alarm: now,
+            wake_at: now,
+            has_work: false,
         }
     }
 
@@ -150,31 +160,41 @@ impl Core {
                 reply.send(()).unwrap_or_default();
             }
         }
+        self.router.recorder.read_clock();
     }
 
     /// Runs one turn: handles `inputs`, then a tick if the core's deadline has passed. Returns the queues to flush.
     pub(super) fn turn(&mut self, inputs: impl FnOnce(&mut Self)) -> PendingFlush {
         self.router.links.keepalive.mark_turn();
-        self.router.recorder.time = self.router.context.clock.read();
-        let began = self.router.recorder.time.elapsed;
+        let began = self.router.recorder.read_clock();
         inputs(self);
-        self.router.recorder.read_clock();
         let now = self.router.recorder.time.now.mono;
         self.manage_memory(now);
         let (clients, metrics) = (&self.router.client_table, &self.router.context.metrics);
         if let Some(input) = self.replies.poll(clients, metrics, now) {
             self.handle(input);
         }
-        if self.peer.deadline().is_some_and(|at| at <= now) {
-            self.handle(Input::Tick);
-        }
-        while let Some(input) = self.router.next_feedback() {
-            self.handle(input);
+        // Deferred work makes the deadline due at the time of the last input, which may be one of those above.
+        let now = self.router.recorder.time.now.mono;
+        let mut deadline = self.peer.deadline();
+        let is_due = deadline.is_some_and(|at| at <= now);
+        self.has_work = false;
+        if is_due || self.router.has_feedback() {
+            if is_due {
+                self.handle(Input::Tick);
+            }
+            while let Some(input) = self.router.next_feedback() {
+                self.handle(input);
+            }
+            (deadline, self.has_work) = (self.peer.deadline(), self.peer.has_work());
         }
         if now >= self.publish_at() {
             self.publish(now);
+            self.router.recorder.read_clock();
         }
-        let took = self.router.context.clock.elapsed().saturating_sub(began);
+        let publish_at = self.publish_at();
+        self.wake_at = deadline.map_or(publish_at, |at| at.min(publish_at));
+        let took = self.router.recorder.time.elapsed.saturating_sub(began);
         let took_ns = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
         self.router.context.metrics.core_busy_ns.add(took_ns);
         self.router.links.keepalive.mark_turn();
@@ -203,22 +223,15 @@ impl Core {
     /// Returns a new deadline for the driver's timer, or `None` to leave it unchanged. The timer is reset only if it
     /// has expired or would fire too late, because firing early costs just one needless wakeup.
     pub(super) fn set_alarm(&mut self) -> Option<Mono> {
-        let is_over = self.alarm.as_ms() <= self.router.context.clock.elapsed_ms();
+        let is_over = self.alarm <= self.router.recorder.time.now.mono;
         (is_over || !self.alarm_is_in_time()).then(|| {
-            self.alarm = self.wake_at();
+            self.alarm = self.wake_at;
             self.alarm
         })
     }
 
     pub(super) fn alarm_is_in_time(&self) -> bool {
-        self.alarm <= self.wake_at()
-    }
-
-    fn wake_at(&self) -> Mono {
-        let publish = self.publish_at();
-        self.peer
-            .deadline()
-            .map_or(publish, |deadline| deadline.min(publish))
+        self.alarm <= self.wake_at
     }
 
     fn handle(&mut self, input: Input) {
@@ -228,8 +241,12 @@ impl Core {
         self.peer.handle(began.now, input, &mut self.out);
         self.router.disk.commit_point.set(self.peer.committed());
         let decided = self.router.recorder.read_clock();
+        let is_timed = self.out.len() > UNTIMED_OUTPUTS_MAX;
         self.router.dispatch_all(&mut self.out);
-        self.out.shrink_to(OUTPUTS_KEPT);
+        if is_timed {
+            self.out.shrink_to(OUTPUTS_KEPT);
+            self.router.recorder.read_clock();
+        }
         self.router.recorder.end_step(began.elapsed, decided);
         self.stale = true;
     }

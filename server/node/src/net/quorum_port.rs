@@ -16,6 +16,7 @@ use bytes::BytesMut;
 use quorate_observability::metrics::Summary;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout};
 use tracing::debug;
 use zk_core::{Input, LinkId};
@@ -88,6 +89,15 @@ impl<'a> LinkFlowControl<'a> {
         }
     }
 
+    /// Waits for room in the core's channel. If there is room, this costs half as much as `Sender::reserve`.
+    async fn reserve(&self) -> Result<mpsc::Permit<'a, PeerMessage>, String> {
+        consume_budget().await;
+        match self.to_core.try_reserve() {
+            Ok(permit) => Ok(permit),
+            Err(_) => (self.to_core.reserve().await).map_err(|_| "shutting down".to_owned()),
+        }
+    }
+
     /// Once `UNHANDLED_MAX_BYTES` have been sent to the core, waits until the core has handled them all.
     async fn wait_for_core(&mut self) -> Result<(), String> {
         if self.unhandled_bytes < UNHANDLED_MAX_BYTES {
@@ -124,19 +134,18 @@ async fn next_link_packet<R: AsyncRead + Unpin>(
     field_len_max: usize,
 ) -> Result<Packet, String> {
     flow.wait_for_core().await?;
-    let (link, to_core) = (flow.link, flow.to_core);
-    let mut reported = Instant::now();
+    let mut reported = None;
     loop {
         let buffered = buf.len();
         if let Some(packet) = Packet::take(buf, side, field_len_max).map_err(|e| e.to_string())? {
             flow.unhandled_bytes += buffered - buf.len();
             return Ok(packet);
         }
-        if !buf.is_empty() && reported.elapsed() >= PROGRESS_INTERVAL {
-            let sign = PeerMessage::Input(Input::LinkProgress { link });
-            let sent = to_core.send(sign).await;
-            sent.map_err(|_| "shutting down".to_owned())?;
-            reported = Instant::now();
+        // The first part is reported at once, because the link may have been silent for long before it.
+        if !buf.is_empty() && reported.is_none_or(|at: Instant| at.elapsed() >= PROGRESS_INTERVAL) {
+            let progress = Input::LinkProgress { link: flow.link };
+            flow.reserve().await?.send(PeerMessage::Input(progress));
+            reported = Some(Instant::now());
         }
         read_more(reader, buf).await?;
     }
@@ -204,15 +213,15 @@ mod tests {
         let raw = packet.encode();
         let (to_core, mut heard) = mpsc::channel(1);
         let slowly = async {
-            // Send one byte at a time, slowly, until a progress report reaches the core's channel.
-            let mut pause = Duration::from_millis(20);
+            // Send one byte at a time, slowly, until the second progress report reaches the core's channel.
+            let (pause, mut reports) = (Duration::from_millis(20), 0);
             for byte in raw.chunks(1) {
                 writer.write_all(byte).await.unwrap();
-                if !pause.is_zero() && timeout(pause, heard.recv()).await.is_ok() {
-                    pause = Duration::ZERO;
+                if reports < 2 && timeout(pause, heard.recv()).await.is_ok() {
+                    reports += 1;
                 }
             }
-            pause.is_zero()
+            reports == 2
         };
         let mut buf = BytesMut::new();
         let mut link = LinkFlowControl::new(LinkId(2), &to_core);

@@ -202,16 +202,17 @@ async fn read_frames<R: AsyncRead + Unpin>(
     loop {
         let forwarding = {
             let frame = frames.next(RequestHeader::LEN).await;
-            let unanswered = match frame.and_then(|frame| try_answer(frames, conn, client, frame)) {
-                Ok(unanswered) => unanswered,
+            let waiting = match frame
+                .and_then(|frame| dispatch(frames, conn, client, frame, &mut has_replies))
+            {
+                Ok(waiting) => waiting,
                 Err(why) => return why,
             };
-            has_replies |= unanswered.is_none();
-            if has_replies && !(unanswered.is_none() && frames.has_short_frame()) {
+            if has_replies && !(waiting.is_none() && frames.has_short_frame()) {
                 has_replies = false;
                 client.outbox.flush_inline();
             }
-            unanswered.map(|request| Box::pin(forward(frames, conn, client, &mut login, request)))
+            waiting.map(|request| Box::pin(forward(frames, conn, client, &mut login, *request)))
         };
         match forwarding {
             // Yield periodically, so that the other connections on this thread are not starved.
@@ -225,13 +226,15 @@ async fn read_frames<R: AsyncRead + Unpin>(
     }
 }
 
-/// Decodes a frame, and queues its reply if it is a read that needs no exclusive lock. Returns any other request.
-fn try_answer<R>(
+/// Decodes a frame. Answers a read that needs no exclusive lock, which sets `has_replies`, and passes a write to the
+/// driver if no limit delays it. Returns any other request.
+fn dispatch<R>(
     frames: &mut FrameReader<'_, R>,
     conn: ConnId,
     client: &Client,
     frame: Frame,
-) -> Result<Option<Unanswered>, CloseReason> {
+    has_replies: &mut bool,
+) -> Result<Option<Box<Unanswered>>, CloseReason> {
     let port = frames.port;
     let context = &port.context;
     let limits = &context.settings.limits;
@@ -246,15 +249,35 @@ fn try_answer<R>(
     .map_err(|e| CloseReason::ByServer(format!("cannot read a request: {e}")))?;
     let traces = &context.telemetry.traces;
     let traced = traces.sample(|| TracedRequest::new(&request, context.clock.elapsed()));
-    if traced.is_none() && shared_reads::try_answer(port, conn, client, &request, &raw) {
+    let is_write =
+        matches!(&request, ClientFrame::Request { request, .. } if request.op().is_write());
+    if traced.is_none() && !is_write && shared_reads::try_answer(port, conn, client, &request, &raw)
+    {
+        *has_replies = true;
         return Ok(None);
     }
-    Ok(Some(Unanswered {
+    note_received(port, client);
+    if is_write
+        && traced.is_none()
+        && frame.permits.is_none()
+        && let Ok(send_permit) = port.to_core.try_reserve()
+        && let admitted_at = context.clock.elapsed()
+        && client.throttle.try_admit(admitted_at, raw.len())
+    {
+        client.stats.record_request(&raw, None);
+        send_permit.send(ClientMessage::Frame {
+            conn,
+            frame: request,
+            admitted_at,
+        });
+        return Ok(None);
+    }
+    Ok(Some(Box::new(Unanswered {
         request,
         raw,
         permits: frame.permits,
         traced,
-    }))
+    })))
 }
 
 /// Passes a request to the driver, once the request limits admit it.
@@ -267,7 +290,6 @@ async fn forward<R: AsyncRead + Unpin>(
 ) -> Result<(), CloseReason> {
     let port = frames.port;
     let context = &port.context;
-    note_received(port, client);
     if matches!(&unanswered.request, ClientFrame::Request { request, .. } if !request.op().is_write())
     {
         backpressure::pause(port, client).await;

@@ -3,12 +3,13 @@
 mod blocks;
 
 use std::future::poll_fn;
-use std::pin::pin;
+use std::mem::MaybeUninit;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{Buf, Bytes, BytesMut};
 use quorate_observability::metrics::Limit;
-use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use zk_core::Dialect;
 use zk_wire::client::variant::{Handshake, Variant, XidMap};
 use zk_wire::frame::whole_frame_len;
@@ -250,17 +251,20 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
         self.read_socket(wanted).await
     }
 
-    /// Reads from the socket once, with room for at least `wanted` bytes.
+    /// Reads from the socket once, with room for at least `wanted` bytes if a frame is incomplete.
     async fn read_socket(&mut self, wanted: usize) -> Result<(), CloseReason> {
         let read = poll_fn(|cx| {
             let buf = self.blocks.as_deref_mut().unwrap_or(&mut self.buf);
-            buf.reserve(wanted);
-            let read = pin!(self.reader.read_buf(buf)).poll(cx);
-            if read.is_pending() && buf.is_empty() {
-                // Free the buffer while the connection is idle.
-                *buf = BytesMut::new();
+            if !buf.is_empty() {
+                buf.reserve(wanted);
+                return pin!(self.reader.read_buf(buf)).poll(cx);
             }
-            read
+            // Read to the stack, so that an idle connection has no buffer, and a short request needs only a short one.
+            let mut space = [MaybeUninit::uninit(); READ_CHUNK];
+            let mut received = ReadBuf::uninit(&mut space);
+            let read = Pin::new(&mut self.reader).poll_read(cx, &mut received);
+            *buf = BytesMut::from(received.filled());
+            read.map_ok(|()| buf.len())
         });
         match read.await {
             Ok(0) => Err(CloseReason::normal("closed by the client")),
@@ -276,9 +280,11 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
     /// closes.
     pub(super) async fn next(&mut self, min: usize) -> Result<Frame, CloseReason> {
         loop {
-            self.reserve_memory().await;
-            if let Some(frame) = self.take(min)? {
-                return Ok(frame);
+            if !self.buf.is_empty() {
+                self.reserve_memory().await;
+                if let Some(frame) = self.take(min)? {
+                    return Ok(frame);
+                }
             }
             self.read_more().await?;
         }

@@ -124,6 +124,31 @@ impl RequestThrottle {
         });
     }
 
+    /// Like [`Self::admit`] for a request without size permits, but returns false instead of waiting.
+    pub(super) fn try_admit(&self, since: Duration, len: usize) -> bool {
+        if self.limits.throttle.is_some() || self.is_congested() {
+            return false;
+        }
+        let Ok(own) = self.per_connection.try_acquire() else {
+            return false;
+        };
+        let mut admitted = self.lock();
+        let shared =
+            (!admitted.is_empty()).then(|| self.limits.outstanding.clone().try_acquire_owned());
+        let Ok(outstanding) = shared.transpose() else {
+            return false;
+        };
+        own.forget();
+        admitted.push_back(Admitted {
+            since,
+            is_short: len <= SHORT_MAX_BYTES,
+            outstanding,
+            throttle: None,
+            _large: None,
+        });
+        true
+    }
+
     /// Tries to acquire a `request_throttle_max_requests` permit for the most recently admitted request. Returns true
     /// if none is free, so that the request must wait.
     pub(super) fn is_throttled(&self) -> bool {
@@ -233,6 +258,20 @@ mod tests {
             (counts[0].0, counts[0].1.value()),
             ("outstanding_requests", 1)
         );
+    }
+
+    #[test]
+    fn admission_without_waiting_respects_every_limit_and_leaks_no_permit() {
+        for (outstanding, throttled, expected) in
+            [(2, None, 3), (1000, None, 256), (1000, Some(5), 0)]
+        {
+            let throttle = RequestThrottle::new(OutstandingLimits::new(outstanding, throttled));
+            for _ in 0..2 {
+                let admitted = (0..300).filter(|_| throttle.try_admit(Duration::ZERO, 0));
+                assert_eq!(admitted.count(), expected);
+                while throttle.answered().is_some() {}
+            }
+        }
     }
 
     #[tokio::test]

@@ -275,9 +275,11 @@ async fn serve(
         }
         let (mut packet, mut flow) = (first, LinkFlowControl::new(link, &port.to_core));
         loop {
-            let input = Input::LearnerPacket { link, packet };
-            if port.to_core.send(PeerMessage::Input(input)).await.is_err() {
-                return "shutting down".into();
+            match flow.reserve().await {
+                Ok(permit) => {
+                    permit.send(PeerMessage::Input(Input::LearnerPacket { link, packet }))
+                }
+                Err(why) => return why,
             }
             let next = next_link_packet(
                 &mut flow,

@@ -204,7 +204,7 @@ impl LearnerSide {
             } else {
                 Input::LeaderPacket { link, packet }
             };
-            self.send(input).await?;
+            flow.reserve().await?.send(PeerMessage::Input(input));
         }
     }
 }
