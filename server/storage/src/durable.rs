@@ -195,7 +195,7 @@ pub(crate) fn read_text<F: Fs>(
 
 /// Returns the bytes of `w`, followed by their checksum.
 pub(crate) fn with_checksum(w: Writer) -> Vec<u8> {
-    let mut raw = Vec::from(w.into_bytes());
+    let mut raw = w.into_vec();
     raw.extend(adler32(&raw.as_slice()).to_be_bytes());
     raw
 }

@@ -9,7 +9,7 @@ mod heartbeat;
 mod records;
 mod sessions;
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 
 use crate::data::Id;
 use crate::error::DecodeError;
@@ -346,13 +346,26 @@ impl Packet {
         let Some(len) = packet_len(buf, field_len_max)? else {
             return Ok(None);
         };
-        let mut r = Reader::new(buf.split_to(len).freeze(), field_len_max);
-        let kind = r.i32()?;
-        let zxid = Zxid::from_wire(r.i64()?);
-        // Copy the data: a slice would keep the whole read buffer alive for as long as the transaction is retained.
-        let data = r.buffer()?.map(|data| Bytes::copy_from_slice(&data));
-        let auth = r.vector(Id::decode)?;
-        Self::from_parts(side, kind, zxid, data, auth).map(Some)
+        let packet = Self::decode(buf.split_at(len).0, side, field_len_max);
+        buf.advance(len);
+        packet.map(Some)
+    }
+
+    /// Decodes a packet whose lengths `packet_len` has checked.
+    fn decode(
+        mut raw: &[u8],
+        side: PacketSource,
+        field_len_max: usize,
+    ) -> Result<Self, DecodeError> {
+        let (kind, zxid) = (raw.get_i32(), Zxid::from_wire(raw.get_i64()));
+        let data = usize::try_from(raw.get_i32())
+            .ok()
+            .and_then(|len| raw.split_off(..len));
+        let auth = match raw {
+            [0xff, 0xff, 0xff, 0xff] => None,
+            ids => Reader::new(Bytes::copy_from_slice(ids), field_len_max).vector(Id::decode)?,
+        };
+        Self::from_parts(side, kind, zxid, data, auth)
     }
 
     #[expect(clippy::too_many_lines, reason = "one arm per packet")]
@@ -360,10 +373,12 @@ impl Packet {
         side: PacketSource,
         kind: i32,
         zxid: Zxid,
-        data: Option<Bytes>,
+        data: Option<&[u8]>,
         auth: Option<Vec<Id>>,
     ) -> Result<Self, DecodeError> {
-        let required = || data.clone().ok_or(DecodeError::Null("packet data"));
+        // Copy the data: a slice would keep the whole read buffer alive for as long as the transaction is retained.
+        let optional = || data.map(Bytes::copy_from_slice);
+        let required = || optional().ok_or(DecodeError::Null("packet data"));
         let reader = || required().map(Reader::unlimited);
         Ok(match (kind, side) {
             (1, _) => Self::Request(ForwardedRequest::decode(reader()?, auth)?),
@@ -376,7 +391,7 @@ impl Packet {
             (5, PacketSource::Leader) => Self::Ping { zxid },
             (5, PacketSource::Learner) => Self::PingReply {
                 zxid,
-                touched: decode_touched(data)?,
+                touched: decode_touched(optional())?,
             },
             (6, PacketSource::Learner) => {
                 let mut r = reader()?;
@@ -401,7 +416,10 @@ impl Packet {
                 zxid,
                 leader: Sid(reader()?.i64()?),
             },
-            (10, _) => Self::NewLeader { zxid, config: data },
+            (10, _) => Self::NewLeader {
+                zxid,
+                config: optional(),
+            },
             (11, _) => Self::FollowerInfo(LearnerInfo::decode(zxid, reader()?)?),
             (12, _) => Self::UpToDate,
             (13, _) => Self::Diff(zxid),

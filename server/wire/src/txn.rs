@@ -164,9 +164,11 @@ pub enum TxnBody {
 }
 
 impl TxnBody {
-    /// Returns the length of path plus data for create and setData, otherwise 0. Used to preallocate the encoding
-    /// buffer.
+    /// Estimates the length of the paths and data that the body writes, to preallocate the encoding buffer.
     fn content_len(&self) -> usize {
+        if let Self::Multi(ops) = self {
+            return ops.iter().map(|op| 64 + op.content_len()).sum();
+        }
         let (Self::Create(CreateTxn { path, data, .. }) | Self::SetData { path, data, .. }) = self
         else {
             return 0;
@@ -249,10 +251,8 @@ impl TxnBody {
             Self::Multi(ops) => {
                 w.count(ops.len());
                 for op in ops {
-                    let mut inner = Writer::new();
-                    op.encode(&mut inner);
                     w.i32(op.kind());
-                    w.buffer(Some(&inner.into_bytes()));
+                    w.nested(|w| op.encode(w));
                 }
             }
         }

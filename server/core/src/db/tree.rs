@@ -100,8 +100,18 @@ fn level_and_key(path: &str) -> Option<(usize, &str)> {
     match path {
         "" | "/" => Some((0, "")),
         _ if !path.starts_with('/') => None,
-        _ => Some((path.bytes().filter(|b| *b == b'/').count(), path)),
+        _ => Some((count_slashes(path), path)),
     }
+}
+
+/// Counts in 8-bit sums, of which one vector instruction adds 16.
+fn count_slashes(path: &str) -> usize {
+    let count = |part: &[u8]| part.iter().map(|byte| u8::from(*byte == b'/')).sum::<u8>();
+    path.as_bytes()
+        .chunks(128)
+        .map(count)
+        .map(usize::from)
+        .sum()
 }
 
 /// Stores the child count of the node whose path is `prefix` without its trailing slash. Returns false if that node is

@@ -6,11 +6,10 @@
 
 mod tenant_usage;
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use zk_wire::{SessionId, Stat, StatPersisted, Zxid};
 
 use self::tenant_usage::PendingUsage;
@@ -20,10 +19,13 @@ use crate::db::{AclList, Database, NodeHeader, client_stat, digest_with_new_stat
 use crate::namespaces::namespace_of;
 use crate::status::PeerEvent;
 
+/// Maximum capacity that the overlay keeps while it is empty.
+const CHANGES_KEPT: usize = 1024;
+
 /// The state of a node once all outstanding proposals are applied.
 #[derive(Debug, Clone)]
 pub(crate) struct FutureNode {
-    pub(crate) data: Option<Bytes>,
+    pub(crate) data_len: usize,
     pub(crate) acl: AclList,
     pub(crate) stat: StatPersisted,
     pub(crate) children: i32,
@@ -36,9 +38,9 @@ pub(crate) struct FutureNode {
 
 impl FutureNode {
     /// Builds the state of a node that is about to be created.
-    pub(crate) fn new(data: Option<Bytes>, acl: AclList, stat: StatPersisted) -> Self {
+    pub(crate) fn new(data_len: usize, acl: AclList, stat: StatPersisted) -> Self {
         Self {
-            data,
+            data_len,
             acl,
             next_sequence: stat.cversion,
             stat,
@@ -57,7 +59,7 @@ impl FutureNode {
             children: self.children.cast_unsigned(),
             is_ephemeral: self.is_ephemeral,
         };
-        client_stat(&header, self.data.as_ref().map_or(0, Bytes::len) as u64)
+        client_stat(&header, self.data_len as u64)
     }
 }
 
@@ -80,7 +82,11 @@ impl Change {
 /// The changes that the leader has proposed but not yet applied, as an overlay on the database.
 #[derive(Debug)]
 pub(crate) struct Outstanding {
-    changes: BTreeMap<Arc<str>, Change>,
+    /// Never iterated, so its random order cannot affect an output.
+    changes: foldhash::HashMap<Arc<str>, Change>,
+    /// The keys of `changes` in order. Only a recursive deletion needs this index, and builds it. It is maintained until
+    /// the overlay is empty.
+    sorted: Option<BTreeSet<Arc<str>>>,
     /// An index by owner session. Invariant: contains exactly the ephemeral nodes in `changes`.
     ephemerals: BTreeSet<(SessionId, Arc<str>)>,
     touched: VecDeque<(Zxid, Arc<str>)>,
@@ -107,7 +113,8 @@ impl Outstanding {
     /// Creates an empty overlay on a tree with the given digest.
     pub(crate) fn new(digest: u64) -> Self {
         Self {
-            changes: BTreeMap::new(),
+            changes: foldhash::HashMap::default(),
+            sorted: None,
             ephemerals: BTreeSet::new(),
             touched: VecDeque::new(),
             digest,
@@ -156,7 +163,7 @@ impl Outstanding {
             return change.node.clone();
         }
         db.node(key).map(|node| FutureNode {
-            data: node.to_bytes(),
+            data_len: node.data().map_or(0, <[u8]>::len),
             acl: db.acl_of(&node),
             stat: node.header.stat,
             children: node.header.child_count(),
@@ -170,23 +177,38 @@ impl Outstanding {
     /// that will exist, once and in no particular order, and `None` for every other entry, so that the caller can bound
     /// its work.
     pub(crate) fn descendants(
-        &self,
+        &mut self,
         db: &Database,
         path: &str,
     ) -> impl Iterator<Item = Option<String>> {
+        let all_paths = || {
+            self.touched
+                .iter()
+                .map(|(_, path)| Arc::clone(path))
+                .collect()
+        };
+        let (sorted, changes) = (self.sorted.get_or_insert_with(all_paths), &self.changes);
         let applied = db.descendants(path).map(|(path, _)| {
-            let is_changed = self.changes.contains_key(path.as_str());
+            let is_changed = changes.contains_key(path.as_str());
             (!is_changed).then_some(path)
         });
         // '0' is the byte after '/'.
         let below = Arc::<str>::from(format!("{path}/"))..Arc::<str>::from(format!("{path}0"));
-        let proposed = self.changes.range(below);
-        applied.chain(proposed.map(|(path, change)| change.node.as_ref().map(|_| path.to_string())))
+        let proposed = sorted.range(below);
+        applied
+            .chain(proposed.map(|path| changes.get(path)?.node.as_ref().map(|_| path.to_string())))
     }
 
-    /// Records that the transaction `zxid` sets `path` to `node`.
-    pub(crate) fn set(&mut self, path: &str, zxid: Zxid, node: FutureNode) {
-        let after = node_digest(path, node.data.as_deref(), &node.stat);
+    /// Records that the transaction `zxid` sets `path` to `node` with `data`.
+    pub(crate) fn set(
+        &mut self,
+        path: &str,
+        zxid: Zxid,
+        mut node: FutureNode,
+        data: Option<&[u8]>,
+    ) {
+        node.data_len = data.map_or(0, <[u8]>::len);
+        let after = node_digest(path, data, &node.stat);
         self.set_with_digest(path, zxid, node, after);
     }
 
@@ -228,10 +250,16 @@ impl Outstanding {
         self.touched.push_back((zxid, key));
     }
 
-    /// Sets or removes the outstanding change for a path, keeps the `ephemerals` index in step, and returns the
+    /// Sets or removes the outstanding change for a path, keeps the indexes in step, and returns the
     /// previous change.
     fn replace(&mut self, key: &Arc<str>, change: Option<Change>) -> Option<Change> {
         let owner = change.as_ref().and_then(Change::owner);
+        if let Some(sorted) = &mut self.sorted {
+            match change {
+                Some(_) => sorted.insert(Arc::clone(key)),
+                None => sorted.remove(key),
+            };
+        }
         let before = match change {
             Some(change) => self.changes.insert(Arc::clone(key), change),
             None => self.changes.remove(key),
@@ -253,10 +281,17 @@ impl Outstanding {
                 && change.get().zxid == zxid
             {
                 let (path, change) = change.remove_entry();
+                if let Some(sorted) = &mut self.sorted {
+                    sorted.remove(&path);
+                }
                 if let Some(owner) = change.owner() {
                     self.ephemerals.remove(&(owner, path));
                 }
             }
+        }
+        if self.changes.is_empty() {
+            self.changes.shrink_to(CHANGES_KEPT);
+            self.sorted = None;
         }
     }
 
@@ -313,13 +348,33 @@ mod tests {
     fn rollback_keeps_changes_of_a_released_savepoint() {
         let db = Database::new();
         let mut out = Outstanding::new(db.digest());
-        let node = || FutureNode::new(None, None, StatPersisted::default());
+        let node = || FutureNode::new(0, None, StatPersisted::default());
         out.set_savepoint();
-        out.set("/kept", Zxid::new(Epoch(1), 1), node());
+        out.set("/kept", Zxid::new(Epoch(1), 1), node(), None);
         out.release_savepoint();
         let digest = out.digest();
         out.roll_back();
         assert!(out.node(&db, "/kept").is_some());
         assert_eq!(out.digest(), digest);
+    }
+
+    #[test]
+    fn descendants_follow_the_changes_made_after_the_first_listing() {
+        let db = Database::new();
+        let mut out = Outstanding::new(db.digest());
+        let create = |out: &mut Outstanding, path, counter| {
+            let node = FutureNode::new(0, None, StatPersisted::default());
+            out.set(path, Zxid::new(Epoch(1), counter), node, None);
+        };
+        let list = |out: &mut Outstanding| out.descendants(&db, "/a").collect::<Vec<_>>();
+        create(&mut out, "/a/first", 1);
+        create(&mut out, "/ab", 2);
+        assert_eq!(list(&mut out), [Some("/a/first".to_owned())]);
+        create(&mut out, "/a/second", 3);
+        out.set_savepoint();
+        create(&mut out, "/a/undone", 4);
+        out.roll_back();
+        out.applied(Zxid::new(Epoch(1), 1));
+        assert_eq!(list(&mut out), [Some("/a/second".to_owned())]);
     }
 }

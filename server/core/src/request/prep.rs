@@ -285,7 +285,10 @@ impl Prep<'_> {
         }
         let node = self.node(path)?;
         self.require(&node, perms::WRITE)?;
-        self.check_quota(path, UsageChange::new(0, node.data.as_ref(), data))?;
+        self.check_quota(
+            path,
+            UsageChange::new(0, node.data_len, data.map_or(0, Bytes::len)),
+        )?;
         check_version(version, node.stat.version)?;
         let version = node.stat.version.wrapping_add(1);
         Ok(self.write_data(path, node, data, version))
@@ -299,12 +302,12 @@ impl Prep<'_> {
         data: Option<&Bytes>,
         version: i32,
     ) -> TxnBody {
-        self.count_data(path, node.data.as_ref(), data);
-        node.data = data.cloned();
+        self.count_data(path, node.data_len, data.map_or(0, Bytes::len));
         node.stat.version = version;
         node.stat.mzxid = self.context.zxid.to_wire();
         node.stat.mtime = self.context.time_ms;
-        self.outstanding.set(path, self.context.zxid, node);
+        self.outstanding
+            .set(path, self.context.zxid, node, data.map(Bytes::as_ref));
         TxnBody::SetData {
             path: path.to_owned(),
             data: data.cloned(),

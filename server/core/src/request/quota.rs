@@ -3,20 +3,18 @@
 //! As in Apache, writes in flight can exceed an ordinary quota together. The quota of a tenant counts them too. Soft
 //! limits are not checked here.
 
-use bytes::Bytes;
 use zk_wire::client::ErrorCode;
 
 use super::outstanding::UsageChange;
+use crate::capacity::signed;
 use crate::db::{Database, Node, QuotaValues};
 
 impl UsageChange {
-    /// The change from the data `before` to the data `after`, in `nodes` more nodes.
-    pub(super) fn new(nodes: i64, before: Option<&Bytes>, after: Option<&Bytes>) -> Self {
-        let len =
-            |data: Option<&Bytes>| data.map_or(0, |d| i64::try_from(d.len()).unwrap_or(i64::MAX));
+    /// The change from `before` to `after` bytes of data, in `nodes` more nodes.
+    pub(super) fn new(nodes: i64, before: usize, after: usize) -> Self {
         Self {
             nodes,
-            bytes: len(after) - len(before),
+            bytes: signed(after) - signed(before),
         }
     }
 }

@@ -28,7 +28,9 @@ impl Writer {
         Self { out }
     }
 
-    pub(crate) fn into_vec(self) -> Vec<u8> {
+    /// Consumes the writer and returns its buffer.
+    #[must_use]
+    pub fn into_vec(self) -> Vec<u8> {
         self.out
     }
 
@@ -90,6 +92,18 @@ impl Writer {
                 self.raw(v);
             }
         }
+    }
+
+    /// Writes the fields that `write` appends as one jute `buffer`, without an intermediate copy.
+    pub(crate) fn nested(&mut self, write: impl FnOnce(&mut Self)) {
+        let prefix_at = self.len();
+        self.i32(0);
+        write(self);
+        // The length is known only now: append it, and move it to its place.
+        let end = self.len();
+        self.count(end - prefix_at - size_of::<i32>());
+        self.out.copy_within(end.., prefix_at);
+        self.out.truncate(end);
     }
 
     /// Writes a jute `ustring`.

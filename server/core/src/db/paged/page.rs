@@ -14,6 +14,7 @@
     reason = "places come from `slots`, which nothing outside of this file can change"
 )]
 
+use std::cmp::Ordering;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -194,10 +195,19 @@ impl Page {
             return Err(if *key < *self.prefix { 0 } else { self.len() });
         };
         let head = key_hint(rest);
-        self.slots.binary_search_by(|slot| {
+        // Unlike `binary_search_by`, this loop stops at a match, which saves comparisons of whole keys.
+        let (mut low, mut high) = (0, self.len());
+        while low < high {
+            let middle = low.midpoint(high);
+            let slot = self.slots[middle];
             let full = || self.parse_entry(slot.start as usize).0.cmp(rest);
-            slot.hint.cmp(&head).then_with(full)
-        })
+            match slot.hint.cmp(&head).then_with(full) {
+                Ordering::Less => low = middle + 1,
+                Ordering::Equal => return Ok(middle),
+                Ordering::Greater => high = middle,
+            }
+        }
+        Err(low)
     }
 
     /// Parses the entry at byte offset `start`: its key suffix, whether it has an attachment, and the offset of its

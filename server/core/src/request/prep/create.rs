@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use zk_wire::client::{CreateOp, CreateRequest, ErrorCode};
 use zk_wire::data::perms;
 use zk_wire::txn::{CreateKind, CreateTxn, TxnBody};
@@ -92,7 +93,10 @@ impl Prep<'_> {
         if path == tenant::REGISTRY_PATH && !acl::is_super(self.context.auth) {
             return Err(ErrorCode::NoAuth);
         }
-        self.check_quota(&path, UsageChange::new(1, None, request.data.as_ref()))?;
+        self.check_quota(
+            &path,
+            UsageChange::new(1, 0, request.data.as_ref().map_or(0, Bytes::len)),
+        )?;
         let create = CreateTxn {
             path,
             data: request.data.clone(),
@@ -115,6 +119,11 @@ impl Prep<'_> {
         if let Some(subtree) = recounted_by(&create.path) {
             self.work += (self.db.descendant_count(subtree) + self.outstanding.len()) * cost::ENTRY;
         }
+        // Most nodes have the ACL of their parent, which saves a copy.
+        let acl = match parent.acl.as_deref() == create.acl.as_deref() {
+            true => parent.acl.clone(),
+            false => create.acl.as_deref().map(Arc::from),
+        };
         let before = parent.stat;
         parent.children += 1;
         parent.next_sequence = parent_cversion;
@@ -126,11 +135,15 @@ impl Prep<'_> {
         }
         self.outstanding
             .set_stat(parent_path, zxid, parent, &before);
-        let acl = create.acl.as_deref().map(Arc::from);
-        let mut node = FutureNode::new(create.data.clone(), acl, self.new_stat(create.kind));
+        let mut node = FutureNode::new(
+            create.data.as_ref().map_or(0, Bytes::len),
+            acl,
+            self.new_stat(create.kind),
+        );
         node.is_ephemeral = create.kind == CreateKind::Ephemeral;
         self.count_created(&create.path, &node);
-        self.outstanding.set(&create.path, zxid, node);
+        self.outstanding
+            .set(&create.path, zxid, node, create.data.as_deref());
         TxnBody::Create(create)
     }
 

@@ -1,6 +1,5 @@
 //! Estimates how much a write grows the data, and refuses the write if there is no room (`capacity.rs`).
 
-use bytes::Bytes;
 use zk_wire::Acl;
 use zk_wire::client::ErrorCode;
 use zk_wire::txn::TxnBody;
@@ -15,7 +14,7 @@ use crate::status::Oversized;
 fn size_of_node(path: &str, node: &FutureNode) -> i64 {
     signed(node_bytes(
         path.len(),
-        node.data.as_ref().map_or(0, Bytes::len),
+        node.data_len,
         node.stat.ephemeral_owner != 0,
     ))
 }
@@ -52,13 +51,7 @@ impl Prep<'_> {
         path.starts_with("/zookeeper/") && is_super(self.context.auth)
     }
 
-    fn count_for_tenant(
-        &mut self,
-        path: &str,
-        nodes: i64,
-        old: Option<&Bytes>,
-        new: Option<&Bytes>,
-    ) {
+    fn count_for_tenant(&mut self, path: &str, nodes: i64, old: usize, new: usize) {
         if let Some(root) = self.db.tenant_root(path) {
             self.outstanding.tenant_usage.record(
                 self.context.zxid,
@@ -69,7 +62,7 @@ impl Prep<'_> {
     }
 
     pub(super) fn count_created(&mut self, path: &str, node: &FutureNode) {
-        self.count_for_tenant(path, 1, None, node.data.as_ref());
+        self.count_for_tenant(path, 1, 0, node.data_len);
         if self.is_exempt(path) {
             return;
         }
@@ -105,17 +98,16 @@ impl Prep<'_> {
     }
 
     pub(super) fn count_deleted(&mut self, path: &str, node: &FutureNode) {
-        self.count_for_tenant(path, -1, node.data.as_ref(), None);
+        self.count_for_tenant(path, -1, node.data_len, 0);
         self.count(path, 0, size_of_node(path, node));
     }
 
-    pub(super) fn count_data(&mut self, path: &str, old: Option<&Bytes>, new: Option<&Bytes>) {
+    pub(super) fn count_data(&mut self, path: &str, old: usize, new: usize) {
         self.count_for_tenant(path, 0, old, new);
         if self.is_exempt(path) {
             return;
         }
-        let [added, freed] = [new, old].map(|data| signed(data.map_or(0, Bytes::len)));
-        self.count(path, added, freed);
+        self.count(path, signed(new), signed(old));
         self.may_borrow(ReserveShare::Update);
     }
 

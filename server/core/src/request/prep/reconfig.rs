@@ -121,11 +121,11 @@ impl Prep<'_> {
         let zxid = self.context.zxid;
         next.version = zxid.to_wire();
         let data = Some(bounded_text(&next, self.context.cfg.limits.txn_bytes)?);
-        node.data.clone_from(&data);
         node.stat.version = -1;
         node.stat.mzxid = zxid.to_wire();
         node.stat.mtime = self.context.time_ms;
-        self.outstanding.set(CONFIG_PATH, zxid, node);
+        self.outstanding
+            .set(CONFIG_PATH, zxid, node, data.as_deref());
         Ok(TxnBody::SetData {
             path: CONFIG_PATH.to_owned(),
             data,
