@@ -9,7 +9,7 @@ use zk_wire::Acl;
 use zk_wire::snapshot::ACL_OPEN_UNSAFE;
 
 use super::heap::block_len;
-use super::paged::{PagedMap, ValuePatch};
+use super::paged::PagedMap;
 
 /// A shared ACL. `None` means open to everyone, which needs no entry in the ACL table.
 pub type AclList = Option<Arc<[Acl]>>;
@@ -165,13 +165,10 @@ impl AclTable {
         }
         let (key, mut after) = (id.to_be_bytes(), None);
         self.ref_counts.update(&key, |entry| {
-            let before = entry.value.first_chunk().copied().unwrap_or_default();
+            let before = entry.get().value.first_chunk().copied().unwrap_or_default();
             let count = i64::from_be_bytes(before) + change;
             after = Some(count);
-            Some(ValuePatch {
-                old_len: before.len(),
-                new: count.to_be_bytes().into(),
-            })
+            entry.replace_start(before.len(), [&count.to_be_bytes()]);
         });
         if after.is_none() {
             self.ref_counts.insert(&key, &change.to_be_bytes(), None);

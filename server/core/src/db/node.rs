@@ -8,12 +8,12 @@
 //! bytes           data, unless it is stored out of line as the entry's attachment
 //! ```
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes};
 use zk_wire::{SessionId, Stat, StatPersisted};
 
 use super::node_digest;
-use super::paged::Entry;
-use super::varint::{put, put_signed, take, take_signed};
+use super::paged::{Entry, EntryMut};
+use super::varint::{self, put, put_signed, take, take_signed};
 
 /// The `ephemeralOwner` value that marks a container node.
 const OWNER_CONTAINER: u64 = 0x8000_0000_0000_0000;
@@ -22,6 +22,9 @@ const OWNER_TTL_MARK: u64 = 0xff;
 
 /// Maximum length of data stored inside a page. Longer data gets its own allocation, so that pages stay small.
 const INLINE_MAX: usize = 1024;
+
+/// Maximum length of an encoded header: the digest and eleven varints.
+const HEADER_LEN_MAX: usize = 4 + 11 * varint::MAX;
 
 /// The metadata of a znode: everything except its path and data.
 #[derive(Debug, Clone, Copy)]
@@ -88,17 +91,10 @@ impl NodeHeader {
         i32::try_from(self.children).unwrap_or(i32::MAX)
     }
 
-    /// Encodes the header, which precedes the data in an entry's value.
-    pub(super) fn encode(&self, has_data: bool) -> Vec<u8> {
-        let mut out = Vec::with_capacity(64);
-        self.encode_into(has_data, &mut out);
-        out
-    }
-
-    /// Appends the encoded header to `to`.
-    fn encode_into(&self, has_data: bool, to: &mut Vec<u8>) {
-        let stat = &self.stat;
-        to.extend_from_slice(&self.digest.to_le_bytes());
+    /// Encodes the header, which precedes the data in an entry's value, and returns the used part of `buffer`.
+    fn encode<'a>(&self, has_data: bool, buffer: &'a mut [u8; HEADER_LEN_MAX]) -> &'a [u8] {
+        let (stat, to) = (&self.stat, &mut buffer.as_mut_slice());
+        to.put_u32_le(self.digest);
         put(
             to,
             u64::from(self.children) << 2 | u64::from(self.is_ephemeral) << 1 | u64::from(has_data),
@@ -117,6 +113,17 @@ impl NodeHeader {
         ] {
             put_signed(to, number);
         }
+        let len = HEADER_LEN_MAX - to.len();
+        buffer.split_at(len).0
+    }
+
+    /// Edits the header of a stored znode, and keeps its data.
+    pub(super) fn edit(entry: &mut EntryMut<'_>, edit: impl FnOnce(&mut Self)) {
+        let (mut node, old_len) = Node::decode(&entry.get());
+        edit(&mut node.header);
+        let mut buffer = [0; HEADER_LEN_MAX];
+        let header = node.header.encode(node.data.is_some(), &mut buffer);
+        entry.replace_start(old_len, [header]);
     }
 
     /// Decodes a header from the front of `from` and advances the slice. The flag is true if the node's data is not
@@ -199,14 +206,39 @@ impl EncodedNode {
 
     /// Appends the encoded znode to `to`. Data too long to be stored inline is returned instead, as the attachment.
     pub(super) fn write(head: &NodeHeader, data: Option<&[u8]>, to: &mut Vec<u8>) -> Option<Bytes> {
-        head.encode_into(data.is_some(), to);
-        match data {
-            Some(data) if data.len() > INLINE_MAX => Some(Bytes::copy_from_slice(data)),
-            data => {
-                to.extend_from_slice(data.unwrap_or_default());
-                None
-            }
-        }
+        let (inline, attached) = place(data);
+        to.extend_from_slice(head.encode(data.is_some(), &mut [0; HEADER_LEN_MAX]));
+        to.extend_from_slice(inline);
+        attached
+    }
+
+    /// Replaces the data of a stored znode. `edit` updates the header and receives the old data length.
+    pub(super) fn overwrite(
+        entry: &mut EntryMut<'_>,
+        data: Option<&[u8]>,
+        edit: impl FnOnce(&mut NodeHeader, u64),
+    ) {
+        let old = entry.get();
+        let (node, _) = Node::decode(&old);
+        let (mut head, old_len) = (node.header, old.value.len());
+        edit(&mut head, node.data_len());
+        let (inline, attached) = place(data);
+        entry.replace_start(
+            old_len,
+            [
+                head.encode(data.is_some(), &mut [0; HEADER_LEN_MAX]),
+                inline,
+            ],
+        );
+        entry.set_attached(attached);
+    }
+}
+
+/// Returns a znode's data either as the bytes to store in its page, or as an attachment.
+fn place(data: Option<&[u8]>) -> (&[u8], Option<Bytes>) {
+    match data.unwrap_or_default() {
+        data if data.len() > INLINE_MAX => (&[], Some(Bytes::copy_from_slice(data))),
+        data => (data, None),
     }
 }
 

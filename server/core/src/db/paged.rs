@@ -36,8 +36,8 @@ use bytes::Bytes;
 use super::heap::block_len;
 pub(crate) use bulk_load::BulkLoader;
 pub(crate) use iter::Iter;
-pub(crate) use page::Entry;
 use page::Page;
+pub(crate) use page::{Entry, EntryMut};
 
 /// Maximum number of children of an inner page. Copying an inner page clones the pointer to each child.
 const FAN_OUT: usize = 128;
@@ -83,14 +83,6 @@ struct Child {
     tree: Arc<Subtree>,
     /// Number of entries in this child's subtree.
     len: u64,
-}
-
-/// An edit that replaces the first bytes of an entry's value.
-pub(crate) struct ValuePatch {
-    /// Number of leading bytes of the value to replace.
-    pub(crate) old_len: usize,
-    /// The replacement bytes.
-    pub(crate) new: Vec<u8>,
 }
 
 /// The right half of a page that was split, and its separator key.
@@ -141,16 +133,9 @@ impl PagedMap {
         true
     }
 
-    /// Replaces the first bytes of the value of `key` with the patch that `edit` returns, if any. `edit` is not called
-    /// if the key is absent.
-    pub(crate) fn update(
-        &mut self,
-        key: &[u8],
-        edit: impl FnOnce(Entry<'_>) -> Option<ValuePatch>,
-    ) {
-        let mut edit = Some(edit);
-        let mut once = |entry: Entry<'_>| edit.take().and_then(|edit| edit(entry));
-        let rest = self.modify_root(|tree, bytes| tree.update(key, &mut once, bytes));
+    /// Edits the entry of `key` in place. `edit` is not called if the key is absent.
+    pub(crate) fn update(&mut self, key: &[u8], edit: impl FnOnce(&mut EntryMut<'_>)) {
+        let rest = self.modify_root(|tree, bytes| tree.update(key, edit, bytes));
         self.grow_root(rest);
     }
 
@@ -320,14 +305,12 @@ impl Subtree {
     fn update(
         &mut self,
         key: &[u8],
-        edit: &mut dyn FnMut(Entry<'_>) -> Option<ValuePatch>,
+        edit: impl FnOnce(&mut EntryMut<'_>),
         bytes: &mut usize,
     ) -> Option<Split> {
         match self {
             Self::Leaf(page) => {
-                let at = page.search(key).ok()?;
-                let ValuePatch { old_len, new } = edit(page.entry(at)?)?;
-                page.replace(at, old_len, &new);
+                edit(&mut page.find_mut(key)?);
                 split_leaf(page, false)
             }
             Self::Inner(inner) => {

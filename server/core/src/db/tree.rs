@@ -55,7 +55,7 @@
 
 use super::child_list::{ChildList, ChildListCache};
 use super::node::{EncodedNode, Node, NodeHeader};
-use super::paged::{BulkLoader, Entry, Iter, PagedMap, ValuePatch};
+use super::paged::{BulkLoader, Entry, Iter, PagedMap};
 
 /// After a bulk load, a node's children are counted one by one up to this number. A larger count is computed from the
 /// B+ tree positions (ranks) at which the children begin and end.
@@ -123,10 +123,7 @@ fn set_children(parents: &mut PagedMap, prefix: &[u8], children: u32) -> bool {
     let mut is_there = false;
     parents.update(parent, |entry| {
         is_there = true;
-        let (mut node, old_len) = Node::decode(&entry);
-        node.header.children = children;
-        let new = node.header.encode(node.data.is_some());
-        Some(ValuePatch { old_len, new })
+        NodeHeader::edit(entry, |head| head.children = children);
     });
     is_there
 }
@@ -261,19 +258,9 @@ impl Tree {
 
     /// Edits a znode's header in place. Does nothing if the node does not exist.
     pub(super) fn edit(&mut self, path: &str, edit: impl FnOnce(&mut NodeHeader)) {
-        let patch = |entry: Entry<'_>| {
-            let (
-                Node {
-                    header: mut head,
-                    data,
-                },
-                old_len,
-            ) = Node::decode(&entry);
-            edit(&mut head);
-            let new = head.encode(data.is_some());
-            Some(ValuePatch { old_len, new })
-        };
-        self.modify_level(path, |map, key| map.update(key, patch));
+        self.modify_level(path, |map, key| {
+            map.update(key, |entry| NodeHeader::edit(entry, edit))
+        });
     }
 
     /// Replaces a znode's data, if the node exists. `edit` updates the header and receives the old data length.
@@ -284,23 +271,7 @@ impl Tree {
         edit: impl FnOnce(&mut NodeHeader, u64),
     ) {
         self.modify_level(path, |map, key| {
-            let mut moved = None;
-            map.update(key, |entry| {
-                let (node, _) = Node::decode(&entry);
-                let mut head = node.header;
-                edit(&mut head, node.data_len());
-                let new = EncodedNode::new(&head, data);
-                if new.attached.is_some() || entry.attached.is_some() {
-                    moved = Some(new);
-                    return None;
-                }
-                let (old_len, new) = (entry.value.len(), new.value);
-                Some(ValuePatch { old_len, new })
-            });
-            if let Some(EncodedNode { value, attached }) = moved {
-                map.remove(key);
-                map.insert(key, &value, attached);
-            }
+            map.update(key, |entry| EncodedNode::overwrite(entry, data, edit));
         });
     }
 
@@ -552,6 +523,41 @@ mod tests {
         assert_eq!(children("/"), 71);
         for count in counts {
             assert_eq!(children(&format!("/{count}")), count);
+        }
+    }
+
+    #[test]
+    fn rewritten_data_moves_between_page_and_attachment_without_affecting_other_nodes() {
+        let head = NodeHeader::new("", None, 1, StatPersisted::default());
+        let (mut tree, mut expected) = (Tree::default(), vec![Vec::new(); 40]);
+        for index in 0..expected.len() {
+            assert!(tree.add(&format!("/{index}"), &head, Some(&[])));
+        }
+        let lens = [2000; 40]
+            .into_iter()
+            .chain([0, 1025, 1024, 3000, 1500, 7, 1025].repeat(30));
+        for (step, len) in (0..u8::MAX).zip(lens) {
+            let index = usize::from(step) * 7 % expected.len();
+            let old = std::mem::replace(&mut expected[index], vec![step; len]);
+            let (path, clone) = (format!("/{index}"), tree.clone());
+            tree.write(&path, Some(&expected[index]), |_, len| {
+                assert_eq!(len, old.len() as u64)
+            });
+            assert_eq!(clone.node(&path).unwrap().data().unwrap(), old);
+            for (index, data) in expected.iter().enumerate() {
+                assert_eq!(
+                    tree.node(&format!("/{index}")).unwrap().data().unwrap(),
+                    data
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn depth_is_exact_beyond_the_range_of_a_byte() {
+        for depth in [1, 64, 255, 256, 1000] {
+            assert_eq!(count_slashes(&"/".repeat(depth)), depth);
+            assert_eq!(count_slashes(&"/ab".repeat(depth)), depth);
         }
     }
 }

@@ -1,15 +1,18 @@
 //! Variable-length integers (LEB128), used only for in-memory encodings.
 
+use bytes::BufMut;
+
 /// Maximum length of an encoded `u64`, in bytes.
 pub(super) const MAX: usize = 10;
 
 /// Appends `number` as a varint: seven bits per byte, least significant first.
-pub(super) fn put(to: &mut Vec<u8>, mut number: u64) {
+#[inline]
+pub(super) fn put(to: &mut impl BufMut, mut number: u64) {
     while number > 0x7f {
-        to.push(number.to_le_bytes()[0] | 0x80);
+        to.put_u8(number.to_le_bytes()[0] | 0x80);
         number >>= 7;
     }
-    to.push(number.to_le_bytes()[0]);
+    to.put_u8(number.to_le_bytes()[0]);
 }
 
 /// Decodes a varint from the front of `from` and advances the slice.
@@ -32,7 +35,8 @@ pub(super) fn take(from: &mut &[u8]) -> u64 {
 }
 
 /// Appends a signed number in zigzag encoding, which is short for values near zero.
-pub(super) fn put_signed(to: &mut Vec<u8>, number: i64) {
+#[inline]
+pub(super) fn put_signed(to: &mut impl BufMut, number: i64) {
     put(
         to,
         (number.cast_unsigned() << 1) ^ (number >> 63).cast_unsigned(),

@@ -11,8 +11,10 @@
 
 #![expect(
     clippy::indexing_slicing,
-    reason = "places come from `slots`, which nothing outside of this file can change"
+    reason = "places come from `slots`, which nothing outside of this module can change"
 )]
+
+mod entry_mut;
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -21,6 +23,7 @@ use bytes::Bytes;
 
 use super::super::heap::block_len;
 use super::super::varint;
+pub(crate) use entry_mut::EntryMut;
 
 /// A page is split when an insertion takes its entries beyond this many bytes.
 const INSERT_SPLIT_BYTES: usize = 4096;
@@ -260,7 +263,10 @@ impl Page {
         if self.attached.is_empty() {
             return 0;
         }
-        let has_attached = |slot: &&Slot| self.parse_entry(slot.start as usize).1;
+        if self.attached.len() == self.len() {
+            return at;
+        }
+        let has_attached = |slot: &&Slot| self.entries[slot.start as usize] & 1 == 1;
         self.slots[..at].iter().filter(has_attached).count()
     }
 
@@ -309,25 +315,6 @@ impl Page {
             0
         };
         self.added_at = at;
-    }
-
-    /// Replaces the first `old_len` bytes of the value of entry `at` with `head`.
-    pub(super) fn replace(&mut self, at: usize, old_len: usize, head: &[u8]) {
-        let value_at = self.parse_entry(self.start(at)).2;
-        let (old_end, new_end) = (value_at + old_len, value_at + head.len());
-        if head.len() > old_len {
-            open_gap(&mut self.entries, old_end, new_end - old_end);
-            for later in &mut self.slots[at + 1..] {
-                later.start += to_u32(new_end - old_end);
-            }
-        } else if head.len() < old_len {
-            self.entries.drain(new_end..old_end);
-            trim(&mut self.entries);
-            for later in &mut self.slots[at + 1..] {
-                later.start -= to_u32(old_end - new_end);
-            }
-        }
-        self.entries[value_at..new_end].copy_from_slice(head);
     }
 
     /// Removes `count` consecutive entries, starting at index `at`.
@@ -556,8 +543,8 @@ mod tests {
     fn page_allocates_the_smallest_size_class_and_grows_values_in_place() {
         let keys: Vec<[u8; 1]> = (0..20).map(|key| [key]).collect();
         let mut page = Page::from_sorted(keys.iter().map(|key| Entry::new(key, &[0; 197], None)));
-        for at in 0..page.len() {
-            page.replace(at, 0, &[1; 5]);
+        for key in &keys {
+            page.find_mut(key).unwrap().replace_start(0, [&[1; 5]]);
         }
         assert_eq!(page.entries.capacity(), INSERT_SPLIT_BYTES);
         assert_eq!(

@@ -83,7 +83,7 @@ fn change(map: &mut PagedMap, model: &mut Model, dice: &mut Generator, next: &mu
                 let old_len = usize::try_from(dice.below(value.len() as u64 + 1)).unwrap();
                 let head = dice.bytes(60);
                 let new = head.clone();
-                map.update(&key, |_| Some(ValuePatch { old_len, new }));
+                map.update(&key, |entry| entry.replace_start(old_len, [&new]));
                 value.splice(..old_len, head);
             }
         }
@@ -159,7 +159,7 @@ fn removing_all_keys_shrinks_the_map_to_one_page() {
 
 fn replace(map: &mut PagedMap, key: &[u8], old_len: usize, new: impl Into<Vec<u8>>) {
     let new = new.into();
-    map.update(key, |_| Some(ValuePatch { old_len, new }));
+    map.update(key, |entry| entry.replace_start(old_len, [&new]));
 }
 
 fn pages(tree: &Subtree) -> usize {
