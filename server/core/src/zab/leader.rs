@@ -24,6 +24,7 @@ mod lease_links;
 mod link;
 mod offers;
 mod replaced_sessions;
+mod report;
 mod requests;
 mod room;
 mod sessions;
@@ -46,7 +47,7 @@ use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::local::custody::Refusal;
 use crate::local::disk::OnDurable;
-use crate::status::{LearnerStatus, Phase};
+use crate::status::Phase;
 use crate::time::{Mono, Now};
 use crate::zab::serve_learners::check_info;
 use crate::zab::sessions::send_sessions;
@@ -56,7 +57,6 @@ use broadcast::Broadcast;
 use comparison::DigestComparison;
 use confirmation::Confirmations;
 use epoch_acks::EpochAcks;
-use lag::LagReport;
 use late_promise::LatePromises;
 use lease_links::LeaseLink;
 use link::{Link, LinkState};
@@ -572,48 +572,5 @@ impl Leading {
         } else {
             Vec::new()
         }
-    }
-
-    pub(crate) fn proposals_outstanding(&self) -> u64 {
-        self.stage.broadcast().map_or(0, Broadcast::proposals_len)
-    }
-
-    /// Returns the number of `sync` requests, local or forwarded, that wait for a leadership confirmation or a commit.
-    pub(crate) fn pending_syncs(&self) -> u64 {
-        self.confirmations.syncs_len() + self.stage.broadcast().map_or(0, Broadcast::syncs_len)
-    }
-
-    fn lag_report(&self, link: &Link, local: &Local) -> LagReport {
-        match self.stage.broadcast() {
-            Some(b) if link.state == LinkState::Serving && link.observer => {
-                link.lag.of_observer(b.committed())
-            }
-            Some(b) if link.state == LinkState::Serving => link.lag.of_follower(b.last()),
-            Some(b) => link.lag.during_sync(b.last()),
-            None => link.lag.during_sync(local.history_last()),
-        }
-    }
-
-    pub(crate) fn learners(&self, local: &Local) -> Vec<LearnerStatus> {
-        let lag = |link: &Link| match (self.stage.broadcast(), link.sid) {
-            (Some(b), Some(sid)) if !link.observer => b.lag_of(sid),
-            _ => 0,
-        };
-        let status = |link: &Link| {
-            let sid = link.sid?;
-            let behind = self.lag_report(link, local);
-            Some(LearnerStatus {
-                sid,
-                voter: !link.observer && local.ensemble.is_voter(sid),
-                observer: link.observer,
-                synced: link.is_responsive(),
-                lag: lag(link),
-                lag_txns: behind.txns,
-                late_ms: behind.late_ms,
-                waits_since: behind.since,
-                sync: link.sync_stats,
-            })
-        };
-        self.links.values().filter_map(status).collect()
     }
 }

@@ -4,27 +4,27 @@
 //! leader as if they were its own. The leader therefore sees this follower as the owner of all those sessions, so the
 //! follower must track which observer each session is connected to.
 
+mod handshake;
+
 use std::collections::BTreeMap;
 
 use zk_wire::client::OpCode;
-use zk_wire::quorum::{ComparisonPacket, ForwardedRequest, LearnerInfo, Packet, SessionPacket};
-use zk_wire::timeline::LeaderHistory;
+use zk_wire::quorum::{ComparisonPacket, ForwardedRequest, Packet, SessionPacket};
 use zk_wire::{SessionId, Sid, Zxid};
 
+use self::handshake::{observer_info, sync_observers};
 use super::revalidations::RevalidationOrigin;
 use super::{Learner, SyncWaiter};
 use crate::config::PeerConfig;
 use crate::db::LogEntry;
 use crate::io::{LinkId, Output, Outputs};
-use crate::local::history::SyncPlan;
 use crate::local::{Local, ends_session};
 use crate::request::older_releases::replace_create2_in_multi;
 use crate::status::{LearnerStatus, PeerEvent};
 use crate::time::{Mono, Now};
 use crate::zab::Renewer;
-use crate::zab::serve_learners::{check_info, commit_packet};
-use crate::zab::sessions::{send_moves, send_sessions};
-use crate::zab::synchronize::{self, HistorySync};
+use crate::zab::serve_learners::commit_packet;
+use crate::zab::sessions::send_sessions;
 
 /// The protocol state of an observer's link to this observer master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -559,109 +559,5 @@ impl Learner {
             let packet = Packet::Sync;
             out.push(Output::ToLink { link, packet });
         }
-    }
-}
-
-/// Handles OBSERVERINFO, the first packet from an observer, and replies with LEADERINFO. An error closes the link.
-fn observer_info(
-    observer: &mut ObserverLink,
-    link: LinkId,
-    info: &LearnerInfo,
-    local: &Local,
-    out: &mut Outputs,
-) -> Result<(), String> {
-    let epoch = local.epochs.current();
-    if info.has_timeline() && !local.cfg.like_apache {
-        // The observer may be ahead in this epoch, and then waits for this server to catch up.
-        let history = LeaderHistory {
-            timeline: local.custody.timeline().clone(),
-            last: Zxid::new(epoch, u32::MAX),
-            is_elected: true,
-        };
-        let packet = Packet::History(Box::new(history));
-        out.push(Output::ToLink { link, packet });
-    }
-    check_info(info, local, out)?;
-    if info.accepted_epoch > epoch {
-        return Err(format!(
-            "it has accepted epoch {}, and this is epoch {epoch}",
-            info.accepted_epoch
-        ));
-    }
-    observer.sid = Some(info.sid);
-    observer.has_extensions = info.instance.is_some() && !local.cfg.like_apache;
-    observer.supports_transfer = info.supports_transfer;
-    observer.heartbeats = info.supports_heartbeats;
-    observer.supports_keeper = info.supports_keeper;
-    observer.supports_lease_link = info.supports_lease_link;
-    observer.state = ObserverLinkState::ExpectAckEpoch;
-    let packet = Packet::LeaderInfo(epoch);
-    out.push(Output::ToLink { link, packet });
-    Ok(())
-}
-
-/// Synchronizes the waiting observers. An observer with later transactions of this epoch keeps waiting: they are
-/// committed, so this server will receive them too. So does one whose snapshot would exceed the limit.
-fn sync_observers(
-    observer_master: &mut ObserverMaster,
-    leader_supports_keeper: bool,
-    local: &Local,
-    out: &mut Outputs,
-) {
-    let epoch = local.epochs.current();
-    let applied = local.db.last_applied();
-    let mut snapshots = observer_master
-        .observers
-        .values()
-        .filter(|o| o.receives_snapshot)
-        .count();
-    for (link, observer) in &mut observer_master.observers {
-        let ObserverLinkState::AwaitCommit { last_zxid } = observer.state else {
-            continue;
-        };
-        if last_zxid.epoch() == epoch && last_zxid > applied {
-            continue;
-        }
-        let plan = local.log.recent().sync_plan(applied, last_zxid, false);
-        if plan == SyncPlan::Snap {
-            if snapshots >= local.cfg.history.concurrent_snapshots {
-                continue;
-            }
-            snapshots += 1;
-            observer.receives_snapshot = true;
-        }
-        if let Some(token) = observer_master
-            .lease_token
-            .filter(|_| observer.supports_lease_link)
-        {
-            send_sessions(*link, SessionPacket::LeaseLinkOffer { token }, out);
-        }
-        let committed = HistorySync {
-            link: *link,
-            last_zxid,
-            plan,
-            from_disk: &[],
-            offered: &[],
-        };
-        let sync = committed.send(local, out);
-        if observer.has_extensions {
-            send_moves(*link, &local.moves, out);
-        }
-        if leader_supports_keeper && observer.supports_keeper {
-            local.keeper_support.send(*link, out);
-        }
-        let config = local.ensemble.text();
-        let packet = Packet::NewLeader {
-            zxid: Zxid::new(epoch, 0),
-            config: Some(bytes::Bytes::copy_from_slice(config.as_bytes())),
-        };
-        out.push(Output::ToLink {
-            link: *link,
-            packet,
-        });
-        if let Some(sid) = observer.sid {
-            synchronize::report(sid, sync, out);
-        }
-        observer.state = ObserverLinkState::ExpectNewLeaderAck;
     }
 }
