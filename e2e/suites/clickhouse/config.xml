@@ -26,6 +26,7 @@
         <node index="1"><host>127.0.0.1</host><port from_env="SERVER_1"/></node>
         <node index="2"><host>127.0.0.1</host><port from_env="SERVER_2"/></node>
         <node index="3"><host>127.0.0.1</host><port from_env="SERVER_3"/></node>
+        <zookeeper_load_balancing from_env="LOAD_BALANCING"/>
         <session_timeout_ms>10000</session_timeout_ms>
         <root>/clickhouse</root>
     </zookeeper>
