@@ -19,6 +19,9 @@ use rustls::ClientConfig;
 
 use self::volume::VolumeLimits;
 
+/// A directory in memory, for files that must neither cause nor suffer stalls of the real disk.
+pub const MEMORY_DIRECTORY: &str = "/dev/shm";
+
 /// Upper limit of `--delay` and `--flush`. Longer waits would run into the servers' timeouts.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
@@ -37,9 +40,19 @@ pub struct Conditions {
     /// Put the transaction logs on one ext4 volume with these limits, such as 25/3000. Needs root and FUSE.
     #[arg(long, value_name = "MBPS/IOPS", conflicts_with = "flush")]
     pub volume: Option<VolumeLimits>,
+    /// With --volume, give each server its own volume for snapshots and log, and the backup of scale another. Their
+    /// images are under --directory.
+    #[arg(long, requires = "volume", conflicts_with = "log_directory")]
+    pub separate_volumes: bool,
 }
 
 impl Conditions {
+    /// The limits of each volume with `--separate-volumes`.
+    #[must_use]
+    pub fn separate_volume(&self) -> Option<VolumeLimits> {
+        self.volume.filter(|_| self.separate_volumes)
+    }
+
     /// Describes the conditions for a report. Empty for the default.
     #[must_use]
     pub fn describe(&self) -> String {
@@ -49,7 +62,9 @@ impl Conditions {
         let volume = self
             .volume
             .map(|limits| format!("{} MB/s and {} IOPS", limits.megabytes, limits.operations));
-        let parts: Vec<String> = [tls, delay, flush, volume].into_iter().flatten().collect();
+        let separate = self.separate_volumes.then(|| "separate volumes".to_owned());
+        let parts = [tls, delay, flush, volume, separate];
+        let parts: Vec<String> = parts.into_iter().flatten().collect();
         parts.join(", ")
     }
 }

@@ -1,19 +1,18 @@
 //! Runs the servers of one measurement: starts them on a fresh, prepopulated tree and stops them on drop.
 
+mod disks;
 pub mod lease;
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use quorate_testkit::peers::{Ensemble, Server, Settings, four_letter};
-use tempfile::TempDir;
 
+use self::disks::Disks;
 use self::lease::{FleetLease, FleetSlot};
-use super::conditions::disk::SlowDisk;
 use super::conditions::network::Network;
-use super::conditions::volume::Volume;
 use super::conditions::{Endpoint, tls};
 use super::kind::Kind;
 use super::options::Options;
@@ -27,9 +26,6 @@ const HEAP_MIB: u64 = 1_000;
 
 /// Additional JVM heap per znode, in KiB, including headroom for garbage.
 const HEAP_KIB_PER_NODE: u64 = 1;
-
-/// The default backing directory of the simulated disk. It is in memory, so that the real disk's stalls do not matter.
-const MEMORY_DIRECTORY: &str = "/dev/shm";
 
 /// The parameters for running one scenario against one server implementation.
 #[derive(Debug)]
@@ -60,56 +56,8 @@ pub struct Fleet {
     lines: Vec<String>,
     disk_monitor: DiskBudgetMonitor,
     network: Option<Network>,
-    /// Declared last, so that the logs are removed after the servers have stopped.
-    logs: Logs,
-}
-
-/// The location of the transaction logs.
-#[derive(Debug)]
-enum Logs {
-    /// In the data directories, which are under this directory.
-    WithData(PathBuf),
-    /// Under `--log-directory`.
-    Separate(TempDir),
-    /// On the disk of `--flush`.
-    Simulated(SlowDisk),
-    /// On the volume of `--volume`.
-    Throttled(Volume),
-}
-
-impl Logs {
-    fn new(options: &Options, servers: usize) -> Result<Self> {
-        let directory = options.log_directory.as_deref();
-        let backing = directory.unwrap_or(MEMORY_DIRECTORY.as_ref());
-        if let Some(limits) = options.conditions.volume {
-            return Ok(Self::Throttled(Volume::mount(backing, limits)?));
-        }
-        Ok(match (options.conditions.flush, directory) {
-            (Some(flush), _) => {
-                // One thread for the flush of each server and of the probe, and one for all other calls.
-                Self::Simulated(SlowDisk::mount(backing, flush, servers + 2)?)
-            }
-            (None, Some(directory)) => Self::Separate(
-                TempDir::new_in(directory).context("cannot write to --log-directory")?,
-            ),
-            (None, None) => Self::WithData(options.directory()?),
-        })
-    }
-
-    fn root(&self) -> &Path {
-        match self {
-            Self::WithData(directory) => directory,
-            Self::Separate(directory) => directory.path(),
-            Self::Simulated(disk) => disk.path(),
-            Self::Throttled(volume) => volume.path(),
-        }
-    }
-
-    /// The `dataLogDir` of a server.
-    fn of(&self, server: &Server) -> Option<PathBuf> {
-        let is_separate = !matches!(self, Self::WithData(_));
-        is_separate.then(|| self.root().join(server.id.to_string()))
-    }
+    /// Declared last, so that the disks are removed after the servers have stopped.
+    disks: Disks,
 }
 
 /// Resource usage of the servers since they started.
@@ -152,7 +100,8 @@ impl Fleet {
         let heap_mib = HEAP_MIB + nodes_max * HEAP_KIB_PER_NODE / 1024;
         let heap_mib = turn.options.heap.unwrap_or(heap_mib);
         let kept = turn.slot.and_then(FleetSlot::take).filter(|kept| {
-            let all_run = kept.ensemble.servers.iter().all(Server::is_started);
+            let runs_normally = |server: &Server| server.is_started() && !server.low_priority;
+            let all_run = kept.ensemble.servers.iter().all(runs_normally);
             all_run && kept.nodes >= nodes && kept.heap_mib >= heap_mib && kept.lines == lines
         });
         let fleet = match kept {
@@ -179,14 +128,16 @@ impl Fleet {
             place: Some(options.directory()?),
             ..Settings::default()
         };
-        let logs = Logs::new(options, turn.servers)?;
+        let disks = Disks::new(options, turn.servers)?;
         let (kind, binary) = turn.kind.program()?;
         let mut ensemble = Ensemble::placed(&vec![kind; turn.servers], &settings, |server| {
             server.binary.clone_from(&binary);
-            server.data_log_directory = logs.of(server);
             // This replaces the options for tests, so the JVM has its default compilers and garbage collector.
             server.give_java_options(vec![format!("-Xmx{heap_mib}m")]);
         })?;
+        for server in &mut ensemble.servers {
+            disks.assign(server)?;
+        }
         let endpoints = ensemble.servers.iter_mut().map(|server| {
             if options.conditions.tls {
                 return tls::enable(server);
@@ -203,7 +154,8 @@ impl Fleet {
         for directory in data() {
             turn.trees.install(nodes, options.data, &directory)?;
         }
-        let directories = data().chain(ensemble.servers.iter().filter_map(|s| logs.of(s)));
+        let logs = |server: &Server| server.data_log_directory.clone();
+        let directories = data().chain(ensemble.servers.iter().filter_map(logs));
         let directories = directories.map(|data| data.join("version-2")).collect();
         let mut fleet = Self {
             disk_monitor: DiskBudgetMonitor::new(DiskBudget::new(directories, options.space << 30)),
@@ -214,7 +166,7 @@ impl Fleet {
             heap_mib,
             lines,
             network,
-            logs,
+            disks,
         };
         fleet.ensemble.start_all()?;
         fleet.ensemble.wait_serving()?;
@@ -236,10 +188,12 @@ impl Fleet {
         self.network.as_ref()
     }
 
-    /// A directory on the disk of the transaction logs.
-    #[must_use]
-    pub fn log_disk(&self) -> &Path {
-        self.logs.root()
+    /// A directory on the disk of the leader's transaction log.
+    ///
+    /// # Errors
+    /// Fails if no server leads in time.
+    pub fn log_disk(&self) -> Result<&Path> {
+        self.disks.log_root(self.ensemble.leader()?)
     }
 
     /// The servers' plain client addresses, which are also open with `--tls`.

@@ -49,7 +49,8 @@ impl Meter {
     /// # Errors
     /// Fails if a server has exited.
     pub fn new(fleet: &mut Fleet) -> Result<Self> {
-        let device = Device::of(fleet.log_disk())?;
+        let log_disk = fleet.log_disk()?.to_owned();
+        let device = Device::of(&log_disk)?;
         let device = device.map(|device| device.writes().map(|writes| (device, writes)));
         Ok(Self {
             device: device.transpose()?,
@@ -60,7 +61,7 @@ impl Meter {
             benchmark: usage::process_cpu_time(process::id())?,
             machine: usage::machine_cpu_time()?,
             peer_bytes: fleet.network().map_or(0, Network::bytes),
-            probe: FlushProbe::start(fleet.log_disk())?,
+            probe: FlushProbe::start(&log_disk)?,
         })
     }
 

@@ -21,7 +21,7 @@ pub const SECONDS: u64 = 5;
 pub const DATA_LEN: usize = 100;
 
 /// The options that each row of `--suite` and `--instructions` sets for itself.
-const SET_BY_ROWS: [&str; 10] = [
+const SET_BY_ROWS: [&str; 11] = [
     "scenarios",
     "servers",
     "clients",
@@ -32,6 +32,7 @@ const SET_BY_ROWS: [&str; 10] = [
     "delay",
     "flush",
     "volume",
+    "separate_volumes",
 ];
 
 /// Compares rates, latencies, CPU time and memory of Quorate and Apache ZooKeeper.

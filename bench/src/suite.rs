@@ -96,9 +96,16 @@ impl Suite<'_> {
                     (Some(_), _) => Some(seconds),
                 };
             }
-            let mut turn = context(&options, &mut self.trees, group, kind, &slot);
-            let runs = measure_one(self.progress, &mut turn, scenario, round)?;
-            self.record(step, runs)?;
+            let last = if group.keeps_servers {
+                options.rounds
+            } else {
+                round
+            };
+            for round in round..=last {
+                let mut turn = context(&options, &mut self.trees, group, kind, &slot);
+                let runs = measure_one(self.progress, &mut turn, scenario, round)?;
+                self.record(step, runs)?;
+            }
         }
         Ok(())
     }

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::Write as _;
+use std::io::{ErrorKind, Write as _};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -131,7 +132,11 @@ impl TreeCache {
         let version_2 = data_directory.join("version-2");
         fs::create_dir_all(&version_2)?;
         // Servers never modify an existing snapshot, so they can all share one file.
-        fs::hard_link(&file, version_2.join(name))?;
+        let link = version_2.join(name);
+        match fs::hard_link(&file, &link) {
+            Err(error) if error.kind() == ErrorKind::CrossesDevices => symlink(&file, &link)?,
+            linked => linked?,
+        }
         Ok(())
     }
 }

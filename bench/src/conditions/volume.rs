@@ -1,7 +1,7 @@
 //! A simulated cloud volume: ext4 with a journal on a loop device, whose bandwidth and operations per second are limited.
 //!
-//! The device's image is a file in memory, behind FUSE. A flush of the device returns once the limits allow all writes
-//! since the previous flush. Unused allowance does not accumulate.
+//! The device's image is a file behind FUSE that is never synced. A flush of the device returns once the limits allow all
+//! writes since the previous flush. Unused allowance does not accumulate.
 
 use std::fs::File;
 use std::io;
@@ -21,7 +21,7 @@ use super::use_precise_timers;
 use crate::usage::{Device, DeviceWrites};
 
 /// Size of the sparse image, in bytes.
-const IMAGE_LEN: u64 = 16 << 30;
+const IMAGE_LEN: u64 = 64 << 30;
 
 /// The limits of a volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,7 +79,6 @@ impl Volume {
         let throttle = Throttle {
             limits,
             device: device.clone(),
-            charged: Mutex::default(),
         };
         let image_mount = Mount::new(image_directory.path(), backing, throttle, 2)
             .context("--volume cannot mount its FUSE file system; try as root")?;
@@ -101,7 +100,9 @@ impl Volume {
             _image_directory: image_directory,
         };
         let mounted = Device::of(volume.path())?.context("the loop device has no statistics")?;
-        device.get_or_init(|| mounted);
+        // A loop device keeps the counters of its earlier mounts.
+        let charged = Mutex::new(mounted.writes()?);
+        device.get_or_init(|| (mounted, charged));
         Ok(volume)
     }
 
@@ -122,18 +123,16 @@ impl Drop for Volume {
 
 struct Throttle {
     limits: VolumeLimits,
-    /// The loop device, once it is mounted.
-    device: Arc<OnceLock<Device>>,
-    /// The device's counters at the previous flush.
-    charged: Mutex<DeviceWrites>,
+    /// The loop device, once it is mounted, and its counters at the previous flush.
+    device: Arc<OnceLock<(Device, Mutex<DeviceWrites>)>>,
 }
 
 impl Throttle {
     fn wait_for_allowance(&self) -> Result<()> {
-        let (began, Some(device)) = (Instant::now(), self.device.get()) else {
+        let (began, Some((device, charged))) = (Instant::now(), self.device.get()) else {
             return Ok(());
         };
-        let mut charged = self.charged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut charged = charged.lock().unwrap_or_else(PoisonError::into_inner);
         let now = device.writes()?;
         let time = self
             .limits

@@ -10,17 +10,18 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use quorate_testkit::peers::{Ensemble, Server, admin, four_letter, quorate};
+use quorate_testkit::peers::{Ensemble, Server, admin, four_letter, quorate, wait_for};
 use quorate_testkit::shell;
 use tempfile::TempDir;
 
 use super::failover::replace_a_follower;
 use super::recipe::{self, Driver, Recipe};
 use crate::conditions::Endpoint;
+use crate::conditions::volume::Volume;
 use crate::connection::{Received, ServerMessage};
 use crate::figure::{Figure, Outcome};
 use crate::fleet::{Fleet, ScenarioContext};
-use crate::generator::{Generator, RunLimits, Schedule};
+use crate::generator::{Generator, REPLY_TIMEOUT, RunLimits, Schedule};
 use crate::kind::Kind;
 use crate::measure::{Meter, latency_chart};
 use crate::record::LatencyRecorder;
@@ -76,12 +77,7 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
         load.during("an empty follower synchronizes", |ensemble| {
             ensemble.server(spare)?.wait_serving(limit).map(drop)
         })?;
-        let place = TempDir::new_in(options.directory()?)?;
-        load.during("backup", |ensemble| {
-            back_up(ensemble.server(spare)?, place.path())
-        })?;
-        load.during("restore", |_| restore(place.path()))?;
-        place.close()?;
+        load.back_up_and_restore(spare)?;
         load.during("restart of a follower", |ensemble| {
             restart(ensemble, spare, limit)
         })?;
@@ -164,15 +160,10 @@ impl<'a> Load<'a> {
             set_watches(&mut generator, session, nodes)?;
             generator.drain()?;
         }
-        let mut watches = 0;
-        for address in fleet.addresses() {
-            watches += four_letter::monitored(address, "zk_watch_count")?.parse::<u64>()?;
-        }
-        let expected = nodes.div_ceil(NODES_PER_WATCH);
-        ensure!(
-            watches == expected,
-            "the servers have {watches} watches instead of {expected}"
-        );
+        // The servers may still be closing the connections of the previous round.
+        wait_for("the watches", REPLY_TIMEOUT, || {
+            check_watches(fleet, nodes).map_err(|error| format!("{error:#}"))
+        })?;
         Ok(Self {
             traffic: Traffic::new(Workload::Set, nodes, fleet.options().data),
             fleet,
@@ -215,6 +206,20 @@ impl<'a> Load<'a> {
         Ok(())
     }
 
+    /// Measures a backup of the server `id`, and a restore from that backup to the backup's disk.
+    fn back_up_and_restore(&mut self, id: u8) -> Result<()> {
+        let directory = self.fleet.options().directory()?;
+        let limits = self.fleet.options().conditions.separate_volume();
+        let volume = limits.map(|limits| Volume::mount(&directory, limits));
+        let volume = volume.transpose()?;
+        let place = TempDir::new_in(volume.as_ref().map_or(directory.as_path(), Volume::path))?;
+        self.during("backup", |ensemble| {
+            back_up(ensemble.server(id)?, place.path())
+        })?;
+        self.during("restore", |_| restore(place.path()))?;
+        Ok(place.close()?)
+    }
+
     /// Reconnects the sessions of the server `from` to the server `to`, with their watches. The writes pause meanwhile.
     fn move_sessions(&mut self, from: u8, to: u8) -> Result<()> {
         let mut moved = Move {
@@ -231,6 +236,19 @@ impl<'a> Load<'a> {
         let all = RunLimits::requests(u64::MAX);
         recipe::run(&mut self.generator, &mut moved, all).map(drop)
     }
+}
+
+fn check_watches(fleet: &Fleet, nodes: u64) -> Result<()> {
+    let mut watches = 0;
+    for address in fleet.addresses() {
+        watches += four_letter::monitored(address, "zk_watch_count")?.parse::<u64>()?;
+    }
+    let expected = nodes.div_ceil(NODES_PER_WATCH);
+    ensure!(
+        watches == expected,
+        "the servers have {watches} watches instead of {expected}"
+    );
+    Ok(())
 }
 
 /// Queues the request that sets a session's share of the watches.

@@ -13,8 +13,10 @@ pub(super) struct Group {
     /// The arguments of the load that warms up Apache's JVMs. `None` if the only step needs fresh servers.
     pub(super) jit_load: Option<&'static str>,
     pub(super) steps: &'static [Step],
-    /// Whether the group takes minutes, and therefore runs only once and only with Quorate.
+    /// Whether the group takes minutes, and therefore runs only with Quorate.
     is_long: bool,
+    /// Whether all rounds run consecutively on the same servers, as part of the suite's first round.
+    pub(super) keeps_servers: bool,
 }
 
 /// One scenario, and the rows that its cases yield.
@@ -39,7 +41,7 @@ pub(super) struct Row {
 impl Group {
     /// Whether this implementation runs the group in this round.
     pub(super) fn runs(&self, kind: Kind, round: usize) -> bool {
-        !self.is_long || kind == Kind::Quorate && round == 1
+        (!self.is_long || kind == Kind::Quorate) && (!self.keeps_servers || round == 1)
     }
 
     /// The steps with a row that `--only` selects.
@@ -145,7 +147,7 @@ pub(super) const GROUPS: &[Group] = &[
             row("10M nodes: memory", "", Figure::Memory, "MiB"),
         ]),
     ]),
-    long_group(3, "--space 60", &[
+    scale_group("--space 60", &[
         step("scale", &[
             duration("10M nodes: no operation", "no operation"),
             duration("10M nodes: snapshot on the leader", "snapshot"),
@@ -154,6 +156,17 @@ pub(super) const GROUPS: &[Group] = &[
             duration("10M nodes: restore", "restore"),
             duration("10M nodes: restart of a follower", "restart of a follower"),
             duration("10M nodes: restart of the leader", "restart of the leader"),
+        ]),
+    ]),
+    scale_group("--space 60 --volume 125/3000 --separate-volumes", &[
+        step("scale", &[
+            duration("separate volumes: no operation", "no operation"),
+            duration("separate volumes: snapshot on the leader", "snapshot"),
+            duration("separate volumes: an empty follower synchronizes", "synchronizes"),
+            duration("separate volumes: backup", "backup"),
+            duration("separate volumes: restore", "restore"),
+            duration("separate volumes: restart of a follower", "restart of a follower"),
+            duration("separate volumes: restart of the leader", "restart of the leader"),
         ]),
     ]),
 ];
@@ -170,6 +183,7 @@ const fn group(
         jit_load,
         steps,
         is_long: false,
+        keeps_servers: false,
     }
 }
 
@@ -177,6 +191,13 @@ const fn long_group(servers: usize, shared: &'static str, steps: &'static [Step]
     Group {
         is_long: true,
         ..group(servers, shared, None, steps)
+    }
+}
+
+const fn scale_group(shared: &'static str, steps: &'static [Step]) -> Group {
+    Group {
+        keeps_servers: true,
+        ..long_group(3, shared, steps)
     }
 }
 

@@ -141,6 +141,15 @@ impl Server {
         self.host = host;
     }
 
+    /// Replaces the directory of a server that has never started. The server must then be configured again.
+    ///
+    /// # Errors
+    /// Fails if the directory cannot be created.
+    pub fn set_directory(&mut self, directory: PathBuf) -> Result<()> {
+        self.directory = directory;
+        Ok(fs::create_dir_all(self.data_directory())?)
+    }
+
     /// Where clients find it.
     #[must_use]
     pub fn client_address(&self) -> SocketAddr {
