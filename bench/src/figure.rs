@@ -37,6 +37,10 @@ figures! {
     Recovered = "seconds_until_recovered", "recovered s", 2;
     /// Seconds that an operation takes.
     Duration = "seconds", "s", 1;
+    /// Seconds for which a ClickHouse server has at least one read-only table, as the mean of the servers.
+    ReadOnly = "read_only_seconds", "read-only s", 2;
+    /// Number of sessions that all ClickHouse servers had to replace.
+    SessionsLost = "sessions_lost", "sessions lost", 0;
     /// Replies per second.
     Rate = "requests_per_second", "/s", 0;
     /// The lowest create rate of any step while the tree grows, in requests per second.

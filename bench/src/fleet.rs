@@ -8,6 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use quorate_testkit::peers::clickhouse::KEEPER_EXTENSIONS;
 use quorate_testkit::peers::{Ensemble, Server, Settings, four_letter};
 
 use self::disks::Disks;
@@ -121,10 +122,14 @@ impl Fleet {
         lines: Vec<String>,
     ) -> Result<Self> {
         let options = turn.options;
+        let mut extra = lines.clone();
+        if options.keeper_extensions && turn.kind == Kind::Quorate {
+            extra.push(KEEPER_EXTENSIONS.to_owned());
+        }
         // Use production settings: durable writes and, unless overridden, the default snapshot interval.
         let settings = Settings {
             tick: Duration::from_secs(2),
-            extra: lines.clone(),
+            extra,
             place: Some(options.directory()?),
             ..Settings::default()
         };

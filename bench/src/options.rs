@@ -71,7 +71,7 @@ pub struct Options {
     /// Number of runs per server implementation; the report shows the median. With --suite, the default is 3.
     #[arg(long, default_value_t = 2, default_value_if("suite", "true", "3"))]
     pub rounds: usize,
-    /// Duration of each measurement in seconds [default: 5, failover: 10, steady: 30, each soak period: 60].
+    /// Duration of each measurement in seconds [default: 5, failover, clickhouse: 10, steady: 30, each soak period: 60].
     #[arg(long)]
     pub seconds: Option<u64>,
     /// Duration of the unmeasured load before each measurement in seconds [default: a fifth of the measurement].
@@ -80,10 +80,14 @@ pub struct Options {
     /// Send a session's pending requests in one write. By default each request is one write, as in client libraries.
     #[arg(long)]
     pub coalesce: bool,
+    /// Enable ClickHouse Keeper's protocol extensions in Quorate. Apache has none.
+    #[arg(long)]
+    pub keeper_extensions: bool,
     /// In latency, measure setData only.
     #[arg(long)]
     pub writes_only: bool,
-    /// Client counts to measure [default: 1,10,100; flood, steady, failover: 10, idle: 5000, watch: 1000].
+    /// Client counts to measure [default: 1,10,100; flood, steady, failover: 10, idle: 5000, watch: 1000,
+    /// clickhouse: 8].
     #[arg(long, value_delimiter = ',')]
     pub clients: Vec<usize>,
     /// Requests in flight per client [default: 1, flood: 50].
@@ -137,7 +141,7 @@ impl Options {
     /// Validates the options.
     ///
     /// # Errors
-    /// Fails if a count is zero, or if a scenario that kills a server is combined with fewer than three servers.
+    /// Fails if a count is zero, or if a scenario does not support the ensemble size or the conditions.
     pub fn check(&self) -> Result<()> {
         for scenario in [
             Scenario::Failover,
@@ -149,6 +153,11 @@ impl Options {
                 let name = scenario.name();
                 bail!("{name} needs at least three servers; add --servers 3");
             }
+        }
+        if self.scenarios.contains(&Scenario::Clickhouse)
+            && (self.servers != [3] || self.conditions.tls)
+        {
+            bail!("clickhouse needs --servers 3, and does not support --tls");
         }
         if !self.only.is_empty() && !self.suite && !self.instructions {
             bail!("--only needs --suite or --instructions");
@@ -279,6 +288,8 @@ pub enum Scenario {
     Pause,
     /// Snapshot, synchronization, backup, restore and rolling restart with 10 million nodes and 1 million watches.
     Scale,
+    /// Two real ClickHouse servers: replicated inserts, and the read-only time of 300 tables in a rolling restart.
+    Clickhouse,
 }
 
 impl Scenario {
@@ -326,6 +337,15 @@ mod tests {
         assert_eq!(options.nodes(5), [1_000_000, 4_000_000]);
         assert_eq!(options.clients(&[10]), [3, 4]);
         assert_eq!(options.time(30), Duration::from_secs(7));
+    }
+
+    #[test]
+    fn clickhouse_needs_three_servers_without_tls() {
+        parse("bench clickhouse --servers 3").check().unwrap();
+        for invalid in ["--servers 1,3", "--servers 5", "--servers 3 --tls"] {
+            let options = parse(&format!("bench clickhouse {invalid}"));
+            assert!(options.check().is_err(), "{invalid}");
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 mod fanout;
 mod recipe;
 
+pub mod clickhouse;
 pub mod failover;
 pub mod growth;
 pub mod inserts;
@@ -48,6 +49,7 @@ pub fn run(turn: &mut ScenarioContext<'_>, scenario: Scenario) -> Result<Vec<Out
         Scenario::Soak => soak::run(turn),
         Scenario::Watch => watch::run(turn),
         Scenario::Inserts => inserts::run(turn),
+        Scenario::Clickhouse => clickhouse::run(turn),
         Scenario::Large => large::run(turn),
         Scenario::Registry => registry::run(turn),
         Scenario::Locks => locks::run(turn),

@@ -93,6 +93,8 @@ impl Suite<'_> {
                     (None, _) => Some(seconds * JIT_FACTOR),
                     // The group's load has warmed up their code, so the default suffices.
                     (Some(_), Scenario::Set | Scenario::Latency | Scenario::Locks) => None,
+                    // A longer warm-up would leave ClickHouse with more parts to merge than it has with Quorate.
+                    (Some(_), Scenario::Clickhouse) => None,
                     (Some(_), _) => Some(seconds),
                 };
             }
@@ -145,6 +147,7 @@ fn step_options(base: &Options, group: &Group, arguments: &str) -> Result<(Scena
         space: base.space.max(own.space),
         writes_only: own.writes_only,
         coalesce: base.coalesce || own.coalesce,
+        keeper_extensions: base.keeper_extensions || own.keeper_extensions,
         conditions: own.conditions,
         heap: base.heap.or(own.heap),
         ..base.clone()

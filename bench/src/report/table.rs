@@ -19,7 +19,9 @@ const NOT_SHOWN: [Figure; 4] = [
 ];
 
 /// Metrics included in a progress line.
-const BRIEF: [Figure; 14] = [
+const BRIEF: [Figure; 16] = [
+    Figure::ReadOnly,
+    Figure::SessionsLost,
     Figure::Duration,
     Figure::Started,
     Figure::Recovered,

@@ -87,6 +87,7 @@ pub(super) const GROUPS: &[Group] = &[
             rate("registry: reads that set watches", "getData with a watch", "requests/s"),
             rate("registry: 1,000 children, 1,000 watchers", "children", "changes/s"),
         ]),
+        step(SET_1KB, &[requests("setData of 1 kB, three servers")]),
         step(CREATE, &[requests("create, three servers")]),
     ]),
     // The tree has no leaves, as the locks need it. The heap suffices for the largest nodes.
@@ -96,6 +97,12 @@ pub(super) const GROUPS: &[Group] = &[
         step("large", &[
             rate("large watched nodes, 100 kB", "100000 bytes", "changes/s"),
             rate("large watched nodes, 1 MB", "1000000 bytes", "changes/s"),
+        ]),
+    ]),
+    group(3, "--keeper-extensions", Some("inserts"), &[
+        step("clickhouse", &[
+            rate("ClickHouse: replicated inserts", "inserts", "inserts/s"),
+            row("ClickHouse: 300 tables in a rolling restart", "restart", Figure::ReadOnly, "s read-only"),
         ]),
     ]),
     group(3, "", None, &[

@@ -61,6 +61,7 @@ fn line(row: &Row, runs: &[&Run]) -> Vec<String> {
     if row.figure == Figure::Started {
         notes.extend(triple(Figure::StartupCpu).map(|cpu| format!("{cpu} s of CPU")));
     }
+    notes.extend(triple(Figure::SessionsLost).map(|lost| format!("{lost} sessions lost")));
     let is_stalled = |run: &&&Run| run.outcome.get(Figure::Stalled) == Some(1.0);
     let stalled = runs.iter().filter(is_stalled).count();
     notes.extend((stalled > 0).then(|| format!("the disk stalled in {stalled} run(s)")));
