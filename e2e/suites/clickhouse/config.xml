@@ -11,6 +11,8 @@
     <mlock_executable>false</mlock_executable>
     <skip_binary_checksum_checks>true</skip_binary_checksum_checks>
     <background_schedule_pool_size>64</background_schedule_pool_size>
+    <!-- The default of the official server. With the single thread of chdb, replication lags far behind the inserts. -->
+    <background_fetches_pool_size>16</background_fetches_pool_size>
     <listen_host>127.0.0.1</listen_host>
     <http_port from_env="HTTP_PORT"/>
     <tcp_port from_env="TCP_PORT"/>
