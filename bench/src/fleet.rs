@@ -101,8 +101,7 @@ impl Fleet {
         let heap_mib = HEAP_MIB + nodes_max * HEAP_KIB_PER_NODE / 1024;
         let heap_mib = turn.options.heap.unwrap_or(heap_mib);
         let kept = turn.slot.and_then(FleetSlot::take).filter(|kept| {
-            let runs_normally = |server: &Server| server.is_started() && !server.low_priority;
-            let all_run = kept.ensemble.servers.iter().all(runs_normally);
+            let all_run = kept.ensemble.servers.iter().all(Server::is_started);
             all_run && kept.nodes >= nodes && kept.heap_mib >= heap_mib && kept.lines == lines
         });
         let fleet = match kept {

@@ -39,7 +39,6 @@ pub use self::options::Options;
 use self::conditions::{Conditions, floor};
 use self::figure::Outcome;
 use self::fleet::ScenarioContext;
-use self::fleet::lease::FleetSlot;
 use self::kind::Kind;
 use self::options::Scenario;
 use self::tree::TreeCache;
@@ -87,9 +86,6 @@ fn measure_all(progress: &Progress, options: &Options, runs: &mut Vec<Run>) -> R
     let mut trees = TreeCache::new(&options.directory()?)?;
     for &scenario in &options.scenarios {
         for &servers in &options.servers {
-            // The rounds of scale share their servers, because loading the tree takes long.
-            let keeps_servers = scenario == Scenario::Scale && options.nodes.len() <= 1;
-            let slot = keeps_servers.then(FleetSlot::default);
             for round in 1..=options.rounds {
                 for &kind in &options.kinds {
                     ensure!(
@@ -101,7 +97,7 @@ fn measure_all(progress: &Progress, options: &Options, runs: &mut Vec<Run>) -> R
                         trees: &mut trees,
                         kind,
                         servers,
-                        slot: slot.as_ref(),
+                        slot: None,
                     };
                     runs.extend(measure_one(progress, &mut turn, scenario, round)?);
                 }

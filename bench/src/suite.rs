@@ -52,7 +52,7 @@ pub fn run(progress: &Progress, options: &Options) -> Result<()> {
     'rounds: for round in 1..=options.rounds {
         for group in &groups {
             let kinds = options.kinds.iter().copied();
-            for kind in kinds.filter(|kind| group.runs(*kind, round)) {
+            for kind in kinds.filter(|kind| group.runs(*kind)) {
                 if let Err(error) = suite.measure_group(group, kind, round) {
                     progress.say(format!("FAILED: {error:#}"));
                     failures.push(format!("round {round}: {error:#}"));
@@ -98,16 +98,9 @@ impl Suite<'_> {
                     (Some(_), _) => Some(seconds),
                 };
             }
-            let last = if group.keeps_servers {
-                options.rounds
-            } else {
-                round
-            };
-            for round in round..=last {
-                let mut turn = context(&options, &mut self.trees, group, kind, &slot);
-                let runs = measure_one(self.progress, &mut turn, scenario, round)?;
-                self.record(step, runs)?;
-            }
+            let mut turn = context(&options, &mut self.trees, group, kind, &slot);
+            let runs = measure_one(self.progress, &mut turn, scenario, round)?;
+            self.record(step, runs)?;
         }
         Ok(())
     }

@@ -2,6 +2,8 @@
 //! synchronization of an empty follower, a backup, a restore and a rolling restart.
 //!
 //! The clients use the leader and one follower. The other follower, the spare, is replaced and backed up.
+//!
+//! Each round needs fresh servers: a restarted server writes a snapshot, which would overlap with the next round.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use quorate_testkit::peers::{Ensemble, Server, admin, four_letter, quorate, wait_for};
+use quorate_testkit::peers::{Ensemble, Server, admin, four_letter, quorate};
 use quorate_testkit::shell;
 use tempfile::TempDir;
 
@@ -21,7 +23,7 @@ use crate::conditions::volume::Volume;
 use crate::connection::{Received, ServerMessage};
 use crate::figure::{Figure, Outcome};
 use crate::fleet::{Fleet, ScenarioContext};
-use crate::generator::{Generator, REPLY_TIMEOUT, RunLimits, Schedule};
+use crate::generator::{Generator, RunLimits, Schedule};
 use crate::kind::Kind;
 use crate::measure::{Meter, latency_chart};
 use crate::record::LatencyRecorder;
@@ -160,10 +162,15 @@ impl<'a> Load<'a> {
             set_watches(&mut generator, session, nodes)?;
             generator.drain()?;
         }
-        // The servers may still be closing the connections of the previous round.
-        wait_for("the watches", REPLY_TIMEOUT, || {
-            check_watches(fleet, nodes).map_err(|error| format!("{error:#}"))
-        })?;
+        let mut watches = 0;
+        for address in fleet.addresses() {
+            watches += four_letter::monitored(address, "zk_watch_count")?.parse::<u64>()?;
+        }
+        let expected = nodes.div_ceil(NODES_PER_WATCH);
+        ensure!(
+            watches == expected,
+            "the servers have {watches} watches instead of {expected}"
+        );
         Ok(Self {
             traffic: Traffic::new(Workload::Set, nodes, fleet.options().data),
             fleet,
@@ -236,19 +243,6 @@ impl<'a> Load<'a> {
         let all = RunLimits::requests(u64::MAX);
         recipe::run(&mut self.generator, &mut moved, all).map(drop)
     }
-}
-
-fn check_watches(fleet: &Fleet, nodes: u64) -> Result<()> {
-    let mut watches = 0;
-    for address in fleet.addresses() {
-        watches += four_letter::monitored(address, "zk_watch_count")?.parse::<u64>()?;
-    }
-    let expected = nodes.div_ceil(NODES_PER_WATCH);
-    ensure!(
-        watches == expected,
-        "the servers have {watches} watches instead of {expected}"
-    );
-    Ok(())
 }
 
 /// Queues the request that sets a session's share of the watches.

@@ -15,8 +15,6 @@ pub(super) struct Group {
     pub(super) steps: &'static [Step],
     /// Whether the group takes minutes, and therefore runs only with Quorate.
     is_long: bool,
-    /// Whether all rounds run consecutively on the same servers, as part of the suite's first round.
-    pub(super) keeps_servers: bool,
 }
 
 /// One scenario, and the rows that its cases yield.
@@ -39,9 +37,9 @@ pub(super) struct Row {
 }
 
 impl Group {
-    /// Whether this implementation runs the group in this round.
-    pub(super) fn runs(&self, kind: Kind, round: usize) -> bool {
-        (!self.is_long || kind == Kind::Quorate) && (!self.keeps_servers || round == 1)
+    /// Whether this implementation runs the group.
+    pub(super) fn runs(&self, kind: Kind) -> bool {
+        !self.is_long || kind == Kind::Quorate
     }
 
     /// The steps with a row that `--only` selects.
@@ -154,7 +152,7 @@ pub(super) const GROUPS: &[Group] = &[
             row("10M nodes: memory", "", Figure::Memory, "MiB"),
         ]),
     ]),
-    scale_group("--space 60", &[
+    long_group(3, "--space 60", &[
         step("scale", &[
             duration("10M nodes: no operation", "no operation"),
             duration("10M nodes: snapshot on the leader", "snapshot"),
@@ -165,7 +163,7 @@ pub(super) const GROUPS: &[Group] = &[
             duration("10M nodes: restart of the leader", "restart of the leader"),
         ]),
     ]),
-    scale_group("--space 60 --volume 125/3000 --separate-volumes", &[
+    long_group(3, "--space 60 --volume 125/3000 --separate-volumes", &[
         step("scale", &[
             duration("separate volumes: no operation", "no operation"),
             duration("separate volumes: snapshot on the leader", "snapshot"),
@@ -190,7 +188,6 @@ const fn group(
         jit_load,
         steps,
         is_long: false,
-        keeps_servers: false,
     }
 }
 
@@ -198,13 +195,6 @@ const fn long_group(servers: usize, shared: &'static str, steps: &'static [Step]
     Group {
         is_long: true,
         ..group(servers, shared, None, steps)
-    }
-}
-
-const fn scale_group(shared: &'static str, steps: &'static [Step]) -> Group {
-    Group {
-        keeps_servers: true,
-        ..long_group(3, shared, steps)
     }
 }
 
