@@ -2,6 +2,8 @@
 //! synchronization of an empty follower, a backup, a restore and a rolling restart.
 //!
 //! The clients use the leader and one follower. The other follower, the spare, is replaced and backed up.
+//!
+//! Each round needs fresh servers: a restarted server writes a snapshot, which would overlap with the next round.
 
 use std::fs;
 use std::path::Path;
@@ -17,6 +19,7 @@ use tempfile::TempDir;
 use super::failover::replace_a_follower;
 use super::recipe::{self, Driver, Recipe};
 use crate::conditions::Endpoint;
+use crate::conditions::volume::Volume;
 use crate::connection::{Received, ServerMessage};
 use crate::figure::{Figure, Outcome};
 use crate::fleet::{Fleet, ScenarioContext};
@@ -76,12 +79,7 @@ pub fn run(turn: &mut ScenarioContext<'_>) -> Result<Vec<Outcome>> {
         load.during("an empty follower synchronizes", |ensemble| {
             ensemble.server(spare)?.wait_serving(limit).map(drop)
         })?;
-        let place = TempDir::new_in(options.directory()?)?;
-        load.during("backup", |ensemble| {
-            back_up(ensemble.server(spare)?, place.path())
-        })?;
-        load.during("restore", |_| restore(place.path()))?;
-        place.close()?;
+        load.back_up_and_restore(spare)?;
         load.during("restart of a follower", |ensemble| {
             restart(ensemble, spare, limit)
         })?;
@@ -213,6 +211,20 @@ impl<'a> Load<'a> {
             charts: vec![latency_chart(&record)],
         });
         Ok(())
+    }
+
+    /// Measures a backup of the server `id`, and a restore from that backup to the backup's disk.
+    fn back_up_and_restore(&mut self, id: u8) -> Result<()> {
+        let directory = self.fleet.options().directory()?;
+        let limits = self.fleet.options().conditions.separate_volume();
+        let volume = limits.map(|limits| Volume::mount(&directory, limits));
+        let volume = volume.transpose()?;
+        let place = TempDir::new_in(volume.as_ref().map_or(directory.as_path(), Volume::path))?;
+        self.during("backup", |ensemble| {
+            back_up(ensemble.server(id)?, place.path())
+        })?;
+        self.during("restore", |_| restore(place.path()))?;
+        Ok(place.close()?)
     }
 
     /// Reconnects the sessions of the server `from` to the server `to`, with their watches. The writes pause meanwhile.

@@ -13,7 +13,7 @@ pub(super) struct Group {
     /// The arguments of the load that warms up Apache's JVMs. `None` if the only step needs fresh servers.
     pub(super) jit_load: Option<&'static str>,
     pub(super) steps: &'static [Step],
-    /// Whether the group takes minutes, and therefore runs only once and only with Quorate.
+    /// Whether the group takes minutes, and therefore runs only with Quorate.
     is_long: bool,
 }
 
@@ -37,9 +37,9 @@ pub(super) struct Row {
 }
 
 impl Group {
-    /// Whether this implementation runs the group in this round.
-    pub(super) fn runs(&self, kind: Kind, round: usize) -> bool {
-        !self.is_long || kind == Kind::Quorate && round == 1
+    /// Whether this implementation runs the group.
+    pub(super) fn runs(&self, kind: Kind) -> bool {
+        !self.is_long || kind == Kind::Quorate
     }
 
     /// The steps with a row that `--only` selects.
@@ -85,6 +85,7 @@ pub(super) const GROUPS: &[Group] = &[
             rate("registry: reads that set watches", "getData with a watch", "requests/s"),
             rate("registry: 1,000 children, 1,000 watchers", "children", "changes/s"),
         ]),
+        step(SET_1KB, &[requests("setData of 1 kB, three servers")]),
         step(CREATE, &[requests("create, three servers")]),
     ]),
     // The tree has no leaves, as the locks need it. The heap suffices for the largest nodes.
@@ -94,6 +95,12 @@ pub(super) const GROUPS: &[Group] = &[
         step("large", &[
             rate("large watched nodes, 100 kB", "100000 bytes", "changes/s"),
             rate("large watched nodes, 1 MB", "1000000 bytes", "changes/s"),
+        ]),
+    ]),
+    group(3, "--keeper-extensions", Some("inserts"), &[
+        step("clickhouse", &[
+            rate("ClickHouse: replicated inserts", "inserts", "inserts/s"),
+            row("ClickHouse: 300 tables in a rolling restart", "restart", Figure::ReadOnly, "s read-only"),
         ]),
     ]),
     group(3, "", None, &[
@@ -154,6 +161,17 @@ pub(super) const GROUPS: &[Group] = &[
             duration("10M nodes: restore", "restore"),
             duration("10M nodes: restart of a follower", "restart of a follower"),
             duration("10M nodes: restart of the leader", "restart of the leader"),
+        ]),
+    ]),
+    long_group(3, "--space 60 --volume 125/3000 --separate-volumes", &[
+        step("scale", &[
+            duration("separate volumes: no operation", "no operation"),
+            duration("separate volumes: snapshot on the leader", "snapshot"),
+            duration("separate volumes: an empty follower synchronizes", "synchronizes"),
+            duration("separate volumes: backup", "backup"),
+            duration("separate volumes: restore", "restore"),
+            duration("separate volumes: restart of a follower", "restart of a follower"),
+            duration("separate volumes: restart of the leader", "restart of the leader"),
         ]),
     ]),
 ];

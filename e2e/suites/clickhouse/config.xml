@@ -11,6 +11,8 @@
     <mlock_executable>false</mlock_executable>
     <skip_binary_checksum_checks>true</skip_binary_checksum_checks>
     <background_schedule_pool_size>64</background_schedule_pool_size>
+    <!-- The default of the official server. With the single thread of chdb, replication lags far behind the inserts. -->
+    <background_fetches_pool_size>16</background_fetches_pool_size>
     <listen_host>127.0.0.1</listen_host>
     <http_port from_env="HTTP_PORT"/>
     <tcp_port from_env="TCP_PORT"/>
@@ -26,6 +28,7 @@
         <node index="1"><host>127.0.0.1</host><port from_env="SERVER_1"/></node>
         <node index="2"><host>127.0.0.1</host><port from_env="SERVER_2"/></node>
         <node index="3"><host>127.0.0.1</host><port from_env="SERVER_3"/></node>
+        <zookeeper_load_balancing from_env="LOAD_BALANCING"/>
         <session_timeout_ms>10000</session_timeout_ms>
         <root>/clickhouse</root>
     </zookeeper>
