@@ -29,6 +29,7 @@ mod room;
 mod sessions;
 mod step_down;
 mod sync;
+mod sync_pacing;
 mod touch_reports;
 mod transfer;
 mod witnesses;
@@ -61,6 +62,7 @@ use late_promise::LatePromises;
 use lease_links::LeaseLink;
 use link::{Link, LinkState};
 pub(crate) use step_down::fail;
+use sync_pacing::SyncPacing;
 use touch_reports::TouchReports;
 use transfer::Transfer;
 pub(crate) use transfer::TransferRefusal;
@@ -154,6 +156,7 @@ pub(crate) struct Leading {
     late_promises: LatePromises,
     transfer: Option<Transfer>,
     backlog: Backlog,
+    sync_pacing: SyncPacing,
     /// Whether a leadership transfer was already attempted during the current disk stall.
     is_stepping_down: bool,
     /// The last contact with a quorum, if too few followers responded at the last heartbeat. Reconnects are refused
@@ -214,6 +217,7 @@ impl Leading {
             late_promises: LatePromises::default(),
             transfer: None,
             backlog: Backlog::default(),
+            sync_pacing: SyncPacing::default(),
             is_stepping_down: false,
             lacks_quorum_since: None,
             outpaced_since: None,
@@ -286,6 +290,8 @@ impl Leading {
         };
         let at = self.expiry_deadline(&local.awake).map_or(at, |e| at.min(e));
         let at = self.transfer.as_ref().map_or(at, |h| at.min(h.deadline()));
+        let paused_until = self.sync_pacing.paused_until(local.awake.now());
+        let at = paused_until.map_or(at, |until| at.min(until));
         Some(if self.standalone {
             at
         } else {
@@ -317,6 +323,7 @@ impl Leading {
         if let Some(link) = self.links.remove(&id) {
             self.disconnected.extend(link.last_contact());
             self.touch_reports.remove(id);
+            self.sync_pacing.release(id);
         }
         self.unpark(id, out);
         let deposed = self.stage.broadcast().and_then(Broadcast::deposed_until);
@@ -329,6 +336,7 @@ impl Leading {
     fn drop_link(&mut self, id: LinkId, why: String, out: &mut Outputs) {
         if let Some(link) = self.links.remove(&id) {
             self.disconnected.extend(link.last_contact());
+            self.sync_pacing.release(id);
             out.push(Output::CloseLink {
                 link: id,
                 reason: why,

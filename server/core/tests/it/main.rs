@@ -51,6 +51,7 @@ mod slow_sync;
 mod stray_packets;
 mod superseded_links;
 mod suspended_connections;
+mod sync_pacing;
 mod syncs;
 mod traffic;
 mod witnesses;

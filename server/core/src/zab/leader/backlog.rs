@@ -59,10 +59,6 @@ impl Backlog {
         self.queue.len()
     }
 
-    fn pace(&mut self, now: Now) {
-        self.paced_until = Some(now.mono.plus(MemoryPressure::PACE_MS));
-    }
-
     fn pop(&mut self) -> Option<(Queued, u64)> {
         let (queued, cost) = self.queue.pop_front()?;
         if let Some(link) = queued.link()
@@ -105,8 +101,7 @@ impl Leading {
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         if self.backlog.queue.is_empty() && self.may_propose(local) {
-            self.backlog.pace(now);
-            return self.propose_now(request, local, now, out);
+            return self.propose_paced(request, local, now, out);
         }
         // Register a new session while its createSession is still queued, so that its next request finds it.
         if let Stage::Broadcast(b) = &mut self.stage {
@@ -114,6 +109,23 @@ impl Leading {
             let cost = cost_of(&request, local);
             self.enqueue(Queued::Write(Box::new(request)), cost, out);
         }
+        Ok(())
+    }
+
+    /// Proposes a write, and sets the earliest time for the next one in case writes are paced.
+    fn propose_paced(
+        &mut self,
+        request: WriteRequest,
+        local: &mut Local,
+        now: Now,
+        out: &mut Outputs,
+    ) -> Result<(), RoleOver> {
+        self.backlog.paced_until = Some(now.mono.plus(MemoryPressure::PACE_MS));
+        let before = local.disk.backlog_bytes();
+        self.propose_now(request, local, now, out)?;
+        let bytes = local.disk.backlog_bytes() - before;
+        self.sync_pacing
+            .charge(bytes, pending_bytes_max(local), now.mono);
         Ok(())
     }
 
@@ -153,6 +165,7 @@ impl Leading {
     fn may_propose(&self, local: &Local) -> bool {
         self.transfer.is_none()
             && !(local.pressure.paces_writes && Some(local.awake.now()) < self.backlog.paced_until)
+            && self.sync_pacing.paused_until(local.awake.now()).is_none()
             && !Self::is_disk_backlog_full(local)
             && self
                 .stage
@@ -187,10 +200,7 @@ impl Leading {
                 Queued::Write(ask)
                     if matches!(&ask.write, Write::DeleteContainer { path }
                         if !self.may_clean_up(path, local, now)) => {}
-                Queued::Write(ask) => {
-                    self.backlog.pace(now);
-                    self.propose_now(*ask, local, now, out)?;
-                }
+                Queued::Write(ask) => self.propose_paced(*ask, local, now, out)?,
                 Queued::Sync(who) => self.sync_now(who, local, now, out),
             }
         }

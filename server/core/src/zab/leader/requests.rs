@@ -230,6 +230,7 @@ impl Leading {
                     Some(round) => self.probe_answered(id, round, local, now, out),
                     None => {
                         self.touch_reports.record_reply(id);
+                        self.record_catch_up(id, zxid);
                         self.reject_duplicate(id, zxid, out);
                     }
                 }

@@ -238,15 +238,14 @@ impl Leading {
             config,
         };
         out.push(Output::ToLink { link: id, packet });
-        if let Some(link) = self.links.get(&id) {
+        if let Some(link) = self.links.get_mut(&id) {
+            link.sync_stats = Some(sync);
             // The first heartbeat arms the learner's failure detector.
             link.send_heartbeat(id, true, local, out);
         }
         if let Some(sid) = sid {
             synchronize::report(sid, sync, out);
-        }
-        if let Some(link) = self.links.get_mut(&id) {
-            link.sync_stats = Some(sync);
+            self.sync_pacing.begin(sid, id, local);
         }
     }
 
@@ -316,6 +315,16 @@ impl Leading {
             self.count_new_leader_ack(sid, local, now, out);
         }
         Ok(())
+    }
+
+    /// Ends the pacing for a learner that has answered the PING with `zxid`, which it does only after UPTODATE. A reply
+    /// with zxid 0 merely reports progress.
+    pub(super) fn record_catch_up(&mut self, id: LinkId, zxid: Zxid) {
+        if zxid != Zxid::ZERO
+            && let Some(sid) = self.links.get(&id).and_then(|link| link.sid)
+        {
+            self.sync_pacing.caught_up(sid, id);
+        }
     }
 
     /// Counts an acknowledgement of NEWLEADER. Once a quorum including the leader has acknowledged, starts the
