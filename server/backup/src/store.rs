@@ -4,6 +4,7 @@
 //! trying it. Some of the detection matches on error text, because the client exposes HTTP errors only as text.
 
 mod connect;
+mod file_upload;
 mod transfer;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
+use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{Error, MultipartUpload, ObjectStore, ObjectStoreExt, PutMode};
 use tracing::info;
@@ -33,6 +35,8 @@ pub struct Store {
     plain: Arc<dyn ObjectStore>,
     /// A second client that adds checksums to uploads. S3 Object Lock requires them, but some other stores reject them.
     pub(crate) with_checksums: Option<Arc<dyn ObjectStore>>,
+    /// Maps objects to files, if the folder is on a local file system.
+    files: Option<Arc<LocalFileSystem>>,
     pub(crate) retry_pause: Duration,
     shared: Arc<StoreState>,
 }
@@ -71,6 +75,7 @@ impl Store {
             folder,
             plain: client,
             with_checksums: None,
+            files: None,
             retry_pause: RETRY_PAUSE,
             shared: Arc::default(),
         }

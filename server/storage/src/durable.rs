@@ -120,7 +120,10 @@ fn ignore_not_found(removed: io::Result<()>, path: &Path) -> Result<(), StorageE
 }
 
 /// Creates a directory and its missing parents, durably.
-pub(crate) fn create_dirs<F: Fs>(fs: &F, dir: &Path) -> Result<(), StorageError> {
+///
+/// # Errors
+/// Fails on an I/O error.
+pub fn create_dirs<F: Fs>(fs: &F, dir: &Path) -> Result<(), StorageError> {
     if dir.as_os_str().is_empty() {
         return Ok(());
     }

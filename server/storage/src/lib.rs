@@ -66,6 +66,7 @@ mod txnlog;
 
 pub use config::{DIFF_FACTOR, StorageConfig};
 pub use disk_reader::DiskReader;
+pub use durable::create_dirs;
 pub use error::StorageError;
 pub use fs::{Fs, FsFile, StdFs, StdReader};
 pub use job::{SnapshotJob, SnapshotOutcome};
@@ -74,7 +75,7 @@ pub use mark::{CommitPoint, MarkFile};
 pub use reclaim::open_snapshot;
 pub use recovery::Recovered;
 pub use retention::purge_directories;
-pub use snapshot::writer::file as snapshot_file;
+pub use snapshot::writer::{UNSYNCED_MAX, file as snapshot_file};
 pub use storage::{LogDiff, METADATA_FILES, Storage, TxnIter};
 pub use truncate::TruncOutcome;
 pub use txnlog::format::{BODY_LEN_MAX as TXN_LEN_MAX, record_len};

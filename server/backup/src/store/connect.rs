@@ -65,11 +65,12 @@ impl Store {
         let (scheme, folder) = ObjectStoreScheme::parse(&parsed).map_err(|e| bad(e.to_string()))?;
         // This fails only if a default crypto provider is already installed, which is fine.
         drop(rustls::crypto::aws_lc_rs::default_provider().install_default());
-        let mut with_checksums = None;
+        let (mut with_checksums, mut files) = (None, None);
         let client = match scheme {
             ObjectStoreScheme::Local => {
-                let files = Arc::new(LocalFileSystem::new().with_fsync(true));
-                Arc::new(ChunkedStore::new(files, FILE_CHUNK_LEN))
+                let local = Arc::new(LocalFileSystem::new().with_fsync(true));
+                files = Some(local.clone());
+                Arc::new(ChunkedStore::new(local, FILE_CHUNK_LEN))
             }
             ObjectStoreScheme::AmazonS3 => {
                 let s3 = from_environment!(AmazonS3Builder, ["AWS_"], parsed, options(resolver)?);
@@ -93,6 +94,7 @@ impl Store {
         };
         Ok(Self {
             with_checksums,
+            files,
             ..Self::with_client(url, client, folder)
         })
     }

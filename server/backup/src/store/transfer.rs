@@ -9,6 +9,7 @@ use object_store::retry::{RetryContext, RetryFailure, RetryPolicy};
 use object_store::{Error, GetOptions, GetRange, MultipartUpload, PutMultipartOptions, UploadPart};
 use tracing::{debug, warn};
 
+use super::file_upload::FileUpload;
 use super::{Store, lock};
 use crate::error::BackupError;
 
@@ -137,15 +138,23 @@ impl Store {
 
     /// Starts a multipart upload. The object becomes visible only when the upload is finished.
     pub(crate) async fn upload(&self, path: &str) -> Result<Upload, BackupError> {
-        let policy = Arc::new(RetryParts(self.clone()));
-        let options = PutMultipartOptions::default().with_retry_policy(policy);
-        let path = self.path(path);
-        let upload = self.client().put_multipart_opts(&path, options).await;
+        let upload = self.begin_multipart(path).await;
         Ok(Upload {
             store: self.clone(),
             upload: Some(upload.map_err(|error| self.wrap(error))?),
             parts: FuturesUnordered::new(),
         })
+    }
+
+    async fn begin_multipart(&self, path: &str) -> Result<Box<dyn MultipartUpload>, Error> {
+        let path = self.path(path);
+        if let Some(files) = &self.files {
+            let target = files.path_to_filesystem(&path)?;
+            return Ok(Box::new(FileUpload::begin(target).await?));
+        }
+        let policy = Arc::new(RetryParts(self.clone()));
+        let options = PutMultipartOptions::default().with_retry_policy(policy);
+        self.client().put_multipart_opts(&path, options).await
     }
 
     /// Aborts the multipart uploads that failed or were cancelled, so that the store deletes their parts.

@@ -14,7 +14,7 @@ use crate::fs::{Fs, FsFile as _};
 
 /// Maximum bytes written between fsyncs of a snapshot. Flushing more dirty pages at once would stall the transaction
 /// log.
-const UNSYNCED_MAX: u64 = 1 << 20;
+pub const UNSYNCED_MAX: usize = 1 << 20;
 
 /// The serialized body of a snapshot, as a sequence of chunks.
 pub(crate) type BodyChunks = Box<dyn Iterator<Item = Bytes> + Send>;
@@ -63,7 +63,7 @@ pub(crate) fn write<F: Fs>(
         file.write_all_at(bytes, offset).on("write", path)?;
         offset += bytes.len() as u64;
         // #[gamma::skip(relational.ge_to_gt, reason = "the mutant only delays an intermediate fsync")]
-        if offset - synced >= UNSYNCED_MAX {
+        if offset - synced >= UNSYNCED_MAX as u64 {
             file.sync().on("sync", path)?;
             synced = offset;
         }
