@@ -474,7 +474,8 @@ fn base_snapshot_state(
     seen: &Observation,
     sample: NodeSample,
 ) -> Result<ReplayedState, BackupError> {
-    let newest = dir.state_until(seen.committed, sample)?;
+    let mut newest = dir.state_until(seen.committed, sample, true)?;
+    let first_state = newest.first_state.take();
     let (first, last) = (newest.first_exact, newest.database.last_applied());
     dir.check_end(last, Some(newest.database.digest()), seen)?;
     // Fail if the replay ends before the backup does. Also fail if both end at the same zxid and the backup already has
@@ -485,10 +486,14 @@ fn base_snapshot_state(
     if first == last || end.is_some_and(|end| first <= end.zxid) {
         return Ok(newest);
     }
+    if let Some(database) = first_state {
+        newest.database = database;
+        return Ok(newest);
+    }
     let sample = newest.into_sample();
     let mut state = match dir.exact_state(first)? {
         Some(oldest) => oldest,
-        None => dir.state_until(seen.committed, NodeSample::default())?,
+        None => dir.state_until(seen.committed, NodeSample::default(), false)?,
     };
     state.sample = sample;
     Ok(state)

@@ -46,6 +46,10 @@ impl Replay {
         self.last
     }
 
+    pub(crate) fn database(&self) -> &Database {
+        self.builder.database()
+    }
+
     pub(crate) fn first_exact(&self) -> Option<Zxid> {
         self.first_exact
     }

@@ -37,6 +37,12 @@ use crate::replay::Replay;
 /// The size in bytes at which a log object is cut off. This limits memory use and the cost of a failed upload.
 const BATCH_LEN: usize = 8 << 20;
 
+/// A replay may copy this fraction of the tree in order to keep its first state.
+const COPIED_SHARE_DIVISOR: u64 = 8;
+
+/// The approximate size of a page of the tree, which a change copies if a clone shares it.
+const PAGE_BYTES: u64 = 4096;
+
 /// Held while a full data tree is being built or used, so that the agent does not need memory for two at once.
 pub(crate) type TreeLock = Arc<Mutex<()>>;
 
@@ -142,6 +148,8 @@ pub(crate) struct ReplayedState {
     pub(crate) sample: NodeSample,
     /// The zxid of the first non-fuzzy state that the replay passed through.
     pub(crate) first_exact: Zxid,
+    /// A clone of the state at `first_exact`, if it was requested and shares most of its pages with `database`.
+    pub(crate) first_state: Option<Database>,
     _lock: OwnedMutexGuard<()>,
 }
 
@@ -401,7 +409,7 @@ impl ServerDir {
         if self.snapshot_before(zxid)?.is_none() {
             return Ok(None);
         }
-        match self.state_until(zxid, NodeSample::default()) {
+        match self.state_until(zxid, NodeSample::default(), false) {
             Ok(state) => Ok(Some(state).filter(|state| state.database.last_applied() == zxid)),
             Err(BackupError::Storage(e)) if !e.is_damage() => Err(e.into()),
             Err(e) => {
@@ -411,16 +419,20 @@ impl ServerDir {
         }
     }
 
-    /// Replays the state that the server would start with if its log ended at `limit`.
+    /// Replays the state that the server would start with if its log ended at `limit`. `keeps_first` requests
+    /// [`ReplayedState::first_state`].
     pub(crate) fn state_until(
         &self,
         limit: Zxid,
         sample: NodeSample,
+        keeps_first: bool,
     ) -> Result<ReplayedState, BackupError> {
         let lock = self.tree_lock.clone().blocking_lock_owned();
         let mut sink = SamplingReplay {
             replay: Replay::default(),
             sample,
+            keeps_first,
+            first: None,
         };
         let data = self.snapshot_dir()?;
         let found = replay(&StdFs, &data, &self.log_dir()?, Some(limit), &mut sink)?;
@@ -431,6 +443,7 @@ impl ServerDir {
         Ok(ReplayedState {
             first_exact: sink.replay.first_exact().unwrap_or(found.last),
             database: sink.replay.finish().0,
+            first_state: sink.first.map(|(state, _)| state),
             sample: sink.sample,
             _lock: lock,
         })
@@ -476,13 +489,38 @@ fn collect_batch<E>(
     (batch, last)
 }
 
-/// A `Replay` that also samples the fingerprints of persistent znodes.
+/// A `Replay` that also samples the fingerprints of persistent znodes, and can keep its first non-fuzzy state.
 struct SamplingReplay {
     replay: Replay,
     sample: NodeSample,
+    keeps_first: bool,
+    /// A copy-on-write clone of the first state, and the bytes that the replay may still copy before it drops the clone.
+    first: Option<(Database, u64)>,
+}
+
+/// Estimates the number of pages that a transaction changes: those of its znodes and of their parents.
+fn changed_pages(body: &TxnBody) -> u64 {
+    if let TxnBody::Multi(ops) = body {
+        ops.iter().map(changed_pages).sum()
+    } else if let TxnBody::CloseSession { paths: Some(paths) } = body {
+        2 * paths.len() as u64
+    } else if let TxnBody::SetData { .. } = body {
+        1
+    } else {
+        2
+    }
 }
 
 impl SamplingReplay {
+    fn keep_if_first(&mut self) {
+        let replay = &self.replay;
+        if self.keeps_first && replay.first_exact() == Some(replay.last()) && replay.check().is_ok()
+        {
+            let state = replay.database();
+            self.first = Some((state.clone(), state.memory_bytes() / COPIED_SHARE_DIVISOR));
+        }
+    }
+
     fn sample_node(&mut self, stat: &StatPersisted) {
         if stat.czxid > 0 && stat.ephemeral_owner == 0 {
             let (czxid, ctime) = (stat.czxid, stat.ctime);
@@ -493,6 +531,7 @@ impl SamplingReplay {
 
 impl RecoverySink for SamplingReplay {
     fn begin(&mut self, zxid: Zxid) {
+        self.first = None;
         self.replay.begin(zxid);
     }
 
@@ -509,14 +548,23 @@ impl RecoverySink for SamplingReplay {
     }
 
     fn end_snapshot(&mut self, digest: Option<(Zxid, u64)>) -> Result<(), String> {
-        self.replay.end_snapshot(digest)
+        self.replay.end_snapshot(digest)?;
+        self.keep_if_first();
+        Ok(())
     }
 
     fn txn(&mut self, txn: Txn, raw: Bytes) -> Result<(), String> {
         if let Some(mark) = fingerprint_of(&txn) {
             self.sample.add(mark);
         }
-        self.replay.txn(txn, raw)
+        let copied = changed_pages(&txn.body) * PAGE_BYTES + raw.len() as u64;
+        self.first = self
+            .first
+            .take()
+            .and_then(|(state, left)| Some((state, left.checked_sub(copied)?)));
+        self.replay.txn(txn, raw)?;
+        self.keep_if_first();
+        Ok(())
     }
 }
 

@@ -7,6 +7,8 @@ use zk_wire::txn::{CreateKind, TxnBody};
 use super::fake_ensemble::{DAY_MS, FakeEnsemble, OPTIONS, SESSION, create, delete};
 use super::faulty_store::FaultyStore;
 use super::{faults, keys, new_key, origin, restored, z};
+use crate::continuation::NodeSample;
+use crate::server_dir::ServerDir;
 use crate::{
     Archive, BackupError, BackupOptions, BackupSource, ContinuationRefusal, Continuity, Reader,
     RestoreTarget, StateSource, read_state,
@@ -379,4 +381,26 @@ async fn changed_encryption_key_is_rejected_unless_previous_key_is_also_listed()
         faults(&Reader::new(store, keys(&[old, new]))).await,
         [""; 0]
     );
+}
+
+#[tokio::test]
+async fn first_backup_starts_at_the_servers_snapshot_and_keeps_its_clone_only_for_a_short_log() {
+    for (writes, is_kept) in [(2, true), (30, false)] {
+        let (mut fake, bucket) = (FakeEnsemble::new(0), FaultyStore::default());
+        let first = fake.commit(SESSION, create("/large", CreateKind::Persistent, 500_000));
+        let digest = fake.db.digest();
+        fake.snapshot();
+        fake.write(writes);
+        let (dir, last) = (ServerDir::new(&fake.path(), None), fake.committed);
+        let replay = move || dir.state_until(last, NodeSample::default(), true);
+        let state = tokio::task::spawn_blocking(replay).await.unwrap().unwrap();
+        let kept = state.first_state.map(|state| state.digest());
+        assert_eq!(kept, is_kept.then_some(digest));
+
+        let mut agent = fake.agent(&bucket.store()).await;
+        fake.back_up(&mut agent).await;
+        let oldest = read_state(origin(&bucket.store()), RestoreTarget::Zxid(first)).await;
+        assert_eq!(oldest.unwrap().digest(), digest);
+        assert_eq!(faults(&bucket.reader()).await, [""; 0]);
+    }
 }

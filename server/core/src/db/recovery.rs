@@ -229,6 +229,12 @@ impl RecoveryBuilder {
         self.database.digest()
     }
 
+    /// The state built so far. Its tree is empty until the snapshot has been loaded completely.
+    #[must_use]
+    pub fn database(&self) -> &Database {
+        &self.database
+    }
+
     /// Whether a snapshot has been loaded completely, so that the tree is usable even if the log after it is not.
     #[must_use]
     pub fn has_state(&self) -> bool {
