@@ -4,11 +4,12 @@ use std::io::{self, Cursor, Read};
 use std::path::Path;
 use std::sync::Arc;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use bytes::{Buf, Bytes};
 use futures::{Stream, StreamExt, stream};
-use sha2::{Digest, Sha256};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 use zk_storage::RecoverySink;
 use zk_storage::inspect::{self, follows};
 use zk_wire::Zxid;
@@ -23,6 +24,9 @@ use crate::store::{Download, LOG_LEN_MAX, Store};
 
 /// The maximum number of log objects that are downloaded concurrently.
 const CONCURRENT_FETCHES: usize = 8;
+
+/// The maximum number of chunks of a snapshot that are downloaded ahead of its reader.
+const CHUNKS_AHEAD: usize = 8;
 
 /// The number of bytes to download to be sure of having the whole age header of an encrypted object.
 const HEADER_LEN_MAX: usize = 64 << 10;
@@ -165,11 +169,8 @@ impl Reader {
             let download = found.and_then(|found| found.ok_or_else(|| missing(piece)));
             let download = download.map_err(BackupError::into_io)?;
             check_size(piece, download.size).map_err(BackupError::into_io)?;
-            let checked = ChecksumReader {
-                download: BlockingDownload::new(runtime.clone(), download, self.progress.clone()),
-                sum: Sha256::new(),
-                piece: piece.clone(),
-            };
+            let checked =
+                BlockingDownload::start(download, Some(piece.clone()), self.progress.clone());
             decrypted(self.keys.as_deref(), &piece.path, checked)
         };
         let name = piece.name();
@@ -266,20 +267,44 @@ fn check_sum(piece: &DataObject, found: &str) -> Result<(), BackupError> {
     }
 }
 
-/// Adapts an async download to a blocking `Read`. Its errors wrap a [`BackupError`].
+/// Adapts an async download to a blocking `Read`. A task downloads and hashes ahead of the reader, so that this work
+/// overlaps with building the tree. Its errors wrap a [`BackupError`].
 pub(crate) struct BlockingDownload {
-    runtime: Handle,
-    download: Download,
+    chunks: mpsc::Receiver<Bytes>,
     chunk: Bytes,
+    /// `None` once the reader has received the task's result.
+    task: Option<JoinHandle<Result<(), BackupError>>>,
+    /// Whether the task has succeeded. A read after a failure must not report a regular end.
+    is_complete: bool,
     progress: Arc<dyn Progress>,
 }
 
 impl BlockingDownload {
-    pub(crate) fn new(runtime: Handle, download: Download, progress: Arc<dyn Progress>) -> Self {
+    /// Starts the task. With `expected`, the read at the end of the stream fails if the checksum differs.
+    pub(crate) fn start(
+        mut download: Download,
+        expected: Option<DataObject>,
+        progress: Arc<dyn Progress>,
+    ) -> Self {
+        let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
+        let task = tokio::spawn(async move {
+            let mut sum = Context::new(&SHA256);
+            while let Some(chunk) = download.next().await? {
+                sum.update(&chunk);
+                if sender.send(chunk).await.is_err() {
+                    // The reader has been dropped.
+                    return Ok(());
+                }
+            }
+            expected.map_or(Ok(()), |piece| {
+                check_sum(&piece, &to_hex(sum.finish().as_ref()))
+            })
+        });
         Self {
-            runtime,
-            download,
+            chunks,
             chunk: Bytes::new(),
+            task: Some(task),
+            is_complete: false,
             progress,
         }
     }
@@ -288,32 +313,21 @@ impl BlockingDownload {
 impl Read for BlockingDownload {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while self.chunk.is_empty() {
-            let next = self.runtime.block_on(self.download.next());
-            let Some(chunk) = next.map_err(BackupError::into_io)? else {
-                return Ok(0);
+            let Some(chunk) = self.chunks.blocking_recv() else {
+                if let Some(task) = self.task.take() {
+                    Handle::current()
+                        .block_on(task)?
+                        .map_err(BackupError::into_io)?;
+                    self.is_complete = true;
+                }
+                return match self.is_complete {
+                    true => Ok(0),
+                    false => Err(io::Error::other("the download has failed")),
+                };
             };
             self.progress.advance(chunk.len() as u64);
             self.chunk = chunk;
         }
         (&mut self.chunk).reader().read(out)
-    }
-}
-
-/// Verifies the SHA-256 checksum of a download at the end of the stream.
-struct ChecksumReader {
-    download: BlockingDownload,
-    sum: Sha256,
-    piece: DataObject,
-}
-
-impl Read for ChecksumReader {
-    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let len = self.download.read(out)?;
-        self.sum.update(out.get(..len).unwrap_or_default());
-        if len == 0 && !out.is_empty() {
-            let found = to_hex(&self.sum.clone().finalize());
-            check_sum(&self.piece, &found).map_err(BackupError::into_io)?;
-        }
-        Ok(len)
     }
 }

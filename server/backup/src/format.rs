@@ -1,9 +1,9 @@
 //! The JSON records and object paths of backup format 2. The crate documentation describes the layout.
 
+use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 use zk_storage::inspect::zxid_in_name;
 use zk_wire::Zxid;
 
@@ -335,7 +335,7 @@ fn checksum_line(line: &[u8]) -> String {
 }
 
 pub(crate) fn sha256(bytes: &[u8]) -> String {
-    to_hex(&Sha256::digest(bytes))
+    to_hex(digest(&SHA256, bytes).as_ref())
 }
 
 pub(crate) fn to_hex(bytes: &[u8]) -> String {

@@ -3,8 +3,9 @@
 //! All sessions are closed and the epoch is raised; see [`Database::restore_txns`]. The output is deterministic, so
 //! several servers can restore the same state independently.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc;
+use std::{fs, thread};
 
 use jiff::Timestamp;
 use tokio::task::spawn_blocking;
@@ -30,6 +31,9 @@ use crate::{deletion, import};
 
 /// The subdirectory of `version-2` in which restored files are written before they are renamed into place.
 const STAGING: &str = "quorate-restore.tmp";
+
+/// The maximum number of snapshot chunks that are serialized ahead of the disk: those between two fsyncs.
+const CHUNKS_AHEAD: usize = 16;
 
 /// The data that a restore reads: a backup, a server's directories, or a snapshot file.
 #[derive(Debug)]
@@ -273,13 +277,18 @@ fn install(database: &Database, through: Zxid, epoch: Epoch, to: &Path) -> Resul
     let (zxid, digest) = (database.last_applied(), database.digest());
     let mut storage = Storage::open(StdFs, StorageConfig::new(&staging))?;
     storage.recover(&mut Replay::default())?;
-    storage.install_snapshot(
-        zxid,
-        database.snapshot(),
-        (zxid, digest),
-        &Timeline::restored(through, epoch),
-        SetAside::Nothing,
-    )?;
+    thread::scope(|scope| {
+        // Serialize on another thread while this one waits for the disk. The sender stops if the write fails.
+        let (sender, body) = mpsc::sync_channel(CHUNKS_AHEAD);
+        let serialize = move || database.snapshot().all(|chunk| sender.send(chunk).is_ok());
+        thread::Builder::new()
+            .spawn_scoped(scope, serialize)
+            .map_err(failed)?;
+        let timeline = Timeline::restored(through, epoch);
+        let written =
+            storage.install_snapshot(zxid, body, (zxid, digest), &timeline, SetAside::Nothing);
+        written.map_err(BackupError::from)
+    })?;
     storage.write_accepted_epoch(epoch)?;
     storage.write_current_epoch(epoch)?;
     storage.mark().sync()?;

@@ -3,8 +3,8 @@
 use std::io::{self, Write};
 use std::sync::Arc;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
-use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 use zk_core::db::Database;
 use zk_wire::Zxid;
@@ -114,7 +114,7 @@ impl Uploader {
         let keys = self.keys.clone();
         let writing =
             tokio::task::spawn_blocking(move || serialize(&state, keys.as_deref(), sender));
-        let (mut size, mut sum, mut upload) = (0, Sha256::new(), None);
+        let (mut size, mut sum, mut upload) = (0, Context::new(&SHA256), None);
         // Only the last part is shorter than `PART_LEN`. Hold it back, so that a small snapshot needs no multipart
         // upload.
         let mut last = Bytes::new();
@@ -145,7 +145,7 @@ impl Uploader {
             path,
             size,
             plain_size,
-            sha256: Some(to_hex(&sum.finalize())),
+            sha256: Some(to_hex(sum.finish().as_ref())),
             first_zxid: zxid,
             last_zxid: zxid,
         })
@@ -208,6 +208,7 @@ impl Write for PartWriter {
         self.part.extend_from_slice(fitting);
         if self.part.len() == PART_LEN {
             self.send()?;
+            self.part.reserve_exact(PART_LEN);
         }
         Ok(fitting.len())
     }

@@ -9,7 +9,6 @@ use std::io::{self, ErrorKind, Read};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
-use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 use tracing::warn;
 use zk_storage::inspect::{has_data, version_dir};
@@ -108,7 +107,7 @@ pub(crate) async fn from_store(
         return Err(BackupError::Missing { name });
     };
     reader.progress.start(download.size);
-    let object = BlockingDownload::new(Handle::current(), download, reader.progress);
+    let object = BlockingDownload::start(download, None, reader.progress);
     warn_log_unchecked(&name, "an object store is not searched for it");
     spawn_blocking(move || load(&name, object)).await?
 }
