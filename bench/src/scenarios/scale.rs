@@ -224,7 +224,10 @@ impl<'a> Load<'a> {
             back_up(ensemble.server(id)?, place.path())
         })?;
         self.during("restore", |_| restore(place.path()))?;
-        Ok(place.close()?)
+        place.close()?;
+        // Deleting gigabytes stalls the disk, which must not count towards the next operation.
+        drop(volume);
+        Ok(rustix::fs::syncfs(fs::File::open(directory)?)?)
     }
 
     /// Reconnects the sessions of the server `from` to the server `to`, with their watches. The writes pause meanwhile.
