@@ -264,6 +264,10 @@ pub fn record(metrics: &Metrics, data_dir: &Path, event: &PeerEvent) {
             "the data of server {sid} differs from that of a quorum; it serves no clients until a leader has \
              sent its data. Its old files are kept in version-2/quorate-set-aside.*"
         ),
+        PeerEvent::WritesPaced { sid, for_ms } => info!(
+            "server {sid} did not finish its last synchronization: limiting the rate of writes until it has caught up, \
+             for at most {for_ms} ms"
+        ),
         PeerEvent::DuplicateId { leader } => error!("{}", Blocker::Duplicate { leader: *leader }),
         PeerEvent::DuplicateRefused { sid } => DUPLICATES.warn(
             None,

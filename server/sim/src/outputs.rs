@@ -550,6 +550,7 @@ impl Process {
             | PeerEvent::NamespaceDeleted { .. }
             | PeerEvent::QuotaExceeded { .. }
             | PeerEvent::ChangesProposed { .. }
+            | PeerEvent::WritesPaced { .. }
             | PeerEvent::ChangesApplied { .. }
             | PeerEvent::EnsembleNameChecked { .. }
             | PeerEvent::ReconfigRefused { .. }

@@ -399,6 +399,13 @@ pub enum PeerEvent {
         /// The leader that has refused this server.
         leader: Sid,
     },
+    /// This leader limits the rate of writes, because a learner repeats its synchronization.
+    WritesPaced {
+        /// The learner's server id.
+        sid: Sid,
+        /// The time after which the limit ends even if the learner has not caught up.
+        for_ms: u64,
+    },
     /// This server has refused a learner whose id belongs to another running server.
     DuplicateRefused {
         /// The duplicated server id.

@@ -290,7 +290,7 @@ impl Leading {
         };
         let at = self.expiry_deadline(&local.awake).map_or(at, |e| at.min(e));
         let at = self.transfer.as_ref().map_or(at, |h| at.min(h.deadline()));
-        let paused_until = self.sync_pacing.paused_until(local.awake.now());
+        let paused_until = self.paused_until(local);
         let at = paused_until.map_or(at, |until| at.min(until));
         Some(if self.standalone {
             at

@@ -10,6 +10,7 @@ use crate::scripted::{SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, info};
 const QUEUE_BYTES: u64 = 8 << 20;
 const WRITE_BYTES: u64 = 100_000;
 const WINDOW_MS: u64 = SYNC_LIMIT * TICK_MS;
+const DELAY_MAX_MS: u64 = TICK_MS / 4;
 const STEP_MS: u64 = 10;
 
 /// A leader with one follower, and a client that writes once per step unless its last write is unanswered.
@@ -25,6 +26,7 @@ impl Load {
     fn start() -> Self {
         let mut setup = Setup::new(3, THREE);
         setup.config.limits.disk_backlog_bytes = QUEUE_BYTES;
+        setup.config.session_timeout_min_ms = (8 * DELAY_MAX_MS).try_into().unwrap();
         let mut leader = setup.start();
         let follower = leader.leads(&[info(1)]);
         let conn = leader.client();
@@ -54,18 +56,22 @@ impl Load {
         self.join()
     }
 
+    fn write(&mut self) {
+        self.sent += 1;
+        let request = Request::SetData {
+            path: "/a".into(),
+            data: Some(vec![0; WRITE_BYTES.try_into().unwrap()].into()),
+            version: -1,
+        };
+        self.leader.asks(self.conn, self.sent, request);
+    }
+
     /// Returns the number of writes that succeed in `ms`.
     fn writes_in(&mut self, ms: u64) -> u64 {
         let mut count = 0;
         for _ in 0..ms / STEP_MS {
             if !self.is_waiting {
-                self.sent += 1;
-                let request = Request::SetData {
-                    path: "/a".into(),
-                    data: Some(vec![0; WRITE_BYTES.try_into().unwrap()].into()),
-                    version: -1,
-                };
-                self.leader.asks(self.conn, self.sent, request);
+                self.write();
             }
             self.leader.run(STEP_MS);
             self.leader.ack(&self.follower);
@@ -123,4 +129,20 @@ fn stuck_learner_slows_writes_for_one_window_in_four() {
         is_paced
     });
     assert_eq!(paced, [true, false, false, false, true]);
+}
+
+#[test]
+fn burst_of_writes_waits_for_an_eighth_of_the_shortest_session_timeout() {
+    let mut load = Load::start();
+    let first = load.join();
+    load.rejoin(first);
+    (0..30).for_each(|_| load.write());
+    let mut replies_in = |ms| {
+        load.leader.run(ms);
+        load.leader.ack(&load.follower);
+        load.leader.answers(load.conn).len()
+    };
+    let early = replies_in(DELAY_MAX_MS - STEP_MS);
+    assert!(early < 10, "{early}");
+    assert_eq!(early + replies_in(3 * STEP_MS), 30);
 }

@@ -45,8 +45,8 @@ impl Queued {
 /// Writes and syncs that wait until the leader can propose again.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
-    /// The queued requests in order of arrival, each with its estimated cost.
-    queue: VecDeque<(Queued, u64)>,
+    /// The queued requests in order of arrival, each with its estimated cost and its arrival time.
+    queue: VecDeque<(Queued, u64, Mono)>,
     /// The total estimated CPU cost of each learner link's queued requests. Invariant: links without queued requests
     /// have no entry.
     shares: BTreeMap<LinkId, u64>,
@@ -60,7 +60,7 @@ impl Backlog {
     }
 
     fn pop(&mut self) -> Option<(Queued, u64)> {
-        let (queued, cost) = self.queue.pop_front()?;
+        let (queued, cost, _) = self.queue.pop_front()?;
         if let Some(link) = queued.link()
             && let Some(share) = self.shares.remove(&link).filter(|share| *share > cost)
         {
@@ -107,7 +107,7 @@ impl Leading {
         if let Stage::Broadcast(b) = &mut self.stage {
             b.begin_session(&request, now);
             let cost = cost_of(&request, local);
-            self.enqueue(Queued::Write(Box::new(request)), cost, out);
+            self.enqueue(Queued::Write(Box::new(request)), cost, now, out);
         }
         Ok(())
     }
@@ -141,11 +141,11 @@ impl Leading {
         if self.backlog.queue.is_empty() {
             self.sync_now(waiter, local, now, out);
         } else {
-            self.enqueue(Queued::Sync(waiter), CHANGE, out);
+            self.enqueue(Queued::Sync(waiter), CHANGE, now, out);
         }
     }
 
-    fn enqueue(&mut self, queued: Queued, cost: u64, out: &mut Outputs) {
+    fn enqueue(&mut self, queued: Queued, cost: u64, now: Now, out: &mut Outputs) {
         if let Some(link) = queued.link() {
             let share = self.backlog.shares.entry(link).or_default();
             if *share > LEARNER_SHARE_MAX {
@@ -154,7 +154,7 @@ impl Leading {
             }
             *share += cost;
         }
-        self.backlog.queue.push_back((queued, cost));
+        self.backlog.queue.push_back((queued, cost, now.mono));
     }
 
     /// Whether the leader's own disk stops its proposals.
@@ -162,10 +162,17 @@ impl Leading {
         local.disk.backlog_bytes() > pending_bytes_max(local)
     }
 
+    /// Returns the time until which the next write waits for a synchronization (`sync_pacing.rs`), if it does.
+    pub(super) fn paused_until(&self, local: &Local) -> Option<Mono> {
+        let now = local.awake.now();
+        let since = self.backlog.queue.front().map_or(now, |(.., at)| *at);
+        self.sync_pacing.paused_until(since, now)
+    }
+
     fn may_propose(&self, local: &Local) -> bool {
         self.transfer.is_none()
             && !(local.pressure.paces_writes && Some(local.awake.now()) < self.backlog.paced_until)
-            && self.sync_pacing.paused_until(local.awake.now()).is_none()
+            && self.paused_until(local).is_none()
             && !Self::is_disk_backlog_full(local)
             && self
                 .stage
@@ -176,8 +183,8 @@ impl Leading {
     /// Whether the oldest request in the backlog can be processed now.
     pub(super) fn can_drain_backlog(&self, local: &Local) -> bool {
         match self.backlog.queue.front() {
-            Some((Queued::Write(_), _)) => self.may_propose(local),
-            Some((Queued::Sync(_), _)) => true,
+            Some((Queued::Write(_), ..)) => self.may_propose(local),
+            Some((Queued::Sync(_), ..)) => true,
             None => false,
         }
     }

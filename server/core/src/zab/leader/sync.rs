@@ -245,7 +245,7 @@ impl Leading {
         }
         if let Some(sid) = sid {
             synchronize::report(sid, sync, out);
-            self.sync_pacing.begin(sid, id, local);
+            self.sync_pacing.begin(sid, id, local, out);
         }
     }
 

@@ -5,28 +5,34 @@
 //! would defeat every attempt. The leader therefore spreads the bytes that fit into the queues over a *window*, in which
 //! a healthy learner finishes.
 //!
-//! A first attempt is never paced, because most succeed. A stuck or slow learner cannot extend its window, and gets the
-//! next one only after a longer time without pacing.
+//! A first attempt is never paced, because most succeed. Stuck or slow learners cannot extend the window, and get the
+//! next one only after a longer time without pacing. Clients come first: a request that has waited for a fraction of the
+//! shortest session timeout is proposed even if the synchronization then fails.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use zk_wire::Sid;
 
-use crate::io::LinkId;
+use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
+use crate::status::PeerEvent;
 use crate::time::Mono;
 
 /// A window lasts for `syncLimit`, plus the time to transfer and store a snapshot at this rate (25 MB/s).
 const SNAPSHOT_BYTES_PER_MS: u64 = 25_000;
 
-/// A learner's windows begin at least this many window lengths apart.
+/// Windows in which no learner catches up begin at least this many window lengths apart.
 const WINDOW_SPACING: u64 = 4;
 
 /// The bytes that are spread over the rest of the window even if the budget is spent, so that writes never stop.
 const HEADROOM_MIN_BYTES: u64 = 1 << 20;
 
-/// The longest pause after one write, in µs.
-const PAUSE_MAX_US: u64 = 1_000_000;
+/// A request waits for at most this fraction of `minSessionTimeout`. A ping reply waits behind its client's write, which
+/// may first wait as long again for room in its server's write window.
+const DELAY_DIVISOR: u64 = 8;
+
+/// The longest delay of a request with any `minSessionTimeout`, in ms.
+const DELAY_MAX_MS: u64 = 1000;
 
 /// The time for which an unused rate accumulates, in ms.
 const BURST_MS: u64 = 100;
@@ -35,8 +41,10 @@ const BURST_MS: u64 = 100;
 #[derive(Debug)]
 struct PacedSync {
     link: LinkId,
-    /// The end of the learner's window.
+    /// The end of the window.
     until: Mono,
+    /// The longest time for which pacing delays a request.
+    delay_max_ms: u64,
     /// The memory of the transactions that were proposed since the synchronization began.
     spent_bytes: u64,
     /// The earliest time for the next proposal, in µs.
@@ -46,37 +54,47 @@ struct PacedSync {
 /// A rate limiter (leaky bucket) on proposals, active for one synchronization at a time.
 #[derive(Debug, Default)]
 pub(super) struct SyncPacing {
-    /// The learners that have not caught up since they began to synchronize, with the start of their last window.
-    unfinished: BTreeMap<Sid, Option<Mono>>,
+    /// The learners that have not caught up since they began to synchronize.
+    unfinished: BTreeSet<Sid>,
+    /// The start of the last window, which all learners share; `None` if a paced learner has caught up since.
+    window_start: Option<Mono>,
     paced: Option<PacedSync>,
 }
 
 impl SyncPacing {
     /// Records the start of a synchronization, and paces writes if the learner's last one failed.
-    pub(super) fn begin(&mut self, sid: Sid, link: LinkId, local: &Local) {
-        let Some(window) = self.unfinished.get_mut(&sid) else {
-            self.unfinished.insert(sid, None);
-            return;
-        };
+    pub(super) fn begin(&mut self, sid: Sid, link: LinkId, local: &Local, out: &mut Outputs) {
         let now = local.awake.now();
-        if self.paced.as_ref().is_some_and(|paced| now < paced.until) {
+        let is_first_attempt = self.unfinished.insert(sid);
+        if is_first_attempt || self.paced.as_ref().is_some_and(|paced| now < paced.until) {
             return;
         }
         let window_ms =
             local.ticks(local.cfg.sync_limit) + local.db.snapshot_len() / SNAPSHOT_BYTES_PER_MS;
-        window.take_if(|start| start.plus(WINDOW_SPACING * window_ms) <= now);
+        self.window_start
+            .take_if(|start| start.plus(WINDOW_SPACING * window_ms) <= now);
+        let until = self.window_start.get_or_insert(now).plus(window_ms);
+        if until <= now {
+            return;
+        }
+        let timeout_ms = u64::from(local.cfg.session_timeout_min_ms.unsigned_abs());
         self.paced = Some(PacedSync {
             link,
-            until: window.get_or_insert(now).plus(window_ms),
+            until,
+            delay_max_ms: DELAY_MAX_MS.min(timeout_ms / DELAY_DIVISOR),
             spent_bytes: 0,
             next_us: 0,
         });
+        let for_ms = until.as_ms() - now.as_ms();
+        out.push(Output::Event(PeerEvent::WritesPaced { sid, for_ms }));
     }
 
     /// Records that the learner has handled all transactions that were queued during its synchronization.
     pub(super) fn caught_up(&mut self, sid: Sid, link: LinkId) {
         self.unfinished.remove(&sid);
-        self.release(link);
+        if self.paced.take_if(|paced| paced.link == link).is_some() {
+            self.window_start = None;
+        }
     }
 
     /// Stops pacing writes for `link`.
@@ -92,13 +110,15 @@ impl SyncPacing {
         let left_us = (paced.until.as_ms() - now.as_ms()) * 1000;
         let pause_us = left_us.saturating_mul(bytes) / headroom.max(HEADROOM_MIN_BYTES);
         let earliest_us = now.minus(BURST_MS).as_ms() * 1000;
-        paced.next_us = paced.next_us.max(earliest_us) + pause_us.min(PAUSE_MAX_US);
+        let latest_us = now.plus(paced.delay_max_ms).as_ms() * 1000;
+        paced.next_us = latest_us.min(paced.next_us.max(earliest_us) + pause_us);
         paced.spent_bytes += bytes;
     }
 
-    /// Returns the time until which proposals must wait; `None` if one may be made `now`.
-    pub(super) fn paused_until(&self, now: Mono) -> Option<Mono> {
-        let next = Mono::from_ms(self.paced.as_ref()?.next_us / 1000);
+    /// Returns the time until which a write that has arrived at `since` must wait; `None` if it may be proposed `now`.
+    pub(super) fn paused_until(&self, since: Mono, now: Mono) -> Option<Mono> {
+        let paced = self.paced.as_ref()?;
+        let next = Mono::from_ms(paced.next_us / 1000).min(since.plus(paced.delay_max_ms));
         (now < next).then_some(next)
     }
 }
