@@ -89,7 +89,7 @@ impl<'a> LinkFlowControl<'a> {
         }
     }
 
-    /// Waits for room in the core's channel. If there is room, this costs half as much as `Sender::reserve`.
+    /// Waits for room in the core's channel. If there is room, this avoids the future of `Sender::reserve`.
     async fn reserve(&self) -> Result<mpsc::Permit<'a, PeerMessage>, String> {
         consume_budget().await;
         match self.to_core.try_reserve() {
