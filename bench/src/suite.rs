@@ -20,7 +20,7 @@ use crate::options::{DATA_LEN, Options, SECONDS, Scenario};
 use crate::tree::TreeCache;
 use crate::{Run, measure_one, report, scenarios, stop};
 
-/// The duration of the load that warms up fresh JVMs, as a multiple of a measurement's.
+/// The duration of the load that warms up a fresh JVM, as a multiple of a measurement's.
 const JIT_FACTOR: u64 = 4;
 
 /// A run of the suite, with its results so far.
@@ -79,7 +79,9 @@ impl Suite<'_> {
         if let Some(load) = group.jit_load.filter(|_| has_jit) {
             self.progress.say("warming up Apache");
             let (scenario, mut options) = step_options(self.options, group, load)?;
-            (options.seconds, options.warm_up) = (Some(seconds * JIT_FACTOR), Some(0));
+            // The JVMs of an ensemble compile on the same cores.
+            let warm_up = seconds * JIT_FACTOR * u64::try_from(group.servers)?;
+            (options.seconds, options.warm_up) = (Some(warm_up), Some(0));
             let mut turn = context(&options, &mut self.trees, group, kind, &slot);
             scenarios::run(&mut turn, scenario).context("the warm-up of Apache")?;
         }
