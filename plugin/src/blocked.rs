@@ -16,7 +16,7 @@ use crate::report::Report;
 use crate::text::sanitize;
 use crate::view::{ObservedEnsemble, StatusResponse};
 use crate::wait::Wait;
-use crate::{exec, forward, status};
+use crate::{exec, status};
 
 /// The `dataDir` of every server.
 pub(crate) const DATA_DIR: &str = "/data";
@@ -27,6 +27,8 @@ struct Blocked {
     pod: String,
     /// Whether the server has yielded. Otherwise it refuses its leader.
     has_yielded: bool,
+    /// Whether the server yielded before it joined the forced recovery of its config. `forked` is then an earlier fork.
+    has_only_config: bool,
     /// The last zxid that both histories share; `None` if they did not separate in a forced recovery.
     forked: Option<Zxid>,
     /// The server's last zxid.
@@ -49,6 +51,7 @@ impl Blocked {
         Some(Self {
             pod: pod.to_owned(),
             has_yielded: !blocker.is_conflict(),
+            has_only_config: !blocker.is_conflict() && has_unjoined_fork(report),
             forked,
             last: report.zxid_logged,
         })
@@ -64,6 +67,14 @@ impl Blocked {
     }
 }
 
+/// Whether the server's config is from a fork that its history lacks. A server records a fork only once it leads or
+/// follows in the fork's epoch.
+fn has_unjoined_fork(report: &Report) -> bool {
+    let joined = Zxid::from_u64(u64::from(report.epoch) << 32).epoch();
+    u64::from_str_radix(&report.config.version, 16)
+        .is_ok_and(|version| Zxid::from_u64(version).epoch().abandons(joined))
+}
+
 /// Returns the `dataLogDir` of the ensemble's servers.
 pub(crate) fn log_dir(object: &ZkEnsemble) -> &'static str {
     match object.spec.voters.log_storage {
@@ -72,14 +83,9 @@ pub(crate) fn log_dir(object: &ZkEnsemble) -> &'static str {
     }
 }
 
-/// Queries the servers. Fails if the user may not, because the recorded status is no basis for a decision.
+/// Reads the ensemble `name` and queries its servers.
 pub(crate) async fn observe(cluster: &Cluster, name: &str) -> Result<ObservedEnsemble, Failure> {
-    let observed = status::observe(cluster, cluster.ensemble(name).await?).await?;
-    let mut responses = observed.responses.values();
-    if responses.any(|response| *response == StatusResponse::Forbidden) {
-        return Err(forward::forbidden(&cluster.namespace));
-    }
-    Ok(observed)
+    status::observe_live(cluster, cluster.ensemble(name).await?).await
 }
 
 /// Returns the name and the status of each pod that answered.
@@ -112,12 +118,21 @@ fn warn_of_undecided(observed: &ObservedEnsemble) {
 /// Returns the blocked server with the most data, and the zxid after which its transactions are exported.
 fn export_source(observed: &ObservedEnsemble) -> Result<(Blocked, Zxid), Failure> {
     let name = observed.object.name_any();
-    let newest = blocked(observed).max_by_key(|server| (server.forked.is_some(), server.last));
+    let newest = blocked(observed).max_by_key(|server| {
+        (
+            server.forked.is_some(),
+            server.last,
+            !server.has_only_config,
+        )
+    });
     let server = newest.ok_or_else(|| {
         Failure::Blocked(format!(
             "no server of {name} reports a conflict or has yielded; see kubectl quorate status {name}"
         ))
     })?;
+    if server.has_only_config {
+        return Err(nothing_to_export(&observed.object, &server));
+    }
     let forked = server.forked.ok_or_else(|| {
         Failure::Blocked(format!(
             "{} knows of no zxid that it shares with the leader, so there is no difference to export; see the runbook \
@@ -126,6 +141,29 @@ fn export_source(observed: &ObservedEnsemble) -> Result<(Blocked, Zxid), Failure
         ))
     })?;
     Ok((server, forked))
+}
+
+/// Explains why a server with only the config of a fork has no export. Its status does not show whether the other side
+/// shares its earlier fork, so the user gets the command for the case that it does not.
+fn nothing_to_export(object: &ZkEnsemble, server: &Blocked) -> Failure {
+    let pod = &server.pod;
+    let mut why = format!(
+        "{pod} yielded before its latest forced recovery took effect, so it has no writes since then"
+    );
+    if let Some(earlier) = server.forked {
+        why += &format!(
+            ". If the other side also lacks the earlier fork at {earlier}, save the writes after that one: \
+             kubectl exec {pod} -n {} -c {CONTAINER} -- {}",
+            object.namespace().unwrap_or_default(),
+            export_command(object, earlier).join(" ")
+        );
+    }
+    Failure::Blocked(why)
+}
+
+fn export_command(object: &ZkEnsemble, forked: Zxid) -> [String; 6] {
+    let (after, logs) = (format!("--after={forked}"), log_dir(object));
+    ["/quorate", "inspect", "log", "--json", &after, logs].map(str::to_owned)
 }
 
 /// Prints the transactions that only the blocked servers have, as JSON lines. Returns the exit code.
@@ -137,8 +175,7 @@ pub async fn export_diff(cluster: &Cluster, args: &ExportDiff) -> Result<u8, Fai
     let (server, forked) = export_source(&observed)?;
     warn_of_undecided(&observed);
     anstream::eprintln!("exporting from {} {}", server.pod, server.range());
-    let (after, logs) = (format!("--after={forked}"), log_dir(&observed.object));
-    let command = ["/quorate", "inspect", "log", "--json", &after, logs].map(str::to_owned);
+    let command = export_command(&observed.object, forked);
     exec::print_json_lines(cluster, &server.pod, CONTAINER, &command).await?;
     Ok(0)
 }
@@ -262,6 +299,26 @@ mod tests {
         assert_eq!(export_source(&observed).unwrap().1.as_u64(), 3);
         let error = in_conflict(&observed).unwrap_err().to_string();
         assert!(error.contains("create it again as a standby"), "{error}");
+    }
+
+    #[test]
+    fn export_diff_does_not_start_at_an_earlier_fork_if_a_server_has_only_the_config_of_the_latest()
+    {
+        let source = |version: &str, epochs: [u32; 2]| {
+            let mut observed = ensemble(&[(BlockerPage::YIELDED, None, 0x9); 2]);
+            for (response, epoch) in observed.responses.values_mut().zip(epochs) {
+                if let StatusResponse::Received(report) = response {
+                    (report.config.version, report.epoch) = (version.to_owned(), epoch);
+                }
+            }
+            export_source(&observed).map(|(server, _)| server.pod)
+        };
+        let (forced, ordinary) = ("1000500000000", "600000002");
+        let error = source(forced, [5, 5]).unwrap_err().to_string();
+        assert!(error.contains("no writes since then"), "{error}");
+        assert!(error.contains("--after=0x3 /data"), "{error}");
+        assert_eq!(source(forced, [0x1_0006, 5]).unwrap(), "orders-voter-0");
+        assert!(source(ordinary, [5, 5]).is_ok());
     }
 
     #[test]

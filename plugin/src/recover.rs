@@ -18,11 +18,10 @@ use crate::arguments::Recover;
 use crate::cluster::{Cluster, ENSEMBLES};
 use crate::confirm::ask_confirmation;
 use crate::failure::Failure;
-use crate::status::observe;
 use crate::text::sanitize;
-use crate::view::{ObservedEnsemble, StatusResponse, View, assemble, set_role_command};
+use crate::view::{ObservedEnsemble, View, assemble, set_role_command};
 use crate::wait::Wait;
-use crate::{admin, forward};
+use crate::{admin, status};
 
 /// The command that requests the recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,12 +71,7 @@ pub(crate) async fn observe_servers(
     if object.spec.suspend {
         return Err(cluster.suspended_error(name));
     }
-    let observed = observe(cluster, object).await?;
-    let mut responses = observed.responses.values();
-    if responses.any(|response| *response == StatusResponse::Forbidden) {
-        return Err(forward::forbidden(&cluster.namespace));
-    }
-    Ok(observed)
+    status::observe_live(cluster, object).await
 }
 
 /// Queries the other sites through the first own server that can. A failure is only a warning, because the operator

@@ -14,6 +14,7 @@ use crate::advice::next_steps;
 use crate::arguments::{OutputFormat, Status};
 use crate::cluster::{CONCURRENCY, Cluster};
 use crate::failure::Failure;
+use crate::forward;
 use crate::operators;
 use crate::pods;
 use crate::tree;
@@ -77,6 +78,19 @@ pub async fn run(cluster: &Cluster, args: &Status) -> Result<u8, Failure> {
     let drawn: Vec<String> = views.iter().map(|view| tree::draw(view, width)).collect();
     anstream::print!("{}", drawn.join("\n"));
     Ok(0)
+}
+
+/// Like [`observe`], but fails if the user may not query the servers: the recorded status is no basis for a decision.
+pub(crate) async fn observe_live(
+    cluster: &Cluster,
+    object: ZkEnsemble,
+) -> Result<ObservedEnsemble, Failure> {
+    let observed = observe(cluster, object).await?;
+    let mut responses = observed.responses.values();
+    if responses.any(|response| *response == StatusResponse::Forbidden) {
+        return Err(forward::forbidden(&cluster.namespace));
+    }
+    Ok(observed)
 }
 
 /// Lists the ensemble's pods, then concurrently fetches each running server's status and the zones of the nodes.

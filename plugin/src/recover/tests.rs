@@ -9,6 +9,7 @@ use quorate_admin::site::{Answer, SurveyedServer};
 use super::*;
 use crate::mock_api;
 use crate::report::Report;
+use crate::view::StatusResponse;
 use crate::view::fixtures::{EnsembleFixture, healthy, standby};
 
 fn copies(made: &EnsembleFixture, survey: Option<&Survey>) -> Copies {
