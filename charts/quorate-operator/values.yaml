@@ -167,7 +167,7 @@ monitoring:
       # Predictions count only above predictFromRatio.
       capacityLow: {ratio: 0.8, seconds: 86400, for: 30m, criticalRatio: 0.95, criticalSeconds: 900, predictFromRatio: 0.25}
       dataSetAside: {for: 1h}
-      # Fraction of a tenant's quota of nodes or bytes that is in use.
+      # Fraction of a tenant's quota of znodes or bytes that is in use.
       tenantQuotaLow: {ratio: 0.8, for: 5m}
       tenantNotReady: {for: 15m}
       # Transactions since the last snapshot. Use a multiple of snapCount.

@@ -45,7 +45,7 @@ pub enum IssueError {
     #[error("cannot create a certificate: {0}")]
     Rcgen(#[from] rcgen::Error),
     /// The CA Secret was deleted after it was observed.
-    #[error("cannot sign a certificate: the authority is gone")]
+    #[error("cannot sign a certificate: the CA is gone")]
     AuthorityGone,
     /// The CA Secret is unusable, although it was valid when observed.
     #[error("cannot sign a certificate: {0}")]

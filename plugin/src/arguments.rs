@@ -157,7 +157,7 @@ pub struct Rebalance {
     /// The entry of spec.listeners that the clients use [default: NAME-client and the Services of the zones]
     #[arg(long, value_name = "NAME")]
     pub listener: Option<String>,
-    /// Also move sessions with ephemeral nodes, local sessions and clients of Keeper's dialect
+    /// Also move sessions with ephemeral znodes, local sessions and clients of Keeper's dialect
     #[arg(long)]
     pub include_sensitive: bool,
     /// Only show the connections, and how many would be closed

@@ -76,7 +76,7 @@ fn format_status(name: &str, spec: &Wanted, report: &BackupPage) -> String {
             zxid.unwrap_or_else(|| "none yet".to_owned()),
         ),
         ("last snapshot", time(report.snapshot_at)),
-        ("last proof", time(report.proven_at)),
+        ("last verified", time(report.proven_at)),
     ];
     let rows = rows.map(|(title, value)| format!("  {}{value}\n", pad(title, 18)));
     format!("all writes of {name} are in the backup\n{}", rows.concat())
@@ -106,7 +106,7 @@ all writes of orders are in the backup
   stored in         s3://backups/orders
   last transaction  0x500000012
   last snapshot     2026-03-01T06:00:00Z
-  last proof        none yet
+  last verified     none yet
 ";
         assert_eq!(format_status("orders", &wanted, &report), expected);
     }

@@ -40,7 +40,7 @@ pub async fn run(cluster: &Cluster, args: &Rebalance) -> Result<u8, Failure> {
         "{}",
         match args.include_sensitive {
             true =>
-                "Clients with ephemeral nodes may give up their leadership, and ClickHouse loses its session.",
+                "Clients with ephemeral znodes may give up their leadership, and ClickHouse loses its session.",
             false => "Moved clients reconnect and keep their sessions.",
         }
     );

@@ -233,9 +233,9 @@ fn backup(backup: &Backup) -> String {
         || "nothing is uploaded yet".to_owned(),
         |time| format!("all writes until {time}"),
     );
-    let proven = proven_at.as_ref();
-    let proven = proven.map_or_else(String::new, |time| format!(", last proven {time}"));
-    format!("{url}: {archived}{proven}")
+    let verified = proven_at.as_ref();
+    let verified = verified.map_or_else(String::new, |time| format!(", last verified {time}"));
+    format!("{url}: {archived}{verified}")
 }
 
 fn section(out: &mut Lines, title: &str, items: &[String], width: usize) {

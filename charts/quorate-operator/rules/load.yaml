@@ -73,4 +73,4 @@ groups:
           summary: Many sessions of {{ $labels.namespace }}/{{ $labels.ensemble }} have expired.
           description: >-
             {{ $value | humanizePercentage }} of the sessions have expired in five minutes, and their ephemeral
-            nodes are gone: locks and memberships of clients are lost.
+            znodes are gone: locks and memberships of clients are lost.

@@ -60,7 +60,7 @@ groups:
             Another site was promoted by force and has taken the votes. Writes that only site {{ $labels.site }} had are no longer
             part of the ensemble.
 
-      # A rolling restart takes the lease again for each server, so the holder may look constant. Its progress shows in the
+      # A rolling restart takes the site lease again for each server, so the holder may look constant. Its progress shows in the
       # number of servers that are in sync.
       - alert: ZkSiteLeaseStuck
         expr: |
@@ -72,5 +72,5 @@ groups:
         annotations:
           summary: Site {{ $labels.site }} blocks all changes of {{ $labels.namespace }}/{{ $labels.ensemble }}.
           description: >-
-            Site {{ $labels.site }} has held the lease for $(siteLeaseStuck.for) without progress. No other site restarts a voter or
+            Site {{ $labels.site }} has held the site lease for $(siteLeaseStuck.for) without progress. No other site restarts a voter or
             moves a vote until its step is complete.

@@ -27,7 +27,7 @@ pub struct NetworkAccess {
     pub metrics_from: Vec<NetworkPolicyPeer>,
 
     /// NetworkPolicy peers that match the ensemble's members outside this site. They may connect to the quorum,
-    /// election, admin and client ports. Required with `spec.site`.
+    /// election, admin and client ports. Required with `spec.site` if the policy is enabled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "peers_schema")]
     pub sites_from: Vec<NetworkPolicyPeer>,

@@ -209,7 +209,7 @@ reasons! {
         ScalingDown "voters or observers are removed";
         ReplacingVoter "a server takes over the vote of another one";
         ChangingMembers "the members elsewhere are changed as `spec.site` says";
-        WaitingForSites "the operator waits for the lease, or for a server of another site";
+        WaitingForSites "the operator waits for the site lease, or for a server of another site";
         WaitingForVoters "the operator waits for a voter";
         WaitingForObservers "the operator waits for an observer";
         WaitingForLeader "the operator waits for an election";

@@ -19,7 +19,7 @@ pub const ZONE_LABEL: &str = "quorate.dev/zone";
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Rebalance {
-    /// Also moves sessions with ephemeral nodes, local sessions and clients of Keeper's dialect. They may lose their
+    /// Also moves sessions with ephemeral znodes, local sessions and clients of Keeper's dialect. They may lose their
     /// leadership or their session.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub include_sensitive: bool,

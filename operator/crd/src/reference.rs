@@ -43,18 +43,25 @@ const BOUNDS: [(&str, &str, &str); 4] = [
 /// Fails if the CRD cannot be serialized as JSON, which would be a bug in this crate.
 pub fn api_reference() -> Result<String, serde_json::Error> {
     let mut page = HEADER.to_owned();
-    write_kind(&mut page, "ZkEnsemble", "", &serde_json::to_value(crd())?);
-    write_kind(
-        &mut page,
-        "ZkTenant",
-        "ZkTenant.",
-        &serde_json::to_value(tenant_crd())?,
-    );
+    let mut sections = Sections::default();
+    for (kind, prefix, definition) in [
+        ("ZkEnsemble", "", crd()),
+        ("ZkTenant", "ZkTenant.", tenant_crd()),
+    ] {
+        let definition = serde_json::to_value(definition)?;
+        write_kind(&mut page, &mut sections, kind, prefix, &definition);
+    }
     Ok(page)
 }
 
 /// Writes the sections of one kind. `prefix` keeps their headings distinct from those of the other kind.
-fn write_kind(page: &mut String, kind: &str, prefix: &str, definition: &Value) {
+fn write_kind(
+    page: &mut String,
+    sections: &mut Sections,
+    kind: &str,
+    prefix: &str,
+    definition: &Value,
+) {
     let versions = definition.pointer("/spec/versions");
     for version in versions.and_then(Value::as_array).into_iter().flatten() {
         let name = text(version, "name").unwrap_or_default();
@@ -64,12 +71,11 @@ fn write_kind(page: &mut String, kind: &str, prefix: &str, definition: &Value) {
         page.push_str(&format!("\n## {kind}\n\nVersion `{name}`.\n"));
         write_rules(page, &rules(schema));
         let properties = schema.get("properties").and_then(Value::as_object);
-        let mut sections = Sections::default();
         for (field, schema) in properties.into_iter().flatten() {
             sections.register(&format!("{prefix}{field}"), schema);
         }
         for (field, schema) in properties.into_iter().flatten() {
-            sections.write(page, &format!("{prefix}{field}"), schema);
+            sections.write(page, &format!("{prefix}{field}"), schema, None);
         }
     }
 }
@@ -98,14 +104,15 @@ impl Sections {
         self.0.get(&key(schema)).map_or(path, String::as_str)
     }
 
-    /// Writes the section for the object at `path`, followed by the sections of its nested objects.
-    fn write(&self, page: &mut String, path: &str, schema: &Value) {
+    /// Writes the section for the object at `path`, followed by the sections of its nested objects. `in_parent` is the
+    /// description in the parent's table, which the section does not repeat.
+    fn write(&self, page: &mut String, path: &str, schema: &Value, in_parent: Option<&str>) {
         if self.path_of(path, schema) != path {
             return;
         }
         let description = text(schema, "description").unwrap_or_default();
         page.push_str(&format!("\n## {path}\n"));
-        if !description.is_empty() {
+        if !description.is_empty() && in_parent != Some(description) {
             page.push_str(&format!("\n{}\n", prose(description)));
         }
         if fields(schema).next().is_some() {
@@ -125,7 +132,7 @@ impl Sections {
         write_rules(page, &all);
         for (name, field) in fields(schema) {
             if let Some((path, inner)) = sub_section(path, name, field) {
-                self.write(page, &path, inner);
+                self.write(page, &path, inner, text(field, "description"));
             }
         }
     }
@@ -159,11 +166,13 @@ impl Sections {
     }
 }
 
-/// The key for deduplicating schemas: the schema's JSON without its top-level description.
+/// The key for deduplicating schemas: the schema's JSON without the keywords that belong to the field and not to its type.
 fn key(schema: &Value) -> String {
     let mut schema = schema.clone();
     if let Some(schema) = schema.as_object_mut() {
-        schema.remove("description");
+        schema.retain(|keyword, _| {
+            !matches!(keyword.as_str(), "description" | "default" | "nullable")
+        });
     }
     schema.to_string()
 }
@@ -342,7 +351,7 @@ mod tests {
             "required": ["name"],
             "properties": {
                 "name": { "type": "string", "maxLength": 9, "pattern": "^a|b$", "description": "Who." },
-                "more": { "type": "object", "description": "More.", "properties": {
+                "more": { "type": "object", "description": "More.", "nullable": true, "properties": {
                     "size": { "type": "integer", "format": "int32", "minimum": 1.0, "maximum": 5.0,
                         "default": 2 } } },
                 "parts": { "type": "array", "maxItems": 3, "items": { "type": "object", "properties": {
@@ -357,7 +366,7 @@ mod tests {
         });
         let (mut page, mut sections) = (String::new(), Sections::default());
         sections.register("spec", &schema);
-        sections.write(&mut page, "spec", &schema);
+        sections.write(&mut page, "spec", &schema, None);
         let wanted = "\n## spec\n\nWanted state.\n\n\
             | field | type | default | limits | meaning |\n|---|---|---|---|---|\n\
             | `affinity` | Affinity, as in a pod |  |  |  |\n\
@@ -368,7 +377,7 @@ mod tests {
             | `parts` | list of [object](#specmore) |  | at most 3 items |  |\n\
             | `words` | map to string |  | each at most 4 characters |  |\n\
             \nRules:\n\n- set &lt;a>\n\
-            \n## spec.more\n\nMore.\n\n\
+            \n## spec.more\n\n\
             | field | type | default | limits | meaning |\n|---|---|---|---|---|\n\
             | `size` | integer | `2` | 1 to 5; int32 |  |\n";
         assert_eq!(page, wanted);

@@ -98,8 +98,8 @@ pub(super) fn policy_admits_sites() -> Rule {
          (has(self.spec.networkPolicy.sitesFrom) && size(self.spec.networkPolicy.sitesFrom) > 0)",
     )
     .message(
-        "networkPolicy.sitesFrom is required with site, and has no effect without it: list the namespaces or address \
-         ranges of the other members in sitesFrom, or remove it if there is no site",
+        "if the policy is enabled, networkPolicy.sitesFrom is required with site, and has no effect without it: list the \
+         namespaces or address ranges of the other members in sitesFrom, or remove it if there is no site",
     )
 }
 

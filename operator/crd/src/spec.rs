@@ -214,7 +214,7 @@ pub struct ZkEnsembleSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
 
-    /// Credentials of SASL users and of the superuser. Defaults to none.
+    /// Credentials of SASL users and of the super user. Defaults to none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<Auth>,
 

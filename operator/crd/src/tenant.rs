@@ -51,7 +51,7 @@ use super::status::conditions_schema;
          the new root"
     ),
     validation = Rule::new("!has(oldSelf.login) || (has(self.login) && self.login.type == oldSelf.login.type)").message(
-        "login cannot be removed or change its type, because the application would lose access to its nodes; set it \
+        "login cannot be removed or change its type, because the application would lose access to its znodes; set it \
          back, or change their ACLs, and delete and create the ZkTenant with whenDeleted: Retain"
     ),
     validation = Rule::new("has(self.login) || !has(self.readers) || size(self.readers) == 0").message(
@@ -254,7 +254,7 @@ pub struct Usage {
     pub bytes: i64,
     /// Number of znodes that others may change.
     pub open_nodes: i64,
-    /// The use of the quota, e.g. `120/1000 nodes, 4096 bytes`, as shown by `kubectl get`.
+    /// The use of the quota, e.g. `120/1000 znodes, 4096 bytes`, as shown by `kubectl get`.
     pub summary: String,
 }
 

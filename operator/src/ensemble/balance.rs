@@ -16,9 +16,9 @@ use kube::ResourceExt;
 use kube::api::{Api, ListParams};
 use kube::runtime::events::{Event, EventType};
 use quorate_admin::balance::{Balancer, Outcome, RECONNECT_TIME, Round};
-use quorate_crd::{ENSEMBLE_LABEL, Pool, Rebalance, ZkEnsemble};
+use quorate_crd::{Pool, Rebalance, ZkEnsemble};
 
-use super::build::MANAGED_BY_SELECTOR;
+use super::build::ensemble_selector;
 use super::context::Context;
 use super::events;
 use super::observe::{self, read_pod};
@@ -67,8 +67,7 @@ pub(super) async fn step<M: Members>(
         return Ok(IDLE);
     };
     let pods: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
-    let selector =
-        ListParams::default().labels(&format!("{MANAGED_BY_SELECTOR},{ENSEMBLE_LABEL}={name}"));
+    let selector = ListParams::default().labels(&ensemble_selector(name));
     let pods = pods.list(&selector).await.api_context("list the pods")?;
     let pools = settings.pools(name, &object.spec.listeners, object.spec.observers.as_ref());
     let pools = pools.unwrap_or_default();

@@ -41,8 +41,8 @@ pub(super) use known_settings::KNOWN_SETTINGS_ANNOTATION;
 pub use known_settings::KnownSettings;
 pub(super) use labels::metadata;
 pub use labels::{
-    ADDRESS_LABELS, MANAGED_BY_SELECTOR, ensemble_selector, observer_selector, voter_labels,
-    voter_pod_labels, voter_selector,
+    ADDRESS_LABELS, MANAGED_BY_SELECTOR, ensemble_selector, managed_voter_selector,
+    observer_selector, voter_labels, voter_pod_labels, voter_selector,
 };
 pub use pins::{Pins, StoredTemplate, Trial};
 pub(super) use references::references;

@@ -168,8 +168,8 @@ async fn run_one<M: Members + Clone>(
     result
 }
 
-/// Cancels a reconcile after `limit`, so that a hung call cannot block the ensemble's later reconciles.
-async fn with_timeout<T>(
+/// Cancels a reconcile after `limit`, so that a hung call cannot block the object's later reconciles.
+pub(super) async fn with_timeout<T>(
     limit: Duration,
     reconcile: impl Future<Output = Result<T, ReconcileError>>,
 ) -> Result<T, ReconcileError> {

@@ -82,7 +82,7 @@ pub(super) fn check(
         let message = format!(
             "{} exists and has another owner, or lacks the labels {}; rename that object, or give the ensemble another name",
             observed.foreign.join(", "),
-            ensemble_selector(ensemble)
+            ensemble_selector(&ensemble.name)
         );
         return Verdict::Blocked(Blocked::new(Reason::NameTaken, message, requeue::INVALID));
     }

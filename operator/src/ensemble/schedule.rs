@@ -6,20 +6,25 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The time of the next reconcile of each object. It holds for one version `V` of the object.
+/// The time of the next reconcile of each object, with a value `V` from its last reconcile.
 #[derive(Debug, Default)]
 pub(super) struct Schedule<V>(Mutex<HashMap<String, (V, Instant)>>);
 
-impl<V: PartialEq> Schedule<V> {
-    /// Returns the time until the object is due; `None` if it is due or has changed.
-    pub(super) fn remaining(&self, key: &str, version: &V) -> Option<Duration> {
+impl<V> Schedule<V> {
+    /// Returns the time until the object is due; `None` if it is due, or if its value is no longer current.
+    pub(super) fn remaining(&self, key: &str, is_current: impl Fn(&V) -> bool) -> Option<Duration> {
         let all = self.lock();
-        let (_, due) = all.get(key).filter(|(known, _)| known == version)?;
+        let (_, due) = all.get(key).filter(|(known, _)| is_current(known))?;
         Some(due.saturating_duration_since(Instant::now())).filter(|delay| !delay.is_zero())
     }
 
-    pub(super) fn set(&self, key: String, version: V, delay: Duration) {
-        self.lock().insert(key, (version, Instant::now() + delay));
+    pub(super) fn set(&self, key: String, value: V, delay: Duration) {
+        self.lock().insert(key, (value, Instant::now() + delay));
+    }
+
+    /// Removes the object, and returns its value.
+    pub(super) fn take(&self, key: &str) -> Option<V> {
+        self.lock().remove(key).map(|(value, _)| value)
     }
 
     pub(super) fn forget(&self, key: &str) {
@@ -41,9 +46,9 @@ mod tests {
         let schedule = Schedule::default();
         schedule.set("waits".to_owned(), 1, Duration::from_secs(3600));
         schedule.set("due".to_owned(), 1, Duration::ZERO);
-        assert!(schedule.remaining("waits", &1).is_some());
-        assert_eq!(schedule.remaining("waits", &2), None);
-        assert_eq!(schedule.remaining("due", &1), None);
-        assert_eq!(schedule.remaining("new", &1), None);
+        assert!(schedule.remaining("waits", |v| *v == 1).is_some());
+        assert_eq!(schedule.remaining("waits", |v| *v == 2), None);
+        assert_eq!(schedule.remaining("due", |v| *v == 1), None);
+        assert_eq!(schedule.remaining("new", |v| *v == 1), None);
     }
 }

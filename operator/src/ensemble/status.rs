@@ -387,11 +387,8 @@ fn conditions(
     let before = previous
         .map(|status| status.conditions.as_slice())
         .unwrap_or_default();
-    let since_now = Time(whole_seconds(now));
     let with_time = |condition: &Condition| {
-        let same = before
-            .iter()
-            .find(|old| old.type_ == condition.kind && old.status == condition.status.as_str());
+        let (same, since) = last_transition(before, condition.kind, condition.status, now);
         // Keep the old backup error message if only the object store's request id differs.
         let said = same.filter(|old| {
             condition.kind == condition_type::BACKUP_HEALTHY
@@ -403,11 +400,24 @@ fn conditions(
             reason: condition.reason.to_string(),
             message: said.map_or(&condition.message, |old| &old.message).clone(),
             observed_generation: generation,
-            last_transition_time: same
-                .map_or(since_now.clone(), |old| old.last_transition_time.clone()),
+            last_transition_time: since,
         }
     };
     planned.iter().map(with_time).collect()
+}
+
+/// Returns the previous condition of type `kind` if it already had `status`, and the new `lastTransitionTime`.
+pub(super) fn last_transition<'a>(
+    before: &'a [meta::Condition],
+    kind: &str,
+    status: ConditionStatus,
+    now: Timestamp,
+) -> (Option<&'a meta::Condition>, Time) {
+    let same = before
+        .iter()
+        .find(|old| old.type_ == kind && old.status == status.as_str());
+    let since = same.map(|old| old.last_transition_time.clone());
+    (same, since.unwrap_or(Time(whole_seconds(now))))
 }
 
 /// Returns the operation in progress, keeping its start time for as long as its kind is unchanged.

@@ -25,20 +25,20 @@ use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt;
 use kube::api::{Api, ListParams, Patch, PatchParams, PostParams};
 use quorate_admin::tenant::{Refusal, Registry, RootClaim, TenantReply, TenantRequest, user_name};
-use quorate_crd::{ENSEMBLE_LABEL, LoginType, ROLE_LABEL, TenantLogin, ZkEnsemble, ZkTenant};
+use quorate_crd::{LoginType, TenantLogin, ZkEnsemble, ZkTenant};
 use serde_json::json;
 
-use self::admission::{Admitted, Outcome};
+use self::admission::{Admitted, Outcome, key_of};
 use self::binding::BindingInputs;
 use self::passwords::PasswordInputs;
-use super::build::MANAGED_BY_SELECTOR;
+use super::build::managed_voter_selector;
 use super::context::Context;
 use super::observe::{self, read_pod};
 use super::requeue;
 use crate::error::{ApiResultExt, ReconcileError};
 use crate::members::{Credential, Members};
 
-/// Keeps a deleted tenant until its login is revoked.
+/// Keeps a deleted tenant until the servers have released it, or its ensemble is gone.
 const FINALIZER: &str = "quorate.dev/tenant";
 
 /// Delay before a tenant that is not ready is tried again. No watch event signals that the cause is gone.
@@ -62,16 +62,17 @@ pub(super) async fn reconcile<M: Members>(
     name: &str,
 ) -> Result<Option<Duration>, ReconcileError> {
     let api: Api<ZkTenant> = Api::namespaced(context.client.clone(), namespace);
-    let key = format!("{namespace}/{name}");
     let found = api.get_opt(name).await.api_context("get the ZkTenant")?;
     let Some(tenant) = found.filter(|tenant| !is_deleted(tenant) || has_finalizer(tenant)) else {
-        context.metrics.tenants().forget(&key);
+        context
+            .metrics
+            .tenants()
+            .forget(&format!("{namespace}/{name}"));
         return Ok(None);
     };
     let mut run = Run {
         context,
         api,
-        key,
         tenant,
         is_admitted: false,
         site: None,
@@ -122,8 +123,6 @@ struct Plan {
 struct Run<'a, M> {
     context: &'a Context<M>,
     api: Api<ZkTenant>,
-    /// `NAMESPACE/NAME`.
-    key: String,
     /// The object as of its latest read or write.
     tenant: ZkTenant,
     /// Whether the ensemble allows the tenant's namespace. Only then may the tenant trigger the ensemble's alerts.
@@ -160,7 +159,7 @@ impl<M: Members> Run<'_, M> {
             return Ok(Outcome::Unavailable("no voter is ready".to_owned()));
         };
         let claim = RootClaim {
-            tenant: self.key.clone(),
+            tenant: key_of(&self.tenant),
             root: self.tenant.spec.root.clone(),
         };
         let members = &self.context.members;
@@ -176,12 +175,9 @@ impl<M: Members> Run<'_, M> {
         }
         if is_deleted(&self.tenant) {
             self.context.leadership.confirm().await?;
-            return Ok(self
-                .send(
-                    &server,
-                    &admitted.request(registry.version, admitted.ending()),
-                )
-                .await);
+            let action = admitted.ending(&self.tenant);
+            let request = admitted.request(&self.tenant, registry.version, action);
+            return Ok(self.send(&server, &request).await);
         }
         self.provision(&admitted, &server, &registry).await
     }
@@ -190,7 +186,7 @@ impl<M: Members> Run<'_, M> {
     async fn find_server(&self, ensemble: &ZkEnsemble) -> Result<Option<Server>, ReconcileError> {
         let (client, (namespace, name)) =
             (&self.context.client, admission::ensemble_of(&self.tenant));
-        let selector = format!("{MANAGED_BY_SELECTOR},{ENSEMBLE_LABEL}={name},{ROLE_LABEL}=voter");
+        let selector = managed_voter_selector(name);
         let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
         let pods = pods.list(&ListParams::default().labels(&selector)).await;
         let pods = pods.api_context("list the voters' pods")?;
@@ -297,15 +293,20 @@ impl<M: Members> Run<'_, M> {
             user: &registry
                 .user
                 .clone()
-                .unwrap_or_else(|| user_name(&self.key)),
+                .unwrap_or_else(|| user_name(&key_of(tenant))),
             passwords: passwords.as_ref(),
             found: found.published.as_ref(),
             certificates: found.certificates.as_ref(),
         }
         .decide()?;
-        let action = admitted.provision(binding.login, binding.previous, registry.user.clone())?;
+        let action = admitted.provision(
+            tenant,
+            binding.login,
+            binding.previous,
+            registry.user.clone(),
+        )?;
         Ok(Plan {
-            request: admitted.request(registry.version, action),
+            request: admitted.request(tenant, registry.version, action),
             passwords: passwords.map(|passwords| passwords.secret(tenant)),
             published: binding.secret,
         })
@@ -384,19 +385,19 @@ impl<M: Members> Run<'_, M> {
 
     /// Publishes the outcome, and returns the delay until the next reconcile.
     async fn conclude(&self, outcome: Outcome) -> Result<Option<Duration>, ReconcileError> {
-        let metrics = self.context.metrics.tenants();
+        let (metrics, key) = (self.context.metrics.tenants(), key_of(&self.tenant));
         let next = match &outcome {
             Outcome::Repeat => return Ok(Some(requeue::CONFLICT)),
             Outcome::Foreign => {
-                metrics.forget(&self.key);
+                metrics.forget(&key);
                 return Ok(Some(requeue::INVALID));
             }
             Outcome::Released => {
                 let others = self.tenant.finalizers().iter().map(String::as_str);
                 self.write_finalizers(others.filter(|name| *name != FINALIZER).collect())
                     .await?;
-                tracing::info!(tenant = self.key, "released the tenant");
-                metrics.forget(&self.key);
+                tracing::info!(tenant = key, "released the tenant");
+                metrics.forget(&key);
                 return Ok(None);
             }
             Outcome::Provisioned(usage) => {
@@ -414,11 +415,11 @@ impl<M: Members> Run<'_, M> {
         if self.is_admitted {
             let (namespace, name) = admission::ensemble_of(&self.tenant);
             metrics.update(
-                [namespace, name, &self.key],
+                [namespace, name, &key],
                 status::gauges(&self.tenant, &status),
             );
         } else {
-            metrics.forget(&self.key);
+            metrics.forget(&key);
         }
         status::write(&self.api, &self.tenant, &status).await?;
         Ok(Some(next))

@@ -34,7 +34,7 @@ pub(super) async fn run(cluster: &Cluster, args: &Found) -> Result<u8, Failure> 
     Ok(0)
 }
 
-/// Describes the effect of founding. Fails on any sign that the ensemble already exists.
+/// Describes the effect of the bootstrap. Fails on any sign that the ensemble already exists.
 fn preview(observed: &ObservedEnsemble) -> Result<String, Failure> {
     let view = assemble(observed);
     let site = site_of(&view)?;
@@ -53,7 +53,7 @@ fn preview(observed: &ObservedEnsemble) -> Result<String, Failure> {
     let reported = observed.reports().flat_map(|report| &report.config.voters);
     let listed = site.foreign_servers().map(|server| &server.server_id);
     let mut known = view.config_voters.iter().chain(reported).chain(listed);
-    // Until a site may found, it has no member list of its own, so even a member with one of its ids is foreign.
+    // Until a site may bootstrap, it has no member list of its own, so even a member with one of its ids is foreign.
     let may_found = observed.object.annotations().get(FOUND_ANNOTATION)
         == observed.object.metadata.uid.as_ref();
     if let Some(id) = known.find(|id| !(may_found && site.owns(**id))) {

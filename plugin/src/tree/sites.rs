@@ -43,7 +43,7 @@ fn title(own: &Site, site: &SiteSummary) -> String {
         (site.prefer_leader, ", preferred for the leader"),
         (
             own.lease_holder.as_ref() == Some(&site.name),
-            ", holds the lease",
+            ", holds the site lease",
         ),
     ];
     let notes = notes.into_iter().filter(|(applies, _)| *applies);

@@ -1,7 +1,6 @@
 //! The kube-rs controller that runs the balancer for the ensembles with `spec.rebalance`.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use futures::StreamExt;
 use kube::ResourceExt;
@@ -22,20 +21,7 @@ const CONCURRENCY: u16 = 8;
 struct State<M> {
     context: Arc<Context<M>>,
     /// Nothing brings a round forward: clients need the time to reconnect.
-    schedule: Schedule<()>,
-    runs: Mutex<HashMap<String, Runs>>,
-}
-
-impl<M> State<M> {
-    fn runs(&self) -> MutexGuard<'_, HashMap<String, Runs>> {
-        // Ignore poisoning: entries are only ever replaced as a whole.
-        self.runs.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn forget(&self, key: &str) {
-        self.schedule.forget(key);
-        self.runs().remove(key);
-    }
+    schedule: Schedule<Runs>,
 }
 
 /// Runs the controller for one namespace, or for the whole cluster if `namespace` is `None`, until it is dropped.
@@ -47,7 +33,6 @@ pub(in crate::ensemble) async fn run<M: Members>(
     let state = Arc::new(State {
         context,
         schedule: Schedule::default(),
-        runs: Mutex::default(),
     });
     Controller::new(ensembles, watcher::Config::default())
         .with_config(Config::default().concurrency(CONCURRENCY))
@@ -56,7 +41,7 @@ pub(in crate::ensemble) async fn run<M: Members>(
             match result {
                 Ok(_) => {}
                 Err(Error::ObjectNotFound(object)) => {
-                    state.forget(&format!("{}/{}", object.namespace.unwrap_or_default(), object.name));
+                    state.schedule.forget(&format!("{}/{}", object.namespace.unwrap_or_default(), object.name));
                 }
                 Err(Error::ReconcilerFailed(error, object)) => {
                     tracing::warn!(ensemble = object.name, namespace = object.namespace, %error, "cannot rebalance");
@@ -76,16 +61,16 @@ async fn run_one<M: Members>(
     let (namespace, name) = (object.namespace().unwrap_or_default(), object.name_any());
     let key = format!("{namespace}/{name}");
     if object.spec.rebalance.is_none() {
-        state.forget(&key);
+        state.schedule.forget(&key);
         return Ok(Action::await_change());
     }
-    if let Some(delay) = state.schedule.remaining(&key, &()) {
+    if let Some(delay) = state.schedule.remaining(&key, |_| true) {
         return Ok(Action::requeue(delay));
     }
-    let mut runs = state.runs().remove(&key).unwrap_or_default();
+    let mut runs = state.schedule.take(&key).unwrap_or_default();
     let delay = step(&state.context, (&namespace, &name), &mut runs).await;
-    state.runs().insert(key.clone(), runs);
-    let delay = delay?;
-    state.schedule.set(key, (), delay);
-    Ok(Action::requeue(delay))
+    // A failed round keeps its runs, and is due again at once.
+    let due_in = delay.as_ref().copied().unwrap_or_default();
+    state.schedule.set(key, runs, due_in);
+    delay.map(Action::requeue)
 }

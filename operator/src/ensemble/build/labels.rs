@@ -103,9 +103,15 @@ pub(super) fn all_servers(ensemble: &ValidatedEnsemble) -> BTreeMap<String, Stri
     BTreeMap::from([(ENSEMBLE_LABEL, ensemble.name.as_str())].map(owned))
 }
 
-/// Returns the label selector for all objects that the operator created for the ensemble.
-pub fn ensemble_selector(ensemble: &ValidatedEnsemble) -> String {
-    format!("{MANAGED_BY_SELECTOR},{}", query(&all_servers(ensemble)))
+/// Returns the label selector for all objects that the operator created for the ensemble `name`.
+pub fn ensemble_selector(name: &str) -> String {
+    format!("{MANAGED_BY_SELECTOR},{ENSEMBLE_LABEL}={name}")
+}
+
+/// Returns the label selector for the voters' pods that the operator created for the ensemble `name`.
+pub fn managed_voter_selector(name: &str) -> String {
+    let role = Role::Voter.as_str();
+    format!("{},{ROLE_LABEL}={role}", ensemble_selector(name))
 }
 
 /// Returns the labels that select the pods of voters.

@@ -10,6 +10,10 @@ use rcgen::{KeyPair, PublicKeyData};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, UnixTime};
 use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, KeyUsage, anchor_from_trusted_cert};
+use x509_parser::asn1_rs::{Oid, Tag};
+use x509_parser::oid_registry::{
+    OID_X509_COMMON_NAME, OID_X509_ORGANIZATION_NAME, OID_X509_ORGANIZATIONAL_UNIT,
+};
 
 use super::cert_manager::CertManagerState;
 use crate::ensemble::validate::tls::{CA_BUNDLE, CERTIFICATE, KEY};
@@ -265,32 +269,21 @@ pub(super) struct CaName {
 /// Returns the issuer of the Secret's certificate; `None` unless the name has exactly the form of `issue::subject`.
 pub(super) fn issuer_name(secret: &Secret) -> Option<CaName> {
     let parts = certificates(secret, CERTIFICATE).ok()?;
-    let own = first(&parts).ok()?;
-    let mut rest = own.issuer();
-    // Each attribute is the DER of SET { SEQUENCE { OID 2.5.4.N, UTF8String } }, with lengths of one byte.
-    let mut attribute = |wanted: u8| match *rest {
-        [
-            0x31,
-            _,
-            0x30,
-            _,
-            0x06,
-            0x03,
-            0x55,
-            0x04,
-            n,
-            0x0c,
-            len,
-            ref tail @ ..,
-        ] if n == wanted => {
-            let (value, tail) = tail.split_at_checked(len.into())?;
-            rest = tail;
-            String::from_utf8(value.to_vec()).ok()
-        }
-        _ => None,
+    let (_, own) = x509_parser::parse_x509_certificate(parts.first()?).ok()?;
+    let mut rest = own.issuer().iter_rdn();
+    // Chains are matched by the encoded name, so the order and the string type must be those that `rcgen` writes.
+    let mut attribute = |wanted: Oid<'static>| {
+        let mut set = rest.next()?.iter();
+        let found = set.next()?;
+        let is_exact = *found.attr_type() == wanted
+            && found.attr_value().tag() == Tag::Utf8String
+            && set.next().is_none();
+        found.as_str().ok().filter(|_| is_exact).map(str::to_owned)
     };
-    let (organization, namespace, common_name) = (attribute(10)?, attribute(11)?, attribute(3)?);
-    (organization == ORGANIZATION && rest.is_empty()).then_some(CaName {
+    let organization = attribute(OID_X509_ORGANIZATION_NAME)?;
+    let namespace = attribute(OID_X509_ORGANIZATIONAL_UNIT)?;
+    let common_name = attribute(OID_X509_COMMON_NAME)?;
+    (organization == ORGANIZATION && rest.next().is_none()).then_some(CaName {
         namespace,
         common_name,
     })

@@ -51,7 +51,7 @@ where
     K: Clone + DeserializeOwned + std::fmt::Debug,
 {
     let api: Api<K> = Api::namespaced(client.clone(), &ensemble.namespace);
-    let params = ListParams::default().labels(&ensemble_selector(ensemble));
+    let params = ListParams::default().labels(&ensemble_selector(&ensemble.name));
     Ok(api.list(&params).await.api_context(call)?.items)
 }
 

@@ -20,7 +20,7 @@ fn is_orphan(metadata: &ObjectMeta, ensemble: &ValidatedEnsemble) -> bool {
         labels.any(|(key, value)| pair.split_once('=') == Some((key, value)))
     };
     metadata.owner_references.as_ref().is_none_or(Vec::is_empty)
-        && ensemble_selector(ensemble).split(',').all(has_label)
+        && ensemble_selector(&ensemble.name).split(',').all(has_label)
 }
 
 /// Classifies the objects whose names the ensemble needs by their owner. All keys are "Kind name".

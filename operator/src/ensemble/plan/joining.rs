@@ -1,4 +1,4 @@
-//! Decides where a site that has never seen a leader gets its members from: from its seeds, or by founding an ensemble.
+//! Decides where a site that has never seen a leader gets its members from: from its seeds, or by bootstrapping an ensemble.
 
 use std::collections::BTreeSet;
 
@@ -99,7 +99,7 @@ pub(super) fn check_may_found(
     let (name, namespace) = (&ensemble.name, &ensemble.namespace);
     Err(Wait::NotJoined(match sees_ensemble(ensemble, observed) {
         true => format!(
-            "this site has found an ensemble, but no leader with a quorum{problems}; it will not found another one"
+            "this site has found an ensemble, but no leader with a quorum{problems}; it will not bootstrap another one"
         ),
         false => format!(
             "this site has not joined an ensemble{problems}; to join one, list members that its pods can reach in \
@@ -108,7 +108,7 @@ pub(super) fn check_may_found(
     }))
 }
 
-/// Checks that a founding site has looked for an existing ensemble, and that its servers have the initial members.
+/// Checks that a bootstrapping site has looked for an existing ensemble, and that its servers have the initial members.
 pub(super) fn check_ready_to_found(
     ensemble: &ValidatedEnsemble,
     observed: &Observed,

@@ -118,22 +118,20 @@ fn fails(voter: &ServerPod) -> bool {
         .is_some_and(|fault| !matches!(fault, Fault::Killed | Fault::Unschedulable))
 }
 
+/// Returns the voters' StatefulSet if it has the desired template, and no voter serves with that template.
+fn exposed_set<'a>(observed: &'a Observed, pins: &Pins) -> Option<&'a ServerSet> {
+    let set = observed.voter_set.as_ref()?;
+    let none_serves = updated(observed, set).all(|(_, voter)| !serves(voter));
+    (pins.trial.is_none() && none_serves).then_some(set)
+}
+
 /// Reports that a recreated voter would get a template on which one voter fails and none serves.
 pub(super) fn exposed_failure(observed: &Observed, pins: &Pins) -> Option<Finding> {
-    let set = observed
-        .voter_set
-        .as_ref()
-        .filter(|_| pins.trial.is_none())?;
+    let set = exposed_set(observed, pins)?;
     let (_, failed) = updated(observed, set).find(|(_, voter)| fails(voter))?;
-    updated(observed, set)
-        .all(|(_, voter)| !serves(voter))
-        .then(|| Finding {
-            reason: Reason::NewSpecFails,
-            message: format!(
-                "a recreated voter would get the spec with which {} fails",
-                failed.pod
-            ),
-        })
+    let pod = &failed.pod;
+    let message = format!("a recreated voter would get the spec with which {pod} fails");
+    Some(Finding::new(Reason::NewSpecFails, message))
 }
 
 /// Reports that a recreated voter would be the second one to get a template with which no voter has served yet.
@@ -142,10 +140,8 @@ pub(super) fn exposed_trial(
     observed: &Observed,
     pins: &Pins,
 ) -> Option<Finding> {
-    let (set, proven) = observed.voter_set.as_ref().zip(pins.proven.as_ref())?;
-    let is_untried = pins.trial.is_none()
-        && set.template_fingerprint.as_ref() != Some(&proven.fingerprint)
-        && updated(observed, set).all(|(_, voter)| !serves(voter));
+    let (set, proven) = exposed_set(observed, pins).zip(pins.proven.as_ref())?;
+    let is_untried = set.template_fingerprint.as_ref() != Some(&proven.fingerprint);
     let gets_template = |id: &u8| {
         let voter = observed.voters.get(id);
         voter.is_none_or(|voter| voter.terminating || voter.revision == set.update_revision)

@@ -93,7 +93,7 @@ pub(crate) enum Wait {
     EarlierVolumes { claims: Vec<String>, pod: String },
 
     // Waiting in a site.
-    /// Holds the reasons, and the command that founds an ensemble.
+    /// Holds the reasons, and the command that bootstraps an ensemble.
     #[error("{0}")]
     NotJoined(String),
     #[error("waiting until {0} has read the member list")]
@@ -115,7 +115,7 @@ pub(crate) enum Wait {
     #[error("waiting until the sites' registry is created")]
     Registry,
     #[error(
-        "waiting for site {site}, which holds the lease for {step}; if that site is gone for good, add it to \
+        "waiting for site {site}, which holds the site lease for {step}; if that site is gone for good, add it to \
          spec.site.removedSites"
     )]
     Lease { site: String, step: String },

@@ -96,7 +96,7 @@ async fn tenant_reports_its_usage_and_open_nodes_and_restarts_no_server() {
     let status = solr
         .edit(json!({"quota": {"nodes": 10, "bytes": "1Ki"}}))
         .await;
-    assert_eq!(status["usage"]["summary"], "2/10 nodes, 4/1024 bytes");
+    assert_eq!(status["usage"]["summary"], "2/10 znodes, 4/1024 bytes");
     assert_eq!(status["conditions"][1]["reason"], "OpenNodes");
     assert_eq!(status["binding"]["name"], "solr-zookeeper");
     let expected = [

@@ -45,11 +45,10 @@ impl Outcome {
     }
 }
 
-/// A tenant whose request may go to the servers.
+/// An ensemble that has admitted a tenant, so that the tenant's request may go to its servers.
 #[derive(Debug)]
 pub(super) struct Admitted<'a> {
     pub(super) ensemble: &'a ZkEnsemble,
-    tenant: ZkTenant,
 }
 
 fn namespace_of(tenant: &ZkTenant) -> &str {
@@ -165,23 +164,25 @@ pub(super) fn admit<'a>(
     {
         return Err(Outcome::Unavailable("it has not started yet".to_owned()));
     }
-    Ok(Admitted {
-        ensemble,
-        tenant: tenant.clone(),
-    })
+    Ok(Admitted { ensemble })
 }
 
 impl Admitted<'_> {
-    pub(super) fn request(&self, from_version: Option<i32>, action: TenantAction) -> TenantRequest {
+    pub(super) fn request(
+        &self,
+        tenant: &ZkTenant,
+        from_version: Option<i32>,
+        action: TenantAction,
+    ) -> TenantRequest {
         let site = self.ensemble.spec.site.as_ref();
         TenantRequest {
             from_version,
-            tenant: key_of(&self.tenant),
-            root: self.tenant.spec.root.clone(),
+            tenant: key_of(tenant),
+            root: tenant.spec.root.clone(),
             site: site.map(|site| site.name.clone()).unwrap_or_default(),
             // A tenant that moves between two sites takes its passwords along.
             removed_sites: (site.iter().flat_map(|site| &site.removed_sites))
-                .chain(origin(&self.tenant).and_then(|at| at.site.as_ref()))
+                .chain(origin(tenant).and_then(|at| at.site.as_ref()))
                 .cloned()
                 .collect(),
             action,
@@ -189,9 +190,9 @@ impl Admitted<'_> {
     }
 
     /// Returns the action for a deleted tenant. One whose namespace is no longer allowed cannot delete data.
-    pub(super) fn ending(&self) -> TenantAction {
-        match self.tenant.spec.when_deleted {
-            DataRetention::Delete if allows(self.ensemble, &self.tenant) => TenantAction::Delete,
+    pub(super) fn ending(&self, tenant: &ZkTenant) -> TenantAction {
+        match tenant.spec.when_deleted {
+            DataRetention::Delete if allows(self.ensemble, tenant) => TenantAction::Delete,
             DataRetention::Delete | DataRetention::Retain => TenantAction::Release,
         }
     }
@@ -199,11 +200,12 @@ impl Admitted<'_> {
     /// Returns the action for a live tenant. `user` is `None` if the server is of an earlier release.
     pub(super) fn provision(
         &self,
+        tenant: &ZkTenant,
         login: Option<Login>,
         previous: Vec<Verifier>,
         user: Option<String>,
     ) -> Result<TenantAction, Refusal> {
-        let (tenant, none) = (&self.tenant, Tenancy::default());
+        let none = Tenancy::default();
         let rules = self.ensemble.spec.tenants.as_ref().unwrap_or(&none);
         let (nodes_max, bytes_max) = limits(tenant);
         if bytes_max.is_none()

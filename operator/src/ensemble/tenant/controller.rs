@@ -13,6 +13,7 @@ use quorate_crd::ZkTenant;
 use super::admission::key_of;
 use super::{RETRY, reconcile};
 use crate::ensemble::context::Context;
+use crate::ensemble::controller::with_timeout;
 use crate::ensemble::schedule::Schedule;
 use crate::error::ReconcileError;
 use crate::members::Members;
@@ -73,12 +74,12 @@ async fn run_one<M: Members>(
         tenant.metadata.generation,
         super::is_deleted(&tenant),
     );
-    if let Some(delay) = schedule.remaining(&key, &version) {
+    if let Some(delay) = schedule.remaining(&key, |known| *known == version) {
         return Ok(Action::requeue(delay));
     }
     let (namespace, name) = (tenant.namespace().unwrap_or_default(), tenant.name_any());
-    let next = tokio::time::timeout(TIMEOUT, reconcile(context, &namespace, &name)).await;
-    let Some(delay) = next.unwrap_or(Err(ReconcileError::TimedOut { after: TIMEOUT }))? else {
+    let next = with_timeout(TIMEOUT, reconcile(context, &namespace, &name)).await?;
+    let Some(delay) = next else {
         schedule.forget(&key);
         return Ok(Action::await_change());
     };

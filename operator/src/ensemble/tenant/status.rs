@@ -1,6 +1,6 @@
 //! Composes and writes the status of a tenant.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, Patch, PatchParams};
 use kube::{Resource, ResourceExt};
@@ -13,6 +13,7 @@ use super::binding::secret_name;
 use super::passwords;
 use crate::ensemble::build::FIELD_MANAGER;
 use crate::ensemble::condition::ConditionStatus::{self, False, True, Unknown};
+use crate::ensemble::status::last_transition;
 use crate::error::{ApiResultExt, ReconcileError};
 use crate::members::printable;
 use crate::metrics::TenantGauges;
@@ -37,16 +38,16 @@ pub(super) fn compose(
     };
     let unmeasured = (Unknown, "NotMeasured", "see the condition Ready".to_owned());
     let isolated = measured.map_or(unmeasured, |usage| isolation(tenant, usage));
+    let before = previous.map_or(&[][..], |previous| &previous.conditions);
     let condition = |(kind, (status, reason, message)): (&str, Verdict<'_>)| {
-        let mut old = previous.iter().flat_map(|previous| &previous.conditions);
-        let same = old.find(|old| old.type_ == kind && old.status == status.as_str());
+        let (_, since) = last_transition(before, kind, status, now);
         Condition {
             type_: kind.to_owned(),
             status: status.as_str().to_owned(),
             reason: reason.to_owned(),
             message,
             observed_generation: generation,
-            last_transition_time: same.map_or(Time(now), |old| old.last_transition_time.clone()),
+            last_transition_time: since,
         }
     };
     let binding = measured.map(|_| Binding {
@@ -211,7 +212,7 @@ fn usage(tenant: &ZkTenant, measured: &TenantUsage) -> Usage {
         bytes: signed(measured.bytes),
         open_nodes: signed(measured.open_nodes),
         summary: format!(
-            "{} nodes, {} bytes",
+            "{} znodes, {} bytes",
             share(measured.nodes, nodes_max),
             share(measured.bytes, bytes_max)
         ),

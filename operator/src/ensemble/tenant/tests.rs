@@ -117,7 +117,7 @@ fn deleted_tenant_of_a_namespace_that_is_no_longer_allowed_is_released_without_d
     let ending = |rules| {
         admit(&guest, Some(&ensemble_with(rules)), "")
             .unwrap()
-            .ending()
+            .ending(&guest)
     };
     assert_eq!(ending(Value::Null), TenantAction::Release);
     assert_eq!(
@@ -137,7 +137,7 @@ fn adoption_needs_a_consent_that_names_the_root_and_the_tenant_with_its_namespac
             ensemble_with(json!({"namespaces": ["*"], "adopt": [{"root": root, "tenant": name}]}));
         let action = admit(&guest(), Some(&object), "")
             .unwrap()
-            .provision(None, Vec::new(), None)
+            .provision(&guest(), None, Vec::new(), None)
             .unwrap();
         assert!(
             matches!(action, TenantAction::Provision(wanted) if wanted.may_adopt == expected),
@@ -257,7 +257,11 @@ fn tenant_of_an_earlier_release_keeps_its_published_password_and_those_that_only
 fn request_for_an_older_server_has_only_the_fields_that_it_knows() {
     let object = ensemble_with(json!({"protectSessions": true}));
     let admitted = admit(&tenant("solr"), Some(&object), "").unwrap();
-    let action = json!(admitted.provision(None, Vec::new(), None).unwrap());
+    let action = json!(
+        admitted
+            .provision(&tenant("solr"), None, Vec::new(), None)
+            .unwrap()
+    );
     let fields = action["provision"].as_object().unwrap().keys();
     let mut fields: Vec<&str> = fields.map(String::as_str).collect();
     fields.sort_unstable();

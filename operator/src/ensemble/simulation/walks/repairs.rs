@@ -213,7 +213,9 @@ impl Walk {
                 self.world.with(identify_volumes);
                 self.world.with(give_up_clone);
             }
-            "OldServerRunning" if is_stalled => self.world.with(delete_named_pods),
+            "OldServerRunning" | "EarlierEnsembleLeaving" if is_stalled => {
+                self.world.with(delete_named_pods)
+            }
             "HistoryConflict" => self.world.zab().accept_losses(),
             "VolumesCannotMove" => self.edit(&json!({"voters": {"replicas": 3}})),
             "VolumesCopied" => self.request_clone(),
@@ -225,15 +227,6 @@ impl Walk {
                         .annotate(RESTARTED_AT_ANNOTATION, clock().to_string());
                 }
             }
-            "EarlierEnsembleLeaving" if is_stalled => self.world.with(|cluster, zab| {
-                if text(cluster.condition("Degraded"), "/message").contains("kubectl delete pod") {
-                    zab.journal
-                        .record("the user deletes the voters' pods, as advised");
-                    for id in 1..=9 {
-                        cluster.delete_as_user("pods", &cluster.pod_of(id), "Background");
-                    }
-                }
-            }),
             _ => {}
         }
         if is_stalled && self.is_migrating() {

@@ -67,7 +67,7 @@ fn lease_is_held_until_the_restarted_pod_is_stable() {
     let plan = world.look(0);
     check_said(
         &plan,
-        "waiting for site b, which holds the lease for the restart of server 9 of site b",
+        "waiting for site b, which holds the site lease for the restart of server 9 of site b",
     );
     check(&plan, DISRUPTION_SAFE, "False NoVoterMayLeave", "server 9");
     assert_eq!(plan.site.unwrap().status.lease_holder.as_deref(), Some("b"));
@@ -230,7 +230,7 @@ fn pod_restart_for_a_volume_resize_waits_while_another_cluster_holds_the_lease()
     world.reconcile(0);
     crash_with_lease(&mut world, 0);
     let plan = resizing(&mut world);
-    check_said(&plan, "waiting for site a, which holds the lease");
+    check_said(&plan, "waiting for site a, which holds the site lease");
 }
 
 #[test]
