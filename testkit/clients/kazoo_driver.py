@@ -1,13 +1,14 @@
-"""Runs kazoo sessions on commands from standard input. e2e/lab/src/differential/drivers.rs describes the protocol."""
+"""Runs kazoo sessions on commands from standard input. e2e/lab/src/lab/drivers.rs describes the protocol."""
 
 import os
 import sys
+import threading
 import time
 from functools import partial
 
 from kazoo.client import KazooClient
 from kazoo.handlers.utils import AsyncResult
-from kazoo.protocol.states import KazooState
+from kazoo.protocol.states import EventType, KazooState, WatchedEvent
 from kazoo.retry import KazooRetry
 
 STATES = {KazooState.CONNECTED: "connected", KazooState.SUSPENDED: "disconnected", KazooState.LOST: "expired"}
@@ -46,12 +47,34 @@ def report_result(client: str, request: str, result: AsyncResult) -> None:
     report(client, f"{'ok' if ok else 'failed'} {request}")
 
 
+def report_version(client: str, request: str, result: AsyncResult) -> None:
+    report(client, f"ok {request} {result.get().version}" if result.successful() else f"failed {request}")
+
+
+def report_change(client: str, event: WatchedEvent) -> None:
+    if event.type == EventType.CHANGED:
+        report(client, "changed")
+
+
+def close(zk: KazooClient, client: str, request: str) -> None:
+    zk.stop()
+    zk.close()
+    report(client, f"ok {request}")
+
+
 def main() -> None:
     sessions = {}
     for line in sys.stdin:
         client, request, verb, target, number = line.split()
         if verb == "open":
             sessions[client] = connect(client, target, int(number))
+        elif verb == "close":
+            threading.Thread(target=close, args=(sessions.pop(client), client, request)).start()
+        elif verb == "update":
+            submit(sessions[client], "set", target, int(number)).rawlink(partial(report_version, client, request))
+        elif verb == "watch":
+            result = sessions[client].exists_async(target, partial(report_change, client))
+            result.rawlink(partial(report_result, client, request))
         else:
             submit(sessions[client], verb, target, int(number)).rawlink(partial(report_result, client, request))
     os._exit(0)

@@ -12,6 +12,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.IntConsumer;
 import org.apache.zookeeper.CreateMode;
+import org.apache.zookeeper.KeeperException.Code;
 import org.apache.zookeeper.Op;
 import org.apache.zookeeper.Watcher;
 import org.apache.zookeeper.ZooDefs.Ids;
@@ -19,7 +20,7 @@ import org.apache.zookeeper.ZooKeeper;
 import org.apache.zookeeper.client.HostProvider;
 
 /**
- * Runs sessions of Apache's client on commands from standard input. e2e/lab/src/differential/drivers.rs describes the
+ * Runs sessions of Apache's client on commands from standard input. e2e/lab/src/lab/drivers.rs describes the
  * protocol.
  */
 public final class Driver {
@@ -98,6 +99,25 @@ public final class Driver {
         }
     }
 
+    private static void watch(String client, String path, IntConsumer done) {
+        Watcher watcher = event -> {
+            if (event.getType() == Watcher.Event.EventType.NodeDataChanged) {
+                report(client, "changed");
+            }
+        };
+        SESSIONS.get(client).exists(path, watcher,
+            (code, p, c, stat) -> done.accept(code == Code.NONODE.intValue() ? 0 : code), null);
+    }
+
+    private static void close(String client, IntConsumer done) {
+        try {
+            SESSIONS.remove(client).close();
+            done.accept(0);
+        } catch (InterruptedException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+
     public static void main(String[] args) throws IOException {
         System.setProperty("zookeeper.sasl.client", "false");
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
@@ -108,11 +128,14 @@ public final class Driver {
             String verb = words[2];
             String target = words[3];
             int number = Integer.parseInt(words[4]);
-            if (verb.equals("open")) {
-                connect(client, target, new OrderedHosts(target), number);
-            } else {
-                submit(SESSIONS.get(client), verb, target, number,
-                    code -> report(client, (code == 0 ? "ok " : "failed ") + request));
+            IntConsumer done = code -> report(client, (code == 0 ? "ok " : "failed ") + request);
+            switch (verb) {
+                case "open" -> connect(client, target, new OrderedHosts(target), number);
+                case "close" -> new Thread(() -> close(client, done)).start();
+                case "update" -> SESSIONS.get(client).setData(target, new byte[number], -1, (code, p, c, stat) ->
+                    report(client, code == 0 ? "ok " + request + " " + stat.getVersion() : "failed " + request), null);
+                case "watch" -> watch(client, target, done);
+                default -> submit(SESSIONS.get(client), verb, target, number, done);
             }
         }
     }

@@ -5,7 +5,6 @@
 //! fails a difference that repeats. Each trial is kept in a `store`, so that an interrupted test resumes, and a new
 //! binary is compared with Apache's earlier results.
 
-mod drivers;
 mod schedule;
 mod store;
 mod trial;

@@ -2,11 +2,14 @@
 //! acknowledged write is lost.
 //!
 //! `kill_loop`, `mixed` and `gray` are fault schedules for [`Lab::under_load`]. `reconfig` and `migrate` use the same load
-//! and check, but change the membership. `transfers`, `histories` and `differential` have their own clients and oracles.
+//! and check, but change the membership. `transfers`, `histories`, `differential` and `soak` have their own clients and
+//! oracles.
 
 pub mod alarms;
+pub mod backup;
 pub mod check;
 pub(crate) mod downtime;
+pub(crate) mod drivers;
 mod faults;
 pub mod hashes;
 pub(crate) mod injector;

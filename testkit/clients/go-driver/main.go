@@ -1,4 +1,4 @@
-// Runs go-zookeeper sessions on commands from standard input. e2e/lab/src/differential/drivers.rs describes the protocol.
+// Runs go-zookeeper sessions on commands from standard input. e2e/lab/src/lab/drivers.rs describes the protocol.
 package main
 
 import (

@@ -234,6 +234,12 @@ impl Ensemble {
         addresses.join(",")
     }
 
+    /// The temporary directory that contains those of the servers.
+    #[must_use]
+    pub fn directory(&self) -> &Path {
+        self.directory.path()
+    }
+
     /// Keeps the directory with its logs, after a failure, and returns where it is.
     #[must_use]
     pub fn keep(mut self) -> std::path::PathBuf {

@@ -192,17 +192,28 @@ pub fn java_kerberos() -> Result<Command> {
     java("Kerberos.java")
 }
 
-/// Returns the commands of the Java, kazoo and Go programs that take their requests from standard input.
+/// Returns the command of a Java client that takes its requests from standard input.
 ///
 /// # Errors
-/// Fails if a program cannot be built.
-pub fn drivers(progress: &Progress) -> Result<[Command; 3]> {
-    let go = go_compiler::build(progress, "go-driver", &GO_DRIVER)?;
-    Ok([
-        compiled_java("Driver")?,
-        kazoo("kazoo_driver.py")?,
-        Command::new(go),
-    ])
+/// Fails if the program cannot be built.
+pub fn java_driver() -> Result<Command> {
+    compiled_java("Driver")
+}
+
+/// Like [`java_driver`], with kazoo.
+///
+/// # Errors
+/// Fails if kazoo cannot be installed.
+pub fn kazoo_driver() -> Result<Command> {
+    kazoo("kazoo_driver.py")
+}
+
+/// Like [`java_driver`], with the Go client.
+///
+/// # Errors
+/// Fails if the program cannot be built.
+pub fn go_driver(progress: &Progress) -> Result<Command> {
+    go_compiler::build(progress, "go-driver", &GO_DRIVER).map(Command::new)
 }
 
 /// Returns a command that runs SQL in chdb; its directory is to be added.

@@ -9,6 +9,7 @@ use std::ops::Range;
 
 use quorate_testkit::random::Random;
 
+use crate::lab::drivers::{LIBRARIES, Library};
 use crate::lab::injector::{Cut, Effect, FOREVER, Fault};
 
 /// Number of the families of faults in [`effect`].
@@ -33,15 +34,6 @@ pub(super) enum Profile {
     /// The operator's, without Quorate's heartbeats.
     NoHeartbeats,
 }
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Library {
-    Java,
-    Kazoo,
-    Go,
-}
-
-pub(super) const LIBRARIES: [Library; 3] = [Library::Java, Library::Kazoo, Library::Go];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Behavior {

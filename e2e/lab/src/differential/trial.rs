@@ -14,11 +14,11 @@ use quorate_testkit::peers::client::create_op;
 use quorate_testkit::peers::{Client, Kind, Settings, apache, wait_for};
 use quorate_testkit::progress::Progress;
 
-use super::drivers::Drivers;
 use super::schedule::{Profile, Schedule, Traffic};
 use super::verdict::{Measure, Measurements};
 use super::watchers::Watchers;
 use super::workload::{LOCKS, VALUES, WRITES, Workload};
+use crate::lab::drivers::{Drivers, LIBRARIES};
 use crate::lab::injector::{FOREVER, Injector};
 use crate::lab::{Lab, Mix};
 
@@ -138,7 +138,7 @@ fn measure(
 ) -> Result<Measurements> {
     let starting = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
     let leader = start_servers(lab, schedule)?;
-    let mut drivers = Drivers::start(progress, logs)?;
+    let mut drivers = Drivers::start(progress, &LIBRARIES, logs)?;
     populate(lab.server(leader)?.client_address(), schedule)?;
     drop(starting);
     let mut order = lab.ids();

@@ -6,8 +6,9 @@ use std::ops::Range;
 
 use anyhow::{Context, Result, bail};
 
-use super::schedule::{Behavior, ClientSpec, Library};
+use super::schedule::{Behavior, ClientSpec};
 use super::verdict::Measure;
+use crate::lab::drivers::Library;
 
 /// The parents of the writers' nodes, of the locks, and of the node that each client overwrites.
 pub(super) const WRITES: &str = "/writes";

@@ -1,4 +1,4 @@
-//! Connects the workload to real client libraries. Each library runs in one process, its *driver*.
+//! Connects a workload to real client libraries. Each library runs in one process, its *driver*.
 //!
 //! A driver reads lines `CLIENT REQUEST VERB TARGET NUMBER`, and never blocks on a request:
 //!
@@ -8,6 +8,9 @@
 //! | `create`, `lock` (ephemeral), `read`, `list` (only Go) | path | unused |
 //! | `set` | path | bytes |
 //! | `multi` | path | setData operations |
+//! | `update` (not Go): a `set` that answers `ok REQUEST VERSION` | path | bytes |
+//! | `watch` (not Go): reports `changed` at the next change of the data | path, which need not exist | unused |
+//! | `close` (not Go) | unused | unused |
 //!
 //! It prints lines `UNIX_MS CLIENT EVENT`. The events are `connected`, `disconnected`, `expired`, `failed REQUEST` and
 //! `ok REQUEST [CHILD..]`. After `expired`, the driver opens a new session.
@@ -23,23 +26,35 @@ use anyhow::{Context, Result};
 use quorate_testkit::peers::programs;
 use quorate_testkit::progress::Progress;
 
-use super::schedule::{LIBRARIES, Library};
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Library {
+    Java,
+    Kazoo,
+    Go,
+}
+
+pub(crate) const LIBRARIES: [Library; 3] = [Library::Java, Library::Kazoo, Library::Go];
 
 /// Capacity of the event queue. It exceeds the number of requests in flight.
 const EVENTS_MAX: usize = 16_384;
 
 /// The running drivers. Dropping them kills them.
-pub(super) struct Drivers {
+pub(crate) struct Drivers {
     children: Vec<(Library, Child)>,
-    pub(super) events: Receiver<String>,
+    pub(crate) events: Receiver<String>,
 }
 
 impl Drivers {
-    pub(super) fn start(progress: &Progress, logs: &Path) -> Result<Self> {
+    pub(crate) fn start(progress: &Progress, libraries: &[Library], logs: &Path) -> Result<Self> {
         let (sender, events) = mpsc::sync_channel(EVENTS_MAX);
         let children = Vec::new();
         let mut drivers = Self { children, events };
-        for (library, mut command) in LIBRARIES.into_iter().zip(programs::drivers(progress)?) {
+        for &library in libraries {
+            let mut command = match library {
+                Library::Java => programs::java_driver()?,
+                Library::Kazoo => programs::kazoo_driver()?,
+                Library::Go => programs::go_driver(progress)?,
+            };
             let log = File::create(logs.join(format!("{library:?}.log").to_lowercase()))?;
             command.stdin(Stdio::piped()).stdout(Stdio::piped());
             let mut child = command.stderr(log).spawn()?;
@@ -56,7 +71,7 @@ impl Drivers {
         Ok(drivers)
     }
 
-    pub(super) fn send(&mut self, library: Library, line: &str) -> Result<()> {
+    pub(crate) fn send(&mut self, library: Library, line: &str) -> Result<()> {
         let driver = self.children.iter_mut().find(|(own, _)| *own == library);
         let input = driver.and_then(|(_, child)| child.stdin.as_mut());
         let sent = input.context("no such driver")?.write_all(line.as_bytes());
