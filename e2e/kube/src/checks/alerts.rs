@@ -215,9 +215,10 @@ impl<'a> AlertMonitor<'a> {
     }
 
     fn only(&self, namespaces: &str, names: &[&str]) -> Result<()> {
+        let matchers = format!(r#"namespace=~"{namespaces}""#);
         let fired = self
             .prometheus
-            .fired_within(self.began.elapsed() + MINUTE, namespaces)?;
+            .fired_within(self.began.elapsed() + MINUTE, &matchers)?;
         let others: Vec<_> = fired
             .iter()
             .filter(|(name, _)| !names.contains(&name.as_str()))
