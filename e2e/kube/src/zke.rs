@@ -68,7 +68,7 @@ impl Zke<'_> {
         connect::service(self.kubectl, self.namespace, &service, CLIENT_PORT)
     }
 
-    /// The voters' pods, by name.
+    /// All pods of the ensemble, sorted by name.
     pub(super) fn pods(&self) -> Result<Vec<Value>> {
         let mut pods = self.objects("pods")?;
         pods.sort_by_key(pod_name);

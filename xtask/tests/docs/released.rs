@@ -42,15 +42,19 @@ fn released_cli_flags_and_variables_are_still_in_the_help() {
 
 #[test]
 fn released_crd_fields_and_chart_values_still_exist() {
-    let crd: Value = serde_saphyr::from_str(&read("crds/zkensembles.quorate.dev.yaml")).unwrap();
-    let api = crd.pointer("/spec/versions/0/schema/openAPIV3Schema");
+    let crd = |name: &str| -> Value {
+        let text = read(&format!("crds/{name}.quorate.dev.yaml"));
+        let crd: Value = serde_saphyr::from_str(&text).unwrap();
+        crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"].clone()
+    };
     let chart = |name: &str| -> Value {
         read(&format!("charts/{name}/values.schema.json"))
             .parse()
             .unwrap()
     };
     for (list, schema) in [
-        ("crd", api.unwrap()),
+        ("crd", &crd("zkensembles")),
+        ("crd-tenant", &crd("zktenants")),
         ("values-operator", &chart("quorate-operator")),
         ("values-ensemble", &chart("quorate-ensemble")),
     ] {

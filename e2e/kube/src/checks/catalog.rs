@@ -156,7 +156,7 @@ pub(super) const LONG_CHECKS: &[Check] = checks! {
     Long sites::standby::switchover "sites: a switchover to the standby and back";
     Long sites::standby::primary_is_lost "sites: a forced promotion while the primary is down";
     Long sites::standby::drill_failover_failback "sites: a drill, a forced promotion while the primary is cut off, and a failback";
-    Long sites::upgrade::from_last_release_and_back "sites: an upgrade from the last release and a rollback, with TLS and backups";
+    Long sites::upgrade::from_last_release_and_back "sites: an upgrade from the last release and a rollback, with TLS, tenants and backups";
     Long repeated_restarts::three_voters "repeated rolling restarts of three voters";
     Long repeated_restarts::five_voters "repeated rolling restarts of five voters";
     Long random_scaling::number_of_voters_changes "random changes of the number of voters";

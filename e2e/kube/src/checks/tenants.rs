@@ -1,6 +1,7 @@
 //! Tests `ZkTenant`: its life cycle, an operator without its CRD, and real applications that share an ensemble.
 
 mod applications;
+mod neighbours;
 mod tenant;
 mod upgrade;
 
@@ -9,6 +10,7 @@ use quorate_testkit::peers::client::{NO_AUTH, NO_NODE};
 use serde_json::json;
 
 pub(super) use self::applications::solr_and_kafka_share_an_ensemble;
+pub(super) use self::neighbours::Neighbours;
 use self::tenant::{Tenant, ensure_refused};
 pub(super) use self::upgrade::released_tenants_keep_working;
 use super::{CheckContext, READY_LIMIT, manifest};

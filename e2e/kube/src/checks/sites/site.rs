@@ -272,20 +272,8 @@ impl<'a> Site<'a> {
 
     /// Checks that each of the site's servers serves under a config with exactly these `voters`.
     pub(super) fn check_voters(&self, voters: &[u8]) -> Result<()> {
-        let mut wanted: Vec<i64> = voters.iter().copied().map(i64::from).collect();
-        wanted.sort_unstable();
-        for mut report in self.reports()? {
-            let (id, config) = (report.server_id, &mut report.config);
-            config.voters.sort_unstable();
-            ensure!(
-                config.voters == wanted,
-                "server {id} has the voters {:?}",
-                config.voters
-            );
-            ensure!(!config.proposed, "server {id} has a proposed config");
-            ensure!(report.serving, "server {id} does not serve");
-        }
-        Ok(())
+        let mut reports = self.reports()?.into_iter();
+        reports.try_for_each(|report| check_serves_with(report, voters))
     }
 
     /// Waits until [`Site::check_voters`] holds.
@@ -316,6 +304,22 @@ impl Drop for Site<'_> {
             eprintln!("a part of site {} stays: {error:#}", self.name);
         }
     }
+}
+
+/// Checks that a server serves under a committed config with exactly these `voters`.
+pub(super) fn check_serves_with(mut report: StatusPage, voters: &[u8]) -> Result<()> {
+    let mut wanted: Vec<i64> = voters.iter().copied().map(i64::from).collect();
+    wanted.sort_unstable();
+    let (id, config) = (report.server_id, &mut report.config);
+    config.voters.sort_unstable();
+    ensure!(
+        config.voters == wanted,
+        "server {id} has the voters {:?}",
+        config.voters
+    );
+    ensure!(!config.proposed, "server {id} has a proposed config");
+    ensure!(report.serving, "server {id} does not serve");
+    Ok(())
 }
 
 /// Returns the server ids of all `sites`.

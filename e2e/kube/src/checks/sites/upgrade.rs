@@ -1,5 +1,6 @@
 //! Upgrades a primary and a standby site from the last release with the manual's commands, and rolls them back. Both sites
-//! have TLS and a backup. No session, lock or acknowledged write may be lost, and the backup must restore in the end.
+//! have TLS and a backup, and the primary has two tenants. No session, lock or acknowledged write may be lost, the tenants
+//! must stay confined, and the backup must restore in the end.
 
 use std::time::Duration;
 
@@ -9,14 +10,15 @@ use quorate_testkit::pki::Authority;
 use serde_json::{Value, json};
 
 use super::diagnostics::explain;
-use super::site::{ENSEMBLE, Site, ids_of};
+use super::site::{ENSEMBLE, Site, check_serves_with, ids_of};
 use super::standby::start_clients;
 use super::workload::Workload;
 use super::{STAGE_LIMIT, eventually, on_host};
 use crate::checks::faults::check_writes;
-use crate::checks::lock_holder::with_lock_at;
+use crate::checks::lock_holder::with_lock_as;
 use crate::checks::plugin::plugin;
 use crate::checks::released::{Versions, with_release};
+use crate::checks::tenants::Neighbours;
 use crate::checks::tls::{SECURE_PORT, SESSION, client_trusting};
 use crate::checks::validation::set;
 use crate::checks::{CheckContext, backups};
@@ -37,6 +39,7 @@ struct Sites<'a> {
     standby: &'a Site<'a>,
     authority: Authority,
     clients: Workload,
+    tenants: Neighbours,
 }
 
 pub(in crate::checks) fn from_last_release_and_back(bench: &CheckContext<'_>) -> Result<String> {
@@ -76,12 +79,14 @@ impl<'a> Sites<'a> {
             standby,
             authority,
             clients,
+            tenants: Neighbours::create(&primary.bench(), primary.address)?,
         })
     }
 
     fn run(self, bench: &CheckContext<'_>, versions: &Versions) -> Result<String> {
         let address = self.primary.address;
-        let held = with_lock_at(&|| Ok(address), |_| {
+        let login = |client: &mut Client| self.tenants.log_in(client);
+        let held = with_lock_as(&|| Ok(address), &login, |_| {
             self.upgrade_and_roll_back(bench, versions)
         })?;
         let restored = self.restore_backup()?;
@@ -137,13 +142,14 @@ impl<'a> Sites<'a> {
         Ok(())
     }
 
-    /// Waits until the primary and the standby run `images`, and checks their votes, TLS, backups and clients.
+    /// Waits until the primary and the standby run `images`, and checks their votes, TLS, tenants, backups and clients.
     fn check(&self, step: &str, images: [&str; 2]) -> Result<()> {
         let check = || {
             for (site, image) in [self.primary, self.standby].into_iter().zip(images) {
                 wait_image(site, image)?;
                 site.wait_ready()?;
             }
+            self.tenants.wait_reconciled(&self.primary.bench())?;
             for site in [self.primary, self.standby] {
                 site.wait_condition("Progressing", "False", None, &[])?;
                 site.wait_condition("Degraded", "False", None, &[])?;
@@ -159,21 +165,22 @@ impl<'a> Sites<'a> {
         check().with_context(|| format!("with {step}"))
     }
 
-    /// Checks that each server has the primary's voters, and accepts a client with TLS.
+    /// Checks that each server has the primary's voters, and serves and confines the tenants over TLS.
     fn check_servers(&self, site: &Site<'_>) -> Result<()> {
         let trusted = client_trusting(&self.authority.pem)?;
-        let voters: Vec<i64> = ids_of(&[self.primary]).into_iter().map(i64::from).collect();
         for (pod, mut address, admin) in site.bench().pods()? {
-            let mut report = admin::status(admin)?;
-            report.config.voters.sort_unstable();
-            ensure!(
-                report.config.voters == voters,
-                "{pod} has {:?}",
-                report.config
-            );
+            check_serves_with(admin::status(admin)?, &ids_of(&[self.primary]))?;
             address.set_port(SECURE_PORT);
-            let client = Client::connect_tls(address, SESSION, trusted.clone(), &site.host(&pod));
-            client.context(pod)?.close()?;
+            let host = site.host(&pod);
+            let open = || {
+                Ok(Client::connect_tls(
+                    address,
+                    SESSION,
+                    trusted.clone(),
+                    &host,
+                )?)
+            };
+            self.tenants.check_confined(open).context(pod)?;
         }
         Ok(())
     }
@@ -191,7 +198,11 @@ impl<'a> Sites<'a> {
         restored.wait_ready(bench.progress, STAGE_LIMIT)?;
         let pods = restored.pods()?;
         let pod = pods.first().context("no restored server")?;
-        let mut client = connect::client(connect::pod(pod, crate::CLIENT_PORT)?)?;
+        let open = || connect::client(connect::pod(pod, crate::CLIENT_PORT)?);
+        self.tenants
+            .check_confined(open)
+            .context("in the restored backup")?;
+        let mut client = open()?;
         check_writes(&mut client, &acknowledged).context("in the restored backup")?;
         client.close()?;
         Ok(acknowledged.len())
