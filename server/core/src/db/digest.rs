@@ -17,7 +17,7 @@ pub(crate) fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted)
 }
 
 /// Updates a znode's digest for a stat change from `before` to `after`, without rehashing the data. CRC is affine and
-/// the stat is hashed last, so the two digests differ by the linear part of the CRC of the two stats' XOR.
+/// the stat is hashed last, so the two digests differ by the XOR of the CRCs of the two stats.
 pub(crate) fn digest_with_new_stat(
     path: &str,
     digest: u32,
@@ -27,16 +27,7 @@ pub(crate) fn digest_with_new_stat(
     if is_excluded(path) {
         return 0;
     }
-    // Leading zeros do not affect a CRC whose register starts at zero, and whole blocks of 16 bytes hash fastest.
-    let mut difference = [0; StatPersisted::LEN.next_multiple_of(16)];
-    let (_, fields) = difference.split_last_chunk_mut().expect("the stat fits");
-    *fields = encode_stat(before);
-    for (byte, after) in fields.iter_mut().zip(&encode_stat(after)) {
-        *byte ^= after;
-    }
-    let mut crc = crc32fast::Hasher::new_with_initial(u32::MAX);
-    crc.update(&difference);
-    digest ^ !crc.finalize()
+    digest ^ crc32fast::hash(&encode_stat(before)) ^ crc32fast::hash(&encode_stat(after))
 }
 
 fn is_excluded(path: &str) -> bool {

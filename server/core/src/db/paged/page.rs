@@ -16,7 +16,6 @@
 
 mod entry_mut;
 
-use std::cmp::Ordering;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -198,19 +197,10 @@ impl Page {
             return Err(if *key < *self.prefix { 0 } else { self.len() });
         };
         let head = key_hint(rest);
-        // Unlike `binary_search_by`, this loop stops at a match, which saves comparisons of whole keys.
-        let (mut low, mut high) = (0, self.len());
-        while low < high {
-            let middle = low.midpoint(high);
-            let slot = self.slots[middle];
+        self.slots.binary_search_by(|slot| {
             let full = || self.parse_entry(slot.start as usize).0.cmp(rest);
-            match slot.hint.cmp(&head).then_with(full) {
-                Ordering::Less => low = middle + 1,
-                Ordering::Equal => return Ok(middle),
-                Ordering::Greater => high = middle,
-            }
-        }
-        Err(low)
+            slot.hint.cmp(&head).then_with(full)
+        })
     }
 
     /// Parses the entry at byte offset `start`: its key suffix, whether it has an attachment, and the offset of its
