@@ -75,6 +75,7 @@ impl Peer {
             self.update_keeper_writes(out);
         } else {
             self.local.announce_configs(out);
+            self.local.fence.start(now.mono);
             let blocker = self.local.fence.blocker();
             out.extend(blocker.map(PeerEvent::Blocked).map(Output::Event));
             self.elect_when_drained(now, out);

@@ -108,6 +108,13 @@ impl Fence {
         fence
     }
 
+    /// Begins the first round again, because no statement could arrive before the server started.
+    pub(crate) fn start(&mut self, now: Mono) {
+        if matches!(self.state, State::Comparing { .. }) {
+            self.begin_round(now);
+        }
+    }
+
     pub(crate) fn is_open(&self) -> bool {
         matches!(self.state, State::Open)
     }

@@ -159,7 +159,7 @@ impl Site {
         };
         let secret = self.secret().await.map_err(|_| refuse(Refusal::NoSecret))?;
         let call: Call = request.open(&secret, None).map_err(refuse)?;
-        self.submit_statement(&call.from, true).await;
+        self.submit_statement_of_caller(&call.from).await;
         let (mut page, mut registered, mut unreachable) = (None, Vec::new(), None);
         match call.question {
             Question::Config => {}

@@ -28,8 +28,8 @@ const FIRST_ROUND_MAX: Duration = Duration::from_millis(ROUND_MS * 3 / 2);
 /// Delay before a site that gave no answer is asked again in the first round. A new pod's network may be incomplete.
 const FIRST_ROUND_PAUSE: Duration = Duration::from_millis(250);
 
-/// Time that a busy core has to accept an input. The next round repeats a statement that it has missed.
-const SUBMIT_TIMEOUT: Duration = Duration::from_millis(400);
+/// Time that a busy core has to return the registry and accept a caller's statement, which the next round repeats.
+const SUBMIT_TIMEOUT: Duration = Duration::from_millis(800);
 
 static FAILURES: LazyLock<RateLimitedLog> =
     LazyLock::new(|| RateLimitedLog::new("comparisons with other sites failed"));
@@ -150,8 +150,19 @@ impl Site {
         (target, !from.standing.config.servers.is_empty())
     }
 
+    /// Like [`Self::submit_statement`], but gives up in time to answer the caller.
+    pub(super) async fn submit_statement_of_caller(&self, caller: &ServerState) {
+        let submitted = timeout(SUBMIT_TIMEOUT, self.submit_statement(caller, true));
+        if submitted.await.is_err() {
+            FAILURES.warn(
+                None,
+                "this server is too busy to compare its history with the other sites",
+            );
+        }
+    }
+
     /// Passes the statement of `other` to the core, unless the core has not started.
-    pub(super) async fn submit_statement(&self, other: &ServerState, is_signed: bool) {
+    async fn submit_statement(&self, other: &ServerState, is_signed: bool) {
         if self.election.get().is_none() {
             return;
         }
@@ -166,14 +177,11 @@ impl Site {
         .await;
     }
 
+    /// Waits for a busy core without a timeout: the core must not conclude a round from a part of its results.
     async fn submit(&self, input: SiteInput) {
-        let sent = (self.port.core.queries).send_input(Input::Site(input));
-        if timeout(SUBMIT_TIMEOUT, sent).await.is_err() {
-            FAILURES.warn(
-                None,
-                "this server is too busy to compare its history with the other sites",
-            );
-        }
+        (self.port.core.queries)
+            .send_input(Input::Site(input))
+            .await;
     }
 
     async fn adopt_newer_configs(self: Arc<Self>) {
@@ -216,3 +224,6 @@ impl Site {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
