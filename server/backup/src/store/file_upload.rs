@@ -4,23 +4,28 @@
 //! server on the same disk.
 
 use std::fs::{self, File};
+use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use futures::FutureExt;
 use object_store::{Error, MultipartUpload, PutPayload, PutResult, Result, UploadPart};
 use tokio::task::spawn_blocking;
+use tracing::{debug, warn};
 use zk_storage::{Fs, StdFs, UNSYNCED_MAX};
 
 use super::lock;
+
+/// Joins the target's name and a random number. Listings of `object_store` omit names that end in `#` and a number.
+const STAGED_INFIX: &str = ".upload#";
 
 #[derive(Debug)]
 pub(super) struct FileUpload {
     /// Locked for each part, so that concurrent parts do not multiply the unsynced bytes.
     file: Arc<Mutex<File>>,
-    /// The temporary name. Listings of `object_store` omit names that end in `#` and a number.
+    /// The temporary name, which is never used again.
     staged: PathBuf,
     target: PathBuf,
     /// The offset of the next part.
@@ -33,26 +38,40 @@ impl FileUpload {
         start_io(target.clone(), move || {
             if let Some(dir) = target.parent() {
                 zk_storage::create_dirs(&StdFs, dir).map_err(io::Error::other)?;
-            }
-            let mut number = 1_u64;
-            loop {
-                let mut staged = target.clone();
-                staged.as_mut_os_string().push(format!("#{number}"));
-                match File::create_new(&staged) {
-                    Err(e) if e.kind() == io::ErrorKind::AlreadyExists => number += 1,
-                    created => {
-                        return Ok(Self {
-                            file: Arc::new(Mutex::new(created?)),
-                            staged,
-                            target,
-                            len: 0,
-                        });
-                    }
+                if let Err(e) = remove_abandoned(dir) {
+                    warn!("cannot remove abandoned uploads in {}: {e}", dir.display());
                 }
             }
+            let (mut staged, number) = (target.clone(), RandomState::new().hash_one(()));
+            (staged.as_mut_os_string()).push(format!("{STAGED_INFIX}{number}"));
+            let file = File::create_new(&staged)?;
+            // On a file system without locks, `remove_abandoned` cannot lock the file either.
+            if let Err(e) = file.lock() {
+                debug!("cannot lock {}: {e}", staged.display());
+            }
+            Ok(Self {
+                file: Arc::new(Mutex::new(file)),
+                staged,
+                target,
+                len: 0,
+            })
         })
         .await
     }
+}
+
+/// Removes the temporary files of killed processes. A running upload locks its file before it writes.
+fn remove_abandoned(dir: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().contains(STAGED_INFIX) {
+            let file = File::open(entry.path())?;
+            if file.metadata()?.len() > 0 && file.try_lock_shared().is_ok() {
+                fs::remove_file(entry.path())?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Starts `work` on a blocking thread, without waiting for the first poll. An error names `path`.
@@ -135,5 +154,17 @@ mod tests {
         let stored = store.read("data/a", u64::MAX).await.unwrap().unwrap();
         assert!(stored == parts.concat());
         assert_eq!(fs::read_dir(dir.path().join("b/data")).unwrap().count(), 1);
+    }
+
+    #[tokio::test]
+    async fn upload_removes_the_file_of_a_killed_upload_but_not_of_a_running_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut running = FileUpload::begin(dir.path().join("a")).await.unwrap();
+        running.put_part(vec![1].into()).await.unwrap();
+        let killed = dir.path().join(format!("b{STAGED_INFIX}1"));
+        fs::write(&killed, [1]).unwrap();
+        FileUpload::begin(dir.path().join("c")).await.unwrap();
+        assert!(!killed.exists());
+        running.complete().await.unwrap();
     }
 }
