@@ -14,8 +14,7 @@ use super::Database;
 
 /// Whether `path` is the registry of tenants or one of its descendants.
 pub(super) fn is_tenant_registry(path: &str) -> bool {
-    let rest = path.strip_prefix(REGISTRY_PATH);
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    zk_wire::path::is_within(path, REGISTRY_PATH)
 }
 
 impl Database {

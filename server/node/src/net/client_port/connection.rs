@@ -227,7 +227,7 @@ async fn read_frames<R: AsyncRead + Unpin>(
 }
 
 /// Decodes a frame. Answers a read that needs no exclusive lock, which sets `has_replies`, and passes a write to the
-/// driver if no limit delays it. Returns any other request.
+/// driver if no limit delays it. Returns any other request, boxed so that the other cases move no large result.
 fn dispatch<R>(
     frames: &mut FrameReader<'_, R>,
     conn: ConnId,

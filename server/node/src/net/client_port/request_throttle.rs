@@ -71,6 +71,18 @@ struct Admitted {
     _large: Option<SizePermits>,
 }
 
+impl Admitted {
+    fn new(since: Duration, len: usize, large: Option<SizePermits>) -> Self {
+        Self {
+            since,
+            is_short: len <= SHORT_MAX_BYTES,
+            outstanding: None,
+            throttle: None,
+            _large: large,
+        }
+    }
+}
+
 impl RequestThrottle {
     /// Creates the throttle for one connection, which draws on the server-wide `limits`.
     #[must_use]
@@ -105,23 +117,15 @@ impl RequestThrottle {
         if let Ok(permit) = self.per_connection.acquire().await {
             permit.forget();
         }
-        let is_short = len <= SHORT_MAX_BYTES;
-        let outstanding = if self.unanswered() > 0 && !(is_short && self.is_congested()) {
+        let mut request = Admitted::new(since, len, large);
+        if self.needs_shared_permit(&request, self.unanswered()) {
             let room = self.limits.outstanding.clone();
             if room.available_permits() == 0 {
                 reached.count(Limit::OutstandingRequests);
             }
-            room.acquire_owned().await.ok()
-        } else {
-            None
-        };
-        self.lock().push_back(Admitted {
-            since,
-            is_short,
-            outstanding,
-            throttle: None,
-            _large: large,
-        });
+            request.outstanding = room.acquire_owned().await.ok();
+        }
+        self.lock().push_back(request);
     }
 
     /// Like [`Self::admit`] for a request without size permits, but returns false instead of waiting.
@@ -132,21 +136,21 @@ impl RequestThrottle {
         let Ok(own) = self.per_connection.try_acquire() else {
             return false;
         };
-        let mut admitted = self.lock();
-        let shared =
-            (!admitted.is_empty()).then(|| self.limits.outstanding.clone().try_acquire_owned());
-        let Ok(outstanding) = shared.transpose() else {
-            return false;
-        };
+        let (mut request, mut admitted) = (Admitted::new(since, len, None), self.lock());
+        if self.needs_shared_permit(&request, admitted.len()) {
+            let Ok(permit) = self.limits.outstanding.clone().try_acquire_owned() else {
+                return false;
+            };
+            request.outstanding = Some(permit);
+        }
         own.forget();
-        admitted.push_back(Admitted {
-            since,
-            is_short: len <= SHORT_MAX_BYTES,
-            outstanding,
-            throttle: None,
-            _large: None,
-        });
+        admitted.push_back(request);
         true
+    }
+
+    /// Whether `request` counts against `globalOutstandingLimit`, behind `unanswered` requests of this connection.
+    fn needs_shared_permit(&self, request: &Admitted, unanswered: usize) -> bool {
+        unanswered > 0 && !(request.is_short && self.is_congested())
     }
 
     /// Tries to acquire a `request_throttle_max_requests` permit for the most recently admitted request. Returns true

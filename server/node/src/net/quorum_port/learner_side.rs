@@ -96,18 +96,12 @@ impl LearnerSide {
             let link = dial.link;
             let why = side.follow(dial, &queue).await;
             info!("link {} to the leader ended: {why}", link.0);
-            if side.send(Input::LinkClosed { link }).await.is_err() {
+            let closed = PeerMessage::Input(Input::LinkClosed { link });
+            if side.to_core.send(closed).await.is_err() {
                 debug!("shutting down");
             }
         });
         outbox
-    }
-
-    async fn send(&self, input: Input) -> Result<(), String> {
-        self.to_core
-            .send(PeerMessage::Input(input))
-            .await
-            .map_err(|_| "shutting down".to_owned())
     }
 
     async fn follow(&self, dial: Dial, outbox: &Outbox) -> String {
@@ -175,8 +169,9 @@ impl LearnerSide {
     }
 
     async fn read<R: AsyncRead + Unpin>(&self, link: LinkId, reader: &mut R) -> Result<(), String> {
-        self.send(Input::LeaderConnected { link }).await?;
         let (mut buf, mut flow) = (BytesMut::new(), LinkFlowControl::new(link, &self.to_core));
+        let connected = Input::LeaderConnected { link };
+        flow.reserve().await?.send(PeerMessage::Input(connected));
         loop {
             let next = next_link_packet(
                 &mut flow,
@@ -191,7 +186,8 @@ impl LearnerSide {
             }
             let input = if let Packet::Snap(zxid) = packet {
                 // Let the core drop a large tree before the next one is built.
-                self.send(Input::LeaderPacket { link, packet }).await?;
+                let snap = Input::LeaderPacket { link, packet };
+                flow.reserve().await?.send(PeerMessage::Input(snap));
                 flow.drain().await?;
                 let activity = ProgressReporter::new(link, self.to_core.clone());
                 let database =
