@@ -59,7 +59,7 @@ spec:
             description: Desired state of a ZooKeeper-compatible ensemble.
             properties:
               auth:
-                description: Credentials of SASL users and of the superuser. Defaults to none.
+                description: Credentials of SASL users and of the super user. Defaults to none.
                 nullable: true
                 properties:
                   superUserSecretName:
@@ -842,7 +842,7 @@ spec:
                   sitesFrom:
                     description: |-
                       NetworkPolicy peers that match the ensemble's members outside this site. They may connect to the quorum,
-                      election, admin and client ports. Required with `spec.site`.
+                      election, admin and client ports. Required with `spec.site` if the policy is enabled.
                     items:
                       properties:
                         ipBlock:
@@ -2756,7 +2756,7 @@ spec:
                 properties:
                   includeSensitive:
                     description: |-
-                      Also moves sessions with ephemeral nodes, local sessions and clients of Keeper's dialect. They may lose their
+                      Also moves sessions with ephemeral znodes, local sessions and clients of Keeper's dialect. They may lose their
                       leadership or their session.
                     type: boolean
                   listener:
@@ -5797,7 +5797,7 @@ spec:
           rule: "!has(self.spec.site) || !(has(self.spec.tls) && has(self.spec.tls.peer) && has(self.spec.tls.peer.mode) && self.spec.tls.peer.mode != 'Disabled') || has(self.spec.site.caSecretName) || has(self.spec.tls.secretName) || has(self.spec.tls.issuerRef) || ((has(oldSelf.spec.tls) && has(oldSelf.spec.tls.peer) && has(oldSelf.spec.tls.peer.mode) && oldSelf.spec.tls.peer.mode != 'Disabled') && !(has(oldSelf.spec.site) && has(oldSelf.spec.site.caSecretName)))"
         - message: "site.caSecretName needs tls, without tls.secretName and tls.issuerRef: set the TLS modes, and keep one of the three fields"
           rule: "!has(self.spec.site) || !has(self.spec.site.caSecretName) || (has(self.spec.tls) && !has(self.spec.tls.secretName) && !has(self.spec.tls.issuerRef))"
-        - message: "networkPolicy.sitesFrom is required with site, and has no effect without it: list the namespaces or address ranges of the other members in sitesFrom, or remove it if there is no site"
+        - message: "if the policy is enabled, networkPolicy.sitesFrom is required with site, and has no effect without it: list the namespaces or address ranges of the other members in sitesFrom, or remove it if there is no site"
           rule: "!has(self.spec.networkPolicy) || !self.spec.networkPolicy.enabled || has(self.spec.site) == (has(self.spec.networkPolicy.sitesFrom) && size(self.spec.networkPolicy.sitesFrom) > 0)"
         - message: "site.secretName cannot be the Secret of auth.usersSecretName, because its password would be that of a user: create a second Secret"
           rule: "!has(self.spec.site) || !has(self.spec.auth) || !has(self.spec.auth.usersSecretName) || self.spec.auth.usersSecretName != self.spec.site.secretName"

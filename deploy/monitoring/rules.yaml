@@ -315,7 +315,7 @@ groups:
   - alert: ZkSessionExpiryBurst
     annotations:
       description: '{{ $value | humanizePercentage }} of the sessions have expired
-        in five minutes, and their ephemeral nodes are gone: locks and memberships
+        in five minutes, and their ephemeral znodes are gone: locks and memberships
         of clients are lost.'
       runbook_url: docs/runbooks/ZkSessionExpiryBurst.md
       summary: Many sessions of {{ $labels.namespace }}/{{ $labels.ensemble }} have
@@ -736,8 +736,9 @@ groups:
       severity: warning
   - alert: ZkSiteLeaseStuck
     annotations:
-      description: Site {{ $labels.site }} has held the lease for 15m without progress.
-        No other site restarts a voter or moves a vote until its step is complete.
+      description: Site {{ $labels.site }} has held the site lease for 15m without
+        progress. No other site restarts a voter or moves a vote until its step is
+        complete.
       runbook_url: docs/runbooks/ZkSiteLeaseStuck.md
       summary: Site {{ $labels.site }} blocks all changes of {{ $labels.namespace
         }}/{{ $labels.ensemble }}.

@@ -221,7 +221,7 @@ spec:
                 root cannot be changed, because the data stays where it is; set it back, or
                 create another ZkTenant for the new root
               rule: self.root == oldSelf.root
-            - message: "login cannot be removed or change its type, because the application would lose access to its nodes; set it back, or change their ACLs, and delete and create the ZkTenant with whenDeleted: Retain"
+            - message: "login cannot be removed or change its type, because the application would lose access to its znodes; set it back, or change their ACLs, and delete and create the ZkTenant with whenDeleted: Retain"
               rule: "!has(oldSelf.login) || (has(self.login) && self.login.type == oldSelf.login.type)"
             - message: >-
                 readers have no effect without login, because the root is then open to
@@ -327,7 +327,7 @@ spec:
                     type: integer
                   summary:
                     description: >-
-                      The use of the quota, e.g. `120/1000 nodes, 4096 bytes`, as shown by `kubectl
+                      The use of the quota, e.g. `120/1000 znodes, 4096 bytes`, as shown by `kubectl
                       get`.
                     type: string
                 required:

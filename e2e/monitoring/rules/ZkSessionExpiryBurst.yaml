@@ -18,7 +18,7 @@ tests:
           - exp_labels: {severity: critical, namespace: shop, ensemble: orders}
             exp_annotations:
               summary: Many sessions of shop/orders have expired.
-              description: '33.33% of the sessions have expired in five minutes, and their ephemeral nodes are gone: locks and memberships of clients are lost.'
+              description: '33.33% of the sessions have expired in five minutes, and their ephemeral znodes are gone: locks and memberships of clients are lost.'
               runbook_url: docs/runbooks/ZkSessionExpiryBurst.md
       - eval_time: 20m
         alertname: ZkSessionExpiryBurst

@@ -14,7 +14,7 @@ tests:
           - exp_labels: {severity: warning, namespace: shop, ensemble: orders, site: east}
             exp_annotations:
               summary: Site east blocks all changes of shop/orders.
-              description: "Site east has held the lease for 15m without progress. No other site restarts a voter or moves a vote until its step is complete."
+              description: "Site east has held the site lease for 15m without progress. No other site restarts a voter or moves a vote until its step is complete."
               runbook_url: docs/runbooks/ZkSiteLeaseStuck.md
   - name: five servers restart, for eight minutes each
     interval: 1m

@@ -78,7 +78,7 @@ impl Outcome {
         match self {
             Self::Even => "the connections are even",
             Self::OnlySensitive => {
-                "the remaining surplus consists of sessions with ephemeral nodes, local sessions and clients of \
+                "the remaining surplus consists of sessions with ephemeral znodes, local sessions and clients of \
                  Keeper's dialect, which are not moved"
             }
             Self::ClientsDoNotMove => {

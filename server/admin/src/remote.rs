@@ -3,14 +3,14 @@
 use std::io;
 use std::time::Duration;
 
-use hyper::Uri;
 use hyper::header::InvalidHeaderValue;
+use hyper::{StatusCode, Uri};
 use serde_json::Value;
 use thiserror::Error;
 use zk_dns::ResolveError;
 
 use crate::ADMIN_PORT;
-use crate::client::Call;
+use crate::client::{Call, Reply};
 use crate::http::ExchangeError;
 
 /// Timeout of a status request.
@@ -39,6 +39,11 @@ pub enum RequestError {
         /// The cause of the failure.
         source: ExchangeError,
     },
+    /// Another HTTP server has answered.
+    #[error(
+        "{0} is not an admin port of Quorate; if the server runs Apache ZooKeeper, send `srvr` to its client port"
+    )]
+    NotQuorate(String),
     /// The response body is not JSON.
     #[error("{address}: unexpected answer: {answer:?}")]
     Answer {
@@ -86,16 +91,7 @@ pub async fn request(
     for socket in zk_dns::resolve(&host, port).await? {
         let address = admin.to_owned();
         match call.send_to(socket, timeout).await {
-            Ok(reply) => {
-                return reply.json().map_err(|_| {
-                    let start: String = String::from_utf8_lossy(&reply.body)
-                        .chars()
-                        .take(200)
-                        .collect();
-                    let answer = format!("{}: {start}", reply.status);
-                    RequestError::Answer { address, answer }
-                });
-            }
+            Ok(reply) => return reply.json().map_err(|_| unexpected(address, &reply)),
             Err(source @ ExchangeError::Connect(_)) => {
                 failure = RequestError::Exchange { address, source }
             }
@@ -103,6 +99,19 @@ pub async fn request(
         }
     }
     Err(failure)
+}
+
+/// Describes a response that is not JSON.
+fn unexpected(address: String, reply: &Reply) -> RequestError {
+    if reply.status == StatusCode::NOT_FOUND && reply.body.starts_with(b"<") {
+        return RequestError::NotQuorate(address);
+    }
+    let start: String = String::from_utf8_lossy(&reply.body)
+        .chars()
+        .take(200)
+        .collect();
+    let answer = format!("{}: {start}", reply.status);
+    RequestError::Answer { address, answer }
 }
 
 /// Splits an admin address into its host and its port, which defaults to [`ADMIN_PORT`].
@@ -145,5 +154,15 @@ mod tests {
             let expected = expected.map(|(host, port)| (host.to_owned(), port));
             assert_eq!(host_and_port(text).ok(), expected, "{text}");
         }
+    }
+
+    #[test]
+    fn html_page_for_an_unknown_route_is_explained_instead_of_printed() {
+        let message = |status| {
+            let body = "<html>".into();
+            unexpected("zk:8080".into(), &Reply { status, body }).to_string()
+        };
+        assert!(message(StatusCode::NOT_FOUND).contains("Apache ZooKeeper"));
+        assert!(message(StatusCode::BAD_GATEWAY).contains("502 Bad Gateway: <html>"));
     }
 }

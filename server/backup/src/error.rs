@@ -153,7 +153,10 @@ pub enum BackupError {
         until: Zxid,
     },
     /// The backup's logs contain no deletion of the znode given to `--before-delete`.
-    #[error("the backup has no deletion of {path:?}; see its changes with quorate backup history")]
+    #[error(
+        "the backup has no deletion of {path:?}; if it is recent, wait for the agent's next upload, or else see the \
+         changes with quorate backup history"
+    )]
     NotDeleted {
         /// The path of the znode.
         path: String,
@@ -501,7 +504,7 @@ pub enum ContinuationRefusal {
     Copy(String),
     /// The server has neither the backup's last transaction nor any znode that the backup knows.
     #[error(
-        "this server has neither its last transaction nor one of its known nodes; if it is the same ensemble, add \
+        "this server has neither its last transaction nor one of its known znodes; if it is the same ensemble, add \
          --after-restore"
     )]
     Unrelated,
@@ -518,12 +521,12 @@ pub enum DeletionDoubt {
     LaterGap(Zxid),
     /// The root was created again at this time, long before the end of the backup.
     #[error(
-        "the node has existed again since {0}, so a later deletion may be incomplete or not uploaded yet"
+        "the znode has existed again since {0}, so a later deletion may be incomplete or not uploaded yet"
     )]
     InUseAgain(Timestamp),
     /// Deletes before the run may belong to the same deletion.
     #[error(
-        "{nodes} more nodes were deleted from {time} on; --zxid {before} has those, and lacks all later writes"
+        "{nodes} more znodes were deleted from {time} on; --zxid {before} has those, and lacks all later writes"
     )]
     EarlierDeletes {
         /// The number of these deletes.

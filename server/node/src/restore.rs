@@ -221,7 +221,7 @@ fn explain(error: &CallError) -> (String, bool) {
     match error {
         CallError::Code(code) => match ErrorCode::from_wire(*code) {
             Some(NoNode | NodeExists | NotEmpty | BadVersion | NoChildrenForEphemerals) => (
-                "clients create or delete nodes in the subtree; stop them".into(),
+                "clients create or delete znodes in the subtree; stop them".into(),
                 true,
             ),
             other => (

@@ -46,7 +46,7 @@ fn oversized(limit: Oversized) -> (Limit, &'static str) {
         ),
         Oversized::Reply => (
             Limit::ReplySize,
-            "its reply would exceed quorate.replies.bytesMax; spread the nodes over more parents, or raise the limit",
+            "its reply would exceed quorate.replies.bytesMax; spread the znodes over more parents, or raise the limit",
         ),
         Oversized::Work => (
             Limit::RequestWork,
@@ -54,11 +54,11 @@ fn oversized(limit: Oversized) -> (Limit, &'static str) {
         ),
         Oversized::Data(Resource::Memory) => (
             Limit::DataMemory,
-            "the data would not fit into the memory of a quorum; delete nodes, or raise the memory limit",
+            "the data would not fit into the memory of a quorum; delete znodes, or raise the memory limit",
         ),
         Oversized::Data(Resource::Disk) => (
             Limit::DataDisk,
-            "the write would not fit onto the volumes of a quorum; delete nodes, free space, or enlarge the volumes",
+            "the write would not fit onto the volumes of a quorum; delete znodes, free space, or enlarge the volumes",
         ),
         Oversized::Identities => (
             Limit::Identities,
@@ -138,7 +138,7 @@ pub fn record(metrics: &Metrics, data_dir: &Path, event: &PeerEvent) {
                 metrics.diff.inc();
             }
             info!(
-                "server {sid} is in sync, by {}",
+                "synchronizing server {sid} by {}",
                 election::describe_sync(sync)
             );
         }
@@ -201,7 +201,7 @@ pub fn record(metrics: &Metrics, data_dir: &Path, event: &PeerEvent) {
             warn!("the disk of this server {what}; check the volume of the data directory");
         }
         PeerEvent::MemberOn34 { sid } => info!(
-            "server {sid} runs ZooKeeper 3.4; containers, TTL nodes and reconfigurations are refused until it is replaced"
+            "server {sid} runs ZooKeeper 3.4; containers, TTL znodes and reconfigurations are refused until it is replaced"
         ),
         PeerEvent::Abstains => warn!(
             "this server has failed to lead, and lets the others elect a leader first; if this repeats, check that they \

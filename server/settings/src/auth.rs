@@ -96,7 +96,7 @@ fn super_digests(r: &Reader, logins: &LoginFiles) -> Result<Vec<Secret>, ConfigE
     let configured_digest = r.text("DigestAuthenticationProvider.superDigest");
     if configured_digest.is_some_and(|digest| !digest.contains(':')) {
         r.warn(
-            "DigestAuthenticationProvider.superDigest has no colon, so nobody can log in as the superuser; \
+            "DigestAuthenticationProvider.superDigest has no colon, so nobody can log in as the super user; \
              write super:<base64 of the hash of super:password>",
         );
     }

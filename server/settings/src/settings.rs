@@ -365,7 +365,7 @@ fn node_settings(r: &Reader, mode: &Mode) -> Result<NodeSettings, ConfigError> {
     if kinds.extended_types
         && matches!(mode, Mode::Ensemble { sid, .. } if sid.session_prefix() == 0xff)
     {
-        let why = "Apache's servers would mistake the ephemeral nodes of this server id for TTL nodes; use an id from 1 to 254";
+        let why = "Apache's servers would mistake the ephemeral znodes of this server id for TTL znodes; use an id from 1 to 254";
         return Err(r.invalid("extendedTypesEnabled", why));
     }
     Ok(kinds)

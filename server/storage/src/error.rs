@@ -140,18 +140,20 @@ pub(crate) fn is_no_space(error: &io::Error) -> bool {
 fn remedy(error: &io::Error) -> &'static str {
     let is = |kinds: [io::ErrorKind; 2]| kinds.contains(&error.kind());
     if is_no_space(error) {
-        "free some disk space, at least 1 MiB, and start the server again"
+        "free some disk space, at least 1 MiB, and start again"
     } else if is([
         io::ErrorKind::PermissionDenied,
         io::ErrorKind::ReadOnlyFilesystem,
     ]) {
         "make the directory writable for this server"
+    } else if is([io::ErrorKind::NotFound, io::ErrorKind::NotADirectory]) {
+        "check the path, and that its volume is mounted"
     } else if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) {
         // Some kernels fail reads of blocks whose write failed until the volume is remounted, even if the disk works
         // again.
-        "check the disk, then start the server again; if the error stays, unmount and mount the volume"
+        "check the disk, then start again; if the error stays, unmount and mount the volume"
     } else {
-        "check the disk, then start the server again"
+        "check the disk, then start again"
     }
 }
 

@@ -36,7 +36,7 @@ pub enum Backup {
     },
     /// Read a whole backup, and check that it can be restored
     Verify(VerifyArguments),
-    /// Print when a node or its subtree was changed, and by which session
+    /// Print when a znode or its subtree was changed, and by which session
     History(HistoryArguments),
 }
 
@@ -61,6 +61,8 @@ enum BackupCommandError {
     System(#[from] std::io::Error),
     #[error("{0}")]
     Storage(#[from] zk_storage::StorageError),
+    #[error("a backup agent already runs for {}; wait for its next upload, or stop it", .0.display())]
+    AgentRuns(std::path::PathBuf),
     #[error("{0} parts of the backup cannot be restored")]
     Unverified(usize),
     #[error("interrupted before the end; run the same command again")]
@@ -166,8 +168,8 @@ fn describe_chain(chain: Chain<'_>) -> String {
     let time = chain.logs.last().map_or(snapshot.uploaded, |log| log.time);
     let logs: u64 = chain.logs.iter().map(|log| log.piece.size).sum();
     let mut notes = vec![match snapshot.proven {
-        Some(at) => format!("proven at {at}"),
-        None => "not proven yet".to_owned(),
+        Some(at) => format!("verified at {at}"),
+        None => "not verified yet".to_owned(),
     }];
     let (history, is_first) = (&snapshot.history, snapshot.start != Continuity::Continued);
     if is_first && !history.id.is_empty() {

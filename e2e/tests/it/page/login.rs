@@ -46,7 +46,7 @@ fn required_login_hides_all_data_from_unauthenticated_users() -> Result<()> {
 
     let browser = Browser::start()?;
     open(&browser, admin)?;
-    browser.shows("#login", "Log in as the superuser")?;
+    browser.shows("#login", "Log in as the super user")?;
     let text = browser.run("return document.documentElement.outerHTML", Vec::new())?;
     ensure!(!text.to_string().contains("secret-name"), "{text}");
     ensure!(browser.text("#overview")?.is_empty() && browser.text("#sections")?.is_empty());
@@ -65,7 +65,7 @@ fn required_login_hides_all_data_from_unauthenticated_users() -> Result<()> {
     browser.shows("#live", "Live")?;
     browser.shows("#children", "private")?;
     browser.click("#log-out")?;
-    browser.shows("#login", "Log in as the superuser")?;
+    browser.shows("#login", "Log in as the super user")?;
     let text = browser
         .run("return document.documentElement.outerHTML", Vec::new())?
         .to_string();
@@ -78,7 +78,7 @@ fn required_login_hides_all_data_from_unauthenticated_users() -> Result<()> {
     log_in(&browser, "super", "pw")?;
     browser.shows("#title", "secret-name")?;
     browser.run("location.reload()", Vec::new())?;
-    browser.shows("#login", "Log in as the superuser")?;
+    browser.shows("#login", "Log in as the super user")?;
     Ok(())
 }
 

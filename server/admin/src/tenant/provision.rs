@@ -46,7 +46,7 @@ pub(super) fn changes(
         .znode(root)
         .is_some_and(|(.., stat)| stat.ephemeral_owner != 0)
     {
-        let why = format!("{root} is an ephemeral node; stop the client that owns it");
+        let why = format!("{root} is an ephemeral znode; stop the client that owns it");
         return Err(Refusal::new("PathExists", why));
     }
     write_root(

@@ -56,7 +56,7 @@ fn next_deletions(tree: &impl Tree, root: &str) -> Result<Vec<String>, Refusal> 
     for (path, _, stat) in tree.subtree(root) {
         if stat.ephemeral_owner != 0 {
             let why = format!(
-                "the session {:#x} owns the ephemeral node {path:.300}. The data is deleted as soon as no such node is \
+                "the session {:#x} owns the ephemeral znode {path:.300}. The data is deleted as soon as no such znode is \
                  left; to keep it, set whenDeleted to Retain",
                 stat.ephemeral_owner
             );

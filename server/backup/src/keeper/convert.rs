@@ -255,7 +255,7 @@ impl Converter {
         }
         if self.ttl_nodes > 0 {
             warnings.push(format!(
-                "{} TTL nodes expire only with extendedTypesEnabled=true; set it on all servers",
+                "{} TTL znodes expire only with extendedTypesEnabled=true; set it on all servers",
                 self.ttl_nodes
             ));
         }

@@ -44,7 +44,7 @@ pub enum KeeperError {
     Damaged(String),
     /// The snapshot is intact, but ZooKeeper cannot represent some of its nodes.
     #[error(
-        "{count} nodes of this Keeper snapshot cannot be imported; delete or change them in Keeper, and take a new \
+        "{count} znodes of this Keeper snapshot cannot be imported; delete or change them in Keeper, and take a new \
          snapshot with csnp:\n{}",
         examples.join("\n")
     )]

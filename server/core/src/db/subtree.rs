@@ -81,12 +81,12 @@ impl Database {
         };
         if is_ephemeral(&node) {
             return Err(format!(
-                "{path} was an ephemeral node; only its client can create it again"
+                "{path} was an ephemeral znode; only its client can create it again"
             ));
         }
         match ancestors(path).find(|path| self.node(path).is_none_or(|node| is_ephemeral(&node))) {
             Some(missing) => Err(format!(
-                "{missing} does not exist as a persistent node; create it first, or restore {missing}"
+                "{missing} does not exist as a persistent znode; create it first, or restore {missing}"
             )),
             None => Ok(()),
         }

@@ -140,7 +140,7 @@ impl Peer {
         let local = &mut self.local;
         let read_only = local.clients.is_read_only();
         if read_only && !local.may_read_without_quorum(session) {
-            let why = "a session with ephemeral nodes cannot continue on a read-only server";
+            let why = "a session with ephemeral znodes cannot continue on a read-only server";
             out.push(Output::CloseClient {
                 conn,
                 cause: why.into(),

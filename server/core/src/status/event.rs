@@ -227,7 +227,7 @@ pub enum PeerEvent {
         /// Whether a leadership transfer ended the role.
         is_planned: bool,
     },
-    /// A learner was synchronized.
+    /// The leader has begun to synchronize a learner.
     Synchronized {
         /// The id of the learner.
         sid: Sid,

@@ -94,7 +94,7 @@ fn session_with_ephemerals_cannot_reconnect_to_a_read_only_server() {
         "it waits for a leader as long as others do"
     );
     c.connect(1, Some(&session));
-    let why = "a session with ephemeral nodes cannot continue on a read-only server";
+    let why = "a session with ephemeral znodes cannot continue on a read-only server";
     assert_eq!(c.turned_away, [ClientEvent::Closed(why)]);
 }
 

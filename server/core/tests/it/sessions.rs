@@ -437,7 +437,7 @@ fn read_only_server_refuses_read_write_clients_and_sessions_with_ephemerals() {
                 "this server is in read-only mode, which the client does not accept"
             ),
             ClientEvent::Closed(
-                "a session with ephemeral nodes cannot continue on a read-only server"
+                "a session with ephemeral znodes cannot continue on a read-only server"
             ),
         ]
     );

@@ -132,8 +132,8 @@ pub(super) async fn authorize(
     from: SocketAddr,
     headers: &HeaderMap,
 ) -> Result<Identities, RequestRejection> {
-    const SUPER: &str = "Not authorized: log in as the superuser";
-    const NAMED: &str = "Not authorized: log in as the superuser, or as a user whom the ACL of / grants all \
+    const SUPER: &str = "Not authorized: log in as the super user";
+    const NAMED: &str = "Not authorized: log in as the super user, or as a user whom the ACL of / grants all \
                          permissions";
     let settings = admin.context.settings.admin.as_ref();
     let trusts_loopback = settings.is_some_and(|settings| settings.trusts_loopback);

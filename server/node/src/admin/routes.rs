@@ -240,7 +240,7 @@ pub static ROUTES: &[AdminRoute] = &[
         "/dump",
         &[],
         AccessPolicy::INSPECT,
-        "sessions and their ephemeral nodes",
+        "sessions and their ephemeral znodes",
     ),
     AdminRoute::command(
         "/environment",

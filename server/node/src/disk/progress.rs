@@ -47,7 +47,7 @@ impl fmt::Display for LoadProgress {
         let (nodes, txns) = self.counts();
         write!(
             f,
-            "reading the data directory: {nodes} nodes and {txns} transactions so far"
+            "reading the data directory: {nodes} znodes and {txns} transactions so far"
         )
     }
 }

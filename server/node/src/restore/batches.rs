@@ -73,7 +73,7 @@ pub(super) fn check_write(path: &str, body: &TxnBody, settings: &Settings) -> Re
         matches!(body, TxnBody::Create(create) if matches!(create.kind, CreateKind::Ttl(_)));
     if has_ttl && !settings.node_settings.extended_types {
         return Err(format!(
-            "{path:?} is a TTL node; set extendedTypesEnabled=true on all servers"
+            "{path:?} is a TTL znode; set extendedTypesEnabled=true on all servers"
         ));
     }
     Ok(())

@@ -101,7 +101,11 @@ fn the_recommended_log_filter_shows_votes_and_synchronization() {
     let leader = leader_of(&servers);
     for (index, server) in servers.iter().enumerate() {
         let steps = match index == leader {
-            true => ["received FOLLOWERINFO", "sent NEWLEADER", "is in sync"],
+            true => [
+                "received FOLLOWERINFO",
+                "sent NEWLEADER",
+                "synchronizing server",
+            ],
             false => ["received LEADERINFO", "sent ACKEPOCH", "received UPTODATE"],
         };
         for text in ["vote to server", "vote from server", "is elected"]

@@ -19,7 +19,7 @@ fn loading_server_is_live_but_not_ready_and_reports_no_zxid() {
 
     let ask = |path: &str| page(&server.admin, path);
     assert!(ask("/livez").starts_with("HTTP/1.1 200 "));
-    let how_far = "reading the data directory: 0 nodes and 0 transactions so far";
+    let how_far = "reading the data directory: 0 znodes and 0 transactions so far";
     for path in ["/readyz", "/v1/status", "/commands/ruok", "/v1/overview"] {
         let answer = ask(path);
         assert!(answer.starts_with("HTTP/1.1 503 "), "{path}: {answer}");

@@ -1,6 +1,6 @@
 //! Failover: limits the time without a leader during drills, in which only one fault happens at a time.
 //!
-//! The limits follow docs/ARCHITECTURE.md: a failed server is detected within `quorate.heartbeat.timeoutMs`, a shorter
+//! The limits follow docs/internals/safety.md: a failed server is detected within `quorate.heartbeat.timeoutMs`, a shorter
 //! pause causes no failover, and a planned restart costs only the messages that establish a new epoch. Runs with
 //! concurrent faults have no such limits.
 

@@ -1,7 +1,7 @@
 //! Leadership transfer: a leader steps down only when its whole log is committed and durable on the successor, and
 //! nothing more is proposed in its epoch afterwards.
 //!
-//! See docs/ARCHITECTURE.md and the OFFER packet of the quorum protocol. An election would repair a premature transfer
+//! See docs/internals/safety.md and the OFFER packet of the quorum protocol. An election would repair a premature transfer
 //! and cost only the downtime that a transfer is meant to avoid, so the condition is checked directly.
 
 use std::collections::BTreeMap;

@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{info, warn};
-use zk_storage::{Fs, StdFs, StorageError};
+use zk_storage::{Fs, StdFs};
 use zk_wire::Zxid;
 
 use super::server::ServerEndpoint;
@@ -164,6 +164,8 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), BackupCommandErro
         log_file: None,
     };
     if !arguments.once {
+        let data_dir = agent.server.data_dir.display();
+        info!("backing up {data_dir} to {}", agent.store.url());
         // Pass the sender too, so that the request channel stays open even without an HTTP listener.
         return agent.run(starting, joining, requests).await;
     }
@@ -178,10 +180,7 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), BackupCommandErro
 fn lock(data_dir: &Path) -> Result<Option<std::fs::File>, BackupCommandError> {
     match StdFs.lock_dir(data_dir) {
         Ok(Some(lock)) => Ok(Some(lock)),
-        Ok(None) => Err(StorageError::Locked {
-            path: data_dir.to_owned(),
-        }
-        .into()),
+        Ok(None) => Err(BackupCommandError::AgentRuns(data_dir.to_owned())),
         Err(e) => {
             warn!(
                 "{}: cannot be locked ({e}); do not run two agents on it",

@@ -44,7 +44,7 @@ pub struct RestoreArguments {
     /// Restore the state after this transaction
     #[arg(long, value_parser = arguments::zxid)]
     zxid: Option<Zxid>,
-    /// Restore the state just before this node and its subtree were last deleted
+    /// Restore the state just before this znode and its subtree were last deleted
     #[arg(long, value_name = "ZNODE", conflicts_with_all = ["at", "zxid"], value_parser = arguments::znode)]
     before_delete: Option<String>,
     /// File with the age key of an encrypted backup

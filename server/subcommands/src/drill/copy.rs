@@ -189,7 +189,7 @@ pub(super) fn check_tree(status: &StatusPage, data_dir: &Path) -> Result<(), Dri
         return Ok(());
     }
     Err(DrillError::Failed(format!(
-        "the copy serves {served} nodes with the digest {}, but {nodes} with the digest {digest} were restored",
+        "the copy serves {served} znodes with the digest {}, but {nodes} with the digest {digest} were restored",
         status.digest
     )))
 }

@@ -147,8 +147,14 @@ impl Ensemble {
             ""
         };
         let count = voters.len();
+        let is_unknown = |member: &&Member| is_voter(member) && self.role(member) == "unknown";
+        // A leader that does not answer, such as an Apache server, cannot report its followers.
+        let unknown = match self.members.iter().filter(is_unknown).count() {
+            unknown @ 1.. if self.leader().is_some() => format!(", {unknown} unknown"),
+            _ => String::new(),
+        };
         vec![
-            format!("{serving}/{count} voters serve clients"),
+            format!("{serving}/{count} voters serve clients{unknown}"),
             format!("{leader}, config {version} with {count} voters{change}"),
         ]
     }
@@ -344,5 +350,16 @@ server 9: its address is not in the config of the server that was asked";
                 "no leader, config 100000000 with 3 voters"
             ]
         );
+    }
+
+    #[test]
+    fn silent_follower_of_a_silent_leader_is_counted_as_unknown() {
+        let members = vec![
+            answering(1, "follower", 1, Vec::new()),
+            silent(2),
+            silent(3),
+        ];
+        let lines = Ensemble::new(members, config()).lines();
+        assert_eq!(lines[0], "2/3 voters serve clients, 1 unknown");
     }
 }

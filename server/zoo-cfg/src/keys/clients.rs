@@ -48,9 +48,9 @@ pub(super) const SESSIONS: &[Key] = &[
         .reloads("new connections")
         .doc("total connections. 0: no limit"),
     key("localSessionsEnabled", Field, Boolean(false))
-        .doc("new sessions are known only to their server. They cannot create ephemeral nodes"),
+        .doc("new sessions are known only to their server. They cannot create ephemeral znodes"),
     key("localSessionsUpgradingEnabled", Field, Boolean(false))
-        .doc("a local session becomes global when it creates an ephemeral node"),
+        .doc("a local session becomes global when it creates an ephemeral znode"),
     key("readonlymode.enabled", Bare, Boolean(false))
         .doc("serve reads to clients that accept it while there is no quorum"),
     key("nio.sessionlessCnxnTimeout", Prefixed, at_least(10_000, 1, "10000"))
@@ -85,14 +85,14 @@ pub(super) const NODES: &[Key] = &[
         .effective_default("`jute.maxbuffer`")
         .doc("bytes by which a transaction may exceed `jute.maxbuffer`"),
     key("extendedTypesEnabled", Prefixed, Boolean(false))
-        .doc("TTL nodes"),
+        .doc("TTL znodes"),
     key("enforceQuota", Prefixed, Boolean(false))
         .doc("`true`: writes above a hard quota are refused"),
     key("znode.container.checkIntervalMs", Bare, at_least(60_000, 1, "60000"))
-        .doc("ms between checks for empty containers and expired TTL nodes"),
+        .doc("ms between checks for empty containers and expired TTL znodes"),
     // With a value below 1, Apache would never delete any container znode.
     key("znode.container.maxPerMinute", Bare, positive(10_000))
-        .doc("nodes that these checks delete per minute"),
+        .doc("znodes that these checks delete per minute"),
     key("znode.container.maxNeverUsedIntervalMs", Bare, integer(0, "0"))
         .doc("ms after which a container that never had a child is deleted. 0: never"),
 ];

@@ -34,7 +34,7 @@ pub(super) const DISK: &[Key] = &[
         .doc("ms. Slower disk flushes are logged and counted"),
     key("db.autocreate", Prefixed, Boolean(true))
         .reserved()
-        .doc("`true`: empty servers can found a new ensemble, and count in an election in which all voters take \
+        .doc("`true`: empty servers can bootstrap a new ensemble, and count in an election in which all voters take \
              part. `false`: an empty server does not vote until a leader has synchronized it, unless there is a \
              file `initialize`"),
     key("quorate.enforceCapacity", Prefixed, Boolean(true))

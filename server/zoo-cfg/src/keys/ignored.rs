@@ -156,7 +156,7 @@ pub(super) const IGNORED: &[Key] = &[
         "the transaction has the paths unless they are too many",
     )
     .doc(
-        "the transaction always lists the session's ephemeral nodes, \
+        "the transaction always lists the session's ephemeral znodes, \
          unless there are more than 10,000",
     ),
     not_configurable(
@@ -175,9 +175,9 @@ pub(super) const IGNORED: &[Key] = &[
         "emulate353TTLNodes",
         Prefixed,
         "false",
-        "the format of one early release; create these nodes again with Apache's server first",
+        "the format of one early release; create these znodes again with Apache's server first",
     )
-    .doc("not supported. Recreate TTL nodes of ZooKeeper 3.5.3 before you migrate"),
+    .doc("not supported. Recreate TTL znodes of ZooKeeper 3.5.3 before you migrate"),
     not_configurable(
         "forceSnapshotSync",
         Prefixed,

@@ -22,7 +22,7 @@ function start() {
   });
   byId('log-out').addEventListener('click', logOut);
   byId('login-why').textContent = required
-    ? 'Log in as the superuser, or as a user whom the ACL of / grants all permissions.'
+    ? 'Log in as the super user, or as a user whom the ACL of / grants all permissions.'
     : 'Log in to see znodes. Their ACLs decide what you see.';
   if (!required) {
     byId('znodes').append(byId('login'));

@@ -209,7 +209,8 @@ fn open_election_port(settings: &Settings, ports: &PeerPorts) {
                 ended = election_port::run(election.clone(), bind, attempts) => {
                     if let Err(e) = ended {
                         let why =
-                            format!("{e}; check quorumListenOnAllIPs and electionPortBindRetry");
+                            format!("{e}; check that the current members list an address of this machine, or else \
+                             quorumListenOnAllIPs and electionPortBindRetry");
                         shutdown::fatal(exit_code::ELECTION_PORT, &why);
                     }
                     return;
