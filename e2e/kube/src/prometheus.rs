@@ -100,16 +100,17 @@ impl Prometheus {
         responses::alerts(&api::get(self.address, "/api/v1/alerts")?)
     }
 
-    /// Names and severities of the alerts that satisfy the PromQL label `matchers` and have fired within `time`.
+    /// Names and severities of the alerts of these namespaces, a regular expression, that have fired within this
+    /// time.
     ///
     /// # Errors
     /// When Prometheus does not answer.
     pub(super) fn fired_within(
         &self,
         time: Duration,
-        matchers: &str,
+        namespaces: &str,
     ) -> Result<BTreeSet<(String, String)>> {
-        let of = format!("alertstate=\"firing\", {matchers}");
+        let of = format!("alertstate=\"firing\", namespace=~\"{namespaces}\"");
         let seconds = time.as_secs();
         let fired = self.query(&format!("count_over_time(ALERTS{{{of}}}[{seconds}s])"))?;
         let label = |sample: &Sample, name: &str| sample.labels.get(name).cloned();

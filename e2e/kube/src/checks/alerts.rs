@@ -215,10 +215,9 @@ impl<'a> AlertMonitor<'a> {
     }
 
     fn only(&self, namespaces: &str, names: &[&str]) -> Result<()> {
-        let matchers = format!(r#"namespace=~"{namespaces}""#);
         let fired = self
             .prometheus
-            .fired_within(self.began.elapsed() + MINUTE, &matchers)?;
+            .fired_within(self.began.elapsed() + MINUTE, namespaces)?;
         let others: Vec<_> = fired
             .iter()
             .filter(|(name, _)| !names.contains(&name.as_str()))

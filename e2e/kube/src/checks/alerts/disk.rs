@@ -54,10 +54,10 @@ pub(in crate::checks) fn disk_fills(bench: &CheckContext<'_>) -> Result<String> 
     small.free()?;
     let ended = watch.ends(&full, emptied, Duration::ZERO)?;
     watch.nothing_but(&["ZkDiskWillFill", "ZkCapacityLow"])?;
-    let of_others = format!(r#"alertname="ZkCapacityLow", pod!="{victim}""#);
-    let others = watch
-        .prometheus
-        .fired_within(Duration::from_hours(1), &of_others)?;
+    // Unlike `fired_within`, this also counts pending alerts.
+    let of_others =
+        format!(r#"count_over_time(ALERTS{{alertname="ZkCapacityLow", pod!="{victim}"}}[1h])"#);
+    let others = watch.prometheus.query(&of_others)?;
     ensure!(
         others.is_empty(),
         "other pods lack capacity too: {others:?}"
