@@ -108,7 +108,7 @@ pub enum BackupError {
     /// The requested time does not map to a single state, because a clock was wrong.
     #[error(
         "the time {at} is ambiguous, because a clock was wrong: it can mean the states from {first} to {last}; find \
-         the transaction with quorate backup history, and give it as --zxid"
+         the transaction with the command `backup history`, and give it as --zxid"
     )]
     AmbiguousTime {
         /// The requested time.
@@ -155,7 +155,7 @@ pub enum BackupError {
     /// The backup's logs contain no deletion of the znode given to `--before-delete`.
     #[error(
         "the backup has no deletion of {path:?}; if it is recent, wait for the agent's next upload, or else see the \
-         changes with quorate backup history"
+         changes with the command `backup history`"
     )]
     NotDeleted {
         /// The path of the znode.
@@ -163,8 +163,8 @@ pub enum BackupError {
     },
     /// The logs do not show which state `--before-delete` refers to.
     #[error(
-        "the state before the last known deletion of {path:?}, at {time}, is --zxid {before}, but {doubt}; choose a zxid \
-         with quorate backup history"
+        "the state before the last known deletion of {path:?}, at {time}, is --zxid {before}, but {doubt}; use that zxid, \
+         or choose another with the command `backup history`"
     )]
     AmbiguousDeletion {
         /// The path of the znode.
@@ -514,7 +514,7 @@ pub enum ContinuationRefusal {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DeletionDoubt {
     /// The run reaches back to a gap, or to the start of the backup.
-    #[error("it may have begun where the backup has no log")]
+    #[error("the deletion may have begun where the backup has no log")]
     StartsInGap,
     /// A later deletion may be in the gap after this zxid.
     #[error("a later deletion may be among the transactions after {0}, which the backup lacks")]

@@ -61,8 +61,8 @@ enum BackupCommandError {
     System(#[from] std::io::Error),
     #[error("{0}")]
     Storage(#[from] zk_storage::StorageError),
-    #[error("a backup agent already runs for {}; wait for its next upload, or stop it", .0.display())]
-    AgentRuns(std::path::PathBuf),
+    #[error("{} is in use: if a backup agent runs, wait for its next upload; otherwise give the server's dataDir as --data-dir", .0.display())]
+    DataDirLocked(std::path::PathBuf),
     #[error("{0} parts of the backup cannot be restored")]
     Unverified(usize),
     #[error("interrupted before the end; run the same command again")]

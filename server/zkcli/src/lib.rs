@@ -43,6 +43,10 @@ pub fn run(words: Vec<String>) -> u8 {
             println!("{HELP}");
             return 0;
         }
+        Ok(arguments) if arguments.command == ["help"] && !arguments.json => {
+            println!("{}", verbs::listing());
+            return 0;
+        }
         Ok(arguments) => arguments,
         Err(e) => {
             eprintln!("{e}");

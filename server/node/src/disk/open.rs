@@ -227,7 +227,9 @@ fn warn_of_outdated_members(settings: &Settings, recovery: &Recovery) {
         let remedy = match settings.membership_source.file() {
             Some(_) => format!("set quorate.members.version={version:x}"),
             None => {
-                format!("move their lines to a dynamicConfigFile whose name ends with .{version:x}")
+                format!(
+                    "move the server lines to a dynamicConfigFile whose name ends with .{version:x}"
+                )
             }
         };
         warn!(

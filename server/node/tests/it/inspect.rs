@@ -66,6 +66,11 @@ fn log_corruption_is_reported_and_repaired_only_in_copy() {
     assert_eq!(code, 1);
     assert!(errors.contains("is damaged at offset"), "{errors}");
 
+    let chopped = dir.path().join("chopped");
+    let chop = ["log", "--chop", "1", "--out", chopped.to_str().unwrap()];
+    let (code, _, errors) = inspect(&chop, &log);
+    assert_eq!(code, 0, "the record before the damage is intact: {errors}");
+
     let (code, out, errors) = inspect(&["log", "--recover"], &log);
     assert_eq!(code, 0, "{errors}");
     assert!(out.contains("with 1 fixed CRC error(s)"), "{out}");

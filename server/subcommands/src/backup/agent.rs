@@ -180,7 +180,7 @@ pub(super) async fn run(arguments: RunArguments) -> Result<(), BackupCommandErro
 fn lock(data_dir: &Path) -> Result<Option<std::fs::File>, BackupCommandError> {
     match StdFs.lock_dir(data_dir) {
         Ok(Some(lock)) => Ok(Some(lock)),
-        Ok(None) => Err(BackupCommandError::AgentRuns(data_dir.to_owned())),
+        Ok(None) => Err(BackupCommandError::DataDirLocked(data_dir.to_owned())),
         Err(e) => {
             warn!(
                 "{}: cannot be locked ({e}); do not run two agents on it",

@@ -37,6 +37,8 @@ pub(super) enum ServerQueryError {
     Name(#[from] ResolveError),
     #[error(transparent)]
     Status(#[from] RequestError),
+    #[error("{0} is not an admin port of Quorate; for Apache ZooKeeper, use --server HOST:PORT")]
+    NotQuorate(String),
     #[error("{at}: {source}; check that the server runs and that this is its client port")]
     Io { at: String, source: std::io::Error },
     #[error("{at}: unexpected answer to srvr: {answer:?}; add srvr to 4lw.commands.whitelist")]
@@ -66,7 +68,11 @@ impl ServerEndpoint {
         let asked_at = Timestamp::now();
         match self {
             Self::Admin(url) => {
-                let page = serde_json::from_value::<StatusPage>(remote::status(url).await?);
+                let status = remote::status(url).await.map_err(|error| match error {
+                    RequestError::NotQuorate(address) => ServerQueryError::NotQuorate(address),
+                    other => other.into(),
+                });
+                let page = serde_json::from_value::<StatusPage>(status?);
                 let page = page.ok().filter(|page| page.serving);
                 let page = page.ok_or_else(|| ServerQueryError::NotServing(url.clone()))?;
                 let digest = u64::from_str_radix(&page.digest, 16).ok();

@@ -128,7 +128,7 @@ pub(super) fn chop(path: &Path, through: Zxid, target: &Path) -> Result<(), Insp
     let progress = Progress::new(path, log.len());
     let (mut count, mut found) = (0_u64, false);
     write_log(target, |out| {
-        while let Some(record) = log.next_record()? {
+        while !found && let Some(record) = log.next_record()? {
             progress.set_position(log.offset());
             let damaged = |why: String| {
                 InspectError::Damage(format!(
