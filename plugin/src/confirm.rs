@@ -14,5 +14,8 @@ pub(crate) fn ask_confirmation(name: &str) -> Result<bool, Failure> {
         .lock()
         .read_line(&mut typed)
         .map_err(failed)?;
+    if typed.is_empty() {
+        anstream::eprintln!("\nthere is no input; to continue without this question, add --yes");
+    }
     Ok(typed.trim() == name)
 }

@@ -181,7 +181,8 @@ pub struct ApiRequest<'a> {
 }
 
 impl ApiRequest<'_> {
-    /// Converts this request's error to [`Failure::Forbidden`] for 401 and 403, and to [`Failure::Api`] otherwise.
+    /// Converts this request's error to [`Failure::Forbidden`] for 401 and 403, to [`Failure::Command`] for a pod without a
+    /// node, and to [`Failure::Api`] otherwise.
     #[must_use]
     pub fn failed(self, error: &kube::Error) -> Failure {
         let namespace = self.namespace.to_owned();
@@ -198,6 +199,7 @@ impl ApiRequest<'_> {
         } else {
             None
         };
+        let why = kube_error_message(error);
         match by {
             Some(by) => Failure::Forbidden {
                 by,
@@ -205,11 +207,14 @@ impl ApiRequest<'_> {
                 resource,
                 namespace,
             },
+            None if why.contains("does not have a host assigned") => Failure::Command(format!(
+                "{why}, so it is Pending; kubectl quorate status shows the reason"
+            )),
             None => Failure::Api {
                 verb,
                 resource,
                 namespace,
-                why: kube_error_message(error),
+                why,
             },
         }
     }

@@ -231,7 +231,7 @@ fn backup(backup: &Backup) -> String {
     } = backup;
     let archived = archived_until.as_ref().map_or_else(
         || "nothing is uploaded yet".to_owned(),
-        |time| format!("all writes until {time}"),
+        |time| format!("all writes until at least {time}"),
     );
     let verified = proven_at.as_ref();
     let verified = verified.map_or_else(String::new, |time| format!(", last verified {time}"));

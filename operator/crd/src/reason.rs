@@ -67,7 +67,7 @@ reasons! {
         RestoreFailed "the backup in `spec.bootstrap` cannot be restored" => "[read the message](../recover/restore.md#if-the-restore-fails): it has the reason";
         ImageNotPulled "the image does not exist or needs a pull secret, or it is below `quorate.dev` and not on the node" => "correct the image, or set `template.imagePullSecrets`";
         ContainerNotCreated "pods need something that is missing, such as a Secret or one of its keys" => "create it, or revert the spec";
-        NoNodeFits "the pod cannot be scheduled" => "add capacity, or change resources, tolerations or `voters.spread`. If its volume is on a lost node, run the command in the message";
+        NoNodeFits "the pod cannot be scheduled" => "uncordon a drained node, add capacity, or change resources, tolerations or `voters.spread`. If its volume is on a lost node, run the command in the message";
         PodNotStopping "a deleted pod has outlasted its grace period, usually because its node is down" => "bring the node back, or force-delete the pod once the node is off";
         VotersUnavailable "a voter has not been ready for two minutes" => "look at its pod and node";
         ObserversUnavailable "an observer has not been ready for two minutes" => "the same";

@@ -7,7 +7,7 @@ use k8s_openapi::jiff::Timestamp;
 use quorate_crd::{BackupStatus, Reason, condition_type};
 
 use super::condition::{Condition, ConditionStatus};
-use crate::ensemble::observe::{BackupPod, Observed};
+use crate::ensemble::observe::{BackupPod, Fault, Observed};
 use crate::ensemble::validate::BACKUP_CONTAINER;
 use crate::ensemble::validate::ValidatedEnsemble;
 
@@ -61,9 +61,12 @@ fn evaluate(
         }
         if let Some(pod) = pod.filter(|pod| pod.fault.is_some()) {
             let trouble = pod.problem.as_deref().unwrap_or("it does not start");
-            let message = format!(
-                "{name} is not running ({trouble}); create the missing object, or correct spec.backup"
-            );
+            let remedy = match pod.fault {
+                Some(Fault::Unschedulable) => "make room on a node that can use its volumes",
+                _ => "create the missing object, or correct spec.backup",
+            };
+            let cordon = pod.cordon_advice();
+            let message = format!("{name} is not running ({trouble}); {cordon}{remedy}");
             return (ConditionStatus::False, Reason::BackupNotRunning, message);
         }
         let since = pod.and_then(|pod| unready.or(pod.ready_since).or(pod.created));

@@ -3,7 +3,6 @@
 use quorate_admin::BackupPage;
 
 use super::*;
-use crate::ensemble::observe::Fault;
 use crate::fixtures::{healthy, now, seconds_ago, valid, valid_with_backup};
 
 /// What is said after this change.
@@ -125,4 +124,16 @@ fn backup_status_updates_are_throttled_except_on_a_new_failure() {
     let kept = backup_status(Some(&next), &ensemble, &silent);
     assert_eq!(kept, Some(next));
     assert_eq!(backup_status(Some(&fails), &valid(3), &silent), None);
+}
+
+#[test]
+fn backup_pod_of_a_drained_node_is_advised_to_wait_for_the_uncordon() {
+    let (_, _, message) = said(|backup| {
+        backup.report = None;
+        let pod = backup.pod.as_mut().unwrap();
+        pod.problem = Some("0/3 nodes are available: 1 node(s) were unschedulable".to_owned());
+        pod.fault = Some(Fault::Unschedulable);
+    });
+    assert!(message.contains("uncordon"), "{message}");
+    assert!(!message.contains("spec.backup"), "{message}");
 }

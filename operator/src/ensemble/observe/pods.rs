@@ -70,6 +70,16 @@ pub struct ServerPod {
 }
 
 impl ServerPod {
+    /// Returns the beginning of a remedy if the scheduler has passed over a cordoned node, and otherwise nothing.
+    pub(in crate::ensemble) fn cordon_advice(&self) -> &'static str {
+        match &self.problem {
+            Some(problem) if problem.contains("were unschedulable") => {
+                "if its node is drained for maintenance, it starts once you uncordon that node. Otherwise, "
+            }
+            _ => "",
+        }
+    }
+
     /// Returns the `zoo.cfg` that the pod mounts.
     pub(in crate::ensemble) fn config_file(&self) -> Option<ConfigFile> {
         Some(ConfigFile {

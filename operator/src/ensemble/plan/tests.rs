@@ -513,6 +513,12 @@ fn conditions_report_each_pod_that_cannot_start_with_the_reason_and_a_remedy() {
             "NoNodeFits",
             "voters.resources",
         ),
+        (
+            Fault::Unschedulable,
+            "1 node(s) were unschedulable, 2 node(s) didn't match PersistentVolume's node affinity",
+            "NoNodeFits",
+            "uncordon that node. Otherwise, its volume",
+        ),
     ] {
         let plan = with(fault, trouble, 15);
         for (kind, reason) in [(DEGRADED, reason), (READY, "VotersNotServing")] {

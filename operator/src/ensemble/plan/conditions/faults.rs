@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
 use quorate_admin::status::BlockerPage;
-use quorate_crd::{MemberState, Reason};
+use quorate_crd::{MemberState, Reason, Spread};
 
 use super::{ConditionInputs, join_truncated};
 use crate::ensemble::condition::Finding;
@@ -202,7 +202,9 @@ impl ConditionInputs<'_> {
                 "it is started again; if it is killed again, see its events: kubectl describe pod {pod} -n \
                  {namespace}"
             ),
-            Fault::Unschedulable => self.scheduling_remedy(server),
+            Fault::Unschedulable => {
+                server.cordon_advice().to_owned() + &self.scheduling_remedy(server)
+            }
         }
     }
 
@@ -234,6 +236,10 @@ impl ConditionInputs<'_> {
         {
             return format!("{remedy}, and keep the volume, whose data may be needed");
         }
-        format!("{remedy}, or, as a quorum has the data, give the volume up: {command}")
+        let condition = match self.ensemble.spread {
+            Spread::Required => " and if voters.spread allows another node",
+            Spread::Preferred => "",
+        };
+        format!("{remedy}, or, as a quorum has the data{condition}, give the volume up: {command}")
     }
 }
