@@ -167,6 +167,15 @@ impl<T> ApiResultExt<T> for Result<T, kube::Error> {
     }
 }
 
+/// Cancels a reconcile after `limit`, so that a hung call cannot block the object's later reconciles.
+pub(crate) async fn with_timeout<T>(
+    limit: Duration,
+    reconcile: impl Future<Output = Result<T, ReconcileError>>,
+) -> Result<T, ReconcileError> {
+    let ended = tokio::time::timeout(limit, reconcile).await;
+    ended.unwrap_or(Err(ReconcileError::TimedOut { after: limit }))
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -18,7 +18,7 @@ use quorate_crd::{ENSEMBLE_LABEL, ZkEnsemble};
 
 use super::build::MANAGED_BY_SELECTOR;
 use super::{Context, balance, reconcile, tenant};
-use crate::error::ReconcileError;
+use crate::error::{ReconcileError, with_timeout};
 use crate::members::Members;
 use crate::scope::{Scope, api};
 
@@ -166,15 +166,6 @@ async fn run_one<M: Members + Clone>(
         lock(&state.failures).remove(&format!("{namespace}/{name}"));
     }
     result
-}
-
-/// Cancels a reconcile after `limit`, so that a hung call cannot block the object's later reconciles.
-pub(super) async fn with_timeout<T>(
-    limit: Duration,
-    reconcile: impl Future<Output = Result<T, ReconcileError>>,
-) -> Result<T, ReconcileError> {
-    let ended = tokio::time::timeout(limit, reconcile).await;
-    ended.unwrap_or(Err(ReconcileError::TimedOut { after: limit }))
 }
 
 fn back_off<M: Members + Clone>(

@@ -13,9 +13,8 @@ use quorate_crd::ZkTenant;
 use super::admission::key_of;
 use super::{RETRY, reconcile};
 use crate::ensemble::context::Context;
-use crate::ensemble::controller::with_timeout;
 use crate::ensemble::schedule::Schedule;
-use crate::error::ReconcileError;
+use crate::error::{ReconcileError, with_timeout};
 use crate::members::Members;
 use crate::scope::api;
 
