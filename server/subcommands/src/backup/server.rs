@@ -68,10 +68,10 @@ impl ServerEndpoint {
         let asked_at = Timestamp::now();
         match self {
             Self::Admin(url) => {
-                let status = remote::status(url).await.map_err(|error| match error {
-                    RequestError::NotQuorate(address) => ServerQueryError::NotQuorate(address),
-                    other => other.into(),
-                });
+                let status = remote::status(url).await;
+                if let Err(RequestError::NotQuorate(address)) = status {
+                    return Err(ServerQueryError::NotQuorate(address));
+                }
                 let page = serde_json::from_value::<StatusPage>(status?);
                 let page = page.ok().filter(|page| page.serving);
                 let page = page.ok_or_else(|| ServerQueryError::NotServing(url.clone()))?;
