@@ -79,7 +79,7 @@ impl Suite<'_> {
         if let Some(load) = group.jit_load.filter(|_| has_jit) {
             self.progress.say("warming up Apache");
             let (scenario, mut options) = step_options(self.options, group, load)?;
-            // The JVMs of an ensemble compile on the same cores.
+            // The JIT compilers of all servers share the cores, so a larger ensemble needs a longer warm-up.
             let warm_up = seconds * JIT_FACTOR * u64::try_from(group.servers)?;
             (options.seconds, options.warm_up) = (Some(warm_up), Some(0));
             let mut turn = context(&options, &mut self.trees, group, kind, &slot);

@@ -143,8 +143,8 @@ fn export_source(observed: &ObservedEnsemble) -> Result<(Blocked, Zxid), Failure
     Ok((server, forked))
 }
 
-/// Explains why a server with only the config of a fork has no export. Its status does not show whether the other side
-/// shares its earlier fork, so the user gets the command for the case that it does not.
+/// Builds the error for a server that yielded before its latest forced recovery took effect. Writes after an earlier
+/// recovery may still exist only on this server, so the error includes the command that exports them.
 fn nothing_to_export(object: &ZkEnsemble, server: &Blocked) -> Failure {
     let pod = &server.pod;
     let mut why = format!(

@@ -22,7 +22,7 @@ impl<V> Schedule<V> {
         self.lock().insert(key, (value, Instant::now() + delay));
     }
 
-    /// Removes the object, and returns its value.
+    /// Removes the object from the schedule, and returns the value that its last reconcile stored.
     pub(super) fn take(&self, key: &str) -> Option<V> {
         self.lock().remove(key).map(|(value, _)| value)
     }

@@ -53,7 +53,8 @@ fn preview(observed: &ObservedEnsemble) -> Result<String, Failure> {
     let reported = observed.reports().flat_map(|report| &report.config.voters);
     let listed = site.foreign_servers().map(|server| &server.server_id);
     let mut known = view.config_voters.iter().chain(reported).chain(listed);
-    // Until a site may bootstrap, it has no member list of its own, so even a member with one of its ids is foreign.
+    // A site has no members before its bootstrap is requested. Until then, any reported member belongs to an existing
+    // ensemble, even if its id is in this site's range.
     let may_found = observed.object.annotations().get(FOUND_ANNOTATION)
         == observed.object.metadata.uid.as_ref();
     if let Some(id) = known.find(|id| !(may_found && site.owns(**id))) {

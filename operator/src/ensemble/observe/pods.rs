@@ -70,7 +70,7 @@ pub struct ServerPod {
 }
 
 impl ServerPod {
-    /// Returns the beginning of a remedy if the scheduler has passed over a cordoned node, and otherwise nothing.
+    /// Returns the advice to uncordon, as a prefix for other remedies. Empty unless the scheduler reports a cordoned node.
     pub(in crate::ensemble) fn cordon_advice(&self) -> &'static str {
         match &self.problem {
             Some(problem) if problem.contains("were unschedulable") => {
