@@ -13,6 +13,7 @@ use anyhow::{Context, Result};
 use clap::Args;
 use quorate_testkit::progress::Progress;
 
+pub use damage::numbered;
 use fixture::CorruptionFixture;
 
 /// Command-line options of the disk fault tests.

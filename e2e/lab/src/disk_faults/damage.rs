@@ -86,7 +86,10 @@ impl fmt::Display for Role {
 }
 
 /// Files whose names end in a hexadecimal number, by that number.
-pub(crate) fn numbered(directory: &Path, prefix: &str) -> Result<Vec<PathBuf>> {
+///
+/// # Errors
+/// Fails if the directory cannot be read.
+pub fn numbered(directory: &Path, prefix: &str) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();

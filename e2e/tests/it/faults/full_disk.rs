@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use quorate_lab::disk_faults::numbered;
 use quorate_lab::fill::{Fill, Shape, check_running, check_usable};
 use quorate_testkit::load::Load;
 use quorate_testkit::peers::{Client, Ensemble, Kind, Settings, wait_for};
@@ -38,6 +39,14 @@ impl SmallDisk {
         let mut filler = File::create(self.0.join("filler"))?;
         while filler.write(&[0; 4096]).is_ok_and(|len| len > 0) {}
         Ok(())
+    }
+
+    /// Waits for the oldest log. Its name varies, because a server that joins late starts from a snapshot.
+    fn first_log(&self) -> Result<PathBuf> {
+        wait_for("a log", LIMIT, || {
+            let logs = numbered(&self.0.join("version-2"), "log.").map_err(|e| e.to_string())?;
+            logs.into_iter().next().ok_or("none exists".to_owned())
+        })
     }
 
     fn enlarge(&self) -> Result<()> {
@@ -168,6 +177,8 @@ fn sessions_elections_and_deletes_succeed_after_unrelated_file_fills_disk() -> R
 #[test]
 fn set_data_at_disk_limit_with_purging_off_is_rejected_until_volume_grows() -> Result<()> {
     let mut servers = SmallEnsemble::start(3, 16, false)?;
+    let first_logs = servers.disks.iter().map(SmallDisk::first_log);
+    let first_logs = first_logs.collect::<Result<Vec<_>>>()?;
     let mut client = Client::connect(servers.address()?, LIMIT)?;
     client.create("/a", b"", 0)?;
     let fill = Fill::until_refused(servers.address()?, Shape::Data)?;
@@ -178,11 +189,8 @@ fn set_data_at_disk_limit_with_purging_off_is_rejected_until_volume_grows() -> R
         refusal.as_ref().and_then(|error| error.code()) == Some(-8),
         "{refusal:?}"
     );
-    for disk in &servers.disks {
-        ensure!(
-            disk.0.join("version-2/log.100000001").exists(),
-            "the first log is purged"
-        );
+    for log in first_logs {
+        ensure!(log.exists(), "{} is purged", log.display());
     }
     servers.replace_servers()?;
     servers.disks.iter().try_for_each(SmallDisk::enlarge)?;

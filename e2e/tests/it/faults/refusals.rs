@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use quorate_lab::disk_faults::numbered;
 use quorate_lab::faults::directory_digest;
 use quorate_testkit::peers::{Ensemble, Kind, Server, Settings};
 
@@ -107,32 +108,10 @@ fn corrupt_snapshot_without_logs_fails_startup_with_file_and_offset_in_error() -
 
 /// The snapshot of the latest state.
 fn newest_snapshot(server: &Server) -> Result<PathBuf> {
-    let zxid = |path: &PathBuf| {
-        let end = path
-            .extension()
-            .and_then(|end| end.to_str())
-            .unwrap_or_default();
-        u64::from_str_radix(end, 16).unwrap_or_default()
-    };
-    files(server, "snapshot.")?
-        .into_iter()
-        .max_by_key(zxid)
-        .context("no snapshot")
+    files(server, "snapshot.")?.pop().context("no snapshot")
 }
 
 /// The files of its data directory whose names begin so.
 fn files(server: &Server, prefix: &str) -> Result<Vec<PathBuf>> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(server.data_directory().join("version-2"))? {
-        let path = entry?.path();
-        let name = path
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned();
-        if name.starts_with(prefix) {
-            found.push(path);
-        }
-    }
-    Ok(found)
+    numbered(&server.data_directory().join("version-2"), prefix)
 }

@@ -1,10 +1,11 @@
 //! Compares the output of `quorate inspect` with Apache's tools, on files written by either server.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use quorate_lab::disk_faults::numbered;
 use quorate_testkit::peers::{Ensemble, Kind, Settings, apache, quorate};
 
 use super::write_some;
@@ -39,22 +40,6 @@ fn inspect(arguments: &[&str], file: &Path) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// The files of a directory with this beginning, oldest first.
-fn files(data: &Path, prefix: &str) -> Result<Vec<PathBuf>> {
-    let mut found = Vec::new();
-    for entry in std::fs::read_dir(data.join("version-2"))? {
-        let path = entry?.path();
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        if let Some(hex) = name.strip_prefix(prefix)
-            && let Ok(zxid) = u64::from_str_radix(hex, 16)
-        {
-            found.push((zxid, path));
-        }
-    }
-    found.sort();
-    Ok(found.into_iter().map(|(_, path)| path).collect())
-}
-
 /// The blocks of nodes, whatever their order, without how the data is shown when there is none.
 fn nodes(text: &str) -> BTreeSet<String> {
     let blocks = text.split("----\n").filter(|block| block.starts_with('/'));
@@ -71,14 +56,17 @@ fn files_read_alike(kind: Kind) -> Result<()> {
     write_some(server.client_address(), "/some")?;
     server.terminate()?;
     let data = server.data_directory();
-    for log in files(&data, "log.")? {
+    let files = data.join("version-2");
+    for log in numbered(&files, "log.")? {
         let class = "org.apache.zookeeper.server.persistence.TxnLogToolkit";
         let theirs = apache_tool(class, &["-d"], &log)?;
         let own = inspect(&["log"], &log)?;
         // The header of our logs holds a number that Apache leaves at 0 and prints.
         ensure!(theirs == own, "{}:\n{theirs}\n{own}", log.display());
     }
-    let snapshot = files(&data, "snapshot.")?.pop().context("no snapshot")?;
+    let snapshot = numbered(&files, "snapshot.")?
+        .pop()
+        .context("no snapshot")?;
     let class = "org.apache.zookeeper.server.SnapshotFormatter";
     let theirs = nodes(&apache_tool(class, &["-d"], &snapshot)?);
     let own = nodes(&inspect(&["snapshot", "-d"], &snapshot)?);
