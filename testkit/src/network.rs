@@ -24,6 +24,9 @@ use crate::shell;
 /// Last byte of the clients' address.
 pub const CLIENTS: u8 = 254;
 
+/// The route option that selects Linux's default, so that a delay or a packet loss has the same effect on every machine.
+const CONGESTION_CONTROL: &[&str] = &["congctl", "cubic"];
+
 /// Index of the start time among the fields of `/proc/PID/stat` that follow the command name.
 const STARTED_AT: usize = 19;
 
@@ -78,6 +81,9 @@ impl Network {
             ip(&["-n", &namespace, "link", "set", "lo", "up"])?;
             ip(&["-n", &namespace, "address", "add", &address, "dev", "eth0"])?;
             ip(&["-n", &namespace, "link", "set", "eth0", "up"])?;
+            let subnet = format!("{}/24", network.address(0));
+            let route = ["-n", &namespace, "route", "replace", &subnet, "dev", "eth0"];
+            ip(&[&route, CONGESTION_CONTROL].concat())?;
             network.place(server, Side::A)?;
         }
         Ok(network)
@@ -92,7 +98,8 @@ impl Network {
         ip(&["link", "set", &self.cable(server), "master", &bridge])?;
         let to = format!("{}/32", self.address(server));
         let from = self.address(CLIENTS).to_string();
-        ip(&["route", "replace", &to, "dev", &bridge, "src", &from])
+        let route = ["route", "replace", &to, "dev", &bridge, "src", &from];
+        ip(&[&route, CONGESTION_CONTROL].concat())
     }
 
     /// Lets all servers reach each other again.

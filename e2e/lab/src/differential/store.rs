@@ -16,7 +16,7 @@ use super::trial::{self, Lineup};
 use super::verdict::Measurements;
 
 /// Increment this when a change of the harness makes earlier results incomparable.
-const REVISION: u32 = 2;
+const REVISION: u32 = 3;
 
 pub(super) struct Store<'a> {
     progress: &'a Progress,
