@@ -27,6 +27,7 @@ pub fn run(progress: &Progress, options: &Options) -> Result<()> {
     ensure!(selected().count() > 0, "--only matches no workload");
     let mut budgets = Budgets::load()?;
     let mut trees = TreeCache::new(counter::DIRECTORY.as_ref())?;
+    counter::fix_scheduling(progress)?;
     let mut failures = Vec::new();
     for workload in selected() {
         let name = workload.name;

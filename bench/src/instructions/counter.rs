@@ -3,13 +3,15 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{self, Command};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::peers::{
     Ensemble, Kind, Process, Server, Settings, four_letter, quorate, wait_for,
 };
+use quorate_testkit::progress::Progress;
+use quorate_testkit::shell;
 use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
 
 use super::workload::{DATA, Workload};
@@ -21,12 +23,25 @@ pub(super) const DIRECTORY: &str = "/dev/shm";
 /// Timeout for a server to serve. Valgrind slows it down about tenfold.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Returns the instructions of a server from its start to its exit, with `units` of `workload` in between.
-pub(super) fn count(workload: &Workload, units: u64, trees: &mut TreeCache) -> Result<u64> {
-    // The server inherits the affinity, so it starts the same number of threads on every machine.
+/// Makes the main thread and the servers that it starts take turns on one CPU.
+///
+/// With one CPU, a server starts the same number of threads on every machine. With `SCHED_FIFO`, a thread runs until it
+/// blocks. Preemption would change how often the runtime's workers park, which costs thousands of instructions each time.
+pub(super) fn fix_scheduling(progress: &Progress) -> Result<()> {
     let mut one_cpu = CpuSet::new();
     one_cpu.set(sched_getcpu());
     sched_setaffinity(None, &one_cpu)?;
+    let pid = process::id().to_string();
+    if let Err(error) = shell::run(Command::new("chrt").args(["--fifo", "--pid", "1", &pid])) {
+        progress.say(format!(
+            "the counts will vary by several percent, because SCHED_FIFO needs root: {error:#}"
+        ));
+    }
+    Ok(())
+}
+
+/// Returns the instructions of a server from its start to its exit, with `units` of `workload` in between.
+pub(super) fn count(workload: &Workload, units: u64, trees: &mut TreeCache) -> Result<u64> {
     let settings = Settings {
         tick: Duration::from_secs(2),
         place: Some(DIRECTORY.into()),
