@@ -27,10 +27,6 @@ impl<V> Schedule<V> {
         self.lock().remove(key).map(|(value, _)| value)
     }
 
-    pub(super) fn forget(&self, key: &str) {
-        self.lock().remove(key);
-    }
-
     fn lock(&self) -> MutexGuard<'_, HashMap<String, (V, Instant)>> {
         // Ignore poisoning: entries are only ever replaced as a whole.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)

@@ -41,7 +41,7 @@ pub(in crate::ensemble) async fn run<M: Members>(
             match result {
                 Ok(_) => {}
                 Err(Error::ObjectNotFound(object)) => {
-                    state.schedule.forget(&format!("{}/{}", object.namespace.unwrap_or_default(), object.name));
+                    state.schedule.take(&format!("{}/{}", object.namespace.unwrap_or_default(), object.name));
                 }
                 Err(Error::ReconcilerFailed(error, object)) => {
                     tracing::warn!(ensemble = object.name, namespace = object.namespace, %error, "cannot rebalance");
@@ -61,7 +61,7 @@ async fn run_one<M: Members>(
     let (namespace, name) = (object.namespace().unwrap_or_default(), object.name_any());
     let key = format!("{namespace}/{name}");
     if object.spec.rebalance.is_none() {
-        state.schedule.forget(&key);
+        state.schedule.take(&key);
         return Ok(Action::await_change());
     }
     if let Some(delay) = state.schedule.remaining(&key, |_| true) {

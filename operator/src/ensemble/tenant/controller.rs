@@ -48,7 +48,7 @@ pub(in crate::ensemble) async fn run<M: Members>(
                 Err(Error::ObjectNotFound(object)) => {
                     let key = format!("{}/{}", object.namespace.unwrap_or_default(), object.name);
                     state.0.metrics.tenants().forget(&key);
-                    state.1.forget(&key);
+                    state.1.take(&key);
                 }
                 Err(error) => tracing::debug!(%error, "controller event"),
             }
@@ -79,7 +79,7 @@ async fn run_one<M: Members>(
     let (namespace, name) = (tenant.namespace().unwrap_or_default(), tenant.name_any());
     let next = with_timeout(TIMEOUT, reconcile(context, &namespace, &name)).await?;
     let Some(delay) = next else {
-        schedule.forget(&key);
+        schedule.take(&key);
         return Ok(Action::await_change());
     };
     schedule.set(key, version, delay);

@@ -147,7 +147,7 @@ impl Ensemble {
             ""
         };
         let count = voters.len();
-        let is_unknown = |member: &&Member| is_voter(member) && self.role(member) == "unknown";
+        let is_unknown = |member: &&Member| is_voter(member) && self.role(member).is_none();
         // A leader that does not answer, such as an Apache server, cannot report its followers.
         let unknown = match self.members.iter().filter(is_unknown).count() {
             unknown @ 1.. if self.leader().is_some() => format!(", {unknown} unknown"),
@@ -159,8 +159,9 @@ impl Ensemble {
         ]
     }
 
-    fn role<'a>(&self, member: &'a Member) -> &'a str {
-        match (&member.status, self.learner(member.id)) {
+    /// Returns `None` if neither the member nor a leader answers.
+    fn role<'a>(&self, member: &'a Member) -> Option<&'a str> {
+        Some(match (&member.status, self.learner(member.id)) {
             (Ok(status), _) if status.joining => "joining",
             (Ok(status), _) if status.serving || status.role == Role::Looking => {
                 status.role.as_str()
@@ -170,8 +171,8 @@ impl Ensemble {
             (Ok(_), _) | (Err(_), Some(_)) => "synchronizing",
             (Err(_), None) if self.leads(member) => "leader",
             (Err(_), None) if self.leader_status().is_some() => "away",
-            (Err(_), None) => "unknown",
-        }
+            (Err(_), None) => return None,
+        })
     }
 
     /// Returns a member's cells, in the order of [`TITLES`].
@@ -183,7 +184,7 @@ impl Ensemble {
         };
         [
             Some(member.id.to_string()),
-            Some(self.role(member).to_owned()),
+            Some(self.role(member).unwrap_or("unknown").to_owned()),
             self.learner(member.id).map(lag),
             status.map(|status| status.zxid_applied.to_string()),
             status.map(|status| status.connections.to_string()),
