@@ -172,7 +172,8 @@ pub(crate) fn client_info(settings: &AuthSettings, identities: &[Id]) -> Vec<Cli
         let user = user.to_owned();
         ClientInfo { scheme, user }
     };
-    identities.iter().map(show).collect()
+    let logins = identities.iter().filter(|id| !tenant::is_any_password(id));
+    logins.map(show).collect()
 }
 
 #[cfg(test)]

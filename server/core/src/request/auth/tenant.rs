@@ -23,3 +23,9 @@ pub(crate) fn verify_digest(db: &Database, mut ids: Vec<Id>) -> Result<Vec<Id>, 
     }
     Ok(ids)
 }
+
+/// True for the identity that [`verify_digest`] adds to a login.
+pub(super) fn is_any_password(id: &Id) -> bool {
+    let hash = id.id.as_deref().and_then(|name| name.split(':').nth(1));
+    id.scheme.as_deref() == Some("digest") && hash == Some(ANY_HASH)
+}

@@ -118,10 +118,11 @@ fn any_one_of_the_enforced_schemes_satisfies_enforcement() {
 }
 
 #[test]
-fn who_am_i_lists_user_names_without_digest_hashes() {
+fn who_am_i_lists_each_login_once_without_digest_hashes() {
     let ids = [
         Id::new("ip", "10.0.0.1"),
         Id::new("digest", "u:h"),
+        Id::new("digest", "u:*"),
         Id::new("super", "x"),
     ];
     let shown = client_info(&settings(), &ids);
