@@ -172,7 +172,7 @@ pub(super) fn additions_need_permission(bench: &CheckContext<'_>) -> Result<Stri
     let done = with_values(bench, &allowed, || {
         zke.wait_ready(bench.progress, READY_LIMIT)?;
         connect::client(zke.client_address()?)?.close()?;
-        wait_for("the labels of claims and Service", READY_LIMIT, || {
+        wait_for("the labels of claims and Services", READY_LIMIT, || {
             let words = [
                 "get",
                 "pvc,services",
@@ -182,7 +182,8 @@ pub(super) fn additions_need_permission(bench: &CheckContext<'_>) -> Result<Stri
                 namespace,
             ];
             let found = kubectl.run(&words).map_err(|error| error.to_string())?;
-            (found.lines().count() == 4).then_some(()).ok_or(found)
+            // Three claims, the client Service, and the three Services of the connect string.
+            (found.lines().count() == 7).then_some(()).ok_or(found)
         })
     });
     delete(&zke)?;
