@@ -1,11 +1,10 @@
-//! Tests of joining, vote changes, forced promotions and the status, one situation each.
+//! Tests of joining, vote changes and the status, one situation each.
 
 use quorate_crd::SiteRole::{Standby, Voter};
 use quorate_crd::condition_type::{
     DEGRADED, DISRUPTION_SAFE, QUORUM_AVAILABLE, READY, SITE_FAULT_TOLERANT, VOTES_MOVABLE,
     ZONE_FAULT_TOLERANT,
 };
-use quorate_crd::recovery_request::RECOVER_ANNOTATION;
 use quorate_crd::{ExternalRole, PeerTlsMode, PeerTlsPhase, Site, SiteServerState};
 
 use super::world::APACHE_IDS;
@@ -26,7 +25,6 @@ pub(super) const DYNAMIC: Kind = Kind::Apache {
     shows_config: true,
 };
 
-type Fault = fn(&mut Harness);
 type SpecEdit = fn(&mut Site);
 
 /// Checks a condition's status and reason, and a part of its message.
@@ -524,90 +522,6 @@ fn no_vote_moves_until_every_apache_server_has_dynamic_reconfiguration_enabled()
     world.restart_apache(followers[0], DYNAMIC);
     world.settle();
     assert_eq!(world.voters(), [1, 2, 3, 101, 102, 103]);
-}
-
-/// Asks for the promotion of the second site from `from`, and returns the refusal.
-pub(super) fn promote(world: &mut Harness, from: &str, abandon: &str) -> Option<String> {
-    let zxid = world.zab().report(9).unwrap().zxid_logged;
-    let request = format!(
-        "from={from} zxid={zxid} {abandon} at={}",
-        clock().as_second()
-    );
-    world.sites[1].annotate(RECOVER_ANNOTATION, request);
-    world.reconcile(1).unwrap().recovery.unwrap().refused
-}
-
-#[test]
-fn promotion_is_refused_while_a_quorum_serves_or_could_return() {
-    let all = "abandon=server.1,server.2,server.3";
-    let cut: Fault = |world| world.zab().isolate(0);
-    let cases: [(Fault, &str, &str, &str); 5] = [
-        (|_| {}, "demo-voter-8", all, "is the leader, with a quorum"),
-        (
-            cut,
-            "demo-voter-8",
-            "abandon=server.1",
-            "--abandon server.2 --abandon server.3",
-        ),
-        (cut, "demo-voter-0", all, "not a server of this ZkEnsemble"),
-        (
-            cut,
-            "demo-voter-8",
-            "abandon=server.1,server.2,server.4",
-            "without --abandon server.4",
-        ),
-        (
-            |world| [2, 3].into_iter().for_each(|id| world.zab().stop(id)),
-            "demo-voter-8",
-            all,
-            "without --abandon server.1",
-        ),
-    ];
-    for (fault, from, abandon, words) in cases {
-        let mut world = Harness::founded(&[(Voter, 3), (Standby, 2)]);
-        fault(&mut world);
-        let refusal = promote(&mut world, from, abandon).unwrap();
-        assert!(refusal.contains(words), "{refusal}");
-    }
-}
-
-#[test]
-fn old_primary_regains_votes_after_a_forced_failover_only_by_becoming_a_standby_first() {
-    let mut world = Harness::founded(&[(Voter, 3), (Standby, 3)]);
-    world.zab().isolate(0);
-    world.sites[1].spec().role = Voter;
-    assert_eq!(
-        promote(
-            &mut world,
-            "demo-voter-8",
-            "abandon=server.1,server.2,server.3"
-        ),
-        None
-    );
-    world.rounds(40);
-    assert_eq!(world.voters(), [9, 10, 11]);
-    world.zab().isolated.clear();
-    world.rounds(20);
-    world.zab().accept_losses();
-    world.rounds(10);
-    let plan = world.look(0);
-    check(
-        &plan,
-        VOTES_MOVABLE,
-        "False Fenced",
-        "set spec.site.role to Standby",
-    );
-    check(&plan, READY, "False Fenced", "");
-    assert!(plan.site.unwrap().status.fenced);
-    assert_eq!(
-        (world.voters(), world.zab().leaders().len()),
-        (vec![9, 10, 11], 1)
-    );
-    for role in [Standby, Voter] {
-        world.sites[0].spec().role = role;
-        world.settle();
-    }
-    assert_eq!(world.voters(), [1, 2, 3, 9, 10, 11]);
 }
 
 #[test]
