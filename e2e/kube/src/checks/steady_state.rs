@@ -9,9 +9,10 @@ use super::{CheckContext, READY_LIMIT};
 /// Observation period, longer than two steady-state reconcile intervals.
 const WATCHED: Duration = Duration::from_secs(65);
 
-/// The resources that the operator writes, excluding its Lease.
-const KINDS: [&str; 7] = [
+/// The resources that the operator writes, excluding its Lease and the pods.
+const KINDS: [&str; 8] = [
     "configmaps",
+    "secrets",
     "services",
     "statefulsets",
     "poddisruptionbudgets",
@@ -62,7 +63,9 @@ fn writes(bench: &CheckContext<'_>) -> Result<u64> {
             let mut values = values.iter();
             values.any(|value| line.contains(&format!("{label}=\"{value}\"")))
         };
-        has("resource", &KINDS) && has("verb", &VERBS)
+        // The kubelets write a pod's status, and the operator its labels.
+        let is_pod = has("resource", &["pods"]) && has("subresource", &[""]);
+        (is_pod || has("resource", &KINDS)) && has("verb", &VERBS)
     });
     let counts = counted.filter_map(|line| line.rsplit_once(' ')?.1.parse::<u64>().ok());
     Ok(counts.sum())
