@@ -254,7 +254,15 @@ pub(super) async fn write(
     }));
     let params = PatchParams::apply(FIELD_MANAGER).force();
     let written = api.patch_status(&tenant.name_any(), &params, &patch).await;
-    written
-        .api_context("write the status of the ZkTenant")
-        .map(drop)
+    match written.api_context("write the status of the ZkTenant") {
+        // An older CRD lacks `status.provisionedIn`. It allows no change of `spec.ensemble`, so the field is not needed.
+        Err(error) if error.is_crd_outdated() && status.provisioned_in.is_some() => {
+            let status = ZkTenantStatus {
+                provisioned_in: None,
+                ..status.clone()
+            };
+            Box::pin(write(api, tenant, &status)).await
+        }
+        written => written.map(drop),
+    }
 }

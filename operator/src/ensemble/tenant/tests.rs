@@ -1,6 +1,7 @@
 //! Tests the admission of tenants and the content of their Secrets.
 
 use k8s_openapi::ByteString;
+use kube::client::Body;
 use quorate_admin::tenant::{Login, Refusal, TenantAction};
 use quorate_crd::fixtures::{ensemble, tenant};
 use quorate_crd::{DataRetention, LoginType, ManagingOperator};
@@ -319,4 +320,37 @@ fn existing_secret_of_somebody_else_is_refused() {
         .err()
         .unwrap();
     assert_eq!(refusal.reason, "SecretNameTaken");
+}
+
+#[tokio::test]
+async fn status_is_written_without_the_field_that_an_older_crd_lacks() {
+    let (sender, accepted) = std::sync::mpsc::channel();
+    let server = tower::service_fn(move |request: http::Request<Body>| {
+        let sender = sender.clone();
+        async move {
+            let body = request.into_body().collect_bytes().await.unwrap();
+            let patch: Value = serde_json::from_slice(&body).unwrap();
+            let (code, reply) = if patch["status"].get("provisionedIn").is_some() {
+                let message = ".status.provisionedIn: field not declared in schema";
+                (
+                    500,
+                    json!({"status": "Failure", "code": 500, "message": message}),
+                )
+            } else {
+                sender.send(patch).unwrap();
+                (200, json!(tenant("solr")))
+            };
+            let reply = Body::from(reply.to_string().into_bytes());
+            http::Response::builder().status(code).body(reply)
+        }
+    });
+    let api = Api::default_namespaced(kube::Client::new(server, "default"));
+    let status =
+        json!({"observedGeneration": 7, "provisionedIn": {"namespace": "default", "name": "demo"}});
+    let status = serde_json::from_value(status).unwrap();
+    status::write(&api, &tenant("solr"), &status).await.unwrap();
+    assert_eq!(
+        accepted.try_recv().unwrap()["status"]["observedGeneration"],
+        7
+    );
 }
