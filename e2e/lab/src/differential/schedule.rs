@@ -177,7 +177,7 @@ impl Schedule {
     }
 
     /// The time at which a learner has been without news from its leader for longest: when the burst of a flood has
-    /// crossed a limited link, and otherwise just before the first fault ends.
+    /// crossed a limited link, and otherwise when the first fault ends.
     fn peak(&self) -> u64 {
         let peaks = self.faults.iter().map(|fault| {
             if let (Effect::Bandwidth { mbit }, Traffic::Flood) = (fault.effect, self.traffic) {
@@ -188,13 +188,14 @@ impl Schedule {
             }
             fault.time.end
         });
-        peaks.min().unwrap_or_default().saturating_sub(100)
+        peaks.min().unwrap_or_default()
     }
 
-    /// The same schedule, except that the last server loses its network at the peak of the faults. Until then no server
-    /// can tell the two apart, so a lock overlap here shows that serving the holders was unsafe in both.
+    /// The same schedule, except that the last server loses its network just before the peak of the faults. Until then no
+    /// server can tell the two apart, so a lock overlap here shows that serving the holders was unsafe in both.
     pub(super) fn escalated(&self) -> Self {
-        let (mut schedule, at, last) = (self.clone(), self.peak(), self.positions(1));
+        let (mut schedule, last) = (self.clone(), self.positions(1));
+        let at = self.peak().saturating_sub(100);
         // See `add_clients`.
         schedule
             .clients
@@ -208,6 +209,12 @@ impl Schedule {
                     position: last.start,
                     timeout: 4000,
                 });
+            }
+        }
+        // A link that stayed saturated would delay the commit of an expiry, and so hide the overlap.
+        for fault in &mut schedule.faults {
+            if matches!(fault.effect, Effect::Bandwidth { .. }) && fault.time.contains(&at) {
+                fault.time.end = self.peak();
             }
         }
         schedule.add(Effect::Partition(Cut::Total), last, at..at + 7000);
