@@ -325,7 +325,7 @@ fn existing_secret_of_somebody_else_is_refused() {
 #[tokio::test]
 async fn status_is_written_without_the_field_that_an_older_crd_lacks() {
     let (sender, accepted) = std::sync::mpsc::channel();
-    let server = tower::service_fn(move |request: http::Request<Body>| {
+    let server = tower::service_fn(move |request: hyper::Request<Body>| {
         let sender = sender.clone();
         async move {
             let body = request.into_body().collect_bytes().await.unwrap();
@@ -341,7 +341,7 @@ async fn status_is_written_without_the_field_that_an_older_crd_lacks() {
                 (200, json!(tenant("solr")))
             };
             let reply = Body::from(reply.to_string().into_bytes());
-            http::Response::builder().status(code).body(reply)
+            hyper::Response::builder().status(code).body(reply)
         }
     });
     let api = Api::default_namespaced(kube::Client::new(server, "default"));
