@@ -34,7 +34,7 @@ pub(super) fn fix_scheduling(progress: &Progress) -> Result<()> {
     let pid = process::id().to_string();
     if let Err(error) = shell::run(Command::new("chrt").args(["--fifo", "--pid", "1", &pid])) {
         progress.say(format!(
-            "the counts will vary by several percent, because SCHED_FIFO needs root: {error:#}"
+            "the counts will vary by several percent without SCHED_FIFO, which needs CAP_SYS_NICE: {error:#}"
         ));
     }
     Ok(())
