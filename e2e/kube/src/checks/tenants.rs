@@ -115,7 +115,9 @@ fn rotate(app: &Tenant<'_>) -> Result<()> {
 pub(super) fn crd_is_installed_late(bench: &CheckContext<'_>) -> Result<String> {
     let kubectl = bench.zke.kubectl;
     let mut crd = kubectl.get("default", &["crd", TENANT_CRD])?;
-    super::validation::set(&mut crd, "/metadata/resourceVersion", json!(""))?;
+    for field in ["/metadata/resourceVersion", "/metadata/uid"] {
+        super::validation::set(&mut crd, field, json!(""))?;
+    }
     kubectl.run(&["delete", "crd", TENANT_CRD])?;
     let without = kubectl
         .delete_pods(
@@ -129,7 +131,8 @@ pub(super) fn crd_is_installed_late(bench: &CheckContext<'_>) -> Result<String> 
                 bench.zke.wait_ready(bench.progress, READY_LIMIT)
             })
         });
-    kubectl.with_file(&["create"], &crd)?;
+    // Under another field manager, the CRD would conflict with the Helm upgrades of later checks.
+    kubectl.with_file(&["apply", "--server-side", "--field-manager=helm"], &crd)?;
     without?;
     kubectl.run(&["wait", "--for=condition=Established", "crd", TENANT_CRD])?;
     let late = Tenant {
