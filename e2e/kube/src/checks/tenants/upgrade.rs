@@ -1,6 +1,6 @@
 //! Upgrades the operator and the servers under two tenants of the last release, while their applications hold locks.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use quorate_testkit::peers::Client;
 use quorate_testkit::released;
 use serde_json::json;
@@ -34,23 +34,31 @@ fn upgrade(owner: &CheckContext<'_>, versions: &Versions) -> Result<String> {
     digest.patch(&json!({"login": {"passwordGeneration": 1}}))?;
     let published = [digest.secret()?, sasl.secret()?];
     let [_, of_sasl] = &published;
+    let check_logins = |nodes: u32| {
+        for (tenant, before) in [digest, sasl].iter().zip(&published) {
+            tenant.patch(&json!({"quota": {"nodes": nodes}}))?;
+            let now = tenant.secret()?;
+            for key in ["username", "password"] {
+                ensure!(
+                    now.entry(key)? == before.entry(key)?,
+                    "the {key} has changed"
+                );
+            }
+            tenant
+                .client()?
+                .set(&format!("/{}/data", tenant.name), b"upgraded")?;
+        }
+        Ok(())
+    };
     let figures = with_application(owner, &previous, || {
         with_application(owner, of_sasl, || {
-            owner.replacing("pods", || versions.install_current(owner, &json!({})))?;
+            owner.replacing("pods", || {
+                versions.install_current(owner, &json!({"crds.install": false}))
+            })?;
             owner.wait_healthy(3)?;
-            for (tenant, before) in [digest, sasl].iter().zip(&published) {
-                tenant.patch(&json!({"quota": {"nodes": 100}}))?;
-                let now = tenant.secret()?;
-                for key in ["username", "password"] {
-                    ensure!(
-                        now.entry(key)? == before.entry(key)?,
-                        "the {key} has changed"
-                    );
-                }
-                tenant
-                    .client()?
-                    .set(&format!("/{}/data", tenant.name), b"upgraded")?;
-            }
+            check_logins(100).context("under the released CRD")?;
+            versions.install_current(owner, &json!({}))?;
+            check_logins(200)?;
             digest.client_with(&previous).map(drop)
         })
         .map(drop)
