@@ -39,6 +39,9 @@ const LATENCY_MAX: Duration = Duration::from_secs(5);
 /// Time for which the other servers are paused, so that the ensemble has no leader.
 const LEADERLESS: Duration = Duration::from_secs(4);
 
+/// Timeout for the watches to reach their limit.
+const FILL_MAX: Duration = Duration::from_secs(60);
+
 /// Timeout for the servers to release all resources after the load stops.
 const RETURN_MAX: Duration = Duration::from_secs(40);
 
@@ -177,7 +180,16 @@ fn press(
     let (strangers, clients): (Vec<PressureKind>, Vec<PressureKind>) = parts
         .iter()
         .partition(|part| **part == PressureKind::Silent);
-    let mut pressure = vec![Pressure::start(&targets, &clients)?];
+    // A watch on a long path is a large request, which would wait behind the incomplete ones.
+    let (watchers, clients): (Vec<PressureKind>, Vec<PressureKind>) = clients
+        .iter()
+        .partition(|part| **part == PressureKind::Watches);
+    let mut pressure = vec![Pressure::start(&targets, &watchers)?];
+    wait_for("the limit of watches", FILL_MAX, || {
+        let all = addresses.iter().try_for_each(|at| reached(&watchers, *at));
+        all.map_err(|error| error.to_string())
+    })?;
+    pressure.push(Pressure::start(&targets, &clients)?);
     let half = Duration::from_secs(plan.seconds) / 2;
     let mut most = watch(ensemble, &honest, half, memory_max)?;
     pressure.push(Pressure::start(&targets, &strangers)?);
