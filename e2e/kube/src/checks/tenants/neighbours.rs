@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use quorate_testkit::peers::Client;
 use quorate_testkit::peers::client::{NO_AUTH, QUOTA_EXCEEDED};
 use serde_json::{Value, json};
@@ -54,13 +54,7 @@ impl Neighbours {
                 .and_then(Value::as_u64);
             let nodes = 100 + generation.context("no generation")?;
             tenant.patch(&json!({"quota": {"nodes": nodes}}))?;
-            let now = tenant.secret()?;
-            for key in ["username", "password"] {
-                ensure!(
-                    now.entry(key)? == first.entry(key)?,
-                    "the {key} of the tenant {name} has changed"
-                );
-            }
+            tenant.check_same_login(first)?;
         }
         Ok(())
     }

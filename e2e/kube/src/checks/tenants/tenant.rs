@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_testkit::peers::{Client, Failure};
@@ -115,6 +115,19 @@ impl Tenant<'_> {
             .map(decode)
             .collect::<Result<_>>()
             .map(Binding)
+    }
+
+    /// Waits until the tenant is ready, and checks that its Secret has the user name and the password of `before`.
+    pub(super) fn check_same_login(&self, before: &Binding) -> Result<()> {
+        let now = self.secret()?;
+        for key in ["username", "password"] {
+            ensure!(
+                now.entry(key)? == before.entry(key)?,
+                "the {key} of the tenant {} has changed",
+                self.name
+            );
+        }
+        Ok(())
     }
 
     pub(super) fn client(&self) -> Result<Client> {

@@ -34,16 +34,10 @@ fn upgrade(owner: &CheckContext<'_>, versions: &Versions) -> Result<String> {
     digest.patch(&json!({"login": {"passwordGeneration": 1}}))?;
     let published = [digest.secret()?, sasl.secret()?];
     let [_, of_sasl] = &published;
-    let check_logins = |nodes: u32| {
+    let check_logins = |nodes: u32| -> Result<()> {
         for (tenant, before) in [digest, sasl].iter().zip(&published) {
             tenant.patch(&json!({"quota": {"nodes": nodes}}))?;
-            let now = tenant.secret()?;
-            for key in ["username", "password"] {
-                ensure!(
-                    now.entry(key)? == before.entry(key)?,
-                    "the {key} has changed"
-                );
-            }
+            tenant.check_same_login(before)?;
             tenant
                 .client()?
                 .set(&format!("/{}/data", tenant.name), b"upgraded")?;
