@@ -24,7 +24,8 @@ use crate::shell;
 /// Last byte of the clients' address.
 pub const CLIENTS: u8 = 254;
 
-/// The route option that selects Linux's default, so that a delay or a packet loss has the same effect on every machine.
+/// The `ip route` option for CUBIC, Linux's default TCP congestion control. It gives a delay or a packet loss the same effect
+/// on every machine.
 const CONGESTION_CONTROL: &[&str] = &["congctl", "cubic"];
 
 /// Index of the start time among the fields of `/proc/PID/stat` that follow the command name.
