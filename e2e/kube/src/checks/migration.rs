@@ -125,7 +125,12 @@ fn run(
     };
     let outcome = outcome.map_err(|error| {
         let events = plugin(bench, &["events", bench.zke.name]);
-        anyhow!("{error:#}\n{}", events.unwrap_or_else(|e| e.to_string()))
+        let all_servers = "--selector=statefulset.kubernetes.io/pod-name";
+        let logs = bench
+            .zke
+            .run(&["logs", all_servers, "--prefix", "--tail=300"]);
+        let [events, logs] = [events, logs].map(|text| text.unwrap_or_else(|e| e.to_string()));
+        anyhow!("{error:#}\n{events}\n{logs}")
     });
     kubectl.run(&["delete", "namespace", namespace])?;
     outcome
@@ -162,9 +167,11 @@ fn migrate(
     let load = Load::start(service, "/load", 3)?;
     let began = Instant::now();
     let moved = follow(bench, origin, authority).and_then(|()| match course {
-        MigrationScenario::WithFaults => kills::during(bench, || switch(bench, origin, &owner)),
+        MigrationScenario::WithFaults => {
+            kills::during(bench, || switch(bench, origin, &owner, course))
+        }
         MigrationScenario::ThereAndBack | MigrationScenario::SlowPod => {
-            switch(bench, origin, &owner).map(|()| Vec::new())
+            switch(bench, origin, &owner, course).map(|()| Vec::new())
         }
     });
     let ended = moved.and_then(|kills| finish(bench, origin, &owner, &load).map(|()| kills));
@@ -367,7 +374,12 @@ fn follow_with_tls(
 }
 
 /// There, back, and there again.
-fn switch(bench: &CheckContext<'_>, origin: Origin, owner: &Owner<'_>) -> Result<()> {
+fn switch(
+    bench: &CheckContext<'_>,
+    origin: Origin,
+    owner: &Owner<'_>,
+    course: MigrationScenario,
+) -> Result<()> {
     let go = |options: &[&str]| {
         let words = ["migrate", bench.zke.name, "--yes", "--timeout-s", "900"];
         let said = plugin(bench, &[&words[..], options].concat())?;
@@ -394,6 +406,10 @@ fn switch(bench: &CheckContext<'_>, origin: Origin, owner: &Owner<'_>) -> Result
     owner.reverts()?;
     stays_stopped(bench, origin)?;
     kubernetes_keeps_the_endpoints(bench, origin, "orders-voter-")?;
+    if (origin, course) == (Origin::Bitnami, MigrationScenario::ThereAndBack) {
+        // The middle server cannot leave last, so one old and one new server must form a quorum under a new leader.
+        plugin(bench, &["transfer", bench.zke.name, "--to", "2"])?;
+    }
     go(&["--back"])?;
     kubernetes_keeps_the_endpoints(bench, origin, origin.set())?;
     wait_for("an old leader, and no blockers", READY_LIMIT, || {
