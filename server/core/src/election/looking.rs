@@ -86,6 +86,8 @@ pub(crate) struct Looking {
     /// True if this server is a voter only according to its own config file: the other voters' committed config lacks
     /// it.
     pub(crate) is_joining: bool,
+    /// The members that ran Apache ZooKeeper before this election.
+    pub(crate) members_on_apache: BTreeSet<Sid>,
     /// The leader that this server has just lost. The election does not wait for that server's vote.
     lost_leader: Option<Sid>,
     /// The voters whose latest notification came from another ensemble's history.
@@ -122,6 +124,7 @@ impl Looking {
             senders: BTreeMap::new(),
             restored: None,
             is_joining: false,
+            members_on_apache: BTreeSet::new(),
             lost_leader: None,
             foreign: BTreeSet::new(),
             report: Report::new(now),
@@ -263,6 +266,21 @@ impl Looking {
         self.this_round.put(self.me, self.cast(self.revealed()));
     }
 
+    /// Asks each Apache voter that this election has not heard to repeat its vote, which may have arrived during this
+    /// server's last role. Apache repeats a vote only after a silence, which this server's resends prevent. But it
+    /// always answers a vote of an earlier round, and round 0 counts in no election.
+    fn poll_apache_voters(&self, ensemble: &Ensemble, out: &mut Outputs) {
+        let is_unheard =
+            |sid: &Sid| self.members_on_apache.contains(sid) && !self.senders.contains_key(sid);
+        for to in ensemble.voters().filter(is_unheard) {
+            let notification = Notification {
+                round: Round(0),
+                ..self.own_notification(to, ensemble)
+            };
+            out.push(Output::Notify { to, notification });
+        }
+    }
+
     /// Applies `change` to the conditions of this server's vote. If that affects the vote, sends it and returns true.
     fn update_suffrage(
         &mut self,
@@ -352,6 +370,7 @@ impl Looking {
             self.resend_ms = (self.resend_ms * 2).min(RESEND_MAX_MS);
             self.resend_at = now.plus(self.resend_ms);
             self.broadcast(ensemble, out);
+            self.poll_apache_voters(ensemble, out);
         }
         None
     }

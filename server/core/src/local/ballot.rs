@@ -62,6 +62,8 @@ pub(crate) struct ElectionMemory {
     pub(crate) supports_leader: bool,
     /// Whether another voter has shown that the ensemble has a history, so that this server must not found a new one.
     pub(crate) knows_of_history: bool,
+    /// The members whose latest notification came from Apache ZooKeeper, or from an earlier release that looks the same.
+    pub(crate) members_on_apache: BTreeSet<Sid>,
     /// The members whose latest notification came from ZooKeeper 3.4.
     pub(crate) members_on_3_4: BTreeSet<Sid>,
 }
@@ -101,6 +103,7 @@ impl Default for ElectionMemory {
             abstention: None,
             supports_leader: false,
             knows_of_history: false,
+            members_on_apache: BTreeSet::new(),
             members_on_3_4: BTreeSet::new(),
         }
     }

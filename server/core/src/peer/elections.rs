@@ -83,6 +83,7 @@ impl Peer {
         );
         looking.set_lost_leader(local.ballot.lost_leader.take());
         looking.restored = local.integrity.restored().map(|state| state.epoch);
+        looking.members_on_apache = local.ballot.members_on_apache.clone();
 
         local.ballot.round = looking.round();
         Local::report_phase(ServerState::Looking, Phase::Election, None, out);
@@ -314,8 +315,13 @@ impl Peer {
         self.elected(outcome, now, out);
     }
 
-    /// Records whether the member `from` runs ZooKeeper 3.4.
+    /// Records whether the member `from` runs Apache ZooKeeper, and whether that is 3.4.
     fn record_release(&mut self, from: Sid, n: &Notification, out: &mut Outputs) {
+        if n.sender.is_none() && self.local.ensemble.is_member(from) {
+            self.local.ballot.members_on_apache.insert(from);
+        } else {
+            self.local.ballot.members_on_apache.remove(&from);
+        }
         let members = &mut self.local.ballot.members_on_3_4;
         if !is_from_3_4(n) {
             members.remove(&from);

@@ -360,6 +360,7 @@ impl Leading {
             return Ok(());
         };
         let (state, reports_progress) = (link.state, link.supports_lease_link);
+        let synced_to = link.synced_to;
         if let (LinkState::ExpectInfo, Packet::FollowerInfo(info) | Packet::ObserverInfo(info)) =
             (state, &packet)
         {
@@ -389,6 +390,12 @@ impl Leading {
             ) => self.ack_epoch(id, last_zxid, current_epoch, local, now, out),
             (LinkState::ExpectAckEpoch, Packet::Sessions(packet)) => {
                 self.merge_moves(id, packet, local)
+            }
+            // Older Apache followers acknowledge each transaction of a DIFF, from another thread (ZOOKEEPER-4685).
+            (LinkState::ExpectNewLeaderAck | LinkState::AwaitActivation, Packet::Ack(zxid))
+                if zxid.counter() != 0 && zxid <= synced_to =>
+            {
+                Ok(())
             }
             (LinkState::ExpectNewLeaderAck, Packet::Ack(zxid)) => self
                 .ack_new_leader(id, zxid, local, now, out)

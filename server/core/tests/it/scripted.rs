@@ -334,9 +334,15 @@ impl ScriptedServer {
         self.give(Input::Notification { from, notification });
     }
 
+    /// Returns the last vote of this server. A notification of round 0 only asks for a vote.
+    pub(crate) fn last_vote(&self) -> Notification {
+        let last = self.votes.iter().rfind(|sent| sent.round != Round(0));
+        last.cloned().unwrap()
+    }
+
     /// The other voters agree with the last vote of this server.
     pub(crate) fn all_agree(&mut self) {
-        let last = self.votes.last().cloned().unwrap();
+        let last = self.last_vote();
         for from in self.others.clone() {
             self.votes(from, ServerState::Looking, last.vote, last.round);
         }

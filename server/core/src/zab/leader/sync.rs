@@ -211,12 +211,11 @@ impl Leading {
             offered: &offered,
         };
         let sync = committed.send(local, out);
-        if let Some(broadcast) = self.stage.broadcast().filter(|_| !observer) {
-            for entry in broadcast.proposals().skip(offered.len()) {
-                let (zxid, txn) = (entry.zxid(), entry.raw.clone());
-                let packet = Packet::Proposal { zxid, txn };
-                out.push(Output::ToLink { link: id, packet });
-            }
+        // ZooKeeper 3.5.9 to 3.9.2 disconnects if NEWLEADER separates a proposal from its COMMIT (ZOOKEEPER-4394). A
+        // proposed config must still precede the NEWLEADER that carries it.
+        let defers_proposals = !has_extensions && local.ensemble.proposed().is_none();
+        if !observer && !defers_proposals {
+            self.send_open_proposals(id, offered.len(), out);
         }
         if has_extensions {
             send_moves(id, &local.moves, out);
@@ -238,6 +237,9 @@ impl Leading {
             config,
         };
         out.push(Output::ToLink { link: id, packet });
+        if !observer && defers_proposals {
+            self.send_open_proposals(id, offered.len(), out);
+        }
         if let Some(link) = self.links.get_mut(&id) {
             link.sync_stats = Some(sync);
             // The first heartbeat arms the learner's failure detector.
@@ -246,6 +248,16 @@ impl Leading {
         if let Some(sid) = sid {
             synchronize::report(sid, sync, out);
             self.sync_pacing.begin(sid, id, local, out);
+        }
+    }
+
+    /// Sends the uncommitted proposals, except for the first `skipped`.
+    fn send_open_proposals(&self, id: LinkId, skipped: usize, out: &mut Outputs) {
+        let broadcast = self.stage.broadcast().into_iter();
+        for entry in broadcast.flat_map(Broadcast::proposals).skip(skipped) {
+            let (zxid, txn) = (entry.zxid(), entry.raw.clone());
+            let packet = Packet::Proposal { zxid, txn };
+            out.push(Output::ToLink { link: id, packet });
         }
     }
 

@@ -1,0 +1,86 @@
+//! Tests a server against scripted members that behave like Apache ZooKeeper in elections and synchronization.
+
+use zk_wire::election::{ServerState, WireVote};
+use zk_wire::quorum::Packet;
+use zk_wire::{Epoch, Round, Sid, Zxid};
+
+use crate::helpers::THREE;
+use crate::scripted::{SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, older, z};
+
+/// Whether the server sends a vote that Apache answers in `round`, within the next second.
+fn is_answered(s: &mut ScriptedServer, round: Round) -> bool {
+    s.votes.clear();
+    s.run(1_000);
+    s.votes.iter().any(|sent| sent.round < round)
+}
+
+#[test]
+fn vote_that_arrived_before_the_election_is_requested_again() {
+    let mut s = Setup::new(3, THREE).start();
+    let links = s.leads(&[older(1)]);
+    let vote = WireVote {
+        leader: Some(Sid(1)),
+        zxid: Some(Zxid::ZERO),
+        epoch: Some(Epoch(1)),
+    };
+    s.votes(Sid(1), ServerState::Looking, vote, Round(2));
+    assert!(s.peer.status().serving);
+    s.breaks(links[0]);
+    s.run(2 * SYNC_LIMIT * TICK_MS);
+    assert!(s.peer.status().election.is_some());
+
+    assert!(is_answered(&mut s, Round(2)));
+    s.votes(Sid(1), ServerState::Looking, vote, Round(2));
+    s.run(1_000);
+    let own = s.last_vote();
+    assert_eq!(own.vote.leader, Some(Sid(3)));
+    s.votes(Sid(1), ServerState::Looking, own.vote, own.round);
+    s.run(300);
+    let links = s.joined(&[older(1)], Zxid::ZERO);
+    s.serve(&links);
+    assert!(s.peer.status().serving);
+}
+
+#[test]
+fn voters_that_are_not_known_to_run_apache_get_only_current_votes() {
+    let mut s = Setup::new(3, THREE).start();
+    assert!(!is_answered(&mut s, Round(1)));
+}
+
+#[test]
+fn newleader_does_not_separate_a_proposal_from_its_commit() {
+    let mut s = Setup::new(3, THREE).start();
+    let first = s.leads(&[older(2)]);
+    s.client();
+    let second = s.joined(&[older(1)], Zxid::ZERO);
+    s.ack(&first);
+    let sent = s.said_to(second[0]);
+    let is_in_order = matches!(
+        sent[..],
+        [
+            ..,
+            Packet::NewLeader { .. },
+            Packet::Proposal { .. },
+            Packet::Commit(_)
+        ]
+    );
+    assert!(is_in_order, "{sent:?}");
+}
+
+#[test]
+fn acknowledgements_of_a_diff_neither_end_nor_complete_the_synchronization() {
+    let five = format!("{THREE}\nserver.4=d:2888:3888\nserver.5=e:2888:3888");
+    let mut setup = Setup::new(3, &five);
+    setup.log = vec![z(1, 1), z(1, 2), z(1, 3)];
+    let mut s = setup.start();
+    s.all_agree();
+    let links = s.joined(&[older(1), older(2)], z(1, 1));
+    for zxid in [z(1, 2), z(2, 0), z(1, 3)] {
+        s.hears(links[0], Packet::Ack(zxid));
+    }
+    s.hears(links[1], Packet::Ack(z(1, 3)));
+    assert!(!s.peer.status().serving);
+    s.hears(links[1], Packet::Ack(z(2, 0)));
+    assert!(s.peer.status().serving);
+    assert!(!links.iter().any(|link| s.has_closed(*link)));
+}
