@@ -1,13 +1,15 @@
 //! Tests ensembles that mix Apache and Quorate servers.
 
 use std::net::{Ipv4Addr, TcpStream};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use quorate_lab::mixed;
 use quorate_testkit::peers::{Ensemble, Kind, Settings};
 use quorate_testkit::progress::Progress;
+use rustix::process::Signal;
 
-use super::{equal_trees, write_some};
+use super::{LIMIT, equal_trees, write_some};
 
 /// Starts a mixed ensemble in which server 3 leads: of two servers with equal histories the higher
 /// id wins, and neither has a quorum without the other. Server 2 joins them.
@@ -52,6 +54,31 @@ fn quorate_leads_apache_servers() -> Result<()> {
 #[test]
 fn quorate_follows_apache_leaders() -> Result<()> {
     mixed(&[Kind::Quorate, Kind::Apache, Kind::Apache], Kind::Apache)
+}
+
+/// The leader counts the frozen follower for `syncLimit`, so the restarted one votes long before the leader's election.
+#[test]
+fn restarted_apache_follower_gets_a_leader_while_the_other_is_frozen() -> Result<()> {
+    let settings = Settings {
+        tick: Duration::from_secs(1),
+        ..Settings::default()
+    };
+    let kinds = [Kind::Apache, Kind::Apache, Kind::Quorate];
+    let mut ensemble = Ensemble::configured(&kinds, &settings)?;
+    for id in [1, 3] {
+        ensemble.server(id)?.start()?;
+    }
+    ensure!(ensemble.leader()? == 3, "Apache leads");
+    ensemble.start_all()?;
+    ensemble.wait_serving()?;
+
+    ensemble.server(2)?.process()?.signal(Signal::STOP)?;
+    let restarted = ensemble.server(1)?;
+    restarted.kill()?;
+    restarted.start()?;
+    restarted.wait_serving(3 * LIMIT)?;
+    write_some(restarted.client_address(), "/after")?;
+    ensemble.server(2)?.kill()
 }
 
 /// Servers with two addresses each, one of Apache's among them as leader and then as follower.

@@ -266,16 +266,21 @@ impl Looking {
         self.this_round.put(self.me, self.cast(self.revealed()));
     }
 
-    /// Asks each Apache voter that this election has not heard to repeat its vote, which may have arrived during this
-    /// server's last role. Apache repeats a vote only after a silence, which this server's resends prevent. But it
-    /// always answers a vote of an earlier round, and round 0 counts in no election.
-    fn poll_apache_voters(&self, ensemble: &Ensemble, out: &mut Outputs) {
-        let is_unheard =
-            |sid: &Sid| self.members_on_apache.contains(sid) && !self.senders.contains_key(sid);
-        for to in ensemble.voters().filter(is_unheard) {
-            let notification = Notification {
-                round: Round(0),
-                ..self.own_notification(to, ensemble)
+    /// Sends this server's proposal again. An Apache voter that this election has not heard is asked for its vote instead,
+    /// which may have arrived during this server's last role. Apache repeats a vote only after a silence, which the
+    /// resends prevent. But it always answers a notification of an earlier round.
+    fn resend(&self, ensemble: &Ensemble, out: &mut Outputs) {
+        for to in ensemble.voters().filter(|sid| *sid != self.me) {
+            let own = self.own_notification(to, ensemble);
+            let is_unheard =
+                self.members_on_apache.contains(&to) && !self.senders.contains_key(&to);
+            // A server that imitates Apache has no sender, and does not ask.
+            let notification = match is_unheard && own.sender.is_some() {
+                true => Notification {
+                    sender: own.sender,
+                    ..Vote::NOBODY.to_notification(own.state, Round(0), ensemble.text())
+                },
+                false => own,
             };
             out.push(Output::Notify { to, notification });
         }
@@ -369,8 +374,7 @@ impl Looking {
         if self.resend_at <= now {
             self.resend_ms = (self.resend_ms * 2).min(RESEND_MAX_MS);
             self.resend_at = now.plus(self.resend_ms);
-            self.broadcast(ensemble, out);
-            self.poll_apache_voters(ensemble, out);
+            self.resend(ensemble, out);
         }
         None
     }

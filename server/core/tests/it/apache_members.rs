@@ -1,17 +1,18 @@
 //! Tests a server against scripted members that behave like Apache ZooKeeper in elections and synchronization.
 
-use zk_wire::election::{ServerState, WireVote};
+use zk_wire::election::{Notification, ServerState, WireVote};
 use zk_wire::quorum::Packet;
 use zk_wire::{Epoch, Round, Sid, Zxid};
 
 use crate::helpers::THREE;
 use crate::scripted::{SYNC_LIMIT, ScriptedServer, Setup, TICK_MS, older, z};
 
-/// Whether the server sends a vote that Apache answers in `round`, within the next second.
-fn is_answered(s: &mut ScriptedServer, round: Round) -> bool {
+/// Whether the server only asks for the votes of `round` in the next second. The transport keeps one message per peer.
+fn only_polls(s: &mut ScriptedServer, round: Round) -> bool {
     s.votes.clear();
     s.run(1_000);
-    s.votes.iter().any(|sent| sent.round < round)
+    let is_poll = |sent: &Notification| sent.round < round && sent.vote.leader.is_none();
+    !s.votes.is_empty() && s.votes.iter().all(is_poll)
 }
 
 #[test]
@@ -29,7 +30,7 @@ fn vote_that_arrived_before_the_election_is_requested_again() {
     s.run(2 * SYNC_LIMIT * TICK_MS);
     assert!(s.peer.status().election.is_some());
 
-    assert!(is_answered(&mut s, Round(2)));
+    assert!(only_polls(&mut s, Round(2)));
     s.votes(Sid(1), ServerState::Looking, vote, Round(2));
     s.run(1_000);
     let own = s.last_vote();
@@ -44,7 +45,9 @@ fn vote_that_arrived_before_the_election_is_requested_again() {
 #[test]
 fn voters_that_are_not_known_to_run_apache_get_only_current_votes() {
     let mut s = Setup::new(3, THREE).start();
-    assert!(!is_answered(&mut s, Round(1)));
+    s.run(1_000);
+    assert!(s.votes.len() > 2);
+    assert!(s.votes.iter().all(|sent| sent.round == Round(1)));
 }
 
 #[test]

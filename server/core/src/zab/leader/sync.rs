@@ -211,8 +211,8 @@ impl Leading {
             offered: &offered,
         };
         let sync = committed.send(local, out);
-        // ZooKeeper 3.5.9 to 3.9.2 disconnects if NEWLEADER separates a proposal from its COMMIT (ZOOKEEPER-4394). A
-        // proposed config must still precede the NEWLEADER that carries it.
+        // A follower without extensions may be an older Apache, which disconnects if NEWLEADER separates a proposal from
+        // its COMMIT (ZOOKEEPER-4394). A proposed config must still precede the NEWLEADER that carries it.
         let defers_proposals = !has_extensions && local.ensemble.proposed().is_none();
         if !observer && !defers_proposals {
             self.send_open_proposals(id, offered.len(), out);
