@@ -62,7 +62,7 @@ pub(crate) struct ElectionMemory {
     pub(crate) supports_leader: bool,
     /// Whether another voter has shown that the ensemble has a history, so that this server must not found a new one.
     pub(crate) knows_of_history: bool,
-    /// The members whose latest notification came from Apache ZooKeeper, or from an earlier release that looks the same.
+    /// The members whose latest notification came from Apache ZooKeeper, or from a Quorate release without `SenderHistory`.
     pub(crate) members_on_apache: BTreeSet<Sid>,
     /// The members whose latest notification came from ZooKeeper 3.4.
     pub(crate) members_on_3_4: BTreeSet<Sid>,

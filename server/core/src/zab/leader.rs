@@ -391,7 +391,7 @@ impl Leading {
             (LinkState::ExpectAckEpoch, Packet::Sessions(packet)) => {
                 self.merge_moves(id, packet, local)
             }
-            // Older Apache followers acknowledge each transaction of a DIFF, from another thread (ZOOKEEPER-4685).
+            // An older Apache follower's ACKs of DIFF transactions can overtake its ACK of NEWLEADER (ZOOKEEPER-4685).
             (LinkState::ExpectNewLeaderAck | LinkState::AwaitActivation, Packet::Ack(zxid))
                 if zxid.counter() != 0 && zxid <= synced_to =>
             {
