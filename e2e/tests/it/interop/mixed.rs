@@ -13,16 +13,24 @@ use super::{LIMIT, equal_trees, write_some};
 
 /// Starts a mixed ensemble in which server 3 leads: of two servers with equal histories the higher
 /// id wins, and neither has a quorum without the other. Server 2 joins them.
-fn mixed(kinds: &[Kind], leads: Kind) -> Result<()> {
-    let mut ensemble = Ensemble::configured(kinds, &Settings::default())?;
+fn start_with_leader_3(kinds: &[Kind], settings: &Settings) -> Result<Ensemble> {
+    let mut ensemble = Ensemble::configured(kinds, settings)?;
     for id in [1, 3] {
         ensemble.server(id)?.start()?;
     }
     let leader = ensemble.leader()?;
-    let kind = ensemble.server(leader)?.kind;
-    ensure!(kind == leads, "{} leads", kind.name());
+    ensure!(leader == 3, "server {leader} leads");
     ensemble.start_all()?;
     ensemble.wait_serving()?;
+    Ok(ensemble)
+}
+
+/// Writes through every server before and after the leader, which is of the kind `leads`, is killed.
+fn mixed(kinds: &[Kind], leads: Kind) -> Result<()> {
+    let mut ensemble = start_with_leader_3(kinds, &Settings::default())?;
+    let leader = ensemble.leader()?;
+    let kind = ensemble.server(leader)?.kind;
+    ensure!(kind == leads, "{} leads", kind.name());
     for (n, address) in ensemble.addresses().into_iter().enumerate() {
         write_some(address, &format!("/first-{n}"))?;
     }
@@ -64,13 +72,7 @@ fn restarted_apache_follower_gets_a_leader_while_the_other_is_frozen() -> Result
         ..Settings::default()
     };
     let kinds = [Kind::Apache, Kind::Apache, Kind::Quorate];
-    let mut ensemble = Ensemble::configured(&kinds, &settings)?;
-    for id in [1, 3] {
-        ensemble.server(id)?.start()?;
-    }
-    ensure!(ensemble.leader()? == 3, "Apache leads");
-    ensemble.start_all()?;
-    ensemble.wait_serving()?;
+    let mut ensemble = start_with_leader_3(&kinds, &settings)?;
 
     ensemble.server(2)?.process()?.signal(Signal::STOP)?;
     let restarted = ensemble.server(1)?;
