@@ -142,6 +142,8 @@ pub(super) struct OldEnsemble<'a> {
     /// Directory with the jars of its release.
     pub(super) jars: &'a Path,
     pub(super) origin: Origin,
+    /// Additional options for Java.
+    pub(super) jvm_flags: &'a str,
 }
 
 impl OldEnsemble<'_> {
@@ -217,11 +219,12 @@ impl OldEnsemble<'_> {
             ("election", 3888),
         ];
         let name = self.origin.set();
+        let jvm_flags = format!("-Djute.maxbuffer=8388608 {}", self.jvm_flags);
         let container = json!({
             "name": "zookeeper",
             "image": image,
             "command": ["/bin/sh", "-c", script],
-            "env": [{"name": "JVMFLAGS", "value": "-Djute.maxbuffer=8388608"}, {"name": "ZOO_MAX_CLIENT_CNXNS", "value": "0"}],
+            "env": [{"name": "JVMFLAGS", "value": jvm_flags}, {"name": "ZOO_MAX_CLIENT_CNXNS", "value": "0"}],
             "ports": ports.map(|(name, port)| json!({"name": name, "containerPort": port})),
             "readinessProbe": {"tcpSocket": {"port": "client"}, "periodSeconds": 1},
             "securityContext": {"runAsUser": 0},

@@ -35,6 +35,10 @@ const SECRET: &str = "orders-certificate";
 /// Minimum number of faults injected during a migration, its rollback and the second migration.
 const FAULTS_MIN: usize = 10;
 
+/// The options that the manual recommends for the old servers. Without them, two Apache voters can take 52 s to elect a
+/// leader after one has restarted with a new address.
+const SHORT_DNS_CACHE: &str = "-Dsun.net.inetaddr.ttl=1 -Dsun.net.inetaddr.negative.ttl=0";
+
 /// The migration scenario to run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum MigrationScenario {
@@ -117,7 +121,16 @@ fn run(
         name: "orders",
     };
     let bench = &CheckContext { zke, ..*bench };
-    let authority = OldEnsemble { jars, origin }.create(kubectl, namespace, image)?;
+    let jvm_flags = match course {
+        MigrationScenario::WithFaults => SHORT_DNS_CACHE,
+        MigrationScenario::ThereAndBack | MigrationScenario::SlowPod => "",
+    };
+    let old = OldEnsemble {
+        jars,
+        origin,
+        jvm_flags,
+    };
+    let authority = old.create(kubectl, namespace, image)?;
     let work = || migrate(bench, origin, authority.as_ref(), course);
     let outcome = match origin {
         Origin::Stackable => stackable::with_listener(kubectl, namespace, work),
