@@ -54,6 +54,14 @@ pub(super) fn replace_by_force(bench: &CheckContext<'_>, victims: &[String]) -> 
     wait_replaced(bench, victims, &before)
 }
 
+/// Deletes a pod, and waits until its replacement and the ensemble are ready.
+pub(super) fn replace(bench: &CheckContext<'_>, pod: &str) -> Result<()> {
+    let before = zke::uids(&bench.zke.pods()?);
+    bench.zke.kubectl.delete_pods(bench.zke.namespace, &[pod])?;
+    wait_replaced(bench, &[pod.to_owned()], &before)?;
+    bench.zke.wait_ready(bench.progress, READY_LIMIT)
+}
+
 /// Waits until pods of these names are ready that are none of those of before.
 pub(super) fn wait_replaced(
     bench: &CheckContext<'_>,

@@ -11,7 +11,7 @@ use quorate_testkit::peers::wait_for;
 use serde_json::Value;
 
 use super::clients::equal_digests;
-use super::faults::check_all_there;
+use super::faults::{check_all_there, replace};
 use super::observers::{with_observers, zones};
 use super::{CheckContext, READY_LIMIT, as_before};
 use crate::load::Load;
@@ -96,15 +96,7 @@ pub(super) fn victim(bench: &CheckContext<'_>, of_leader: bool) -> Result<Node> 
             return Ok(node.clone());
         }
         // It leads where this program runs: another pod is asked to.
-        bench
-            .zke
-            .kubectl
-            .delete_pods(bench.zke.namespace, &[&leader])
-            .map_err(|error| error.to_string())?;
-        bench
-            .zke
-            .wait_ready(bench.progress, READY_LIMIT)
-            .map_err(|error| error.to_string())?;
+        replace(bench, &leader).map_err(|error| error.to_string())?;
         Err(format!("{leader} leads"))
     })
 }

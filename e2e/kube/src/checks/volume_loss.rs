@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_testkit::peers::{admin, wait_for};
 
 use super::clients::equal_digests;
-use super::faults::check_all_there;
+use super::faults::{check_all_there, wait_replaced};
 use super::{ADMIN_PORT, CheckContext, READY_LIMIT};
 use crate::connect;
 use crate::load::Load;
@@ -89,6 +89,8 @@ pub(super) fn lose_volume(
             .then_some(())
             .ok_or("the old ones are there".to_owned())
     })?;
+    // The ensemble's status may still describe the deleted pod.
+    wait_replaced(bench, &[pod.to_owned()], &before.into())?;
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     let healed = began.elapsed();
     load.wait_more(WARM, GAP_LIMIT * 4)?;

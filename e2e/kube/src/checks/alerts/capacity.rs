@@ -9,9 +9,10 @@ use quorate_testkit::peers::{Client, wait_for};
 use serde_json::{Value, json};
 use zk_wire::client::ErrorCode;
 
-use super::{AlertMonitor, MINUTE, disk};
+use super::{AlertMonitor, MINUTE};
 use crate::checks::broken_pods::{ExpectedCondition, wait_said};
 use crate::checks::clients::equal_digests;
+use crate::checks::faults::replace;
 use crate::checks::plugin::plugin;
 use crate::checks::validation::set;
 use crate::checks::{CheckContext, READY_LIMIT, manifest};
@@ -120,7 +121,7 @@ fn create_small_ensemble(bench: &CheckContext<'_>) -> Result<Vec<SmallDisk>> {
     let shrink = |pod: String| {
         let volume = volume_of(bench.layout, &bench.zke, &format!("data-{pod}"))?;
         let small = SmallDisk::on_loop_device(&volume, LARGE_BYTES, SMALL_BYTES)?;
-        disk::replace(bench, &pod)?;
+        replace(bench, &pod)?;
         Ok(small)
     };
     bench.zke.pods()?.iter().map(pod_name).map(shrink).collect()

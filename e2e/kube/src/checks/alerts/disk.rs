@@ -4,14 +4,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::cluster::foreign_kubeconfig;
-use quorate_testkit::peers::wait_for;
 
 use super::{AlertMonitor, nothing_lost};
-use crate::checks::volume_loss;
-use crate::checks::{CheckContext, READY_LIMIT};
+use crate::checks::faults::replace;
+use crate::checks::{CheckContext, volume_loss};
 use crate::load::Load;
 use crate::small_disk::{SmallDisk, volume_of};
-use crate::zke::{is_ready, pod_name, uid};
+use crate::zke::pod_name;
 
 const WRITERS: usize = 2;
 
@@ -72,20 +71,4 @@ pub(in crate::checks) fn disk_fills(bench: &CheckContext<'_>) -> Result<String> 
         fired.as_secs_f32(),
         ended.as_secs_f32()
     ))
-}
-
-/// Deletes a pod, and waits for the one in its place.
-pub(super) fn replace(bench: &CheckContext<'_>, name: &str) -> Result<()> {
-    let before = super::pod(bench, name)?;
-    bench
-        .zke
-        .kubectl
-        .delete_pods(bench.zke.namespace, &[name])?;
-    wait_for("another pod in its place", READY_LIMIT, || {
-        let now = super::pod(bench, name).map_err(|error| error.to_string())?;
-        (uid(&now) != uid(&before) && is_ready(&now))
-            .then_some(())
-            .ok_or("not ready yet".to_owned())
-    })?;
-    bench.zke.wait_ready(bench.progress, READY_LIMIT)
 }
