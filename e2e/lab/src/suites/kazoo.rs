@@ -53,6 +53,9 @@ pub fn run(
     let mut command = Command::new(&python);
     command
         .args(["-m", "pytest", "-q", "-p", "no:cacheprovider", "--tb=short"])
+        // A failed lock test joins its blocked threads forever. End such a run with their stack traces.
+        .args(["-o", "faulthandler_timeout=180"])
+        .args(["-o", "faulthandler_exit_on_timeout=true"])
         .arg(format!("--junitxml={}", xml.display()))
         .current_dir(&sources_of_kazoo)
         .env("PATH", path)
