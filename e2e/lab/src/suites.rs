@@ -272,14 +272,14 @@ pub fn run_one(
         Runner::Client(run) => run,
     };
     let place = SuiteWorkspace::new(kind)?;
-    let results = run(progress, &place, only)?;
-    if !failed(&results).is_empty() {
+    let results = run(progress, &place, only);
+    if !results.as_ref().is_ok_and(|all| failed(all).is_empty()) {
         progress.say(format!(
             "reports and logs are kept in {}",
             place.keep().display()
         ));
     }
-    Ok(results)
+    results
 }
 
 #[cfg(test)]
