@@ -248,11 +248,11 @@ fn move_away(bench: &CheckContext<'_>, victim: &str) -> Result<()> {
         "--wait=false",
     ];
     bench.zke.kubectl.run(&words)?;
-    replace(bench, victim)
+    recreate_pod(bench, victim)
 }
 
 /// Deletes a pod, and waits until there is another one of its name.
-fn replace(bench: &CheckContext<'_>, victim: &str) -> Result<()> {
+fn recreate_pod(bench: &CheckContext<'_>, victim: &str) -> Result<()> {
     let before = uids(&bench.zke.pods()?);
     bench
         .zke
@@ -280,7 +280,7 @@ fn break_one(bench: &CheckContext<'_>, patch: &Value) -> Result<String> {
     wait_said(&bench.zke, &said, SAID_LIMIT, Instant::now())?;
     patch_set(bench, patch)?;
     let (victim, _) = follower(bench)?;
-    replace(bench, &victim)?;
+    recreate_pod(bench, &victim)?;
     Ok(victim)
 }
 

@@ -36,7 +36,7 @@ const SECRET: &str = "orders-certificate";
 const FAULTS_MIN: usize = 10;
 
 /// The options that the manual recommends for the old servers. Without them, two Apache voters can take 52 s to elect a
-/// leader after one has restarted with a new address.
+/// leader after one of them has restarted with a new address.
 const SHORT_DNS_CACHE: &str = "-Dsun.net.inetaddr.ttl=1 -Dsun.net.inetaddr.negative.ttl=0";
 
 /// The migration scenario to run.
