@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use quorate_testkit::client_program::now_ms;
 use quorate_testkit::progress::{PollResult, Progress};
 use serde_json::Value;
 
@@ -33,6 +34,13 @@ impl Zke<'_> {
     pub(super) fn patch(&self, spec: &Value) -> Result<()> {
         let patch = format!(r#"--patch={{"spec":{spec}}}"#);
         self.run(&["patch", "zke", self.name, "--type=merge", &patch])
+            .map(drop)
+    }
+
+    /// Requests a rolling restart. Only a new value of the annotation causes one, and checks share an ensemble.
+    pub(super) fn restart(&self) -> Result<()> {
+        let annotation = format!("quorate.dev/restartedAt={}", now_ms());
+        self.run(&["annotate", "--overwrite", "zke", self.name, &annotation])
             .map(drop)
     }
 

@@ -27,22 +27,7 @@ const DONE_LIMIT: Duration = Duration::from_secs(240);
 /// Restart, more voters, a leadership transfer, and the leader among those that leave.
 pub(super) fn planned_work(bench: &CheckContext<'_>) -> Result<String> {
     let (namespace, name) = (bench.zke.namespace, bench.zke.name);
-    let restart = || {
-        let words = [
-            "annotate",
-            "--overwrite",
-            "--namespace",
-            namespace,
-            "zke",
-            name,
-        ];
-        let word = "quorate.dev/restartedAt=without clients";
-        bench
-            .zke
-            .kubectl
-            .run(&[&words[..], &[word]].concat())
-            .map(drop)
-    };
+    let restart = || bench.zke.restart();
     let scale = |voters: u8| {
         let mut wanted = manifest();
         set(&mut wanted, "/spec/voters/replicas", json!(voters))?;

@@ -103,15 +103,7 @@ fn one(
     let epoch = epoch(bench)?;
     let began = Instant::now();
     match round % 3 {
-        0 => {
-            let word = format!("quorate.dev/restartedAt=round {round}");
-            let (namespace, name) = (bench.zke.namespace, bench.zke.name);
-            let words = ["annotate", "--overwrite", "--namespace", namespace, "zke"];
-            bench
-                .zke
-                .kubectl
-                .run(&[&words[..], &[name, &word]].concat())?;
-        }
+        0 => bench.zke.restart()?,
         1 => {
             set(
                 wanted,

@@ -25,14 +25,7 @@ pub(super) fn annotation_restarts_all(bench: &CheckContext<'_>) -> Result<String
     let before = uids(&bench.zke.pods()?);
     let load = Load::start(bench.service()?, "/restarts", WRITERS)?;
     let began = Instant::now();
-    bench.zke.kubectl.run(&[
-        "annotate",
-        "--namespace",
-        bench.zke.namespace,
-        "zkensemble",
-        bench.zke.name,
-        "quorate.dev/restartedAt=now",
-    ])?;
+    bench.zke.restart()?;
     let mut most_away = 0;
     wait_for("every pod to be another one", ROLLED_LIMIT, || {
         let pods = bench.zke.pods().map_err(|error| error.to_string())?;
