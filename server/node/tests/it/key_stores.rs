@@ -66,8 +66,12 @@ fn replaced_key_store_is_loaded_without_restart_once_password_file_matches() {
     let mut client = connect(&server, alice.clone()).unwrap();
     assert_eq!(client.create("/a", b"by a store", 0).unwrap().error, 0);
 
-    let logged = |part: &str| {
-        wait_for(part, || server.log_text().contains(part).then_some(()));
+    let mut logged = |part: &str| {
+        wait_for(part, || {
+            // The client sends no pings, so its session would expire during a long wait.
+            client.get("/a").unwrap();
+            server.log_text().contains(part).then_some(())
+        });
     };
     write(&keys, own(&authority.sign("second", 2090)), "hush-two");
     logged("the old ones stay in use");
