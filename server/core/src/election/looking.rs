@@ -274,7 +274,7 @@ impl Looking {
             let own = self.own_notification(to, ensemble);
             let is_unheard =
                 self.members_on_apache.contains(&to) && !self.senders.contains_key(&to);
-            // The simulator's Apache-like members send no `SenderHistory`, and do not ask.
+            // The simulator's Apache-like members send no `SenderHistory`, and do not ask for votes.
             let notification = match is_unheard && own.sender.is_some() {
                 true => Notification {
                     sender: own.sender,
