@@ -29,12 +29,24 @@ pub struct Flaky {
 }
 
 /// The known flaky tests, which are all from Curator.
-pub const FLAKY: [Flaky; 10] = [
+pub const FLAKY: [Flaky; 12] = [
     Flaky {
         test: "org.apache.curator.framework.imps.TestReconfiguration#testBasicGetConfig()",
         why: "compares the connection string before a background callback has updated it",
         late: "org.apache.curator.framework.imps.EnsembleTracker#processConfigData:500",
         is_expected: |reason| reason.starts_with("expected: <127.0.0.1:"),
+    },
+    Flaky {
+        test: "org.apache.curator.framework.imps.TestReconfiguration#testAddAndRemove()",
+        why: "waits for the new connection string on a latch that the initial configuration has already released",
+        late: "org.apache.curator.framework.imps.EnsembleTracker#processConfigData:500",
+        is_expected: |reason| reason.contains("> but was: <127.0.0.1:"),
+    },
+    Flaky {
+        test: "org.apache.curator.framework.imps.TestEnabledSessionExpiredState#testResetCausesLost()",
+        why: "adds its listener after it has started the client, which may be connected by then",
+        late: "org.apache.curator.framework.imps.CuratorFrameworkImpl#getConnectionStateListenable:1000",
+        is_expected: |reason| reason == "expected: <null> but was: <CONNECTED>",
     },
     Flaky {
         test: "org.apache.curator.framework.recipes.queue.TestDistributedPriorityQueue#testAdditions()",
