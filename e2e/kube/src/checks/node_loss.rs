@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::cluster::{Node, foreign_kubeconfig, node_outage};
 use quorate_testkit::peers::wait_for;
+use quorate_testkit::progress::PollResult;
 use serde_json::Value;
 
 use super::clients::equal_digests;
@@ -79,6 +80,22 @@ pub(super) fn ensure_own_cluster(bench: &CheckContext<'_>) -> Result<()> {
         "node outages need the harness's own cluster"
     );
     Ok(())
+}
+
+/// Waits until no node of the harness's cluster has the taint of an outage. An ensemble is ready again before
+/// Kubernetes removes that taint, and until then new pods avoid the node.
+pub(super) fn wait_nodes_recovered(bench: &CheckContext<'_>) -> Result<()> {
+    if foreign_kubeconfig(bench.layout).is_some() {
+        return Ok(());
+    }
+    let output = "--output=jsonpath={.items[*].spec.taints[*].key}";
+    bench.progress.wait("the nodes", READY_LIMIT, || {
+        let taints = bench.zke.kubectl.run(&["get", "nodes", output])?;
+        if taints.contains("/unreachable") || taints.contains("/not-ready") {
+            return Ok(PollResult::Waiting(format!("tainted with {taints}")));
+        }
+        Ok(PollResult::Done(()))
+    })
 }
 
 /// A node with or without the leader, and not the one in which this program runs.

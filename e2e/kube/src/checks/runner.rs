@@ -11,6 +11,7 @@ use quorate_testkit::cluster::Layout;
 use quorate_testkit::progress::Progress;
 
 use super::catalog::{CHECKS, CLUSTER_CHECKS, Check, LONG_CHECKS};
+use super::node_loss::wait_nodes_recovered;
 use super::parallel::CheckQueue;
 use super::report::{self, Outcome};
 use super::{CheckContext, CheckSelection, ENSEMBLE, as_before, failpoints, manifest};
@@ -110,7 +111,7 @@ impl Run {
         let context = self.context(&namespace);
         self.progress.say(format!("check: {name}"));
         let began = Instant::now();
-        let result = run(&context);
+        let result = wait_nodes_recovered(&context).and_then(|()| run(&context));
         let seconds = began.elapsed().as_secs_f32();
         let failure = result.as_ref().err().map(|error| format!("{error:#}"));
         // libtest-mimic prints errors only at the end, which can be hours later.

@@ -6,11 +6,10 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use quorate_testkit::cluster::{Node, network};
 use quorate_testkit::peers::wait_for;
-use quorate_testkit::progress::PollResult;
 use serde_json::Value;
 
 use super::{AlertMonitor, nothing_lost};
-use crate::checks::node_loss::{ensure_own_cluster, victim};
+use crate::checks::node_loss::{ensure_own_cluster, victim, wait_nodes_recovered};
 use crate::checks::observers::{with_observers, zones};
 use crate::checks::{CheckContext, READY_LIMIT, as_before};
 use crate::load::Load;
@@ -62,7 +61,7 @@ pub(in crate::checks) fn zone_is_cut(bench: &CheckContext<'_>) -> Result<String>
     let writes = nothing_lost(bench, load)?;
     watch.nothing_but(&ALONG)?;
     as_before(bench)?;
-    wait_schedulable(bench, &node)?;
+    wait_nodes_recovered(bench)?;
     spread_again(bench, &voter)?;
     Ok(format!(
         "the leader's zone {zone} was cut off: ZkQuorumAtRisk fired after {:.0} s and ended {:.0} s after it was \
@@ -72,18 +71,6 @@ pub(in crate::checks) fn zone_is_cut(bench: &CheckContext<'_>) -> Result<String>
         empty_fired.as_secs_f32(),
         empty_ended.as_secs_f32()
     ))
-}
-
-/// Waits until Kubernetes has removed the node's taints. Its servers rejoin sooner than its kubelet reconnects.
-fn wait_schedulable(bench: &CheckContext<'_>, node: &Node) -> Result<()> {
-    let what = format!("node {} to accept pods", node.name);
-    bench.progress.wait(&what, READY_LIMIT, || {
-        let object = bench.zke.kubectl.get("default", &["node", &node.name])?;
-        Ok(match object.pointer("/spec/taints/0/key") {
-            None => PollResult::Done(()),
-            Some(taint) => PollResult::Waiting(format!("it has the taint {taint}")),
-        })
-    })
 }
 
 /// Kubernetes evicts the voter in an outage of more than five minutes. Its volume belongs to no zone, so it may have
