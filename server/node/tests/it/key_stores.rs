@@ -69,7 +69,7 @@ fn replaced_key_store_is_loaded_without_restart_once_password_file_matches() {
     let mut logged = |part: &str| {
         wait_for(part, || {
             // The client sends no pings, so its session would expire during a long wait.
-            client.get("/a").unwrap();
+            client.get("/a").unwrap().unwrap();
             server.log_text().contains(part).then_some(())
         });
     };
