@@ -1,4 +1,4 @@
-//! Runs the unmodified tests of Apache Curator's recipes and framework from their test jars. Service discovery has
+//! Runs the released tests of Apache Curator's recipes and framework from their test jars. Service discovery has
 //! tests written for this project, because Curator publishes no jar with its own.
 //!
 //! The tests normally start in-process servers through curator-test. The classes in `suites/curator` come first on the
@@ -41,9 +41,9 @@ const PARTS: usize = 4;
 const FIRST_PORT: usize = 12_000;
 const PART_PORTS: usize = 4_000;
 
-/// Manifest of the jar that loads `Late.java` as a Java agent. The jar only names the class.
-const AGENT: &str = "Premain-Class: Late\n";
-const AGENT_JAR: &str = "late.jar";
+/// The classes of the Java agents. Each has a jar of the same name, with only a manifest.
+const LATE: &str = "Late";
+const AWAIT_CONFIG: &str = "AwaitConfig";
 
 /// The share of the tests that one JVM runs.
 struct Shard {
@@ -182,10 +182,10 @@ fn run_part(
     let logback = apache::java_sources().join("logback.xml");
     let mut command = Command::new("java");
     if let Some(late) = &part.late {
-        let agent = place.path().join(AGENT_JAR);
-        command.arg(format!("-javaagent:{}={late}", agent.display()));
+        command.arg(format!("-javaagent:{LATE}.jar={late}"));
     }
     command
+        .arg(format!("-javaagent:{AWAIT_CONFIG}.jar"))
         .args(["-Xmx768m", "-XX:+UseSerialGC"])
         .arg(format!("-Dlogback.configurationFile={}", logback.display()))
         .arg(format!("-Dsuite.server={}", place.server().display()))
@@ -222,20 +222,17 @@ fn compile(jars: &Path, place: &SuiteWorkspace) -> Result<OsString> {
             .arg(&classes)
             .arg("-cp")
             .arg(jars.join("*"))
-            .arg(root.join(format!("{OWN}.java")))
-            .arg(root.join("Late.java"))
+            .args([OWN, LATE, AWAIT_CONFIG].map(|class| root.join(format!("{class}.java"))))
             .arg(curator.join("SuiteEnsemble.java"))
             .arg(curator.join("ZooKeeperServerEmbeddedAdapter.java")),
     )
     .context("cannot compile the servers for Curator's tests (is a JDK installed?)")?;
-    let manifest = place.path().join("late.mf");
-    fs::write(&manifest, AGENT)?;
-    shell::run(
-        Command::new("jar")
-            .arg("cfm")
-            .arg(place.path().join(AGENT_JAR))
-            .arg(&manifest),
-    )?;
+    for agent in [LATE, AWAIT_CONFIG] {
+        let manifest = place.path().join(format!("{agent}.mf"));
+        fs::write(&manifest, format!("Premain-Class: {agent}\n"))?;
+        let jar = manifest.with_extension("jar");
+        shell::run(Command::new("jar").arg("cfm").args([jar, manifest]))?;
+    }
     let mut path = classes.into_os_string();
     path.push(":");
     path.push(jars.join("*"));

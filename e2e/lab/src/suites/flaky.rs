@@ -29,18 +29,13 @@ pub struct Flaky {
 }
 
 /// The known flaky tests, which are all from Curator.
-pub const FLAKY: [Flaky; 12] = [
+pub const FLAKY: [Flaky; 11] = [
     Flaky {
-        test: "org.apache.curator.framework.imps.TestReconfiguration#testBasicGetConfig()",
-        why: "compares the connection string before a background callback has updated it",
-        late: "org.apache.curator.framework.imps.EnsembleTracker#processConfigData:500",
-        is_expected: |reason| reason.starts_with("expected: <127.0.0.1:"),
-    },
-    Flaky {
-        test: "org.apache.curator.framework.imps.TestReconfiguration#testAddAndRemove()",
-        why: "waits for the new connection string on a latch that the initial configuration has already released",
-        late: "org.apache.curator.framework.imps.EnsembleTracker#processConfigData:500",
-        is_expected: |reason| reason.contains("> but was: <127.0.0.1:"),
+        test: "org.apache.curator.framework.imps.TestEnabledSessionExpiredState#testReconnectWithoutExpiration()",
+        why: "must send a read before the client notices that the server has stopped. A later read waits for a \
+              connection until the session times out, and the test restarts the server only then",
+        late: "org.apache.curator.framework.imps.CuratorFrameworkImpl#checkExists:1000",
+        is_expected: |reason| reason == "expected: <LOST> but was: <RECONNECTED>",
     },
     Flaky {
         test: "org.apache.curator.framework.imps.TestEnabledSessionExpiredState#testResetCausesLost()",

@@ -1,0 +1,44 @@
+import java.lang.instrument.Instrumentation;
+import java.util.concurrent.TimeUnit;
+import net.bytebuddy.agent.builder.AgentBuilder;
+import net.bytebuddy.asm.Advice;
+import net.bytebuddy.matcher.ElementMatchers;
+import org.apache.curator.ensemble.EnsembleProvider;
+import org.apache.curator.framework.imps.EnsembleTracker;
+import org.apache.zookeeper.server.quorum.flexible.QuorumVerifier;
+
+/**
+ * A JVM agent that makes {@code TestReconfiguration} wait for the callback that updates the
+ * client's connection string. Its tests compare that string right after {@code assertConfig}.
+ */
+public final class AwaitConfig {
+    private static final long LIMIT_SECONDS = 5;
+    private static final long POLL_MS = 10;
+
+    private AwaitConfig() {}
+
+    public static void premain(String unused, Instrumentation jvm) {
+        new AgentBuilder.Default()
+            .with(AgentBuilder.Listener.StreamWriting.toSystemError().withErrorsOnly())
+            .type(ElementMatchers.named("org.apache.curator.framework.imps.TestReconfiguration"))
+            .transform((builder, type, loader, module) ->
+                builder.visit(Advice.to(AwaitConfig.class).on(ElementMatchers.named("assertConfig"))))
+            .installOn(jvm);
+    }
+
+    /** A timeout is left to the test's assertion, because some tests expect no update. */
+    @Advice.OnMethodExit(inline = false)
+    public static void await(
+        @Advice.Argument(0) QuorumVerifier config,
+        @Advice.FieldValue("ensembleProvider") EnsembleProvider provider) throws Exception {
+        String expected = EnsembleTracker.configToConnectionString(config);
+        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(LIMIT_SECONDS);
+        while (provider != null && System.nanoTime() - end < 0) {
+            String withoutChroot = provider.getConnectionString().split("/")[0];
+            if (withoutChroot.equals(expected)) {
+                return;
+            }
+            Thread.sleep(POLL_MS);
+        }
+    }
+}
