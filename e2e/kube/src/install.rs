@@ -22,6 +22,10 @@ const LIMIT: Duration = Duration::from_secs(120);
 /// Helm flags that wait until the release's resources are ready.
 const WAIT: [&str; 3] = ["--wait", "--timeout", "3m"];
 
+/// Gives the operator the same CPU weight as servers without a request. The nodes share one machine, and the checks
+/// saturate it. With the chart's request, a busy operator would get ten times the CPU time of all servers on its node.
+const MINIMUM_CPU_REQUEST: &str = "resources.requests.cpu=1m";
+
 /// Installs or upgrades the operator, waits until it is available, and lets the chart test itself.
 pub(super) fn operator(progress: &Progress, kubectl: &Kubectl, images: &Images) -> Result<()> {
     progress.say("installing the operator with Helm");
@@ -32,6 +36,7 @@ pub(super) fn operator(progress: &Progress, kubectl: &Kubectl, images: &Images) 
             .args(["upgrade", "--install", "quorate"])
             .arg(&chart)
             .args(["--namespace", OPERATOR_NAMESPACE])
+            .args(["--set-string", MINIMUM_CPU_REQUEST])
             .args(["--set-string", &set("image", &images.operator)])
             .args(["--set-string", &set("serverImage", &images.server)]);
     })?;
@@ -66,7 +71,7 @@ fn set(value: &str, reference: &str) -> String {
     format!("{value}.repository={repository},{value}.tag={tag}")
 }
 
-/// The values of the release that is installed: the images that are on the cluster.
+/// The values of the installed release, which name the images that are on the cluster.
 pub(super) fn values(kubectl: &Kubectl) -> Result<Value> {
     let text = helm(kubectl, |command| {
         command.args([

@@ -56,12 +56,10 @@ pub(super) const CHECKS: &[Check] = checks! {
     Short mistakes::with_deleted_volumes "each kind of object is deleted, with the retention policy Delete";
     Short copies::namespace_is_restored "restored objects are adopted";
     Short copies::copy_becomes_a_clone "a copy in another namespace stays stopped, and becomes a clone on request";
-    Quick faults::leader_pod_dies "the leader's pod dies";
     Short faults::all_pods_die "all pods die";
     Quick restarts::annotation_restarts_all "an annotation restarts all pods";
     Quick scaling::number_of_voters_changes "the number of voters changes";
     Short observers::observers_come_and_go "observers over three zones";
-    Quick volumes::volumes_grow "volumes grow";
     Short storage_classes::volumes_move_to_another_class "volumes are replaced by those of another StorageClass under writes";
     Short stopping::stopped_ensemble_keeps_its_data "a stopped ensemble keeps its volumes, and starts with its data";
     Quick plugin::plugin_does_what_it_says "the plugin of kubectl shows the status, transfers the leadership, reads and writes";
@@ -88,6 +86,8 @@ pub(super) const CHECKS: &[Check] = checks! {
 /// Checks that affect every ensemble or have tight deadlines. They run after the others, one at a time.
 pub(super) const CLUSTER_CHECKS: &[Check] = checks! {
     Short steady_state::nothing_is_written_at_rest "nothing is written at rest";
+    Quick faults::leader_pod_dies "the leader's pod dies";
+    Quick volumes::volumes_grow "volumes grow";
     Short credentials::operators_key_is_rotated "the operator's key is rotated";
     Quick docs::commands_in_the_pages "commands in the pages";
     Short operators::operator_pod_dies "the operator's pod dies";
