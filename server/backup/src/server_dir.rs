@@ -9,6 +9,9 @@
 //! snapshot precedes it, no snapshot lies between it and the next transaction, and that transaction's digest (if it has
 //! one) matches the replayed state.
 //!
+//! A Quorate server also writes a snapshot with a new epoch's first zxid after a restart. That snapshot does not count
+//! if the server's timeline shows that the epoch began right after the last transaction in the old part of the log.
+//!
 //! All functions here block.
 
 use std::path::{Path, PathBuf};
@@ -20,8 +23,8 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use tracing::warn;
 use zk_core::db::Database;
 use zk_storage::inspect::{
-    LogPosition, LoggedTxn, encode_record, file_header, follows, replay, snapshots, transactions,
-    version_dir,
+    LogPosition, LoggedTxn, encode_record, file_header, follows, replay, snapshots,
+    stored_timeline, transactions, version_dir,
 };
 use zk_storage::{RecoverySink, StdFs, StorageError};
 use zk_wire::snapshot::{NodeRecords, SnapshotItem};
@@ -370,8 +373,13 @@ impl ServerDir {
         next: Option<Zxid>,
         committed: Zxid,
     ) -> Result<EpochBoundary, BackupError> {
-        let all = snapshots(&self.snapshot_dir()?)?;
-        let is_between = |zxid: Zxid| zxid > last && next.map_or(zxid <= committed, |n| zxid < n);
+        let dir = self.snapshot_dir()?;
+        let (all, timeline) = (snapshots(&dir)?, stored_timeline(&dir)?);
+        let is_between = |zxid: Zxid| {
+            zxid > last
+                && next.map_or(zxid <= committed, |n| zxid < n)
+                && timeline.last_txn(zxid) != timeline.last_txn(last)
+        };
         let mut between = all.iter().filter(|snapshot| is_between(snapshot.zxid));
         let has_older = all.iter().any(|snapshot| snapshot.zxid <= last);
         Ok(match next {

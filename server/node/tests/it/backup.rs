@@ -6,8 +6,10 @@ use std::process::{Child, Command, Output};
 use jiff::Timestamp;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use zk_storage::inspect::snapshots;
 use zk_wire::client::Request;
 
+use crate::ensemble::{configs, wait_equal};
 use crate::process::{Server, ask, free_ports, quorate, wait_for, write_config};
 use crate::raw_client::Client;
 
@@ -178,6 +180,42 @@ fn once(url: &str, home: &Path, server: &Server) {
             .output()
             .unwrap(),
     );
+}
+
+/// After each restart, the servers write a snapshot that has the first zxid of the new epoch in its name.
+#[test]
+fn restarts_of_the_ensemble_leave_no_gap_in_the_backup() {
+    let dir = tempfile::tempdir().unwrap();
+    let (configs, home) = (configs(dir.path()), dir.path().join("s1"));
+    let url = format!("file://{}/backup", dir.path().display());
+    // The agent meets the new epoch once without a transaction, and once with some.
+    for (round, writes_first) in [(0, true), (1, false), (2, true)] {
+        let mut servers: Vec<_> = configs.iter().map(|c| Server::start(c)).collect();
+        for server in &mut servers {
+            server.wait_serving();
+        }
+        if writes_first {
+            write(&servers[0], round * 2..round * 2 + 1);
+        }
+        wait_for("a snapshot from each restart", || {
+            let all = snapshots(&home.join("data/version-2")).unwrap();
+            let at_start = all.iter().filter(|file| file.zxid.counter() == 0);
+            (at_start.count() > round as usize).then_some(())
+        });
+        once(&url, &home, &servers[0]);
+        write(&servers[0], round * 2 + 1..round * 2 + 2);
+        wait_equal(&servers);
+        for server in servers {
+            assert!(server.terminate().success());
+        }
+    }
+    let history = ["backup", "history", &url, "/", "--since", "1 hour ago"];
+    let said = done(quorate().args(history).output().unwrap());
+    let created = said
+        .lines()
+        .filter_map(|line| line.split(' ').next_back()?.strip_prefix("/node-"));
+    assert_eq!(created.collect::<Vec<_>>(), ["0", "1", "3", "4"], "{said}");
+    assert!(!said.contains("are missing"), "{said}");
 }
 
 #[test]

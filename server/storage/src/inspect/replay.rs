@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use zk_wire::Zxid;
 use zk_wire::recovery::RecoverySink;
+use zk_wire::timeline::Timeline;
 use zk_wire::txn::Txn;
 
 use crate::error::{IoContext, StorageError};
@@ -14,6 +15,7 @@ use crate::fs::{Fs, StdFs};
 use crate::recovery::{self, ScanOptions};
 use crate::snapshot::format as snap_format;
 use crate::snapshot::reader::looks_complete;
+use crate::timeline;
 use crate::txnlog::format as log_format;
 use crate::txnlog::recover::{LogChain, LogPosition, LogRecord};
 
@@ -115,6 +117,15 @@ pub fn snapshots(dir: &Path) -> Result<Vec<SnapshotFile>, StorageError> {
         });
     }
     Ok(found)
+}
+
+/// Reads the timeline in a snapshot directory. Returns an empty timeline if the file is missing or damaged.
+///
+/// # Errors
+/// Fails on an I/O error.
+pub fn stored_timeline(dir: &Path) -> Result<Timeline, StorageError> {
+    let read = timeline::read(&StdFs, &dir.join(timeline::FILE));
+    Ok(StorageError::none_if_damaged(read)?.unwrap_or_default())
 }
 
 /// A transaction that was read from the log.
