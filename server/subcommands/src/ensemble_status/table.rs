@@ -39,13 +39,18 @@ impl Ensemble {
             .chain(&leader.config.observers)
         {
             if ensemble.members.iter().all(|member| member.id != id) {
-                let status =
-                    Err("its address is not in the config of the server that was asked".to_owned());
+                let config = &leader.config;
+                let why = match config.voters.contains(&id) || config.observers.contains(&id) {
+                    true => "its address is not in the config of the server that was asked",
+                    false => {
+                        "it follows without a vote, because it is not a member yet or was removed"
+                    }
+                };
                 ensemble.members.push(Member {
                     id,
                     zone: None,
                     admin: None,
-                    status,
+                    status: Err(why.to_owned()),
                 });
             }
         }
@@ -322,7 +327,7 @@ ID  ROLE      LAG        ZXID  CLIENTS  ZONE  VERSION  PAGE
 
 server 1: cannot connect
 server 2: cannot connect
-server 9: its address is not in the config of the server that was asked";
+server 9: it follows without a vote, because it is not a member yet or was removed";
         let ensemble = Ensemble::new(vec![silent(1), silent(2), leader], config());
         assert_eq!(ensemble.lines().join("\n"), expected);
     }
