@@ -11,6 +11,7 @@
 //!
 //! A Quorate server also writes a snapshot with a new epoch's first zxid after a restart. That snapshot does not count
 //! if the server's timeline shows that the epoch began right after the last transaction in the old part of the log.
+//! A forced recovery never continues the log: other servers may have committed more, or may still be running.
 //!
 //! All functions here block.
 
@@ -375,10 +376,11 @@ impl ServerDir {
     ) -> Result<EpochBoundary, BackupError> {
         let dir = self.snapshot_dir()?;
         let (all, timeline) = (snapshots(&dir)?, stored_timeline(&dir)?);
+        let is_forked = timeline.has_abandoned(successor(last));
         let is_between = |zxid: Zxid| {
             zxid > last
                 && next.map_or(zxid <= committed, |n| zxid < n)
-                && timeline.last_txn(zxid) != timeline.last_txn(last)
+                && (is_forked || timeline.last_txn(zxid) != timeline.last_txn(last))
         };
         let mut between = all.iter().filter(|snapshot| is_between(snapshot.zxid));
         let has_older = all.iter().any(|snapshot| snapshot.zxid <= last);
@@ -389,7 +391,7 @@ impl ServerDir {
                 true => EpochBoundary::Unproven,
                 false => EpochBoundary::Pending,
             },
-            Some(next) if !follows(last, next) => EpochBoundary::Unproven,
+            Some(next) if is_forked || !follows(last, next) => EpochBoundary::Unproven,
             _ if has_older && between.next().is_none() => EpochBoundary::Proven,
             _ => EpochBoundary::Unproven,
         })

@@ -6,10 +6,9 @@ use std::process::{Child, Command, Output};
 use jiff::Timestamp;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
-use zk_storage::inspect::snapshots;
 use zk_wire::client::Request;
 
-use crate::ensemble::{configs, wait_equal};
+use crate::ensemble::{configs, start_all, stop_all, wait_restart_snapshots};
 use crate::process::{Server, ask, free_ports, quorate, wait_for, write_config};
 use crate::raw_client::Client;
 
@@ -170,19 +169,18 @@ fn backup_agent_started_before_server_uploads_without_waiting_for_upload_interva
     agent.stop();
 }
 
-fn once(url: &str, home: &Path, server: &Server) {
+fn try_once(url: &str, home: &Path, server: &Server) -> Output {
     let mut command = quorate();
     command.args(["backup", "run", url, "--once", "--data-dir"]);
     command.arg(home.join("data"));
-    done(
-        command
-            .arg(format!("--admin={}", server.admin))
-            .output()
-            .unwrap(),
-    );
+    command.arg(format!("--admin={}", server.admin));
+    command.output().unwrap()
 }
 
-/// After each restart, the servers write a snapshot that has the first zxid of the new epoch in its name.
+fn once(url: &str, home: &Path, server: &Server) {
+    done(try_once(url, home, server));
+}
+
 #[test]
 fn restarts_of_the_ensemble_leave_no_gap_in_the_backup() {
     let dir = tempfile::tempdir().unwrap();
@@ -190,24 +188,14 @@ fn restarts_of_the_ensemble_leave_no_gap_in_the_backup() {
     let url = format!("file://{}/backup", dir.path().display());
     // The agent meets the new epoch once without a transaction, and once with some.
     for (round, writes_first) in [(0, true), (1, false), (2, true)] {
-        let mut servers: Vec<_> = configs.iter().map(|c| Server::start(c)).collect();
-        for server in &mut servers {
-            server.wait_serving();
-        }
+        let servers = start_all(&configs);
         if writes_first {
             write(&servers[0], round * 2..round * 2 + 1);
         }
-        wait_for("a snapshot from each restart", || {
-            let all = snapshots(&home.join("data/version-2")).unwrap();
-            let at_start = all.iter().filter(|file| file.zxid.counter() == 0);
-            (at_start.count() > round as usize).then_some(())
-        });
+        wait_restart_snapshots(&home.join("data"), round);
         once(&url, &home, &servers[0]);
         write(&servers[0], round * 2 + 1..round * 2 + 2);
-        wait_equal(&servers);
-        for server in servers {
-            assert!(server.terminate().success());
-        }
+        stop_all(servers);
     }
     let history = ["backup", "history", &url, "/", "--since", "1 hour ago"];
     let said = done(quorate().args(history).output().unwrap());
@@ -216,6 +204,53 @@ fn restarts_of_the_ensemble_leave_no_gap_in_the_backup() {
         .filter_map(|line| line.split(' ').next_back()?.strip_prefix("/node-"));
     assert_eq!(created.collect::<Vec<_>>(), ["0", "1", "3", "4"], "{said}");
     assert!(!said.contains("are missing"), "{said}");
+}
+
+/// Starts server 1 in `home` as the only voter of a forced membership.
+fn start_forced(home: &Path) -> Server {
+    let [client, admin, quorum, election] = free_ports();
+    let lines = format!(
+        "standaloneEnabled=false\nserver.1=127.0.0.1:{quorum}:{election}\n\
+         quorate.members.file={}\nquorate.members.version=1000100000000\n",
+        home.join("data/members").display()
+    );
+    let mut server = Server::start(&write_config(home, client, admin, &lines));
+    server.wait_serving();
+    server
+}
+
+#[test]
+fn forced_recovery_forks_the_backup_in_place_and_is_refused_elsewhere() {
+    // After a restart, the forced server has no log to replay, and writes no snapshot.
+    for restarts_first in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let (configs, home) = (configs(dir.path()), dir.path().join("s1"));
+        let url = format!("file://{}/backup", dir.path().display());
+        let servers = start_all(&configs);
+        write(&servers[0], 0..1);
+        once(&url, &home, &servers[0]);
+        stop_all(servers);
+        if restarts_first {
+            let servers = start_all(&configs);
+            wait_restart_snapshots(&home.join("data"), 1);
+            stop_all(servers);
+        }
+
+        let elsewhere = dir.path().join("elsewhere");
+        std::fs::rename(&home, &elsewhere).unwrap();
+        let server = start_forced(&elsewhere);
+        write(&server, 1..2);
+        let refusal = try_once(&url, &elsewhere, &server);
+        let said = String::from_utf8_lossy(&refusal.stderr);
+        assert!(!refusal.status.success(), "{said}");
+        assert!(said.contains("--after-restore"), "{said}");
+        assert!(server.terminate().success());
+
+        std::fs::rename(&elsewhere, &home).unwrap();
+        once(&url, &home, &start_forced(&home));
+        let said = done(quorate().args(["backup", "list", &url]).output().unwrap());
+        assert!(said.contains("forked"), "{said}");
+    }
 }
 
 #[test]

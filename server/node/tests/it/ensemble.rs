@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
+use zk_storage::inspect::snapshots;
 
 use crate::process::{Server, ask, free_ports, wait_for, write_config};
 use crate::raw_client::Client;
@@ -26,6 +27,33 @@ pub(crate) fn configs(dir: &Path) -> Vec<PathBuf> {
         .collect()
 }
 
+/// Starts the servers, and waits until all serve clients.
+pub(crate) fn start_all(configs: &[PathBuf]) -> Vec<Server> {
+    let mut servers: Vec<Server> = configs.iter().map(|c| Server::start(c)).collect();
+    for server in &mut servers {
+        server.wait_serving();
+    }
+    servers
+}
+
+/// Stops the servers cleanly, once all have every transaction.
+pub(crate) fn stop_all(servers: Vec<Server>) {
+    wait_equal(&servers);
+    for server in servers {
+        assert!(server.terminate().success());
+    }
+}
+
+/// Waits until a server has written a snapshot after each restart. Those and its first one are named for the start of an
+/// epoch.
+pub(crate) fn wait_restart_snapshots(data: &Path, restarts: u32) {
+    wait_for("a snapshot from each restart", || {
+        let all = snapshots(&data.join("version-2")).unwrap();
+        let at_start = all.iter().filter(|file| file.zxid.counter() == 0);
+        (at_start.count() > restarts as usize).then_some(())
+    });
+}
+
 /// Waits until every server has applied the same and shows the same tree.
 pub(crate) fn wait_equal(servers: &[Server]) {
     wait_for("equal trees", || {
@@ -47,10 +75,7 @@ pub(crate) fn leader_of(servers: &[Server]) -> usize {
 fn writes_replicate_and_survive_leader_loss_and_full_restart() {
     let dir = tempfile::tempdir().unwrap();
     let configs = configs(dir.path());
-    let mut servers: Vec<Server> = configs.iter().map(|c| Server::start(c)).collect();
-    for server in &mut servers {
-        server.wait_serving();
-    }
+    let mut servers = start_all(&configs);
     for (n, server) in servers.iter().enumerate() {
         let mut client = Client::connect(&server.client, None).unwrap();
         assert_eq!(
