@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use crate::ensemble::{configs, start_all, stop_all, wait_restart_snapshots};
 use crate::process::{Server, quorate};
 use crate::raw_client::Client;
 
@@ -56,6 +57,24 @@ fn inspect_log_after_zxid_prints_only_later_transactions_and_fails_if_some_are_m
     assert_eq!((code, &later[..]), (1, &all[5..]));
     assert!(errors.contains("do not reach back to 0x3"), "{errors}");
     assert_eq!(after("0x5", &data), (0, later, String::new()));
+}
+
+#[test]
+fn log_is_complete_across_a_restart_of_the_ensemble() {
+    let dir = tempfile::tempdir().unwrap();
+    let (configs, data) = (configs(dir.path()), dir.path().join("s1/data"));
+    for round in 0..2 {
+        let servers = start_all(&configs);
+        let mut client = Client::connect(&servers[0].client, None).unwrap();
+        let path = format!("/n{round}");
+        assert_eq!(client.create(&path, b"x", 0).unwrap().error, 0);
+        wait_restart_snapshots(&data, round);
+        stop_all(servers);
+    }
+    let (_, all, _) = after("0", &data);
+    assert!(all.len() >= 4, "{all:?}");
+    let (code, later, errors) = after(&all[0], &data);
+    assert_eq!((code, &later[..]), (0, &all[1..]), "{errors}");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use clap::Args;
 use jiff::tz::TimeZone;
 use serde_json::json;
 use zk_storage::inspect::{
-    LogEnd, RawLog, follows, snapshots, validate_log, version_dir, zxid_in_name,
+    LogEnd, RawLog, follows, snapshots, stored_timeline, validate_log, version_dir, zxid_in_name,
 };
 use zk_wire::Zxid;
 use zk_wire::txn::Txn;
@@ -124,13 +124,14 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, InspectError> {
     Ok(found.into_iter().map(|(_, path)| path).collect())
 }
 
-/// Returns the zxids of the snapshots beside the logs, if `path` is a directory.
+/// Returns the last transaction of each snapshot beside the logs, if `path` is a directory.
 fn snapshot_zxids(path: &Path) -> Result<Vec<Zxid>, InspectError> {
     if !path.is_dir() {
         return Ok(Vec::new());
     }
-    let found = snapshots(&version_dir(path)?)?;
-    Ok(found.iter().map(|snapshot| snapshot.zxid).collect())
+    let dir = version_dir(path)?;
+    let (found, timeline) = (snapshots(&dir)?, stored_timeline(&dir)?);
+    Ok(found.iter().map(|s| timeline.last_txn(s.zxid)).collect())
 }
 
 /// Prints and checks one log file, and returns a description of its damage, if any. `before` carries the last zxid from
