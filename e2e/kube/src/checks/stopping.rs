@@ -1,4 +1,5 @@
-//! Tests `spec.stopped`: a stopped ensemble has no pods, reports no fault, and starts again with its data.
+//! Tests `spec.stopped`: a stopped ensemble has no pods, reports no fault, and starts again with its data and an
+//! unbroken backup.
 
 use std::collections::BTreeMap;
 
@@ -7,15 +8,17 @@ use quorate_testkit::peers::client::flags;
 use serde_json::{Value, json};
 
 use super::CheckContext;
+use super::backups::{create_volume, on_volume};
 use super::context::is_terminating;
 use super::faults::check_all_there;
 use super::observers::{with_observers, zones};
+use super::plugin::plugin;
 use super::validation::set;
 use crate::connect;
 use crate::zke::{condition, text_at, uids};
 
-/// Three voters and an observer.
-const PODS: usize = 4;
+/// Three voters, an observer and the backup pod.
+const PODS: usize = 5;
 
 /// Stopping must keep the volumes even under the policy that deletes those of removed voters.
 pub(super) fn stopped_ensemble_keeps_its_data(bench: &CheckContext<'_>) -> Result<String> {
@@ -27,7 +30,10 @@ pub(super) fn stopped_ensemble_keeps_its_data(bench: &CheckContext<'_>) -> Resul
             "/spec/volumes",
             json!({ "whenScaled": "Delete" }),
         )?;
+        set(&mut manifest, "/spec/backup", on_volume("stopped"))?;
+        create_volume(bench)?;
         bench.apply_ready(&manifest)?;
+        bench.wait_condition("BackupHealthy", "UpToDate")?;
         let mut client = connect::client(bench.service()?)?;
         let path = client.create("/kept", b"data", flags::PERSISTENT)?;
         client.close()?;
@@ -52,6 +58,10 @@ pub(super) fn stopped_ensemble_keeps_its_data(bench: &CheckContext<'_>) -> Resul
         bench.wait_healthy(PODS)?;
         ensure_claims_kept()?;
         check_all_there(bench, &BTreeMap::from([(path, b"data".to_vec())]))?;
+        bench.wait_condition("BackupHealthy", "UpToDate")?;
+        let history = plugin(bench, &["backup", "history", zke.name, "/kept"])?;
+        let is_unbroken = history.contains("create") && !history.contains("are missing");
+        ensure!(is_unbroken, "the backup has a gap: {history}");
         Ok(message)
     })
 }

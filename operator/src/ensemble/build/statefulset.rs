@@ -151,15 +151,16 @@ pub(super) fn stateful_set(
     }
 }
 
-/// Retains the voters' claims, about which `plan/retention.rs` decides. The backup observer's volume is only a cache.
+/// Retains the voters' claims, about which `plan/retention.rs` decides. The backup observer's claims go with their
+/// StatefulSet. They must survive a stop, which scales that to zero, because the agent continues from their log.
 fn retention_policy(servers: ServerGroup<'_>) -> StatefulSetPersistentVolumeClaimRetentionPolicy {
-    let retention = match servers {
+    let when_deleted = match servers {
         ServerGroup::Backup => Retention::Delete,
         ServerGroup::Voters | ServerGroup::Observers(_) => Retention::Retain,
     };
     StatefulSetPersistentVolumeClaimRetentionPolicy {
-        when_deleted: Some(retention.as_str().to_owned()),
-        when_scaled: Some(retention.as_str().to_owned()),
+        when_deleted: Some(when_deleted.as_str().to_owned()),
+        when_scaled: Some(Retention::Retain.as_str().to_owned()),
     }
 }
 

@@ -63,7 +63,8 @@ impl Stop {
     }
 }
 
-/// Describes the data that a stop could lose. The files of observers and of the backup server end with their pods.
+/// Describes the data that a stop could lose. The files of observers end with their pods. The backup server
+/// counts as one.
 fn obstacle(ensemble: &ValidatedEnsemble, observed: &Observed, quorum: &Quorum) -> Option<String> {
     if ensemble.migrating().is_some() {
         return Some("a migration is in progress".to_owned());

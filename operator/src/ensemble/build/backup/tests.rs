@@ -36,7 +36,7 @@ fn backup_server_is_an_observer_without_client_ports() {
     let retention = &set["spec"]["persistentVolumeClaimRetentionPolicy"];
     assert_eq!(
         retention,
-        &json!({"whenDeleted": "Delete", "whenScaled": "Delete"})
+        &json!({"whenDeleted": "Delete", "whenScaled": "Retain"})
     );
     let pod = &set["spec"]["template"];
     assert_eq!(pod["metadata"]["labels"]["quorate.dev/role"], "backup");
