@@ -28,8 +28,16 @@ pub struct Flaky {
     is_expected: fn(&str) -> bool,
 }
 
+/// A race in the setup that the tests of one class share.
+const LATE_LISTENER: Flaky = Flaky {
+    test: "org.apache.curator.framework.imps.TestEnabledSessionExpiredState#testResetCausesLost()",
+    why: "adds its listener after it has started the client, which may be connected by then",
+    late: "org.apache.curator.framework.imps.CuratorFrameworkImpl#getConnectionStateListenable:1000",
+    is_expected: |reason| reason == "expected: <null> but was: <CONNECTED>",
+};
+
 /// The known flaky tests, which are all from Curator.
-pub const FLAKY: [Flaky; 11] = [
+pub const FLAKY: [Flaky; 13] = [
     Flaky {
         test: "org.apache.curator.framework.imps.TestEnabledSessionExpiredState#testReconnectWithoutExpiration()",
         why: "must send a read before the client notices that the server has stopped. A later read waits for a \
@@ -37,17 +45,24 @@ pub const FLAKY: [Flaky; 11] = [
         late: "org.apache.curator.framework.imps.CuratorFrameworkImpl#checkExists:1000",
         is_expected: |reason| reason == "expected: <LOST> but was: <RECONNECTED>",
     },
+    LATE_LISTENER,
     Flaky {
-        test: "org.apache.curator.framework.imps.TestEnabledSessionExpiredState#testResetCausesLost()",
-        why: "adds its listener after it has started the client, which may be connected by then",
-        late: "org.apache.curator.framework.imps.CuratorFrameworkImpl#getConnectionStateListenable:1000",
-        is_expected: |reason| reason == "expected: <null> but was: <CONNECTED>",
+        test: "org.apache.curator.framework.imps.TestEnabledSessionExpiredState#testInjectedWatchedEvent()",
+        ..LATE_LISTENER
     },
     Flaky {
         test: "org.apache.curator.framework.recipes.queue.TestDistributedPriorityQueue#testAdditions()",
         why: "expects that its consumer takes no item before the producer has added those of higher priority",
         late: "org.apache.curator.framework.recipes.queue.DistributedPriorityQueue#priorityToString:100",
         is_expected: |reason| reason.starts_with("Value: (") && reason.contains(" Previous: ("),
+    },
+    Flaky {
+        test: "org.apache.curator.framework.recipes.locks.TestInterProcessMutex#testReentrant2Threads()",
+        why: "holds a lock for ten seconds, and expects that a second thread, which waits just as long, gives up \
+              before the release",
+        late: "org.apache.curator.framework.recipes.locks.LockInternals#attemptLock:4000,\
+               org.apache.curator.framework.recipes.locks.InterProcessMutex#isAcquiredInThisProcess:300",
+        is_expected: |reason| reason == "expected: <false> but was: <true>",
     },
     Flaky {
         test: "org.apache.curator.framework.recipes.cache.TestTreeCache#testKilledSession()",
