@@ -151,8 +151,8 @@ pub(super) fn stateful_set(
     }
 }
 
-/// Retains the voters' claims, about which `plan/retention.rs` decides. The backup observer's claims go with their
-/// StatefulSet. They must survive a stop, which scales that to zero, because the agent continues from their log.
+/// Retains the voters' claims, about which `plan/retention.rs` decides. The backup pod's claims are deleted with
+/// its StatefulSet, but kept when `spec.stopped` scales it to zero: the backup agent resumes from the log on them.
 fn retention_policy(servers: ServerGroup<'_>) -> StatefulSetPersistentVolumeClaimRetentionPolicy {
     let when_deleted = match servers {
         ServerGroup::Backup => Retention::Delete,

@@ -63,8 +63,8 @@ impl Stop {
     }
 }
 
-/// Describes the data that a stop could lose. The files of observers end with their pods. The backup server
-/// counts as one.
+/// Describes the data that a stop could lose. An observer's files are deleted with its pod, so without a leader,
+/// any observer or backup pod blocks the stop.
 fn obstacle(ensemble: &ValidatedEnsemble, observed: &Observed, quorum: &Quorum) -> Option<String> {
     if ensemble.migrating().is_some() {
         return Some("a migration is in progress".to_owned());

@@ -124,7 +124,7 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, InspectError> {
     Ok(found.into_iter().map(|(_, path)| path).collect())
 }
 
-/// Returns the last transaction of each snapshot beside the logs, if `path` is a directory.
+/// Returns the zxid of the last transaction in each snapshot of the directory `path`, or none if `path` is a file.
 fn snapshot_zxids(path: &Path) -> Result<Vec<Zxid>, InspectError> {
     if !path.is_dir() {
         return Ok(Vec::new());
