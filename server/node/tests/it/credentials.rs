@@ -15,7 +15,7 @@ use zk_wire::client::Request;
 use zk_wire::client::request::{CreateOp, CreateRequest, NO_TTL};
 use zk_wire::{Acl, Id};
 
-use crate::ensemble::configs;
+use crate::ensemble::{configs, start_all};
 use crate::process::{
     Server, ask, free_ports, page, quorate, run_refused, wait_for, word, write_config,
 };
@@ -337,10 +337,7 @@ fn quorum_sasl_password_rotates_without_restart() {
         writeln!(text, "{JAAS}={}", users.display()).unwrap();
         std::fs::write(config, text).unwrap();
     }
-    let mut servers: Vec<Server> = configs.iter().map(|c| Server::start(c)).collect();
-    for server in &mut servers {
-        server.wait_serving();
-    }
+    let mut servers = start_all(&configs);
     write("new");
     for server in &servers {
         wait_for("the new password", || {

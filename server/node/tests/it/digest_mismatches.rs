@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::client::Request;
 
-use crate::ensemble::{configs, leader_of, wait_equal};
+use crate::ensemble::{configs, leader_of, start_all, wait_equal};
 use crate::process::{Server, run_refused, wait_for};
 use crate::raw_client::Client;
 
@@ -26,10 +26,7 @@ fn alone(config: &Path) -> PathBuf {
 
 /// Three servers, of which one has other data in the place of the last write and is stopped. That one, and the others.
 fn strayed(configs: &[PathBuf]) -> (usize, Vec<Server>) {
-    let mut servers: Vec<Server> = configs.iter().map(|c| Server::start(c)).collect();
-    for server in &mut servers {
-        server.wait_serving();
-    }
+    let mut servers = start_all(configs);
     write(&servers[0], "/before", b"");
     wait_equal(&servers);
 

@@ -44,8 +44,8 @@ pub(crate) fn stop_all(servers: Vec<Server>) {
     }
 }
 
-/// Waits until a server has written a snapshot after each restart. Those and its first one are named for the start of an
-/// epoch.
+/// Waits until a server has written a snapshot after each restart. These snapshots, like that of the first start,
+/// have a zxid with counter 0.
 pub(crate) fn wait_restart_snapshots(data: &Path, restarts: u32) {
     wait_for("a snapshot from each restart", || {
         let all = snapshots(&data.join("version-2")).unwrap();
@@ -106,10 +106,7 @@ fn writes_replicate_and_survive_leader_loss_and_full_restart() {
     for server in servers {
         server.kill();
     }
-    let mut servers: Vec<Server> = configs.iter().map(|c| Server::start(c)).collect();
-    for server in &mut servers {
-        server.wait_serving();
-    }
+    let servers = start_all(&configs);
     wait_equal(&servers);
     for server in &servers {
         let mut client = Client::connect(&server.client, None).unwrap();

@@ -2,7 +2,7 @@
 
 use zk_wire::client::Request;
 
-use crate::ensemble::{configs, leader_of, wait_equal};
+use crate::ensemble::{configs, leader_of, start_all, wait_equal};
 use crate::limits::{reached, server};
 use crate::process::{Server, page, wait_for};
 use crate::raw_client::Client;
@@ -78,10 +78,7 @@ fn resident_memory_stays_bounded_over_6000_small_sequential_writes() {
     // In memory: the time of so many flushes is not what is tested.
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
     let configs = configs(dir.path());
-    let mut servers: Vec<Server> = configs.iter().map(|c| Server::start(c)).collect();
-    for server in &mut servers {
-        server.wait_serving();
-    }
+    let servers = start_all(&configs);
     let follower = &servers[(leader_of(&servers) + 1) % servers.len()];
     let mut client = Client::connect(&follower.client, None).unwrap();
     let before: Vec<u64> = servers.iter().map(resident).collect();

@@ -10,7 +10,7 @@ use zk_wire::Acl;
 use zk_wire::client::Request;
 use zk_wire::txn::TxnBody;
 
-use crate::ensemble::{configs, leader_of, wait_equal};
+use crate::ensemble::{configs, leader_of, start_all, wait_equal};
 use crate::process::{Server, TIMEOUT, metric, quorate, wait_for};
 use crate::raw_client::Client;
 
@@ -186,10 +186,7 @@ fn subtree_restore_completes_despite_leader_kill_and_concurrent_client_write() {
     });
     let dir = tempfile::tempdir().unwrap();
     let mut configs = configs(dir.path());
-    let mut servers: Vec<Server> = configs.iter().map(|c| Server::start(c)).collect();
-    for server in &mut servers {
-        server.wait_serving();
-    }
+    let mut servers = start_all(&configs);
     let at = leader_of(&servers);
     let (leader, _) = (servers.remove(at), configs.remove(at));
     let mut command = command(&snapshot, configs[0].parent().unwrap(), &servers[0]);

@@ -6,7 +6,7 @@ use quorate_tracing_setup::testing::{Span, TestCollector};
 use rustix::process::Signal;
 use tokio::runtime::Runtime;
 
-use crate::ensemble::{configs, leader_of};
+use crate::ensemble::{configs, leader_of, start_all};
 use crate::process::{Server, free_ports, metric, run_refused, wait_for, write_config};
 use crate::raw_client::Client;
 
@@ -38,10 +38,7 @@ fn follower_exports_stage_spans_for_write_but_not_for_read() {
         let text = std::fs::read_to_string(config).unwrap();
         std::fs::write(config, text + &lines).unwrap();
     }
-    let mut servers: Vec<Server> = configs.iter().map(|c| Server::start(c)).collect();
-    for server in &mut servers {
-        server.wait_serving();
-    }
+    let servers = start_all(&configs);
     let leader = leader_of(&servers);
     let follower = (leader + 1) % 3;
     // Without the third one, a write waits for the log of this one.
