@@ -94,6 +94,8 @@ pub struct Server {
     pub low_priority: bool,
     /// `zoo.cfg` lines for this server only. They replace the ensemble's settings and members with the same keys.
     pub overrides: Vec<String>,
+    /// The snapshots that an Apache server had not finished when Quorate took over its directory.
+    pub unfinished_snapshots: Vec<PathBuf>,
     host: Ipv4Addr,
     namespace: Option<PathBuf>,
     directory: PathBuf,
@@ -126,6 +128,7 @@ impl Server {
             data_log_directory: None,
             low_priority: false,
             overrides: Vec::new(),
+            unfinished_snapshots: Vec::new(),
             host: Ipv4Addr::LOCALHOST,
             namespace: None,
             directory,
@@ -393,10 +396,14 @@ impl Server {
     /// Lets the other program serve from now on, with the same directory and ports.
     ///
     /// # Errors
-    /// When it runs.
+    /// When it runs, or its snapshots cannot be read.
     pub fn become_kind(&mut self, kind: Kind) -> Result<()> {
         if self.process.is_some() {
             bail!("server {} runs", self.id);
+        }
+        if (self.kind, kind) == (Kind::Apache, Kind::Quorate) {
+            let found = apache::unfinished_snapshots(&self.data_directory())?;
+            self.unfinished_snapshots.extend(found);
         }
         self.kind = kind;
         Ok(())

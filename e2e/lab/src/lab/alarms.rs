@@ -14,16 +14,27 @@ const ALARMS: [&str; 4] = [
     "differs from the leader's",
 ];
 
-/// Returns the first alarm of any process that has run as this server.
+/// Part of the message about an unreadable snapshot that is newer than the log.
+const NEWER_THAN_LOG: &str = "the later transactions in this snapshot would be lost";
+
+/// Whether `line` reports a snapshot that Apache left unfinished and newer than its log. That report is correct: an
+/// Apache follower applies transactions before it has logged them, and the same files result from damage to a snapshot
+/// that a leader has sent.
+fn is_caused_by_apache(server: &Server, line: &str) -> bool {
+    let is_named = |path: &PathBuf| line.contains(&format!("{} is damaged", path.display()));
+    line.contains(NEWER_THAN_LOG) && server.unfinished_snapshots.iter().any(is_named)
+}
+
+/// Returns the first alarm of any process that has run as this server, unless a stopped Apache server has caused it.
 ///
 /// # Errors
 /// When the log cannot be read.
 pub fn first(server: &Server) -> Result<Option<String>> {
     let log = fs::read(server.log_path())?;
-    let is_alarm = |line: &&str| ALARMS.iter().any(|alarm| line.contains(alarm));
+    let is_alarm = |line: &str| ALARMS.iter().any(|alarm| line.contains(alarm));
     Ok(String::from_utf8_lossy(&log)
         .lines()
-        .find(is_alarm)
+        .find(|line| is_alarm(line) && !is_caused_by_apache(server, line))
         .map(str::to_owned))
 }
 

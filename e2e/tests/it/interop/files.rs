@@ -1,6 +1,9 @@
 //! Tests that Apache and Quorate can each start from the other's data directory.
 
+use std::fs;
+
 use anyhow::Result;
+use quorate_lab::lab::alarms;
 use quorate_testkit::peers::{Ensemble, Kind, Settings, tree};
 
 use super::{equal_trees, write_some};
@@ -44,4 +47,33 @@ fn quorate_reads_apache_files() -> Result<()> {
 #[test]
 fn ensemble_data_survives_switch_from_apache_to_quorate_and_back() -> Result<()> {
     transfer(Kind::Apache, Kind::Quorate, 3)
+}
+
+#[test]
+fn member_with_apaches_unfinished_snapshot_newer_than_its_log_is_synchronized() -> Result<()> {
+    let mut ensemble = Ensemble::start(Kind::Apache, 3, &Settings::default())?;
+    let leader = ensemble.leader()?;
+    write_some(ensemble.server(leader)?.client_address(), "/before")?;
+    let before = equal_trees(&ensemble)?;
+    let follower = leader % 3 + 1;
+    let server = ensemble.server(follower)?;
+    server.terminate()?;
+    let snapshot = server
+        .data_directory()
+        .join("version-2/snapshot.ff00000001");
+    fs::write(&snapshot, "")?;
+    server.become_kind(Kind::Quorate)?;
+    assert_eq!(server.unfinished_snapshots, [snapshot]);
+
+    ensemble.configure()?;
+    ensemble.server(follower)?.start()?;
+    ensemble.wait_serving()?;
+    tree::check_equal(&before, &equal_trees(&ensemble)?)?;
+    assert_eq!(alarms::set_aside(&ensemble)?.len(), 1);
+    alarms::check_none(&ensemble)?;
+
+    // The same report is an alarm unless Apache has left the snapshot.
+    ensemble.server(follower)?.unfinished_snapshots.clear();
+    assert!(alarms::check_none(&ensemble).is_err());
+    Ok(())
 }
