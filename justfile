@@ -64,6 +64,8 @@ check: lint
     cargo fmt --all --check
     cargo update --quiet --workspace --locked --manifest-path {{ fuzzer }}
     cargo clippy --all-targets -- -D warnings
+    @# --all-targets omits the test targets with `test = false`.
+    cargo clippy --test '*' -- -D warnings
     cargo clippy --lib --bins --examples --features quorate-operator/failpoints -- -D warnings
     cargo deny --log-level error check licenses sources bans
     shellcheck deploy/debian/p* deploy/drop-in/*.sh xtask/tests/*/*.sh

@@ -121,11 +121,12 @@ fn roll_out(kinds: [Kind; 3], steps: &[Settings], first: u8, as_leader: bool) ->
 /// Takes the `steps` with each id first and in each role, and with an Apache server under each id.
 fn roll_out_in_every_order(steps: &[Settings]) -> Result<()> {
     for first in 1..=3 {
-        let mut kinds = [Kind::Quorate; 3];
+        let kinds = [Kind::Quorate; 3];
         roll_out(kinds, steps, first, true)?;
         roll_out(kinds, steps, first, false)?;
-        kinds[usize::from(first % 3)] = Kind::Apache;
-        roll_out(kinds, steps, first, false)?;
+        let mut mixed = [Kind::Apache, Kind::Quorate, Kind::Quorate];
+        mixed.rotate_right(usize::from(first % 3));
+        roll_out(mixed, steps, first, false)?;
     }
     Ok(())
 }
