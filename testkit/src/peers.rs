@@ -7,6 +7,7 @@ pub mod apache_crashes;
 pub mod clickhouse;
 pub mod client;
 pub mod ensemble;
+pub mod files;
 pub mod four_letter;
 pub mod kdc;
 pub mod ports;

@@ -13,7 +13,6 @@ use anyhow::{Context, Result};
 use clap::Args;
 use quorate_testkit::progress::Progress;
 
-pub use damage::numbered;
 use fixture::CorruptionFixture;
 
 /// Command-line options of the disk fault tests.

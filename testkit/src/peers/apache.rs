@@ -121,26 +121,6 @@ pub fn command_of(
     command
 }
 
-/// Lists the snapshots of a data directory that lack the end marker. Apache writes a snapshot under its final name, and
-/// does not finish it on SIGTERM.
-///
-/// # Errors
-/// When a snapshot or its directory cannot be read.
-pub fn unfinished_snapshots(data_directory: &Path) -> Result<Vec<PathBuf>> {
-    let (directory, mut found) = (data_directory.join("version-2"), Vec::new());
-    if !directory.try_exists()? {
-        return Ok(found);
-    }
-    for entry in fs::read_dir(directory)? {
-        let path = entry?.path();
-        let is_snapshot = path.file_stem().is_some_and(|stem| stem == "snapshot");
-        if is_snapshot && !fs::read(&path)?.ends_with(b"\0\0\0\x01/") {
-            found.push(path);
-        }
-    }
-    Ok(found)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
-use super::{Process, apache, apache_crashes, four_letter, ports, quorate, wait_for};
+use super::{Process, apache, apache_crashes, files, four_letter, ports, quorate, wait_for};
 
 /// A server implementation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
@@ -94,7 +94,8 @@ pub struct Server {
     pub low_priority: bool,
     /// `zoo.cfg` lines for this server only. They replace the ensemble's settings and members with the same keys.
     pub overrides: Vec<String>,
-    /// The snapshots that an Apache server had not finished when Quorate took over its directory.
+    /// The snapshots that an Apache server had not finished when Quorate took over its directory. The false-alarm
+    /// check accepts Quorate's report of these files.
     pub unfinished_snapshots: Vec<PathBuf>,
     host: Ipv4Addr,
     namespace: Option<PathBuf>,
@@ -402,7 +403,7 @@ impl Server {
             bail!("server {} runs", self.id);
         }
         if (self.kind, kind) == (Kind::Apache, Kind::Quorate) {
-            let found = apache::unfinished_snapshots(&self.data_directory())?;
+            let found = files::unfinished_snapshots(&self.data_directory())?;
             self.unfinished_snapshots.extend(found);
         }
         self.kind = kind;

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use quorate_testkit::peers::files::numbered;
 use quorate_testkit::random::Random;
 
 /// The role of a file in a server's directory.
@@ -83,28 +84,6 @@ impl fmt::Display for Role {
             Self::DynamicConfig => "dynamic config",
         })
     }
-}
-
-/// Files whose names end in a hexadecimal number, by that number.
-///
-/// # Errors
-/// Fails if the directory cannot be read.
-pub fn numbered(directory: &Path, prefix: &str) -> Result<Vec<PathBuf>> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(directory)? {
-        let path = entry?.path();
-        if let Some(number) = number_in_name(&path, prefix) {
-            found.push((number, path));
-        }
-    }
-    found.sort();
-    Ok(found.into_iter().map(|(_, path)| path).collect())
-}
-
-/// The hexadecimal number that follows `prefix` in the name of a file.
-pub(crate) fn number_in_name(file: &Path, prefix: &str) -> Option<u64> {
-    let hex = file.file_name()?.to_str()?.strip_prefix(prefix)?;
-    u64::from_str_radix(hex, 16).ok()
 }
 
 /// What is done to a file.

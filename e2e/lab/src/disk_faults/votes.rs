@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use quorate_testkit::load::Load;
 use quorate_testkit::peers::ensemble::START_LIMIT;
+use quorate_testkit::peers::files::number_in_name;
 use quorate_testkit::peers::{Ensemble, Kind, Settings, four_letter, wait_for};
 use quorate_testkit::progress::Progress;
 
-use super::damage::{Damage, Role, number_in_name};
+use super::damage::{Damage, Role};
 use super::fixture::VICTIM;
 use crate::lab::check;
 

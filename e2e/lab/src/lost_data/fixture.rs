@@ -13,10 +13,10 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use quorate_testkit::peers::client::flags::PERSISTENT;
 use quorate_testkit::peers::ensemble::START_LIMIT;
+use quorate_testkit::peers::files::{number_in_name, numbered};
 use quorate_testkit::peers::{Client, Kind, Settings};
 use tempfile::TempDir;
 
-use crate::disk_faults::damage::{number_in_name, numbered};
 use crate::disk_faults::fixture::copy;
 use crate::lab::Lab;
 

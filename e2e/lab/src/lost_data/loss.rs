@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
+use quorate_testkit::peers::files::numbered;
 use quorate_testkit::peers::{Kind, Server};
 
 use super::fixture::{Directories, Moment};
-use crate::disk_faults::damage::{Damage, numbered};
+use crate::disk_faults::damage::Damage;
 use crate::disk_faults::fixture::copy;
 
 /// Length of a log's file header in bytes.

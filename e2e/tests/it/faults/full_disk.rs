@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_lab::disk_faults::numbered;
 use quorate_lab::fill::{Fill, Shape, check_running, check_usable};
 use quorate_testkit::load::Load;
+use quorate_testkit::peers::files::numbered;
 use quorate_testkit::peers::{Client, Ensemble, Kind, Settings, wait_for};
 use rustix::mount::{MountFlags, UnmountFlags, mount, mount_remount, unmount};
 

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_lab::disk_faults::numbered;
 use quorate_lab::faults::directory_digest;
+use quorate_testkit::peers::files::numbered;
 use quorate_testkit::peers::{Ensemble, Kind, Server, Settings};
 
 use crate::interop::write_some;

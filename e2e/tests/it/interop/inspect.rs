@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use quorate_lab::disk_faults::numbered;
+use quorate_testkit::peers::files::numbered;
 use quorate_testkit::peers::{Ensemble, Kind, Settings, apache, quorate};
 
 use super::write_some;
