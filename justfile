@@ -86,9 +86,10 @@ audit:
 # Check that the workspace compiles for another platform. zig is the C compiler.
 [group('builds')]
 cross triple="aarch64-apple-darwin":
-    CC_{{ replace(triple, "-", "_") }}={{ justfile_directory() }}/.cargo/zig-cc AR_{{ replace(triple, "-", "_") }}="zig ar" \
-        ZIG_TARGET={{ replace(replace(triple, "apple-darwin", "macos"), "unknown-", "") }} \
-        cargo check --workspace --all-targets --keep-going --target {{ triple }}
+    export CC_{{ replace(triple, "-", "_") }}={{ justfile_directory() }}/.cargo/zig-cc AR_{{ replace(triple, "-", "_") }}="zig ar" \
+        ZIG_TARGET={{ replace(replace(triple, "apple-darwin", "macos"), "unknown-", "") }}; \
+    cargo check --workspace --all-targets --keep-going --target {{ triple }}; \
+    cargo check --workspace --test '*' --keep-going --target {{ triple }}
 
 # Fix formatting and generated files.
 fix:
