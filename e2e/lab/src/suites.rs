@@ -6,6 +6,7 @@
 
 mod application;
 pub mod baseline;
+mod call_order;
 mod clickhouse;
 pub mod curator;
 mod driver;
@@ -133,8 +134,8 @@ pub struct Plan {
     /// Run only the tests with these names.
     #[arg(long = "test")]
     pub tests: Vec<String>,
-    /// Run only the flaky tests, each with a client that is slow at the place that makes it fail. It is an
-    /// error if one passes.
+    /// Run only the tests with known races, each with a delay in the client that triggers its race. Those with a rule
+    /// in CallOrder.java must pass, and the others must fail.
     #[arg(long, conflicts_with_all = ["suites", "tests", "record", "out"])]
     pub flaky: bool,
     /// Record the results of Apache's servers.
@@ -212,6 +213,7 @@ fn regression(comparison: &Comparison, name: &str) -> String {
 fn check_flaky(progress: &Progress, kinds: &[Kind]) -> Result<()> {
     let mut unfounded = Vec::new();
     for kind in kinds {
+        call_order::check(progress, *kind)?;
         unfounded.extend(flaky::unfounded(progress, *kind)?);
     }
     ensure!(

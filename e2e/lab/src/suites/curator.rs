@@ -44,6 +44,10 @@ const PART_PORTS: usize = 4_000;
 /// The classes of the Java agents. Each has a jar of the same name, with only a manifest.
 const LATE: &str = "Late";
 const AWAIT_CONFIG: &str = "AwaitConfig";
+const CALL_ORDER: &str = "CallOrder";
+
+/// The file that registers a JUnit listener.
+const LISTENERS: &str = "org.junit.platform.launcher.TestExecutionListener";
 
 /// The share of the tests that one JVM runs.
 struct Shard {
@@ -185,7 +189,7 @@ fn run_part(
         command.arg(format!("-javaagent:{LATE}.jar={late}"));
     }
     command
-        .arg(format!("-javaagent:{AWAIT_CONFIG}.jar"))
+        .args([AWAIT_CONFIG, CALL_ORDER].map(|agent| format!("-javaagent:{agent}.jar")))
         .args(["-Xmx768m", "-XX:+UseSerialGC"])
         .arg(format!("-Dlogback.configurationFile={}", logback.display()))
         .arg(format!("-Dsuite.server={}", place.server().display()))
@@ -213,21 +217,24 @@ fn run_part(
 /// Compiles what is ours, and returns the class path of all.
 fn compile(jars: &Path, place: &SuiteWorkspace) -> Result<OsString> {
     let classes = place.path().join("classes");
-    fs::create_dir_all(&classes)?;
+    let services = classes.join("META-INF/services");
+    fs::create_dir_all(&services)?;
+    fs::write(services.join(LISTENERS), CALL_ORDER)?;
     let root = sources("curator").join("src");
     let curator = root.join("org/apache/curator/test");
+    let own = [OWN, "Agents", LATE, AWAIT_CONFIG, CALL_ORDER];
     shell::run(
         Command::new("javac")
             .arg("-d")
             .arg(&classes)
             .arg("-cp")
             .arg(jars.join("*"))
-            .args([OWN, LATE, AWAIT_CONFIG].map(|class| root.join(format!("{class}.java"))))
+            .args(own.map(|class| root.join(format!("{class}.java"))))
             .arg(curator.join("SuiteEnsemble.java"))
             .arg(curator.join("ZooKeeperServerEmbeddedAdapter.java")),
     )
     .context("cannot compile the servers for Curator's tests (is a JDK installed?)")?;
-    for agent in [LATE, AWAIT_CONFIG] {
+    for agent in [LATE, AWAIT_CONFIG, CALL_ORDER] {
         let manifest = place.path().join(format!("{agent}.mf"));
         fs::write(&manifest, format!("Premain-Class: {agent}\n"))?;
         let jar = manifest.with_extension("jar");

@@ -28,34 +28,8 @@ pub struct Flaky {
     is_expected: fn(&str) -> bool,
 }
 
-/// A race in the setup that the tests of one class share.
-const LATE_LISTENER: Flaky = Flaky {
-    test: "org.apache.curator.framework.imps.TestEnabledSessionExpiredState#testResetCausesLost()",
-    why: "adds its listener after it has started the client, which may be connected by then",
-    late: "org.apache.curator.framework.imps.CuratorFrameworkImpl#getConnectionStateListenable:1000",
-    is_expected: |reason| reason == "expected: <null> but was: <CONNECTED>",
-};
-
 /// The known flaky tests, which are all from Curator.
-pub const FLAKY: [Flaky; 13] = [
-    Flaky {
-        test: "org.apache.curator.framework.imps.TestEnabledSessionExpiredState#testReconnectWithoutExpiration()",
-        why: "must send a read before the client notices that the server has stopped. A later read waits for a \
-              connection until the session times out, and the test restarts the server only then",
-        late: "org.apache.curator.framework.imps.CuratorFrameworkImpl#checkExists:1000",
-        is_expected: |reason| reason == "expected: <LOST> but was: <RECONNECTED>",
-    },
-    LATE_LISTENER,
-    Flaky {
-        test: "org.apache.curator.framework.imps.TestEnabledSessionExpiredState#testInjectedWatchedEvent()",
-        ..LATE_LISTENER
-    },
-    Flaky {
-        test: "org.apache.curator.framework.recipes.queue.TestDistributedPriorityQueue#testAdditions()",
-        why: "expects that its consumer takes no item before the producer has added those of higher priority",
-        late: "org.apache.curator.framework.recipes.queue.DistributedPriorityQueue#priorityToString:100",
-        is_expected: |reason| reason.starts_with("Value: (") && reason.contains(" Previous: ("),
-    },
+pub const FLAKY: [Flaky; 3] = [
     Flaky {
         test: "org.apache.curator.framework.recipes.locks.TestInterProcessMutex#testReentrant2Threads()",
         why: "holds a lock for ten seconds, and expects that a second thread, which waits just as long, gives up \
@@ -63,48 +37,6 @@ pub const FLAKY: [Flaky; 13] = [
         late: "org.apache.curator.framework.recipes.locks.LockInternals#attemptLock:4000,\
                org.apache.curator.framework.recipes.locks.InterProcessMutex#isAcquiredInThisProcess:300",
         is_expected: |reason| reason == "expected: <false> but was: <true>",
-    },
-    Flaky {
-        test: "org.apache.curator.framework.recipes.cache.TestTreeCache#testKilledSession()",
-        why: "tells the client that its session ended before it marks it as closed. A client that is \
-              faster closes the session at the server, and the ephemeral node goes at once, not \
-              after the time-out",
-        late: "org.apache.zookeeper.ClientCnxn$EventThread#queueEventOfDeath:500",
-        // The first comes where INITIALIZED is expected, the second after all that are.
-        is_expected: |reason| {
-            reason.starts_with("TreeCacheEvent{type=NODE_REMOVED, data=ChildData{path='/test/me'")
-                || reason.contains("first event: TreeCacheEvent{type=CONNECTION_RECONNECTED")
-        },
-    },
-    Flaky {
-        test: "org.apache.curator.framework.recipes.leader.TestLeaderLatch#testCallbackNotifyLeader()",
-        why: "counts calls while the last of them may still be waiting for its thread",
-        late: "org.apache.curator.framework.recipes.leader.TestLeaderLatch$12#notLeader:300",
-        is_expected: |reason| reason == "expected: <16> but was: <17>",
-    },
-    Flaky {
-        test: "org.apache.curator.framework.recipes.leader.TestLeaderLatch\
-               #testResettingOfLeadershipAfterConcurrentLeadershipChange()",
-        why: "expects that a thread that it has just started comes to reset a latch before the \
-              servers' answers make that latch the leader",
-        late: "org.apache.curator.framework.recipes.leader.LeaderLatch#reset:1000",
-        is_expected: |reason| reason.ends_with("<TestEvent{eventType=LOST_LEADERSHIP, id='id1'}>"),
-    },
-    Flaky {
-        test: "org.apache.curator.framework.recipes.locks.TestInterProcessMutex#testKilledSession()",
-        why: "ends the session in the client while its second thread may be setting a watch. The \
-              client tells a watch that comes in that moment nothing any more, and the thread waits \
-              for ever",
-        late: "org.apache.zookeeper.ClientCnxn$EventThread#queueEventOfDeath:1000,\
-               org.apache.curator.ConnectionState#process:2000",
-        is_expected: |reason| reason == "expected: <true> but was: <false>",
-    },
-    Flaky {
-        test: "org.apache.curator.framework.recipes.locks.TestInterProcessMutex#testPersistentLock()",
-        why: "ends the session in the client and gives its next read one other try, after a \
-              millisecond: that may come before Curator has made a new session",
-        late: "org.apache.curator.ConnectionState#process:300",
-        is_expected: |reason| reason.starts_with("KeeperErrorCode = Session expired"),
     },
     Flaky {
         test: "org.apache.curator.framework.recipes.shared.TestSharedCount#testMultiClients()",
@@ -122,12 +54,6 @@ pub const FLAKY: [Flaky; 13] = [
         why: "counts notifications after its own read, which can overtake the read that Curator starts for a watch",
         late: "org.apache.curator.framework.recipes.shared.SharedValue#readValueAndNotifyListenersInBackground:300",
         is_expected: |reason| reason == "expected: <true> but was: <false>",
-    },
-    Flaky {
-        test: "org.apache.curator.framework.recipes.leader.TestLeaderLatch#testNoServerAtStart()",
-        why: "has a listener that wakes the test before it increments the counter that the test checks",
-        late: "org.apache.curator.framework.recipes.leader.TestLeaderLatch$15#isLeader>incrementAndGet:300",
-        is_expected: |reason| reason == "Elected too many times ==> expected: <0> but was: <1>",
     },
 ];
 

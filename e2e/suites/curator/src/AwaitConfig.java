@@ -1,6 +1,5 @@
 import java.lang.instrument.Instrumentation;
 import java.util.concurrent.TimeUnit;
-import net.bytebuddy.agent.builder.AgentBuilder;
 import net.bytebuddy.asm.Advice;
 import net.bytebuddy.matcher.ElementMatchers;
 import org.apache.curator.ensemble.EnsembleProvider;
@@ -18,12 +17,9 @@ public final class AwaitConfig {
     private AwaitConfig() {}
 
     public static void premain(String unused, Instrumentation jvm) {
-        new AgentBuilder.Default()
-            .with(AgentBuilder.Listener.StreamWriting.toSystemError().withErrorsOnly())
-            .type(ElementMatchers.named("org.apache.curator.framework.imps.TestReconfiguration"))
-            .transform((builder, type, loader, module) ->
-                builder.visit(Advice.to(AwaitConfig.class).on(ElementMatchers.named("assertConfig"))))
-            .installOn(jvm);
+        String method = "assertConfig";
+        Agents.install(jvm, "org.apache.curator.framework.imps.TestReconfiguration", method,
+            Advice.to(AwaitConfig.class).on(ElementMatchers.named(method)));
     }
 
     /** A timeout is left to the test's assertion, because some tests expect no update. */

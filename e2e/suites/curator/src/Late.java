@@ -2,7 +2,6 @@ import java.lang.instrument.Instrumentation;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicInteger;
-import net.bytebuddy.agent.builder.AgentBuilder;
 import net.bytebuddy.asm.Advice;
 import net.bytebuddy.asm.AsmVisitorWrapper;
 import net.bytebuddy.asm.MemberSubstitution;
@@ -33,11 +32,7 @@ public final class Late {
                     .replaceWith(Late.class.getMethod(methods[1], AtomicInteger.class))
                     .on(ElementMatchers.named(methods[0]))
                 : Advice.to(Before.class).on(ElementMatchers.named(methods[0]));
-            new AgentBuilder.Default()
-                .with(AgentBuilder.Listener.StreamWriting.toSystemError().withErrorsOnly())
-                .type(ElementMatchers.named(parts[0]))
-                .transform((builder, type, loader, module) -> builder.visit(change))
-                .installOn(jvm);
+            Agents.install(jvm, parts[0], methods[0], change);
         }
     }
 
