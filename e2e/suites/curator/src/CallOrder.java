@@ -27,6 +27,7 @@ public final class CallOrder implements TestExecutionListener {
     private static final String LATCH_TEST = RECIPES + "leader.TestLeaderLatch";
     private static final String MUTEX_TEST = RECIPES + "locks.TestInterProcessMutex";
     private static final String STATE_EVENT = CURATOR + "ConnectionState#process";
+    private static final String NEW_SESSION = CURATOR + "ConnectionState#reset";
     private static final String EXPIRE = "org.apache.zookeeper.ZooKeeperTestable#injectSessionExpiration";
     private static final String ASSERTIONS = "org.junit.jupiter.api.Assertions";
 
@@ -52,9 +53,9 @@ public final class CallOrder implements TestExecutionListener {
             RECIPES + "queue.ChildrenCache#sync", 2, RECIPES + "queue.DistributedQueue#internalPut", 2),
         // The session expires after the second thread has set its watch.
         new Rule(MUTEX_TEST + "#testKilledSession", EXPIRE, 1, IMPS + "GetDataBuilderImpl#forPath", 1),
-        // The read starts after Curator has replaced the expired session.
-        new Rule(MUTEX_TEST + "#testPersistentLock",
-            IMPS + "CuratorFrameworkBase#checkExists", 1, CURATOR + "ConnectionState#reset", 2));
+        // The next read starts after Curator has replaced the expired session.
+        new Rule(MUTEX_TEST + "#testKilledSession", IMPS + "CuratorFrameworkBase#getChildren", 3, NEW_SESSION, 2),
+        new Rule(MUTEX_TEST + "#testPersistentLock", IMPS + "CuratorFrameworkBase#checkExists", 1, NEW_SESSION, 2));
 
     private static final Map<Rule, Progress> ACTIVE = new ConcurrentHashMap<>();
 
