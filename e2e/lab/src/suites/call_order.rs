@@ -9,7 +9,7 @@ use super::result::TestResult;
 use super::workspace::SuiteWorkspace;
 
 /// Each test, with the `Late.java` argument that makes it fail without its rule.
-const DELAYS: [(&str, &str); 10] = [
+const DELAYS: [(&str, &str); 11] = [
     (
         "org.apache.curator.framework.imps.TestEnabledSessionExpiredState#testResetCausesLost()",
         "org.apache.curator.framework.imps.CuratorFrameworkImpl#getConnectionStateListenable:1000",
@@ -25,6 +25,11 @@ const DELAYS: [(&str, &str); 10] = [
     (
         "org.apache.curator.framework.recipes.queue.TestDistributedPriorityQueue#testAdditions()",
         "org.apache.curator.framework.recipes.queue.DistributedPriorityQueue#priorityToString:100",
+    ),
+    (
+        "org.apache.curator.framework.recipes.cache.TestCuratorCache#testUpdateWhenNotCachingData()",
+        "org.apache.curator.framework.imps.CuratorFrameworkBase#create:1000,\
+         org.apache.curator.framework.recipes.cache.CuratorCacheImpl#processEvent:1000",
     ),
     (
         "org.apache.curator.framework.recipes.cache.TestTreeCache#testKilledSession()",

@@ -40,6 +40,10 @@ public final class CallOrder implements TestExecutionListener {
             CURATOR + "CuratorZookeeperClient#internalBlockUntilConnectedOrTimedOut", 1),
         // The client reports the expiry after the session is marked as closed.
         new Rule(RECIPES + "cache.TestTreeCache#testKilledSession", STATE_EVENT, 2, EXPIRE, 1),
+        // The update follows the cache's first read of the node. The cache's other two events are for its
+        // root and its initialization.
+        new Rule(RECIPES + "cache.TestCuratorCache#testUpdateWhenNotCachingData",
+            IMPS + "CuratorFrameworkBase#setData", 1, RECIPES + "cache.CuratorCacheImpl#callListeners", 3),
         // The second latch learns that it leads after both resets have begun. At its start, each latch
         // checks its leadership once and sets it twice.
         new Rule(LATCH_TEST + "#testResettingOfLeadershipAfterConcurrentLeadershipChange",
