@@ -5,12 +5,13 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 
+use crate::cache;
 use crate::cluster::credentials::Credentials;
 use crate::cluster::layout::Layout;
-use crate::cluster::processes::Daemon;
+use crate::cluster::processes::{Daemon, Identity};
 use crate::cluster::state::{StartedProcess, State};
 use crate::cluster::{
     cgroups, containerd, control_plane, dns, down, kernel, kubelet, network, objects,
@@ -22,6 +23,10 @@ use crate::tools::kubernetes::Release;
 
 /// Timeout of each startup step: ten times what an idle two-core machine needs.
 const WAIT_LIMIT: Duration = Duration::from_secs(180);
+
+/// A path that is hard-coded in the kubelet. Each kubelet deletes and then binds it, and exits if another one binds it in
+/// between.
+const DEVICE_PLUGIN_SOCKET: &str = "/var/lib/kubelet/device-plugins/kubelet.sock";
 
 /// Starts every part and waits until all nodes are Ready.
 ///
@@ -82,7 +87,7 @@ pub(super) fn up(progress: &Progress, layout: &Layout, tools: &Tools) -> Result<
     progress.say("starting the kubelets");
     for node in layout.nodes() {
         let daemon = kubelet::kubelet(layout, tools, &credentials, &node)?;
-        starting.start(&format!("kubelet-{}", node.name), daemon)?;
+        starting.start_kubelet(&format!("kubelet-{}", node.name), daemon)?;
         let daemon = kubelet::proxy(layout, tools, &credentials, &node);
         starting.start(&format!("kube-proxy-{}", node.name), daemon)?;
     }
@@ -121,13 +126,27 @@ struct ClusterStartup<'a> {
 
 impl ClusterStartup<'_> {
     /// Starts a process and writes it down before anything else happens.
-    fn start(&mut self, name: &str, daemon: Daemon) -> Result<()> {
+    fn start(&mut self, name: &str, daemon: Daemon) -> Result<Identity> {
         let identity = daemon.start()?;
         self.state.processes.push(StartedProcess {
             name: name.to_owned(),
             identity,
         });
-        self.state.save(self.layout)
+        self.state.save(self.layout)?;
+        Ok(identity)
+    }
+
+    /// Starts a kubelet, and waits until it has bound [`DEVICE_PLUGIN_SOCKET`]. The lock excludes other clusters.
+    fn start_kubelet(&mut self, name: &str, daemon: Daemon) -> Result<()> {
+        let _lock = cache::lock("kubelet-start")?;
+        let kubelet = self.start(name, daemon)?;
+        // This file lists only the sockets of the node's network namespace.
+        let sockets = format!("/proc/{}/net/unix", kubelet.pid);
+        self.wait(name, |_| {
+            let is_bound = fs::read_to_string(&sockets)?.contains(DEVICE_PLUGIN_SOCKET);
+            ensure!(is_bound, "starting");
+            Ok(())
+        })
     }
 
     /// Waits for a condition, as long as every process lives.
