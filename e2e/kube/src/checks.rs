@@ -39,6 +39,7 @@ mod pinned_clients;
 mod placement;
 mod platforms;
 mod plugin;
+mod pod_shutdown;
 mod published;
 mod random_scaling;
 mod rebalancing;

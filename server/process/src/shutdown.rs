@@ -3,7 +3,7 @@
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
@@ -48,8 +48,8 @@ pub async fn wait_for_signal() -> std::io::Result<()> {
 /// The reason why a server shut down without an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ShutdownReason {
-    /// The process received SIGTERM or SIGINT.
-    Stopped,
+    /// The process received SIGTERM or SIGINT at this time.
+    Stopped(Instant),
     /// The server must restart from its on-disk state.
     Restart,
 }

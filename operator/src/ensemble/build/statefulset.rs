@@ -36,7 +36,8 @@ const CONF_DIR: &str = "/conf";
 /// namespace finds no such file, so it cannot join the original ensemble before an operator has seen it.
 const NAMESPACE_VARIABLE: &str = "QUORATE_POD_NAMESPACE";
 
-/// Default termination grace period. A server shuts down within 5 s of SIGTERM; the rest allows for a slow disk.
+/// Default termination grace period. A server usually exits 5 to 7 s after SIGTERM; the rest allows for a slow leadership
+/// transfer or a slow disk.
 const GRACE_PERIOD_S: i32 = 30;
 
 /// Pod annotation with the fingerprint of the settings that require a restart. Changing one of them changes the

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{JoinHandle, available_parallelism};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate_observability::audit::Outcome;
 use quorate_observability::telemetry::Telemetry;
@@ -53,6 +53,10 @@ const THREADS_MIN: usize = 2;
 
 /// Interval between attempts to lock the data directory.
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Minimum time from the stop signal to the exit of a pod. It covers the readiness probe's period and kube-proxy's next
+/// synchronization, after which no Service routes to the pod.
+const POD_EXIT_DELAY: Duration = Duration::from_secs(5);
 
 /// Runs the server until it receives SIGTERM or SIGINT, and re-executes the process if a restart is requested.
 ///
@@ -109,8 +113,29 @@ pub fn run(config: &Path, pod: Option<&PodIdentity>, log: &Log) -> Result<(), Se
     };
     runtime.shutdown_background();
     match outcome? {
-        ShutdownReason::Stopped => Ok(()),
+        ShutdownReason::Stopped(signalled) => {
+            if pod.is_some() {
+                delay_pod_exit(signalled);
+            }
+            Ok(())
+        }
         ShutdownReason::Restart => Err(ServeError::System(shutdown::re_exec())),
+    }
+}
+
+/// Keeps a stopped pod's address alive while Services still route to it. Its closed ports refuse a connection at once,
+/// whereas a removed address does not answer, and a client could wait for it until its session expires.
+///
+/// A `preStop` hook does not help: kube-proxy keeps routing to a terminating pod that is a Service's last endpoint until
+/// its readiness probe fails.
+fn delay_pod_exit(signalled: Instant) {
+    let remaining = POD_EXIT_DELAY.saturating_sub(signalled.elapsed());
+    if !remaining.is_zero() {
+        info!(
+            "exiting in {:.1} s, so that Kubernetes can stop routing clients to this pod first",
+            remaining.as_secs_f32()
+        );
+        std::thread::sleep(remaining);
     }
 }
 
@@ -233,7 +258,7 @@ async fn run_until_stopped(
     let audit = &context.telemetry.audit;
     audit.record_server("serverStart", Outcome::Success);
     let ending = tokio::select! {
-        stopped = wait_for_signal() => stopped.map(|()| Ending::Requested(ShutdownReason::Stopped))?,
+        stopped = wait_for_signal() => stopped.map(|()| Ending::Requested(ShutdownReason::Stopped(Instant::now())))?,
         () = restart.requested() => Ending::Requested(ShutdownReason::Restart),
         change = site::next_change(site) => Ending::Site(change),
     };
@@ -246,7 +271,7 @@ async fn run_until_stopped(
         // The driver has sent the resulting packets once it answers a later query.
         core.refresh().await;
     }
-    if matches!(ending, Ending::Requested(ShutdownReason::Stopped)) {
+    if matches!(ending, Ending::Requested(ShutdownReason::Stopped(_))) {
         drain::before_stop(core).await;
     }
     audit.record_server("serverStop", Outcome::Invoked);

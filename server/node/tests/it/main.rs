@@ -40,6 +40,7 @@ mod member_lists;
 mod memory;
 mod metrics;
 mod overview_stream;
+mod pod_shutdown;
 mod process;
 mod raw_client;
 mod refusal_logs;
