@@ -2373,8 +2373,8 @@ spec:
                         type: array
                       terminationGracePeriodSeconds:
                         description: |-
-                          Duration in seconds that a pod has to terminate gracefully. The server usually needs five to seven seconds.
-                          Defaults to 30.
+                          Duration in seconds that a pod has to terminate gracefully. The server usually needs five to seven seconds, and
+                          more with a slow disk. Defaults to 30.
                         format: int32
                         maximum: 600.0
                         minimum: 10.0
@@ -4752,8 +4752,8 @@ spec:
                         type: array
                       terminationGracePeriodSeconds:
                         description: |-
-                          Duration in seconds that a pod has to terminate gracefully. The server usually needs five to seven seconds.
-                          Defaults to 30.
+                          Duration in seconds that a pod has to terminate gracefully. The server usually needs five to seven seconds, and
+                          more with a slow disk. Defaults to 30.
                         format: int32
                         maximum: 600.0
                         minimum: 10.0

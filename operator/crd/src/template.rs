@@ -100,8 +100,8 @@ pub struct Template {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
-    /// Duration in seconds that a pod has to terminate gracefully. The server usually needs five to seven seconds.
-    /// Defaults to 30.
+    /// Duration in seconds that a pod has to terminate gracefully. The server usually needs five to seven seconds, and
+    /// more with a slow disk. Defaults to 30.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 10, max = 600))]
     pub termination_grace_period_seconds: Option<i32>,

@@ -3,6 +3,7 @@
 pub mod check;
 pub mod dev;
 mod drain;
+mod exit_delay;
 pub(crate) mod peer_config;
 pub mod reload;
 pub mod serve;

@@ -48,8 +48,11 @@ pub async fn wait_for_signal() -> std::io::Result<()> {
 /// The reason why a server shut down without an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ShutdownReason {
-    /// The process received SIGTERM or SIGINT at this time.
-    Stopped(Instant),
+    /// The process received SIGTERM or SIGINT.
+    Stopped {
+        /// The earliest time at which the process may exit.
+        exit_at: Instant,
+    },
     /// The server must restart from its on-disk state.
     Restart,
 }

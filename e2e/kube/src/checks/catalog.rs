@@ -98,7 +98,7 @@ pub(super) const CLUSTER_CHECKS: &[Check] = checks! {
     Short mistakes::in_the_operators_namespace "the operator's Lease and key are deleted";
     Short tenants::crd_is_installed_late "the operator works without the CRD of tenants, and notices its arrival";
     Short sessions::zone_falls_back_without_the_operator "the connect string serves a zone without servers while no operator runs";
-    Short pod_shutdown::connections_do_not_hang "a new connection to the connect string never hangs while a voter's pod stops";
+    Short pod_shutdown::connections_do_not_hang "a voter's pod refuses new connections until no Service routes to it";
     Short placement::voters_spread_without_zones "voters spread over nodes that have no zone labels";
     Short placement::single_node_is_reported "an ensemble on a single node serves, and reports the risk";
     Short storage_classes::missing_default_is_corrected "a missing default StorageClass is reported, and corrected in the spec";

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{JoinHandle, available_parallelism};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_observability::audit::Outcome;
 use quorate_observability::telemetry::Telemetry;
@@ -36,7 +36,7 @@ use crate::core_handle::CoreHandle;
 use crate::disk::{self, DiskQueue, StagedRestore};
 use crate::driver::{Driver, Keepalive, QUEUE_LEN, Router, SharedCore, Subscribers};
 use crate::lifecycle::peer_config::{empty_status, peer_config};
-use crate::lifecycle::{drain, reload, transfer};
+use crate::lifecycle::{drain, exit_delay, reload, transfer};
 use crate::net::client_port::ClientPort;
 use crate::net::descriptors;
 use crate::site::{MembershipChange, Site};
@@ -53,10 +53,6 @@ const THREADS_MIN: usize = 2;
 
 /// Interval between attempts to lock the data directory.
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(200);
-
-/// Minimum time from the stop signal to the exit of a pod. It covers the readiness probe's period and kube-proxy's next
-/// synchronization, after which no Service routes to the pod.
-const POD_EXIT_DELAY: Duration = Duration::from_secs(5);
 
 /// Runs the server until it receives SIGTERM or SIGINT, and re-executes the process if a restart is requested.
 ///
@@ -113,29 +109,11 @@ pub fn run(config: &Path, pod: Option<&PodIdentity>, log: &Log) -> Result<(), Se
     };
     runtime.shutdown_background();
     match outcome? {
-        ShutdownReason::Stopped(signalled) => {
-            if pod.is_some() {
-                delay_pod_exit(signalled);
-            }
+        ShutdownReason::Stopped { exit_at } => {
+            exit_delay::wait(exit_at);
             Ok(())
         }
         ShutdownReason::Restart => Err(ServeError::System(shutdown::re_exec())),
-    }
-}
-
-/// Keeps a stopped pod's address alive while Services still route to it. Its closed ports refuse a connection at once,
-/// whereas a removed address does not answer, and a client could wait for it until its session expires.
-///
-/// A `preStop` hook does not help: kube-proxy keeps routing to a terminating pod that is a Service's last endpoint until
-/// its readiness probe fails.
-fn delay_pod_exit(signalled: Instant) {
-    let remaining = POD_EXIT_DELAY.saturating_sub(signalled.elapsed());
-    if !remaining.is_zero() {
-        info!(
-            "exiting in {:.1} s, so that Kubernetes can stop routing clients to this pod first",
-            remaining.as_secs_f32()
-        );
-        std::thread::sleep(remaining);
     }
 }
 
@@ -228,7 +206,7 @@ async fn run_components(
     ));
     apache_lines::log_if_enabled(settings);
 
-    let ending = run_until_stopped(context, &core, &restart, site.as_ref(), listeners).await?;
+    let ending = run_until_stopped(context, &core, &restart, site.as_ref(), pod, listeners).await?;
     stop(stop_tx, driver, queue, storage_thread).await;
     // Hold the senders until the driver has stopped, so that its input channels never close while it runs.
     drop((port, peer_tx));
@@ -253,12 +231,17 @@ async fn run_until_stopped(
     core: &CoreHandle,
     restart: &RestartSignal,
     site: Option<&Arc<Site>>,
+    pod: Option<&PodIdentity>,
     listeners: JoinSet<()>,
 ) -> Result<Ending, ServeError> {
     let audit = &context.telemetry.audit;
     audit.record_server("serverStart", Outcome::Success);
     let ending = tokio::select! {
-        stopped = wait_for_signal() => stopped.map(|()| Ending::Requested(ShutdownReason::Stopped(Instant::now())))?,
+        stopped = wait_for_signal() => {
+            stopped?;
+            let exit_at = exit_delay::exit_time(pod, &core.published().status);
+            Ending::Requested(ShutdownReason::Stopped { exit_at })
+        }
         () = restart.requested() => Ending::Requested(ShutdownReason::Restart),
         change = site::next_change(site) => Ending::Site(change),
     };
@@ -271,7 +254,7 @@ async fn run_until_stopped(
         // The driver has sent the resulting packets once it answers a later query.
         core.refresh().await;
     }
-    if matches!(ending, Ending::Requested(ShutdownReason::Stopped(_))) {
+    if matches!(ending, Ending::Requested(ShutdownReason::Stopped { .. })) {
         drain::before_stop(core).await;
     }
     audit.record_server("serverStop", Outcome::Invoked);

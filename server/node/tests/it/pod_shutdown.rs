@@ -6,48 +6,61 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
+use crate::ensemble::{configs, start_all};
 use crate::process::{Server, free_ports, wait_for, write_config};
 use crate::raw_client::Client;
+
+/// The variables of the pod whose server has the id 1.
+const POD: [(&str, &str); 2] = [("QUORATE_POD_NAME", "zoo-0"), ("QUORATE_ID_BASE", "1")];
 
 fn is_refused(address: &str) -> bool {
     TcpStream::connect(address).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
 }
 
+/// Stops the server, and returns whether it has announced a delay of its exit.
+fn announces_delay(server: Server) -> bool {
+    let log = server.log.clone();
+    assert!(server.terminate().success());
+    std::fs::read_to_string(log).unwrap().contains("exiting in")
+}
+
 #[test]
-fn pod_releases_its_ports_and_data_five_seconds_before_it_exits() {
+fn pod_releases_its_ports_and_data_while_it_delays_its_exit() {
     let dir = tempfile::tempdir().unwrap();
-    let [client, admin] = free_ports();
-    let config = write_config(dir.path(), client, admin, "");
-    let variables = [("QUORATE_POD_NAME", "zoo-0"), ("QUORATE_ID_BASE", "1")];
-    let mut pod = Server::start_with(&config, &variables);
+    let configs = configs(dir.path());
+    let _others = start_all(&configs[1..]);
+    let mut pod = Server::start_with(&configs[0], &POD);
     pod.wait_serving();
-    let mut client = Client::connect(&pod.client, None).unwrap();
-    assert_eq!(client.create("/kept", b"v", 0).unwrap().error, 0);
+    let client = Client::connect(&pod.client, None).unwrap();
 
     let signalled = Instant::now();
     pod.signal(Signal::TERM);
     assert!(client.ends());
     wait_for("closed ports", || {
-        (is_refused(&pod.client) && is_refused(&pod.admin)).then_some(())
+        let is_closed = is_refused(&pod.client) && is_refused(&pod.admin);
+        (is_closed && pod.log_text().contains("exiting in")).then_some(())
     });
-    // Pausing fails if the process has exited, and keeps it alive however long the next start takes.
-    pod.signal(Signal::STOP);
-    let mut replacement = Server::start_with(&config, &variables);
+    let mut replacement = Server::start_with(&configs[0], &POD);
     replacement.wait_serving();
-    let mut client = Client::connect(&replacement.client, None).unwrap();
-    assert_eq!(client.get("/kept").unwrap().unwrap(), &b"v"[..]);
+    assert!(!replacement.log_text().contains("waiting up to"));
 
-    pod.signal(Signal::CONT);
     assert!(pod.terminate().success());
     assert!(signalled.elapsed() >= Duration::from_secs(5));
 }
 
 #[test]
+fn pod_of_the_only_voter_does_not_delay_its_exit() {
+    let dir = tempfile::tempdir().unwrap();
+    let [client, admin, quorum, election] = free_ports();
+    let lines = format!("standaloneEnabled=false\nserver.1=127.0.0.1:{quorum}:{election}\n");
+    let mut pod = Server::start_with(&write_config(dir.path(), client, admin, &lines), &POD);
+    pod.wait_serving();
+    assert!(!announces_delay(pod));
+}
+
+#[test]
 fn server_outside_a_pod_does_not_delay_its_exit() {
     let dir = tempfile::tempdir().unwrap();
-    let server = Server::alone(dir.path(), "");
-    let log = server.log.clone();
-    assert!(server.terminate().success());
-    let log = std::fs::read_to_string(log).unwrap();
-    assert!(log.trim_end().ends_with("stopped"), "{log}");
+    let mut servers = start_all(&configs(dir.path()));
+    assert!(!announces_delay(servers.remove(0)));
 }
