@@ -5,13 +5,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use quorate_testkit::random::Random;
-use serde_json::json;
 
 use super::clients::equal_digests;
 use super::faults::check_all_there;
-use super::scaling::delete_volumes_from;
-use super::validation::set;
-use super::{CheckContext, READY_LIMIT, manifest};
+use super::scaling::{delete_volumes_from, request_voters, scale};
+use super::{CheckContext, READY_LIMIT};
 use crate::load::Load;
 
 const WRITERS: usize = 2;
@@ -59,28 +57,17 @@ fn one_run(bench: &CheckContext<'_>, random: &mut Random) -> Result<String> {
     let mut steps = Vec::new();
     for _ in 0..CHANGES {
         let voters = random.choose(&[1, 3, 5]).copied().unwrap_or(3);
-        ask(bench, voters)?;
+        request_voters(bench, voters)?;
         let patience = u64::try_from(random.below(PATIENCE_MAX_S))?;
         let patience = Duration::from_secs(patience);
         std::thread::sleep(patience);
         steps.push(format!("{voters} ({} s)", patience.as_secs()));
     }
-    ask(bench, 3)?;
-    bench
-        .zke
-        .wait_ready(bench.progress, END_LIMIT)
-        .with_context(|| steps.join(", "))?;
+    scale(bench, 3, END_LIMIT).with_context(|| steps.join(", "))?;
     if random.below(2) == 1 {
         delete_volumes_from(bench, 3)?;
         steps.push("unused volumes deleted".to_owned());
     }
     bench.zke.wait_ready(bench.progress, READY_LIMIT)?;
     Ok(steps.join(", "))
-}
-
-fn ask(bench: &CheckContext<'_>, voters: u8) -> Result<()> {
-    let mut wanted = manifest();
-    set(&mut wanted, "/spec/voters/replicas", json!(voters))?;
-    bench.zke.kubectl.apply(bench.zke.namespace, &wanted)?;
-    Ok(())
 }

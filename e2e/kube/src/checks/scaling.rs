@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::clients::equal_digests;
 use super::faults::check_all_there;
+use super::validation::set;
 use super::{CheckContext, READY_LIMIT, manifest};
 use crate::load::Load;
 
@@ -41,7 +42,7 @@ pub(super) fn number_of_voters_changes(bench: &CheckContext<'_>) -> Result<Strin
             delete_volumes_from(bench, 1)?;
         }
         let began = Instant::now();
-        scale(bench, voters)?;
+        scale(bench, voters, READY_LIMIT)?;
         load.wait_more(BETWEEN, GAP_LIMIT * 2)?;
         let gap = load.longest_gap_since(began);
         ensure!(
@@ -66,16 +67,21 @@ pub(super) fn number_of_voters_changes(bench: &CheckContext<'_>) -> Result<Strin
     ))
 }
 
-/// Asks for that many voters and waits until they are the members, and nobody else has a pod.
-fn scale(bench: &CheckContext<'_>, voters: u8) -> Result<()> {
+/// Sets the number of voters in the spec.
+pub(super) fn request_voters(bench: &CheckContext<'_>, voters: u8) -> Result<()> {
     let mut wanted = manifest();
-    *wanted
-        .pointer_mut("/spec/voters/replicas")
-        .context("the manifest has a number of voters")? = json!(voters);
+    set(&mut wanted, "/spec/voters/replicas", json!(voters))?;
     bench.zke.kubectl.apply(bench.zke.namespace, &wanted)?;
+    Ok(())
+}
+
+/// Sets the number of voters, and waits until they are the members and no other pod exists. The ensemble is ready while
+/// the pods of removed voters still terminate.
+pub(super) fn scale(bench: &CheckContext<'_>, voters: u8, limit: Duration) -> Result<()> {
+    request_voters(bench, voters)?;
     bench
         .zke
-        .wait_ready(bench.progress, READY_LIMIT)
+        .wait_ready(bench.progress, limit)
         .with_context(|| format!("{voters} voters"))?;
     wait_for("pods of former voters to go", GONE_LIMIT, || {
         let pods = bench.zke.pods().map_err(|error| error.to_string())?.len();
