@@ -10,8 +10,8 @@ use serde_json::json;
 use super::leaderless::ElectionMonitor;
 use super::node_loss::victim;
 use super::plugin::plugin;
-use super::validation::set;
-use super::{ADMIN_PORT, CheckContext, READY_LIMIT, as_before, manifest};
+use super::scaling::request_voters;
+use super::{ADMIN_PORT, CheckContext, READY_LIMIT, as_before};
 use crate::connect;
 use crate::zke::{condition, is_ready, pod_name, uids};
 
@@ -26,13 +26,9 @@ const DONE_LIMIT: Duration = Duration::from_secs(240);
 
 /// Restart, more voters, a leadership transfer, and the leader among those that leave.
 pub(super) fn planned_work(bench: &CheckContext<'_>) -> Result<String> {
-    let (namespace, name) = (bench.zke.namespace, bench.zke.name);
+    let name = bench.zke.name;
     let restart = || bench.zke.restart();
-    let scale = |voters: u8| {
-        let mut wanted = manifest();
-        set(&mut wanted, "/spec/voters/replicas", json!(voters))?;
-        bench.zke.kubectl.apply(namespace, &wanted).map(drop)
-    };
+    let scale = |voters| request_voters(bench, voters);
     let last = format!("{name}-voter-4");
     let transfer = || plugin(bench, &["transfer", name, "--to", &last]).map(drop);
     let said = [
