@@ -144,7 +144,8 @@ impl Comparison {
     }
 
     fn verdict(&self) -> Verdict {
-        verdict::judge(&self.rounds, self.lineup == Lineup::Quorate)
+        let schedule = Schedule::generate(self.seed);
+        verdict::judge(&schedule, &self.rounds, self.lineup == Lineup::Quorate)
     }
 }
 

@@ -5,6 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::schedule::Schedule;
+
 /// A measure is repeatably worse if it is worse in this many rounds in a row.
 pub(super) const ROUNDS: usize = 3;
 
@@ -104,15 +106,36 @@ pub(super) enum Verdict {
     Undecided,
     /// These measures were worse than Apache's in every round.
     Worse(Vec<Measure>),
-    /// These measures were worse only for lock holders, which Apache kept serving after they had lost their locks.
+    /// These measures were worse only for lock holders, which Apache kept serving after they had lost their locks, and
+    /// by no more than [`lease_cost`].
     Excused(Vec<Measure>),
     /// Quorate broke a guarantee in some round, regardless of Apache's result.
     Broken(Measure),
 }
 
+/// The most that session leases can add to Apache's value of `measure`.
+///
+/// A lease ends a connection no sooner than 13/20 of the session timeout after the server's last frame. So each holder is
+/// disconnected at most once in each such period, from the start of the faults until Apache has recovered. A holder whose
+/// lease is not renewed is disconnected within its session timeout, and then waits like any other client.
+fn lease_cost(schedule: &Schedule, apache: &Measurements, measure: Measure) -> u64 {
+    let holders = schedule.clients.iter().filter(|c| c.behavior.holds_lock());
+    let timeouts = holders.map(|holder| holder.timeout);
+    if measure == Measure::Disconnects {
+        let disturbed = schedule.healed_at() + apache.get(Measure::Recovery);
+        timeouts
+            .map(|timeout| disturbed.div_ceil(timeout * 13 / 20))
+            .sum()
+    } else if measure == Measure::LongestWait {
+        timeouts.max().unwrap_or_default()
+    } else {
+        0
+    }
+}
+
 /// Judges rounds of Apache's result and the other lineup's. `is_pure` is true if the latter has only Quorate servers.
 /// The rounds after the first [`ROUNDS`] are of the escalated schedule, and count only for the guarantees.
-pub(super) fn judge(rounds: &[[Measurements; 2]], is_pure: bool) -> Verdict {
+pub(super) fn judge(schedule: &Schedule, rounds: &[[Measurements; 2]], is_pure: bool) -> Verdict {
     for measure in [
         Measure::LostWrites,
         Measure::LockOverlap,
@@ -122,11 +145,17 @@ pub(super) fn judge(rounds: &[[Measurements; 2]], is_pure: bool) -> Verdict {
             return Verdict::Broken(measure);
         }
     }
-    let is_worse = |measure: Measure| {
-        rounds
-            .iter()
-            .take(ROUNDS)
-            .all(|[apache, other]| other.get(measure) > measure.tolerated(apache.get(measure)))
+    let compared = || rounds.iter().take(ROUNDS);
+    let excess = |[apache, other]: &[Measurements; 2], measure: Measure| {
+        other
+            .get(measure)
+            .saturating_sub(measure.tolerated(apache.get(measure)))
+    };
+    let is_worse = |measure| compared().all(|round| excess(round, measure) > 0);
+    let exceeds_lease_cost = |measure: &Measure| {
+        compared().all(|round @ [apache, _]| {
+            excess(round, *measure) > lease_cost(schedule, apache, *measure)
+        })
     };
     let worse: Vec<_> = Measure::ALL.into_iter().filter(|m| is_worse(*m)).collect();
     let only_hits_holders = |measure: &Measure| {
@@ -140,7 +169,7 @@ pub(super) fn judge(rounds: &[[Measurements; 2]], is_pure: bool) -> Verdict {
         Verdict::Passed
     } else if rounds.len() < ROUNDS {
         Verdict::Undecided
-    } else if !worse.iter().all(only_hits_holders) {
+    } else if !worse.iter().all(only_hits_holders) || worse.iter().any(exceeds_lease_cost) {
         Verdict::Worse(worse)
     } else if apache_overlaps {
         Verdict::Excused(worse)
@@ -153,8 +182,41 @@ pub(super) fn judge(rounds: &[[Measurements; 2]], is_pure: bool) -> Verdict {
 
 #[cfg(test)]
 mod tests {
-    use super::Measure::{Disconnects, LockOverlap, LostWrites, Recovery};
+    use super::Measure::{Disconnects, LockOverlap, LongestWait, LostWrites, Recovery};
     use super::*;
+
+    /// A flood saturates the links of the leader and a follower, which delays the renewal of leases.
+    const SATURATED_LINKS: u64 = 25;
+
+    fn judge(rounds: &[[Measurements; 2]], is_pure: bool) -> Verdict {
+        super::judge(&Schedule::generate(SATURATED_LINKS), rounds, is_pure)
+    }
+
+    /// Rounds in which Apache has a lock overlap, and Quorate has `value` where Apache has 0.
+    fn overlapping_rounds(measure: Measure, value: u64) -> Vec<[Measurements; 2]> {
+        let mut round = round(measure, [0, value]);
+        round[0].values.insert(LockOverlap, 500);
+        vec![round; ROUNDS]
+    }
+
+    /// Four lock holders with a timeout of 4 s and one with 10 s, under a fault of 9 s.
+    fn five_holders() -> Schedule {
+        let mut schedule = Schedule::generate(SATURATED_LINKS);
+        schedule.faults.truncate(1);
+        schedule.faults[0].time = 0..9000;
+        let holders = schedule
+            .clients
+            .iter_mut()
+            .filter(|c| c.behavior.holds_lock());
+        for (n, holder) in holders.enumerate() {
+            holder.timeout = [4000, 4000, 4000, 4000, 10_000]
+                .get(n)
+                .copied()
+                .unwrap_or(0);
+        }
+        schedule.clients.retain(|client| client.timeout > 0);
+        schedule
+    }
 
     fn round(measure: Measure, values: [u64; 2]) -> [Measurements; 2] {
         values.map(|value| Measurements {
@@ -196,6 +258,48 @@ mod tests {
             other.values.insert(Measure::LocklessDisconnects, 3);
         }
         assert_eq!(judge(&rounds, true), Verdict::Worse(vec![Disconnects]));
+    }
+
+    #[test]
+    fn excuse_ends_at_one_disconnect_per_holder_and_lease_and_at_one_session_timeout_of_waiting() {
+        for (measure, bound) in [(Disconnects, 2 + 4 * 4 + 2), (LongestWait, 1500 + 10_000)] {
+            let verdict =
+                |value| super::judge(&five_holders(), &overlapping_rounds(measure, value), true);
+            assert_eq!(verdict(bound), Verdict::Excused(vec![measure]));
+            assert_eq!(verdict(bound + 1), Verdict::Worse(vec![measure]));
+        }
+    }
+
+    #[test]
+    fn excess_over_lease_cost_fails_only_if_it_repeats_and_needs_no_escalated_rounds() {
+        let mut rounds = vec![round(Disconnects, [0, 1000]); ROUNDS];
+        assert_eq!(judge(&rounds, true), Verdict::Worse(vec![Disconnects]));
+        rounds[1] = round(Disconnects, [0, 9]);
+        assert_eq!(judge(&rounds, true), Verdict::Undecided);
+    }
+
+    #[test]
+    fn lease_cost_includes_apaches_time_to_recover_but_not_quorates() {
+        let verdict = |recovery: [u64; 2]| {
+            let mut rounds = overlapping_rounds(Disconnects, 2 + 4 * 5 + 2);
+            for (side, ms) in rounds
+                .iter_mut()
+                .flat_map(|round| round.iter_mut().zip(recovery))
+            {
+                side.values.insert(Recovery, ms);
+            }
+            super::judge(&five_holders(), &rounds, true)
+        };
+        assert_eq!(verdict([1500, 0]), Verdict::Excused(vec![Disconnects]));
+        assert_eq!(verdict([0, 1500]), Verdict::Worse(vec![Disconnects]));
+    }
+
+    #[test]
+    fn saturated_links_may_disconnect_every_holder_twice() {
+        let clients = Schedule::generate(SATURATED_LINKS).clients;
+        let holders = clients.iter().filter(|c| c.behavior.holds_lock()).count();
+        let rounds = overlapping_rounds(Disconnects, 2 * holders as u64);
+        assert_eq!(judge(&rounds, true), Verdict::Excused(vec![Disconnects]));
     }
 
     #[test]
