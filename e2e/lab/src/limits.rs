@@ -4,7 +4,7 @@
 
 pub(crate) mod cgroup;
 pub mod full_memory;
-mod pressure;
+pub(crate) mod pressure;
 mod state;
 pub(crate) mod well_behaved;
 

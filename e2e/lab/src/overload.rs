@@ -6,6 +6,7 @@
 
 mod cases;
 mod requests;
+mod watchers;
 
 use std::time::Duration;
 

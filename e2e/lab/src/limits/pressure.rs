@@ -20,10 +20,10 @@ pub(super) const SUPER: &str =
     "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
 
 /// A large znode that clients request many times without reading the replies.
-pub(super) const LARGE_PATH: &str = "/large";
+pub(crate) const LARGE_PATH: &str = "/large";
 
 /// Size in bytes of the large znode, and of long paths and requests: just under `jute.maxbuffer`.
-pub(super) const LARGE_LEN: usize = 900_000;
+pub(crate) const LARGE_LEN: usize = 900_000;
 
 /// Timeout of the abandoned sessions.
 const SESSION: Duration = Duration::from_secs(10);
@@ -100,7 +100,7 @@ impl PressureKind {
             Self::Watches => watches(target, stop),
             Self::Sessions => sessions(target, stop),
             Self::Downloads => downloads(target, stop),
-            Self::Requests => requests(target, stop),
+            Self::Requests => requests(target.client, stop),
             Self::Held => writes(target, stop),
         }
     }
@@ -170,7 +170,7 @@ impl Pressure {
 }
 
 /// Calls `round` until it is time to stop, and adds up what it returns.
-fn rounds(stop: &AtomicBool, mut round: impl FnMut() -> u64) -> u64 {
+pub(crate) fn rounds(stop: &AtomicBool, mut round: impl FnMut() -> u64) -> u64 {
     let mut sum = 0;
     while !stop.load(Ordering::Relaxed) {
         sum += round();
@@ -187,11 +187,11 @@ fn dial(address: SocketAddr) -> io::Result<TcpStream> {
 }
 
 /// A connection with a session.
-fn session(address: SocketAddr) -> io::Result<TcpStream> {
+pub(crate) fn session(address: SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
     let mut stream = dial(address)?;
     let request = ConnectRequest {
         last_zxid_seen: Zxid::ZERO,
-        timeout_ms: i32::try_from(SESSION.as_millis()).unwrap_or(i32::MAX),
+        timeout_ms: i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX),
         session: None,
         password: Bytes::new(),
         read_only: Some(false),
@@ -217,7 +217,7 @@ fn is_open(stream: &TcpStream) -> bool {
 }
 
 /// Replaces the connections that were closed; gives how many are new.
-fn refill(
+pub(crate) fn refill(
     all: &mut Vec<TcpStream>,
     len: usize,
     mut open: impl FnMut() -> io::Result<TcpStream>,
@@ -252,7 +252,7 @@ fn unread(target: &Target, stop: &AtomicBool) -> u64 {
     asked.extend(framed(&Request::Ping.encode_with_header(Xid(-2))));
     let mut all = Vec::new();
     rounds(stop, || {
-        let new = refill(&mut all, NOT_READING, || session(target.client));
+        let new = refill(&mut all, NOT_READING, || session(target.client, SESSION));
         all.retain_mut(|stream| stream.write_all(&asked).is_ok());
         new
     })
@@ -287,7 +287,7 @@ fn watches(target: &Target, stop: &AtomicBool) -> u64 {
 fn sessions(target: &Target, stop: &AtomicBool) -> u64 {
     rounds(stop, || {
         let mut new = 0;
-        while !stop.load(Ordering::Relaxed) && session(target.client).is_ok() {
+        while !stop.load(Ordering::Relaxed) && session(target.client, SESSION).is_ok() {
             new += 1;
         }
         new
@@ -308,7 +308,8 @@ fn downloads(target: &Target, stop: &AtomicBool) -> u64 {
     })
 }
 
-fn requests(target: &Target, stop: &AtomicBool) -> u64 {
+/// Keeps sessions open that each stall before the last byte of a large request.
+pub(crate) fn requests(server: SocketAddr, stop: &AtomicBool) -> u64 {
     let whole = Request::SetData {
         path: LARGE_PATH.to_owned(),
         data: Some(vec![b'y'; LARGE_LEN].into()),
@@ -319,7 +320,7 @@ fn requests(target: &Target, stop: &AtomicBool) -> u64 {
     let mut all = Vec::new();
     rounds(stop, || {
         refill(&mut all, HALVES, || {
-            let mut stream = session(target.client)?;
+            let mut stream = session(server, SESSION)?;
             // The server does not read all of them at once.
             match stream.write_all(&half) {
                 Err(error) if error.kind() != ErrorKind::WouldBlock => Err(error),

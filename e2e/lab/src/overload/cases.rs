@@ -13,6 +13,7 @@ use zk_wire::client::{ErrorCode, MultiOp, MultiResult, ReadOp, Request, SetWatch
 use zk_wire::{Acl, Id, Zxid};
 
 use super::requests::{LONGEST, ROOT, Run, all, connect, create_op, login, multis, node, refused};
+use super::watchers::herd_watchers;
 
 /// A named workload of the overload test.
 #[derive(Debug)]
@@ -47,6 +48,7 @@ pub(super) const CASES: &[Case] = &[
     case("quotas", quotas),
     case("herd-get-data", herd_get_data),
     case("herd-get-children", herd_get_children),
+    case("herd-watchers", herd_watchers),
     case("multi-read", multi_read),
     case("watches", watches),
     case("notifications", notifications),
