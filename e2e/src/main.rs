@@ -13,7 +13,8 @@ use quorate_kube::{demo, monitoring};
 use quorate_lab::faults::garbage;
 use quorate_lab::{
     certificates, differential, disk_faults, gray, histories, kill_loop, limits, lost_data,
-    migrate, mixed, overload, reconfig, runbooks, screenshots, soak, suites, transfers, twin,
+    migrate, mixed, overload, reconfig, runbooks, screenshots, slow_links, soak, suites, transfers,
+    twin,
 };
 use quorate_testkit::cluster::{self, Layout, network};
 use quorate_testkit::image::{self, Image};
@@ -89,6 +90,8 @@ enum Job {
     Differential(differential::Plan),
     /// Give the leader a hung disk, a slow disk, or one-way loss on a port, while clients write.
     Gray(gray::Plan),
+    /// Run Curator and kazoo over slow links with outages, and compare the sessions that Apache and Quorate keep.
+    SlowLinks(slow_links::Plan),
     /// Run three servers for hours with clients, backups and restarts, and fail if their resource use or latency grows.
     Soak(soak::Plan),
     /// Compare which keys and certificates Apache and Quorate accept, from clients and from other servers.
@@ -256,6 +259,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Job::Overload(plan) => overload::run(&progress, &plan)?,
         Job::Differential(plan) => differential::run(&progress, &plan)?,
         Job::Gray(plan) => gray::run(&progress, &plan)?,
+        Job::SlowLinks(plan) => slow_links::run(&progress, &plan)?,
         Job::Soak(plan) => soak::run(&progress, &plan)?,
         Job::Certificates(plan) => certificates::run(&progress, &plan)?,
         Job::Transfers(plan) => transfers::run(&progress, &plan)?,

@@ -9,6 +9,7 @@ from functools import partial
 from kazoo.client import KazooClient
 from kazoo.handlers.utils import AsyncResult
 from kazoo.protocol.states import EventType, KazooState, WatchedEvent
+from kazoo.recipe.lock import Lock
 from kazoo.retry import KazooRetry
 
 STATES = {KazooState.CONNECTED: "connected", KazooState.SUSPENDED: "disconnected", KazooState.LOST: "expired"}
@@ -33,6 +34,8 @@ def submit(zk: KazooClient, verb: str, path: str, number: int) -> AsyncResult:
         return zk.set_async(path, bytes(number))
     if verb == "read":
         return zk.exists_async(path)
+    if verb == "get":
+        return zk.get_async(path)
     if verb == "multi":
         multi = zk.transaction()
         for _ in range(number):
@@ -56,6 +59,11 @@ def report_change(client: str, event: WatchedEvent) -> None:
         report(client, "changed")
 
 
+def acquire(zk: KazooClient, client: str, request: str, path: str) -> None:
+    Lock(zk, path).acquire()
+    report(client, f"ok {request}")
+
+
 def close(zk: KazooClient, client: str, request: str) -> None:
     zk.stop()
     zk.close()
@@ -70,6 +78,8 @@ def main() -> None:
             sessions[client] = connect(client, target, int(number))
         elif verb == "close":
             threading.Thread(target=close, args=(sessions.pop(client), client, request)).start()
+        elif verb == "acquire":
+            threading.Thread(target=acquire, args=(sessions[client], client, request, target)).start()
         elif verb == "update":
             submit(sessions[client], "set", target, int(number)).rawlink(partial(report_version, client, request))
         elif verb == "watch":

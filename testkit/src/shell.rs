@@ -102,6 +102,31 @@ pub fn find(program: &str) -> Option<PathBuf> {
         .find(|candidate| candidate.is_file())
 }
 
+/// The same command, started by a program that then becomes it.
+pub(crate) fn through(program: &str, option: &str, command: &Command) -> Command {
+    let mut outer = Command::new(program);
+    outer
+        .arg(option)
+        .arg(command.get_program())
+        .args(command.get_args());
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => outer.env(name, value),
+            None => outer.env_remove(name),
+        };
+    }
+    outer
+}
+
+/// The same command, run in the network namespace of the file `namespace`.
+pub fn in_namespace(namespace: &Path, command: &Command) -> Command {
+    through(
+        "nsenter",
+        &format!("--net={}", namespace.display()),
+        command,
+    )
+}
+
 fn shown(command: &Command) -> String {
     let mut text = command.get_program().to_string_lossy().into_owned();
     for argument in command.get_args() {

@@ -2,8 +2,8 @@
 //! acknowledged write is lost.
 //!
 //! `kill_loop`, `mixed` and `gray` are fault schedules for [`Lab::under_load`]. `reconfig` and `migrate` use the same load
-//! and check, but change the membership. `transfers`, `histories`, `differential` and `soak` have their own clients and
-//! oracles.
+//! and check, but change the membership. `transfers`, `histories`, `differential`, `slow_links` and `soak` have their own
+//! clients and oracles.
 
 pub mod alarms;
 pub mod backup;
@@ -67,8 +67,18 @@ impl Lab {
     /// # Errors
     /// As [`Lab::on_loopback`], and without the rights of root.
     pub fn in_network(mix: &Mix, settings: &Settings, seed: u64) -> Result<Self> {
+        Self::with_client_hosts(mix, settings, seed, 0)
+    }
+
+    /// Like [`Lab::in_network`], with `hosts` more namespaces for clients. Their numbers follow the servers' ids.
+    pub(crate) fn with_client_hosts(
+        mix: &Mix,
+        settings: &Settings,
+        seed: u64,
+        hosts: u8,
+    ) -> Result<Self> {
         let kinds = mix.kinds();
-        let network = Network::create(u8::try_from(kinds.len())?)?;
+        let network = Network::create(u8::try_from(kinds.len())? + hosts)?;
         let ensemble = Ensemble::placed(&kinds, settings, |server| {
             server.live_in(network.namespace(server.id), network.address(server.id));
             server.observer = !mix.is_voter(server.id);

@@ -20,6 +20,7 @@ pub mod overload;
 pub mod reconfig;
 pub mod runbooks;
 pub mod screenshots;
+pub mod slow_links;
 pub mod soak;
 pub mod suites;
 pub mod transfers;

@@ -208,6 +208,17 @@ pub fn kazoo_driver() -> Result<Command> {
     kazoo("kazoo_driver.py")
 }
 
+/// Like [`java_driver`], with Curator's lock and cache.
+///
+/// # Errors
+/// Fails if Curator cannot be fetched.
+pub fn curator_driver() -> Result<Command> {
+    Ok(java_with(
+        &apache::curator_jars()?,
+        "curator/CuratorDriver.java",
+    ))
+}
+
 /// Like [`java_driver`], with the Go client.
 ///
 /// # Errors

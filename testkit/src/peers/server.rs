@@ -4,12 +4,13 @@ use std::fmt::Write as _;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitStatus};
+use std::process::ExitStatus;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
 use super::{Process, apache, apache_crashes, files, four_letter, ports, quorate, wait_for};
+use crate::shell;
 
 /// A server implementation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
@@ -319,11 +320,10 @@ impl Server {
             }
         };
         if let Some(namespace) = &self.namespace {
-            let network = format!("--net={}", namespace.display());
-            command = through("nsenter", &network, &command);
+            command = shell::in_namespace(namespace, &command);
         }
         if self.low_priority {
-            command = through("nice", "-n19", &command);
+            command = shell::through("nice", "-n19", &command);
         }
         command.current_dir(&self.directory);
         self.process = Some(Process::start(&mut command, &self.log_path())?);
@@ -435,22 +435,6 @@ impl Server {
     }
 }
 
-/// The same command, started by a program that then becomes it.
-fn through(program: &str, option: &str, command: &Command) -> Command {
-    let mut outer = Command::new(program);
-    outer
-        .arg(option)
-        .arg(command.get_program())
-        .args(command.get_args());
-    for (name, value) in command.get_envs() {
-        match value {
-            Some(value) => outer.env(name, value),
-            None => outer.env_remove(name),
-        };
-    }
-    outer
-}
-
 fn tail(log: &Path) -> String {
-    crate::shell::log_tail(log)
+    shell::log_tail(log)
 }

@@ -11,14 +11,20 @@
 //! | `update` (not Go): a `set` that answers `ok REQUEST VERSION` | path | bytes |
 //! | `watch` (not Go): reports `changed` at the next change of the data | path, which need not exist | unused |
 //! | `close` (not Go) | unused | unused |
+//! | `acquire` (kazoo and Curator): takes a lock with the library's recipe | path | unused |
+//! | `get` (only kazoo) | path | unused |
+//! | `cache` (only Curator): starts a `CuratorCache`, and answers when it is initialized | path | unused |
+//! | `await` (only Curator): answers when the cache has loaded so many znodes | unused | znodes |
 //!
-//! It prints lines `UNIX_MS CLIENT EVENT`. The events are `connected`, `disconnected`, `expired`, `failed REQUEST` and
-//! `ok REQUEST [CHILD..]`. After `expired`, the driver opens a new session.
+//! Curator's driver has one session, and of the other verbs only `open`.
+//!
+//! A driver prints lines `UNIX_MS CLIENT EVENT`. The events are `connected`, `disconnected`, `expired`, `failed REQUEST`
+//! and `ok REQUEST [CHILD..]`. After `expired`, the driver opens a new session.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 
@@ -46,15 +52,23 @@ pub(crate) struct Drivers {
 
 impl Drivers {
     pub(crate) fn start(progress: &Progress, libraries: &[Library], logs: &Path) -> Result<Self> {
-        let (sender, events) = mpsc::sync_channel(EVENTS_MAX);
-        let children = Vec::new();
-        let mut drivers = Self { children, events };
-        for &library in libraries {
-            let mut command = match library {
+        let command = |&library| {
+            let command = match library {
                 Library::Java => programs::java_driver()?,
                 Library::Kazoo => programs::kazoo_driver()?,
                 Library::Go => programs::go_driver(progress)?,
             };
+            Ok((library, command))
+        };
+        Self::spawn(libraries.iter().map(command).collect::<Result<_>>()?, logs)
+    }
+
+    /// Runs these commands as the drivers of their libraries.
+    pub(crate) fn spawn(commands: Vec<(Library, Command)>, logs: &Path) -> Result<Self> {
+        let (sender, events) = mpsc::sync_channel(EVENTS_MAX);
+        let children = Vec::new();
+        let mut drivers = Self { children, events };
+        for (library, mut command) in commands {
             let log = File::create(logs.join(format!("{library:?}.log").to_lowercase()))?;
             command.stdin(Stdio::piped()).stdout(Stdio::piped());
             let mut child = command.stderr(log).spawn()?;

@@ -1,8 +1,8 @@
-//! Tests that expensive requests and gray failures do not stop the ensemble.
+//! Tests that expensive requests and gray failures do not stop the ensemble, and that slow clients keep their sessions.
 
 use anyhow::Result;
 use quorate_lab::gray::{self, Failure};
-use quorate_lab::overload;
+use quorate_lab::{overload, slow_links};
 use quorate_testkit::progress::Progress;
 
 #[test]
@@ -24,4 +24,9 @@ fn writes_continue_when_leader_has_hung_disk_or_one_way_packet_loss() -> Result<
         failures: vec![Failure::HungDisk, Failure::QuorumIn, Failure::ElectionIn],
     };
     gray::run(&Progress::default(), &plan)
+}
+
+#[test]
+fn lock_holders_on_slow_links_keep_their_sessions_or_learn_of_the_loss_first() -> Result<()> {
+    slow_links::run(&Progress::default(), &slow_links::Plan::default())
 }
