@@ -6,6 +6,8 @@ pub use zk_wire::Secret;
 use zk_wire::Sid;
 use zk_wire::membership::{Membership, Role};
 
+use crate::socket::CREDIT_BYTES;
+
 /// The settings of one server.
 #[derive(Debug, Clone)]
 pub struct PeerConfig {
@@ -174,9 +176,11 @@ impl Default for HoldSettings {
 /// Limits on the memory that clients can consume on this server. Requests beyond a limit are refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClientLimits {
-    /// Maximum bytes of replies that the core may produce while it handles one input event, such as a commit that
-    /// unblocks many reads. A connection whose reply would exceed the limit is closed.
+    /// The budget for the unread replies and notifications of all clients. Also the most that the core may produce
+    /// while it handles one input, such as a commit that unblocks many reads.
     pub replies_bytes: u64,
+    /// The other limits of flow control.
+    pub flow: FlowLimits,
     /// Maximum memory of all watches on this server, in bytes.
     pub watches_bytes: u64,
     /// Maximum number of sessions, global plus local, at which this server refuses new ones.
@@ -193,6 +197,45 @@ pub struct ClientLimits {
     pub locked_listing_cost: u64,
     /// Limits of one multiRead.
     pub multi_read: MultiReadLimits,
+}
+
+/// The limits on requests that a server has read and not answered yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FlowLimits {
+    /// The budget for the requests of all clients.
+    pub requests_bytes: u64,
+    /// The unsent bytes of one connection at which its reads wait.
+    pub window_bytes: u64,
+    /// This server's share of `globalOutstandingLimit`, from which the first request of each connection is exempt.
+    pub outstanding: u64,
+    /// `request_throttle_max_requests`, which has no such exemption.
+    pub throttle: Option<u64>,
+    /// `largeRequestThreshold` and `largeRequestMaxBytes`.
+    pub large: Option<(u64, u64)>,
+}
+
+impl FlowLimits {
+    /// The `window_bytes` of a server. It keeps a fast link busy while the shell's report travels to the core.
+    pub const WINDOW_BYTES: u64 = 1 << 20;
+
+    /// Whether a shell must report [`crate::socket::SocketEvent::Announced`] before it reads a frame of `len` bytes.
+    #[must_use]
+    pub fn needs_announcement(&self, len: u64) -> bool {
+        len > CREDIT_BYTES || self.large.is_some_and(|(threshold, _)| len > threshold)
+    }
+}
+
+impl Default for FlowLimits {
+    /// Returns a value that limits only the window.
+    fn default() -> Self {
+        Self {
+            requests_bytes: u64::MAX,
+            window_bytes: Self::WINDOW_BYTES,
+            outstanding: u64::MAX,
+            throttle: None,
+            large: None,
+        }
+    }
 }
 
 /// Beyond these limits, a whole multiRead fails with `BADARGUMENTS`.
@@ -215,6 +258,7 @@ impl Default for ClientLimits {
     fn default() -> Self {
         Self {
             replies_bytes: u64::MAX,
+            flow: FlowLimits::default(),
             watches_bytes: u64::MAX,
             sessions: u64::MAX,
             txn_bytes: u64::MAX,

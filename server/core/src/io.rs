@@ -18,6 +18,7 @@ use crate::namespaces::ReadTraffic;
 use crate::reply_frame::ReplyFrame;
 use crate::sasl::{NONCE_LEN, SaslOutcome};
 use crate::site::SiteInput;
+use crate::socket::{SocketCommand, SocketEvent};
 use crate::status::{ElectionCause, PeerEvent};
 use crate::virtual_nodes::VirtualNodes;
 
@@ -139,15 +140,13 @@ pub enum Input {
         /// The decoded frame.
         frame: ClientFrame,
     },
-    /// A client has fallen behind in reading its replies, so that its reads must wait, or it has caught up.
-    ClientCongestion {
+    /// A report for the flow control of a client connection.
+    ClientSocket {
         /// The client's connection.
         conn: ConnId,
-        /// Whether its reads must wait.
-        is_congested: bool,
+        /// The change of its socket.
+        event: SocketEvent,
     },
-    /// Whether the unread replies of all clients exceed their limit, so that expensive reads must wait.
-    RepliesFull(bool),
     /// The result of an [`Output::Read`]. Delivered even if the client's connection has closed meanwhile.
     ReadDone(Box<LargeReply>),
     /// Requests a leadership transfer away from this server. The reply is one of the events `Transferred`,
@@ -475,12 +474,21 @@ pub enum Output {
     },
     /// Call [`LargeRead::run`] outside of the core's lock, and deliver the result as [`Input::ReadDone`].
     Read(Box<LargeRead>),
-    /// Close a client connection after flushing what was sent before.
+    /// An instruction of the flow control for a client connection.
+    ClientSocket {
+        /// The client's connection.
+        conn: ConnId,
+        /// The action on its socket.
+        command: SocketCommand,
+    },
+    /// Close a client connection.
     CloseClient {
         /// The client connection to close.
         conn: ConnId,
         /// The reason for closing.
         cause: CloseCause,
+        /// Whether to discard all that is queued for the client, also in the kernel. Otherwise it is flushed first.
+        is_reset: bool,
     },
     /// Drop this replaced state outside of the core's lock, because freeing a large tree can take seconds.
     Discard(Discarded),

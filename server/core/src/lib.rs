@@ -38,6 +38,7 @@ mod request;
 pub mod sasl;
 mod session;
 pub mod site;
+pub mod socket;
 pub mod status;
 pub mod time;
 mod virtual_nodes;
@@ -60,7 +61,7 @@ pub use io::{
     LinkId, MemoryPressure, Output, Outputs, SHED_REASON, SharedRead, ShedScope,
 };
 pub use peer::Peer;
-pub use reply_frame::ReplyFrame;
+pub use reply_frame::{ReplyFrame, SharedValue};
 pub use sasl::NONCE_LEN;
 pub use status::{Blocker, ElectionCause, HoldEndReason, PeerEvent, Status};
 pub use time::{Mono, Now};

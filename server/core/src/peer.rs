@@ -99,6 +99,7 @@ impl Peer {
             self.renewal_deadline(),
             self.local.clients.lease_deadline(),
             self.local.clients.pause_deadline(),
+            self.local.clients.flow_deadline(),
             self.local.resuming.isolation_check_at,
             self.local.role_change.map(RoleChange::until),
             self.read_only_at(),
@@ -123,6 +124,12 @@ impl Peer {
             || self.role.leading().is_some_and(|l| l.has_work(local))
     }
 
+    /// Whether `globalOutstandingLimit` is reached, which suspends every [`crate::socket::ReadCredit`].
+    #[must_use]
+    pub fn is_saturated(&self) -> bool {
+        self.local.clients.is_saturated()
+    }
+
     /// Moves the next part of the tree to new allocations, which changes no data. Returns the bytes that it has covered.
     pub fn defragment(&mut self) -> u64 {
         self.local.db.defragment()
@@ -145,6 +152,7 @@ impl Peer {
         self.handle_released(now, out);
         self.renew_leases(now, out);
         self.handle_released(now, out);
+        self.local.clients.admit_waiting(&self.local.db, out);
     }
 
     #[expect(clippy::too_many_lines, reason = "one arm per input")]
@@ -253,13 +261,11 @@ impl Peer {
                 self.client_connect(conn, who, &request, now, out)
             }
             Input::ClientFrame { conn, frame } => self.client_frame(conn, frame, now, out),
-            Input::ClientCongestion { conn, is_congested } => {
+            Input::ClientSocket { conn, event } => {
                 let local = &mut self.local;
-                local.clients.set_congested(&local.db, conn, is_congested);
-                Ok(())
-            }
-            Input::RepliesFull(is_full) => {
-                self.local.clients.set_replies_full(is_full);
+                if local.clients.socket_event(&local.db, conn, event, out) {
+                    self.keep_alive(conn, now);
+                }
                 Ok(())
             }
             Input::ReadDone(reply) => {
@@ -311,6 +317,7 @@ impl Peer {
             }
             Input::MemoryPressure(pressure) => {
                 self.local.pressure = pressure;
+                self.local.clients.set_free_memory(pressure.queue_bytes);
                 Ok(())
             }
             Input::DiskCapacity {
@@ -341,6 +348,9 @@ impl Peer {
     }
 
     fn tick(&mut self, now: Now, out: &mut Outputs) -> Result<(), RoleOver> {
+        for conn in self.local.clients.check_flow(&self.local.db, out) {
+            self.keep_alive(conn, now);
+        }
         self.expire_local_sessions(now, out);
         self.local.clients.close_overdue(now.mono, out);
         self.close_if_isolated(now, out);

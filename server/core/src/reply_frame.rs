@@ -1,11 +1,14 @@
 //! A frame for a client, which shares a large value with the tree instead of copying it.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use zk_wire::client::ReplyHeader;
 use zk_wire::jute::Writer;
 use zk_wire::{Stat, Xid};
+
+use crate::db::Database;
 
 /// A value of at least this many bytes is shared. Copying a shorter one is cheaper than sending it as a separate part.
 pub(crate) const SHARED_MIN_BYTES: usize = 16 << 10;
@@ -16,9 +19,6 @@ pub(crate) const OVERHEAD_BYTES: usize = 16 + 4 + 68;
 /// The position of the error code in a reply header, behind the xid and the zxid.
 const ERROR_CODE: Range<usize> = 12..16;
 
-/// The first bytes of a watch notification.
-const EVENT_XID: [u8; 4] = (-1_i32).to_be_bytes();
-
 /// A reply or a watch notification, without its length prefix. Its bytes are the concatenation of its parts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplyFrame(Parts);
@@ -26,6 +26,8 @@ pub struct ReplyFrame(Parts);
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Parts {
     Whole(Bytes),
+    /// A watch notification. Its xid does not identify it, because a client may use that xid in a request.
+    Event(Bytes),
     Shared(Box<SharedParts>),
 }
 
@@ -33,17 +35,47 @@ enum Parts {
 struct SharedParts {
     /// The bytes before a shared value, the value, and the bytes after it.
     parts: [Bytes; 3],
-    /// The length of the value if the tree holds it too, and otherwise 0.
-    in_tree_bytes: usize,
+    /// The value, if the tree holds it too.
+    in_tree: Option<SharedValue>,
+}
+
+/// The data or the cached child list of a znode, which a reply shares with the tree.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SharedValue(Arc<(Bytes, String)>);
+
+impl SharedValue {
+    /// The value itself.
+    #[must_use]
+    pub fn bytes(&self) -> &Bytes {
+        &self.0.0
+    }
+
+    /// Identifies the allocation, which replies to several clients may share.
+    pub(crate) fn address(&self) -> usize {
+        self.bytes().as_ptr().addr()
+    }
+
+    /// Whether `db` still holds this allocation.
+    #[must_use]
+    pub fn is_in(&self, db: &Database) -> bool {
+        let (path, is_it) = (&self.0.1, |bytes: &[u8]| {
+            bytes.as_ptr().addr() == self.address()
+        });
+        db.node(path)
+            .is_some_and(|node| node.data().is_some_and(is_it))
+            || db
+                .cached_child_list(path)
+                .is_some_and(|list| is_it(&list.encoded))
+    }
 }
 
 impl ReplyFrame {
     /// Encodes a successful reply that consists of `count`, `value` and an optional `stat`. `count` is the length of a
-    /// node's data, or the number of names in a child list.
+    /// node's data, or the number of names in a child list. `path` is that of the node.
     pub(crate) fn with_value(
         (xid, zxid): (Xid, i64),
         count: usize,
-        value: Bytes,
+        (value, path): (Bytes, Option<&str>),
         stat: Option<Stat>,
     ) -> Self {
         let is_shared = value.len() >= SHARED_MIN_BYTES;
@@ -60,16 +92,23 @@ impl ReplyFrame {
         }
         let after = bytes.split_off(value_at);
         Self(Parts::Shared(Box::new(SharedParts {
-            in_tree_bytes: if value.is_unique() { 0 } else { value.len() },
+            in_tree: (path.filter(|_| !value.is_unique()))
+                .map(|path| SharedValue(Arc::new((value.clone(), path.to_owned())))),
             parts: [bytes, value, after],
         })))
+    }
+
+    /// Wraps an encoded watch notification.
+    #[must_use]
+    pub fn event(bytes: Bytes) -> Self {
+        Self(Parts::Event(bytes))
     }
 
     /// The parts in the order in which they are sent.
     #[must_use]
     pub fn parts(&self) -> &[Bytes] {
         match &self.0 {
-            Parts::Whole(bytes) => std::slice::from_ref(bytes),
+            Parts::Whole(bytes) | Parts::Event(bytes) => std::slice::from_ref(bytes),
             Parts::Shared(shared) => &shared.parts,
         }
     }
@@ -78,7 +117,7 @@ impl ReplyFrame {
     #[must_use]
     pub fn head(&self) -> &Bytes {
         match &self.0 {
-            Parts::Whole(bytes) => bytes,
+            Parts::Whole(bytes) | Parts::Event(bytes) => bytes,
             Parts::Shared(shared) => {
                 let [head, ..] = &shared.parts;
                 head
@@ -92,24 +131,30 @@ impl ReplyFrame {
         self.parts().iter().map(Bytes::len).sum()
     }
 
-    /// The index of the part that the tree has too.
+    /// The size with the length prefix.
     #[must_use]
-    pub fn part_in_tree(&self) -> Option<usize> {
-        matches!(&self.0, Parts::Shared(shared) if shared.in_tree_bytes > 0).then_some(1)
+    pub fn wire_bytes(&self) -> u64 {
+        4 + self.size() as u64
+    }
+
+    /// The second part, if the tree has it too.
+    #[must_use]
+    pub fn shared_value(&self) -> Option<&SharedValue> {
+        match &self.0 {
+            Parts::Whole(_) | Parts::Event(_) => None,
+            Parts::Shared(shared) => shared.in_tree.as_ref(),
+        }
     }
 
     /// The bytes that were allocated for this frame: its size without a value that it shares with the tree.
     pub(crate) fn allocated_bytes(&self) -> usize {
-        match &self.0 {
-            Parts::Whole(bytes) => bytes.len(),
-            Parts::Shared(shared) => self.size() - shared.in_tree_bytes,
-        }
+        self.size() - self.shared_value().map_or(0, |value| value.bytes().len())
     }
 
     /// Whether the frame is a watch notification, which has only one part.
     #[must_use]
     pub fn is_event(&self) -> bool {
-        matches!(&self.0, Parts::Whole(bytes) if bytes.starts_with(&EVENT_XID))
+        matches!(self.0, Parts::Event(_))
     }
 
     /// Whether the error code in the header is 0.
@@ -121,7 +166,7 @@ impl ReplyFrame {
     #[must_use]
     pub fn into_bytes(self) -> Bytes {
         match self.0 {
-            Parts::Whole(bytes) => bytes,
+            Parts::Whole(bytes) | Parts::Event(bytes) => bytes,
             Parts::Shared(shared) => shared.parts.concat().into(),
         }
     }
@@ -148,7 +193,8 @@ mod tests {
         for (len, parts) in [(0, 1), (SHARED_MIN_BYTES - 1, 1), (SHARED_MIN_BYTES, 3)] {
             let value = Bytes::from(vec![9; len]);
             let expected = Response::Data(Some(value.clone()), stat).encode(Xid(3), 5);
-            let frame = ReplyFrame::with_value((Xid(3), 5), len, value.clone(), Some(stat));
+            let frame =
+                ReplyFrame::with_value((Xid(3), 5), len, (value.clone(), Some("/a")), Some(stat));
             assert_eq!((frame.parts().len(), frame.size()), (parts, expected.len()));
             let is_shared = |part: &Bytes| part.as_ptr() == value.as_ptr();
             assert_eq!(frame.parts().iter().any(is_shared), parts == 3);

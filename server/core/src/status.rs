@@ -16,8 +16,8 @@ use crate::time::Mono;
 
 pub use blocker::{ACCEPT_LOSS, Blocker};
 pub use event::{
-    ClientLimit, ElectionCause, EnsembleNameCheck, HoldEndReason, KeeperWrites, Oversized,
-    PeerEvent, SyncKind,
+    ClientLimit, ElectionCause, EnsembleNameCheck, FlowEvent, HoldEndReason, KeeperWrites,
+    Oversized, PeerEvent, SyncKind, Wait,
 };
 
 /// The Zab phase that a server is in (Apache's `QuorumPeer.ZabState`).

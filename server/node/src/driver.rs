@@ -6,14 +6,13 @@
 //! another thread costs more than a request. It never blocks on a socket or on the disk.
 //!
 //! Each input source has a time budget per turn; remaining messages wait for the next turn. The core, not the driver,
-//! schedules expensive requests and applies backpressure from the disk.
+//! schedules expensive requests and applies backpressure.
 
 mod keepalive;
 mod links;
 mod peer_ports;
 mod pending_flush;
 mod recorder;
-mod reply_budget;
 mod router;
 mod shared;
 mod subscribers;

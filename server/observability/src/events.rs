@@ -9,7 +9,7 @@ use std::time::Duration;
 use tracing::{debug, error, info, warn};
 use zk_core::capacity::Resource;
 use zk_core::status::KeeperWrites;
-use zk_core::status::{ClientLimit, ElectionCause, Oversized, Phase};
+use zk_core::status::{ClientLimit, ElectionCause, FlowEvent, Oversized, Phase, Wait};
 use zk_core::{Blocker, HoldEndReason, Mono, PeerEvent};
 use zk_wire::election::ServerState;
 
@@ -170,6 +170,7 @@ pub fn record(metrics: &Metrics, data_dir: &Path, event: &PeerEvent) {
             }
             debug!("closed a suspended client connection: {}", why.reason());
         }
+        PeerEvent::Flow(event) => record_flow(metrics, *event),
         PeerEvent::LimitReached { limit } => {
             let (limit, what) = match limit {
                 ClientLimit::Replies => (Limit::RepliesBytes, "replies (quorate.replies.bytesMax)"),
@@ -337,4 +338,29 @@ fn log_keeper_writes(state: KeeperWrites) {
              with quorate.keeperExtensions=true on every voter"
         ),
     }
+}
+
+/// Counts a decision of the flow control. The log line of a closed connection names the reason.
+fn record_flow(metrics: &Metrics, event: FlowEvent) {
+    let limit = match event {
+        FlowEvent::Waits(Wait::Connection) => Limit::ConnectionRequests,
+        FlowEvent::Waits(Wait::Outstanding | Wait::Memory | Wait::Parked) => {
+            Limit::OutstandingRequests
+        }
+        FlowEvent::Waits(Wait::Throttle) => {
+            metrics.request_throttle_wait_count.inc();
+            Limit::Throttle
+        }
+        FlowEvent::RepliesFull => Limit::RepliesBytes,
+        FlowEvent::LargeRequestRejected => {
+            metrics.large_requests_rejected.inc();
+            Limit::LargeRequests
+        }
+        FlowEvent::Stalled => {
+            metrics.slow_clients_closed.inc();
+            Limit::UnreadReplies
+        }
+        FlowEvent::Evicted => return metrics.slow_clients_closed.inc(),
+    };
+    metrics.limits.count(limit);
 }

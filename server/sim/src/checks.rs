@@ -100,6 +100,12 @@ pub struct Counts {
     pub forced_recoveries: u64,
     /// Number of clients that had to stay connected during a degradation.
     pub healthy_paths: u64,
+    /// Number of frames that clients have read from slow links.
+    pub slow_frames: u64,
+    /// Number of times that a server stopped reading a client.
+    pub flow_waits: u64,
+    /// Number of connections that were closed as the largest holders of a full budget.
+    pub evictions: u64,
     /// The use of ClickHouse Keeper's dialect.
     pub keeper: KeeperCounts,
 }
@@ -132,6 +138,9 @@ impl Counts {
             (&mut self.reconfigs, other.reconfigs),
             (&mut self.drills, other.drills),
             (&mut self.healthy_paths, other.healthy_paths),
+            (&mut self.slow_frames, other.slow_frames),
+            (&mut self.flow_waits, other.flow_waits),
+            (&mut self.evictions, other.evictions),
             (&mut self.votes_moved, other.votes_moved),
             (&mut self.restores, other.restores),
             (&mut self.mistakes, other.mistakes),

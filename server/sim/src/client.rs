@@ -7,6 +7,8 @@
 //! A client that behaves like ClickHouse instead ends its session with each connection, and uses Keeper's dialect if
 //! the server announces it.
 
+pub(crate) mod application;
+pub(crate) mod behavior;
 mod keeper;
 mod timers;
 

@@ -16,6 +16,7 @@ use crate::keeper_rollout::KeeperSwitches;
 use crate::net::Net;
 use crate::queue::{Queue, Us};
 use crate::seed::Parameters;
+use crate::slow_link::SlowLink;
 use crate::trace::Trace;
 
 /// A cloned machine and the server id that it duplicates.
@@ -68,6 +69,8 @@ pub(crate) struct Context {
     pub keeper_switches: KeeperSwitches,
     pub params: Parameters,
     pub net: Net,
+    /// The client connections that bypass `net`.
+    pub slow_links: BTreeMap<StreamId, SlowLink>,
     pub checks: Checks,
     pub trace: Trace,
     /// Servers whose process exists, including paused ones.

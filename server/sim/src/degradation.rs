@@ -60,7 +60,7 @@ impl World {
             .record(self.cx.q.now(), "degraded", 0, &[], text);
     }
 
-    fn all_joined(&self) -> bool {
+    pub(crate) fn all_joined(&self) -> bool {
         self.servers
             .keys()
             .all(|sid| self.cx.checks.is_current(*sid))

@@ -42,6 +42,14 @@ pub(crate) enum Event {
         stream: StreamId,
         from: Host,
     },
+    /// The task of a client's socket runs.
+    SocketReady {
+        sid: u8,
+        incarnation: u64,
+        stream: StreamId,
+    },
+    /// The slow links are due to transmit.
+    LinkStep,
     /// A server's timer fires.
     Tick { sid: u8, incarnation: u64 },
     /// A server's disk completes the next step of its batch of operations.

@@ -17,6 +17,7 @@ pub(crate) mod empty_disk;
 pub(crate) mod epochs;
 pub(crate) mod exactly_once;
 pub(crate) mod failover;
+pub(crate) mod flow_control;
 pub(crate) mod keeper_replies;
 pub(crate) mod keeper_support;
 pub(crate) mod leadership;

@@ -29,6 +29,7 @@
 //!   (`drills.rs`).
 //! - Lasting degradations of any number of servers instead of random faults, under which clients must stay connected
 //!   and make progress (`degradation.rs`).
+//! - Clients on slow links with finite socket buffers, beside stalled ones (`slow_clients.rs`).
 //! - A migration of votes to new machines and back (`migration.rs`), a restore from backup (`restore.rs`), or
 //!   administrator mistakes (`admin_mistakes.rs`).
 //! - Disasters: disk faults on a majority, unrelated ensembles and forced recoveries (`disasters.rs`), with a person who
@@ -85,6 +86,8 @@ mod seed;
 mod server;
 mod sim_bug;
 mod sites;
+mod slow_clients;
+mod slow_link;
 mod snapshots;
 mod storage_options;
 mod trace;

@@ -338,5 +338,9 @@ fn print_counts(counts: &Counts, virtual_us: u64) {
         "clients on a healthy path in degraded runs {}",
         counts.healthy_paths
     );
+    println!(
+        "frames over slow links {}; pauses in reading {}; evictions {}",
+        counts.slow_frames, counts.flow_waits, counts.evictions
+    );
     println!("{}", counts.keeper);
 }

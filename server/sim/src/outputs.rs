@@ -2,8 +2,8 @@
 //! trace.
 
 use bytes::Bytes;
-use zk_core::status::{Blocker, PeerEvent, Phase};
-use zk_core::{ConnId, DiskOp, LinkId, Output, Outputs};
+use zk_core::status::{Blocker, FlowEvent, PeerEvent, Phase};
+use zk_core::{ConnId, DiskOp, LinkId, Output, Outputs, ReplyFrame};
 use zk_wire::client::{ConnectResponse, ReplyHeader};
 use zk_wire::election::ServerState;
 use zk_wire::jute::Reader;
@@ -19,6 +19,7 @@ use crate::leader_stream::signature;
 use crate::net::SLOT_US;
 use crate::seed::Operation;
 use crate::server::Process;
+use crate::server::client_socket::ClientSocket;
 use crate::server::sockets::SocketState;
 
 /// Maximum time for which a learner retries connecting to a server that is not (yet) leading, like the real server's
@@ -127,17 +128,25 @@ impl Process {
                     self.close_link(cx, link);
                 }
                 Output::ToClient { conn, frame } => {
-                    self.send_frame(cx, sid, conn, &frame.into_bytes())
+                    self.note_frame(cx, sid, conn, &frame);
+                    self.queue_frame(cx, (sid, incarnation), conn, frame);
                 }
-                Output::CloseClient { conn, cause } => {
+                Output::ClientSocket { conn, command } => {
+                    trace(cx, "flow", sid, &conn.0.to_le_bytes(), || {
+                        format!("{conn:?}: {command:?}")
+                    });
+                    self.obey(cx, (sid, incarnation), conn, command);
+                }
+                Output::CloseClient {
+                    conn,
+                    cause,
+                    is_reset,
+                } => {
                     let why = cause.as_str();
                     trace(cx, "unclient", sid, &conn.0.to_le_bytes(), || {
                         format!("{conn:?}: {why}")
                     });
-                    if let Some(stream) = self.sockets.conns.remove(&conn) {
-                        self.sockets.streams.remove(&stream);
-                        cx.net.close(&mut cx.q, &mut cx.dice, stream, End::Acceptor);
-                    }
+                    self.close_client(cx, sid, conn, is_reset);
                 }
                 Output::Configs(configs) => {
                     let version = configs.committed.version.to_le_bytes();
@@ -344,9 +353,11 @@ impl Process {
         cx.net.close(&mut cx.q, &mut cx.dice, stream, end);
     }
 
-    fn send_frame(&mut self, cx: &mut Context, sid: u8, conn: ConnId, frame: &Bytes) {
+    /// Tells the trace and the checks that the core has output a frame.
+    fn note_frame(&mut self, cx: &mut Context, sid: u8, conn: ConnId, frame: &ReplyFrame) {
+        let (len, frame) = (frame.size(), frame.head());
         trace(cx, "reply", sid, head(frame), || {
-            format!("to {conn:?}: {} bytes", frame.len())
+            format!("to {conn:?}: {len} bytes")
         });
         let Some(stream) = self.sockets.conns.get(&conn).copied() else {
             return;
@@ -357,19 +368,11 @@ impl Process {
             let pause = cx.dice.between(0, 3_000);
             cx.q.after(pause, Event::Blackout);
         }
-        // Prepend a simulator-only header for the client-side checks: whether this server serves in the newest epoch,
-        // and the send time.
-        let mut bytes = vec![u8::from(cx.checks.is_current(sid))];
-        bytes.extend_from_slice(&cx.q.now().to_le_bytes());
-        bytes.extend_from_slice(frame);
-        let bytes = Bytes::from(bytes);
-        cx.net
-            .send(&mut cx.q, &mut cx.dice, stream, End::Acceptor, bytes);
     }
 
     /// Records the session id and timeout if `frame` is a successful connect response.
     fn note_session(&mut self, cx: &mut Context, sid: u8, stream: StreamId, frame: &Bytes) {
-        if let Some(SocketState::Client { session, .. }) = self.sockets.streams.get_mut(&stream)
+        if let Some(ClientSocket { session, .. }) = self.client_socket(stream)
             && session.is_none()
             && let Ok(response) = ConnectResponse::decode(frame.clone())
             && response.timeout_ms > 0
@@ -520,6 +523,11 @@ impl Process {
                 counts.connections_resumed += 1;
                 counts.requests_resubmitted += again;
                 counts.requests_suspended += held;
+                Ok(())
+            }
+            PeerEvent::Flow(event) => {
+                cx.checks.counts.flow_waits += u64::from(matches!(event, FlowEvent::Waits(_)));
+                cx.checks.counts.evictions += u64::from(event == FlowEvent::Evicted);
                 Ok(())
             }
             PeerEvent::HoldEnded { .. } => {

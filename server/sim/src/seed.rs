@@ -5,10 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zk_core::config::{ClientLimits, FlowLimits, MultiReadLimits};
+
 use crate::dice::Dice;
 use crate::keeper_rollout::Rollout;
+use crate::limits::{MULTI_READ_BYTES, TXN_BYTES};
 use crate::link_faults::LinkFaults;
 use crate::sim_bug::SimBug;
+use crate::slow_clients::AMPLE_BYTES;
 use crate::storage_options::StorageOptions;
 
 /// An administrative operation that is performed on the ensemble while faults are injected.
@@ -26,6 +30,8 @@ pub enum Operation {
     Disasters,
     /// Degrade links, disks and CPUs for the whole run, instead of injecting random faults.
     Degradation,
+    /// Serve clients over slow links with finite buffers, beside stalled ones, instead of injecting random faults.
+    SlowClients,
     /// Fill small disks and memories with data, rewrites and foreign files.
     Exhaustion,
     /// Lose, cut off, promote, restore, remove and recreate the sites of an ensemble, instead of injecting random faults.
@@ -155,6 +161,8 @@ pub(crate) struct Parameters {
     pub heavy_workload: bool,
     /// Maximum bytes of transactions that may be queued for a server's disk.
     pub disk_backlog_bytes: u64,
+    /// The limits on clients, without `disk_backlog_bytes`.
+    pub client_limits: ClientLimits,
     /// `initLimit` and `syncLimit`, in ticks.
     pub limits: (u64, u64),
     /// Timeout of the heartbeats between servers. 0 disables heartbeats.
@@ -234,11 +242,17 @@ impl Parameters {
             66..70 if is_free && config.keeper != Some(true) && config.servers.is_none() => {
                 Operation::Runbooks
             }
+            70..76 if is_free && config.keeper != Some(true) && config.drills.is_none() => {
+                Operation::SlowClients
+            }
             _ => Operation::None,
         };
         let operation = config.operation.unwrap_or(drawn);
         if operation == Operation::None {
-            return self;
+            return self.with_request_limits(&mut dice);
+        }
+        if operation == Operation::SlowClients {
+            return self.for_slow_clients(&mut dice);
         }
         if operation == Operation::Mistakes {
             return self.for_mistakes();
@@ -381,6 +395,46 @@ impl Parameters {
         }
     }
 
+    /// Lowers the limits on requests in some runs, so that servers stop reading their clients in the midst of faults.
+    fn with_request_limits(mut self, dice: &mut Dice) -> Self {
+        let flow = &mut self.client_limits.flow;
+        match dice.below(10) {
+            0 => flow.outstanding = dice.between(1, 4),
+            1 => flow.throttle = Some(dice.between(2, 6)),
+            2 | 3 => flow.requests_bytes = 50_000,
+            _ => {}
+        }
+        self
+    }
+
+    /// Adjusts the parameters for slow clients: a healthy ensemble with unscaled timeouts, and small budgets.
+    fn for_slow_clients(self, dice: &mut Dice) -> Self {
+        let budget = if dice.percent(60) {
+            AMPLE_BYTES
+        } else {
+            AMPLE_BYTES / 4
+        };
+        let client_limits = ClientLimits {
+            replies_bytes: budget,
+            flow: FlowLimits {
+                requests_bytes: budget,
+                window_bytes: 64 << 10,
+                outstanding: dice.pick(&[20, 500]).unwrap_or(500),
+                ..FlowLimits::default()
+            },
+            multi_read: MultiReadLimits::default(),
+            ..self.client_limits
+        };
+        Self {
+            operation: Operation::SlowClients,
+            client_limits,
+            clients: 1,
+            wide_workload: false,
+            like_apache: BTreeSet::new(),
+            ..self.for_degradation(dice)
+        }
+    }
+
     /// Returns the number of server machines: voters, observers and spares.
     pub(crate) fn all_servers(&self) -> u8 {
         self.servers + self.observers + self.spares
@@ -512,6 +566,18 @@ impl Parameters {
             disk_backlog_bytes: links
                 .pick(&[u64::MAX, u64::MAX, small_backlog, 600_000])
                 .unwrap_or(u64::MAX),
+            client_limits: ClientLimits {
+                txn_bytes: TXN_BYTES,
+                multi_read: MultiReadLimits {
+                    ops: None,
+                    bytes: Some(MULTI_READ_BYTES),
+                },
+                flow: FlowLimits {
+                    requests_bytes: AMPLE_BYTES,
+                    ..FlowLimits::default()
+                },
+                ..ClientLimits::default()
+            },
             keeper: Self::draw_keeper(config),
             suspend_max_ms: kinds.pick(&[0, 300, 5_000, 5_000, 5_000]).unwrap_or(5_000),
             waits_if_isolated: kinds.percent(50),

@@ -4,6 +4,7 @@
 //! `zk_core::io` defines the contract between shell and core. A paused server (SIGSTOP) handles no events; they are
 //! buffered until it resumes, as the kernel would buffer its input.
 
+pub(crate) mod client_socket;
 pub(crate) mod disk;
 pub(crate) mod settings;
 pub(crate) mod sockets;
@@ -264,7 +265,7 @@ impl Server {
             .as_ref()
             .and_then(|p| p.sockets.streams.get(&stream));
         is_running
-            && matches!(socket, Some(SocketState::Client { received_at, .. }) if received_at.iter().any(|at| heard.contains(at)))
+            && matches!(socket, Some(SocketState::Client(socket)) if socket.received_at.iter().any(|at| heard.contains(at)))
     }
 
     /// Defers `event` if the process is paused. Otherwise returns it for immediate handling.
@@ -295,6 +296,7 @@ impl Server {
             Event::Dial(dial) => self.dial(cx, dial)?,
             Event::Dialed { link, stream, .. } => self.dialed(cx, link, stream)?,
             Event::Accepted { stream, from, .. } => self.accepted(cx, stream, from)?,
+            Event::SocketReady { stream, .. } => self.serve_socket(cx, stream)?,
             Event::Tick { .. } => self.tick(cx)?,
             Event::Transfer { to, timeout_ms, .. } => {
                 let input = Input::Transfer {
@@ -333,6 +335,7 @@ impl Server {
             Event::Arrive { .. }
             | Event::Release { .. }
             | Event::LinkFree { .. }
+            | Event::LinkStep
             | Event::Throttle { .. }
             | Event::ElectionSend { .. }
             | Event::ClientWake { .. }

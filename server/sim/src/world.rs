@@ -16,6 +16,7 @@ use zk_wire::client::Request;
 
 use crate::branch::Branch;
 use crate::checks::Checks;
+use crate::client::application::Application;
 use crate::client::{Client, Library};
 use crate::context::Context;
 use crate::dice::Dice;
@@ -60,6 +61,8 @@ pub(crate) struct World {
     pub(crate) clients: BTreeMap<u8, Client>,
     /// The clients of a disaster run.
     pub(crate) writers: BTreeMap<u8, Writer>,
+    /// The clients on slow links.
+    pub(crate) applications: Vec<Application>,
     pub(crate) bug: Option<SimBug>,
     steps: u64,
     /// The active partitions, each as a list of blocked directed links.
@@ -93,6 +96,7 @@ impl World {
         let mut cx = Context {
             q: Queue::new(),
             net: Net::new(params.delay_us),
+            slow_links: BTreeMap::new(),
             checks: Checks::new(usize::from(servers), config.effects_only || may_fork),
             trace: Trace::new(config.trace),
             dice,
@@ -102,7 +106,10 @@ impl World {
             has_crash_points: !params.drills
                 && !matches!(
                     params.operation,
-                    Operation::Degradation | Operation::Sites | Operation::Runbooks
+                    Operation::Degradation
+                        | Operation::SlowClients
+                        | Operation::Sites
+                        | Operation::Runbooks
                 ),
             params,
             up: BTreeSet::new(),
@@ -140,6 +147,7 @@ impl World {
                 .filter(|_| may_fork)
                 .map(|id| (id, Writer::default()))
                 .collect(),
+            applications: Vec::new(),
             bug: config.bug,
             steps: config.steps,
             partitions: Vec::new(),
@@ -180,9 +188,12 @@ impl World {
         if self.cx.params.operation == Operation::Runbooks {
             return self.run_runbooks();
         }
-        match self.cx.params.operation == Operation::Degradation {
-            true => self.run_degraded()?,
-            false => self.run_faults()?,
+        if self.cx.params.operation == Operation::Degradation {
+            self.run_degraded()?;
+        } else if self.cx.params.operation == Operation::SlowClients {
+            self.run_slow_clients()?;
+        } else {
+            self.run_faults()?;
         }
         self.recover()
     }
@@ -202,7 +213,11 @@ impl World {
         }
         let first_us = self.operation_dice.between(800_000, 3_000_000);
         match self.cx.params.operation {
-            Operation::None | Operation::Degradation | Operation::Sites | Operation::Runbooks => {}
+            Operation::None
+            | Operation::Degradation
+            | Operation::SlowClients
+            | Operation::Sites
+            | Operation::Runbooks => {}
             Operation::Migration => self.cx.q.after(first_us, Event::Migrate),
             Operation::Restore => {
                 self.cx.q.after(first_us, Event::BackUp);
@@ -449,6 +464,7 @@ impl World {
                 cx.net.send_slot(&mut cx.q, &mut cx.dice, link);
                 Ok(())
             }
+            Event::LinkStep => Ok(()),
             Event::Throttle { sid, us } => {
                 self.throttle(sid, us);
                 Ok(())
@@ -561,6 +577,9 @@ impl World {
                 sid, incarnation, ..
             }
             | Event::Tick { sid, incarnation }
+            | Event::SocketReady {
+                sid, incarnation, ..
+            }
             | Event::SyncMark { sid, incarnation }
             | Event::DiskStep { sid, incarnation }
             | Event::LargeReadDone { sid, incarnation }

@@ -48,10 +48,7 @@ impl Peer {
             None
         };
         if let Some(why) = refused {
-            out.push(Output::CloseClient {
-                conn,
-                cause: why.into(),
-            });
+            local.clients.close(conn, why, out);
             return Ok(());
         }
         let wanted = request.timeout_ms.max(local.cfg.session_timeout_min_ms);
@@ -83,10 +80,7 @@ impl Peer {
             let limit = ClientLimit::Sessions;
             out.push(Output::Event(PeerEvent::LimitReached { limit }));
             let why = "the maximum number of sessions is reached (quorate.sessions.max)";
-            out.push(Output::CloseClient {
-                conn,
-                cause: why.into(),
-            });
+            local.clients.close(conn, why, out);
             return Ok(());
         }
         let session = local.db.new_session_id(local.session_ids.next());
@@ -141,10 +135,7 @@ impl Peer {
         let read_only = local.clients.is_read_only();
         if read_only && !local.may_read_without_quorum(session) {
             let why = "a session with ephemeral znodes cannot continue on a read-only server";
-            out.push(Output::CloseClient {
-                conn,
-                cause: why.into(),
-            });
+            local.clients.close(conn, why, out);
             return;
         }
         // Check the password before registering the connection, so that a wrong one cannot evict the session's owner.
@@ -163,10 +154,7 @@ impl Peer {
         if let Some(why) = refused {
             let frame = ConnectResponse::refusal(request.read_only).encode().into();
             out.push(Output::ToClient { conn, frame });
-            out.push(Output::CloseClient {
-                conn,
-                cause: why.into(),
-            });
+            local.clients.close(conn, why, out);
             return;
         }
         local
@@ -213,8 +201,17 @@ impl Peer {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
+        self.local.clients.charge(conn, &frame);
         self.local.clients.record_activity(conn);
         self.route_frame(conn, frame, now, out)
+    }
+
+    /// Extends the session and the lease of a connection, as a ping would.
+    pub(super) fn keep_alive(&mut self, conn: ConnId, now: Now) {
+        if let Some((session, timeout_ms)) = self.local.clients.session_of(conn) {
+            self.local.clients.record_activity(conn);
+            self.touch(session, timeout_ms, now);
+        }
     }
 
     /// Queues, defers or executes a client frame, whether it has just arrived or had to wait earlier.

@@ -12,6 +12,7 @@ mod conn;
 mod credentials;
 mod deferred;
 mod fairness;
+mod flow;
 mod intake;
 mod keeper;
 mod keeper_write;
@@ -29,6 +30,7 @@ mod traffic;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use zk_wire::client::ConnectResponse;
 use zk_wire::{Id, SessionId};
 
@@ -38,6 +40,7 @@ use conn::{Conn, KeeperUse, PendingRequest};
 use deferred::Deferred;
 use fairness::Scheduler;
 pub(crate) use fairness::WINDOW_EXPENSIVE;
+use flow::{Account, Flow};
 use lease::{FrameKind, Renewals};
 pub(crate) use submission::{ReleasedRequests, Submission, SubmissionKind};
 pub(crate) use suspension::{HandshakeRetry, ResumeGuarantees};
@@ -105,8 +108,7 @@ pub(crate) struct Clients {
     /// Number of expensive reads (such as a long getChildren) that are running outside the core's lock, including those
     /// of closed connections.
     large_reads: usize,
-    /// Whether the unread replies of all clients exceed their limit.
-    is_replies_full: bool,
+    flow: Flow,
     auditor: Auditor,
     /// Whether this server is in read-only mode, serving reads without a quorum.
     read_only: bool,
@@ -143,7 +145,7 @@ impl Clients {
             scheduler: Scheduler::default(),
             pauses: VecDeque::new(),
             large_reads: 0,
-            is_replies_full: false,
+            flow: Flow::new(&config.limits),
             auditor: Auditor {
                 enabled: config.audit,
                 settings: Arc::clone(&settings),
@@ -172,10 +174,10 @@ impl Clients {
         self.read_only = read_only;
     }
 
-    /// Closes the connection of a session that has ended, if this server has one.
+    /// Resets the connection of a session that has expired, if this server has one.
     pub(crate) fn drop_session(&mut self, session: SessionId, out: &mut Outputs) {
         if let Some(conn) = self.by_session.get(&session).copied() {
-            self.close(conn, CloseCause::SessionEnded, out);
+            self.reset(conn, CloseCause::SessionEnded, out);
         }
     }
 
@@ -213,7 +215,7 @@ impl Clients {
         report(&mut watches.filter_map(|(conn, path)| Some((session(conn)?, path.to_owned()))))
     }
 
-    /// Number of requests that have not been answered yet.
+    /// Number of unanswered requests, without those that wait for their clients to read.
     pub(crate) fn outstanding(&self) -> u64 {
         let waiting = || {
             self.conns
@@ -222,7 +224,7 @@ impl Clients {
                 .sum::<u64>()
         };
         debug_assert_eq!(self.pending_requests, waiting());
-        self.pending_requests
+        (self.pending_requests).saturating_sub(self.flow.parked_requests())
     }
 
     /// Registers a new connection for a new or existing session, and closes the session's previous connection to this
@@ -248,7 +250,7 @@ impl Clients {
             resumes,
         } = client;
         let sasl = may_be_tenant || self.settings.credentials.sasl_users.is_some();
-        let conn = Conn {
+        let mut conn = Conn {
             session,
             timeout_ms,
             identities: auth::initial_identities(&self.settings, &ip, identities).into(),
@@ -269,10 +271,12 @@ impl Clients {
             token: None,
             backlog: Backlog::default(),
             deferred: Deferred::default(),
+            account: Account::default(),
             // An idle connection has one request at a time. The first push would allocate room for four.
             queue: VecDeque::with_capacity(1),
             behind_read: None,
         };
+        self.flow.received(id, &mut conn, None, self.now);
         self.conns.insert(id, conn);
     }
 
@@ -332,12 +336,32 @@ impl Clients {
         Some(released)
     }
 
-    /// Closes a connection after the frames already sent. Outgoing frames that are still withheld until the leader
-    /// confirms that the session is alive (a lease renewal) are dropped.
+    /// Closes a connection after the frames already sent, but without those that wait for a lease renewal. A backlog is
+    /// dropped too, because no lease covers its delivery any more.
     pub(crate) fn close(&mut self, conn: ConnId, why: impl Into<CloseCause>, out: &mut Outputs) {
+        let is_behind = self.conns.get(&conn).is_some_and(|c| c.account.is_behind());
+        self.disconnect(conn, why.into(), is_behind, out);
+    }
+
+    /// Closes a connection, and delivers nothing more.
+    fn reset(&mut self, conn: ConnId, why: impl Into<CloseCause>, out: &mut Outputs) {
+        self.disconnect(conn, why.into(), true, out);
+    }
+
+    /// Sends the reply to a closeSession, and closes the connection after all its frames. They need no lease, because a
+    /// client that has closed its session holds no lock.
+    fn finish(&mut self, conn: ConnId, reply: Bytes, out: &mut Outputs) {
+        self.flush(conn, out);
+        let frame = reply.into();
+        out.push(Output::ToClient { conn, frame });
+        self.disconnect(conn, CloseCause::SessionEnded, false, out);
+    }
+
+    fn disconnect(&mut self, conn: ConnId, cause: CloseCause, is_reset: bool, out: &mut Outputs) {
         out.push(Output::CloseClient {
             conn,
-            cause: why.into(),
+            cause,
+            is_reset,
         });
         self.drop_conn(conn, out);
     }
@@ -353,6 +377,7 @@ impl Clients {
             self.established -= u64::from(conn.established);
             self.pending_requests -= (conn.queue.len() + conn.deferred.frames.len()) as u64;
             self.scheduler.unschedule(id, &mut conn.deferred);
+            self.flow.forget(id, &conn.account);
             if self.by_session.get(&conn.session) == Some(&id) {
                 self.by_session.remove(&conn.session);
             }
@@ -363,9 +388,11 @@ impl Clients {
     pub(crate) fn close_all(&mut self, why: &'static str, out: &mut Outputs) {
         for (id, conn) in std::mem::take(&mut self.conns) {
             self.auditor.connection_closed(&conn, out);
+            self.flow.forget(id, &conn.account);
             out.push(Output::CloseClient {
                 conn: id,
                 cause: why.into(),
+                is_reset: conn.account.is_behind(),
             });
         }
         self.by_session.clear();

@@ -58,14 +58,21 @@ pub(crate) enum ReadReply {
 }
 
 /// Encodes the result of a read. Large data and child lists are shared with the tree.
-pub(crate) fn encode(reply: Result<ReadReply, ErrorCode>, xid: Xid, db: &Database) -> ReplyFrame {
+pub(crate) fn encode(
+    reply: Result<ReadReply, ErrorCode>,
+    (xid, request): (Xid, &Request),
+    db: &Database,
+) -> ReplyFrame {
     let zxid = db.last_applied().to_wire();
     match reply {
-        Ok(ReadReply::Children(list, stat)) => {
-            ReplyFrame::with_value((xid, zxid), list.count, list.encoded, stat)
-        }
+        Ok(ReadReply::Children(list, stat)) => ReplyFrame::with_value(
+            (xid, zxid),
+            list.count,
+            (list.encoded, request.path()),
+            stat,
+        ),
         Ok(ReadReply::Response(Response::Data(Some(data), stat))) => {
-            ReplyFrame::with_value((xid, zxid), data.len(), data, Some(stat))
+            ReplyFrame::with_value((xid, zxid), data.len(), (data, request.path()), Some(stat))
         }
         Ok(ReadReply::Response(response)) => response.encode(xid, zxid).into(),
         Err(code) => encode_error(xid, zxid, code.to_wire()).into(),

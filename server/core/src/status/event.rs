@@ -109,6 +109,36 @@ pub enum ClientLimit {
     Sessions,
 }
 
+/// A decision of the flow control, for the metrics.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FlowEvent {
+    /// The server stops reading a connection.
+    Waits(Wait),
+    /// The budget for replies has become full.
+    RepliesFull,
+    /// A connection is closed for `largeRequestMaxBytes`.
+    LargeRequestRejected,
+    /// A connection is closed because its client has read nothing for its session timeout.
+    Stalled,
+    /// A connection is closed because it holds the largest part of a full budget.
+    Evicted,
+}
+
+/// The limit for which the server does not read a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Wait {
+    /// The memory of requests that wait behind unread replies.
+    Parked,
+    /// The memory of all requests.
+    Memory,
+    /// The number of requests in progress on the connection.
+    Connection,
+    /// `request_throttle_max_requests`.
+    Throttle,
+    /// `globalOutstandingLimit`.
+    Outstanding,
+}
+
 /// The size limit for which a request was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Oversized {
@@ -339,6 +369,8 @@ pub enum PeerEvent {
         /// The limit that was reached.
         limit: ClientLimit,
     },
+    /// The flow control has delayed or closed a client connection.
+    Flow(FlowEvent),
     /// A request was refused for its size.
     RequestRefused {
         /// The session that sent the request.

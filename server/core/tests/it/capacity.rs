@@ -132,6 +132,17 @@ fn refusal_has_no_transaction_keeps_the_order_of_replies_and_delays_only_a_retry
 }
 
 #[test]
+fn refusal_carries_the_zxid_of_the_write_before_it() {
+    let (mut c, _) = with_data();
+    let (conn, _) = c.connect(1, None);
+    limit(&mut c, &[1, 2, 3], 0);
+    c.send_all(1, conn, [(1, set("/a", 9)), (2, sized("/b", 0, 20_000))]);
+    c.run(100);
+    let zxid = c.peer(1).database().last_applied().as_u64();
+    assert_eq!(c.full_headers(conn), [(1, zxid, 0), (2, zxid, REFUSED)]);
+}
+
+#[test]
 fn pipelined_writes_are_refused_at_the_memory_limit_and_accepted_again_after_deletes() {
     let (mut c, conn) = with_data();
     limit(&mut c, &[1, 2, 3], 200_000);

@@ -9,6 +9,7 @@ mod stepping;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use zk_core::socket::{SendMeter, SocketCommand};
 use zk_core::{
     AuthSettings, ConnId, Credentials, DiskOp, DiskSeq, ElectionCause, HistoryLimits, Input,
     KeeperSettings, LinkId, Mono, NodeSettings, Now, Output, Outputs, Peer, PeerConfig, PeerEvent,
@@ -88,6 +89,13 @@ pub(crate) struct Cluster {
     next_link: u64,
     next_conn: u64,
     pub(crate) inbox: BTreeMap<ConnId, Vec<ClientEvent>>,
+    /// The connections whose sockets accept nothing. The test reports on their send queues.
+    pub(crate) blocked_sockets: BTreeSet<ConnId>,
+    send_meters: BTreeMap<ConnId, SendMeter>,
+    /// The instructions of the flow control.
+    pub(crate) commands: Vec<(ConnId, SocketCommand)>,
+    /// The connections that were closed with a reset.
+    pub(crate) resets: Vec<ConnId>,
     /// A readable log of packets and events, one per line.
     pub(crate) trace: Vec<String>,
     /// A log of the per-namespace read and write events, one per line.
@@ -172,6 +180,10 @@ impl Cluster {
             next_link: 2,
             next_conn: 1,
             inbox: BTreeMap::new(),
+            blocked_sockets: BTreeSet::new(),
+            send_meters: BTreeMap::new(),
+            commands: Vec::new(),
+            resets: Vec::new(),
             trace: Vec::new(),
             traffic: Vec::new(),
             events: Vec::new(),
@@ -447,14 +459,21 @@ impl Cluster {
                             .push_back((to, Input::LinkClosed { link: other }));
                     }
                 }
+                Output::ClientSocket { conn, command } => self.commands.push((conn, command)),
                 Output::ToClient { conn, frame } => {
+                    self.write_to_socket(me, conn, &frame);
                     self.inbox
                         .entry(conn)
                         .or_default()
                         .push(ClientEvent::Frame(frame.into_bytes()));
                 }
                 Output::Read(read) => self.queue.push_back((me, Input::ReadDone(read.run()))),
-                Output::CloseClient { conn, cause } => {
+                Output::CloseClient {
+                    conn,
+                    cause,
+                    is_reset,
+                } => {
+                    self.resets.extend(is_reset.then_some(conn));
                     let why = cause.as_str();
                     self.inbox
                         .entry(conn)

@@ -15,6 +15,7 @@ mod deadlines;
 mod digest_mismatches;
 mod early_commits;
 mod elections;
+mod flow;
 mod forced_recovery;
 mod gray_failures;
 mod heartbeats;

@@ -2,9 +2,9 @@
 
 use zk_core::config::ClientLimits;
 use zk_core::status::Oversized;
-use zk_core::{ConnId, Input, PeerEvent};
+use zk_core::{ConnId, PeerEvent};
 use zk_wire::client::{MultiOp, Request};
-use zk_wire::{Acl, Id, Sid};
+use zk_wire::{Acl, Id};
 
 use crate::cluster::{ClientEvent, Cluster};
 use crate::helpers::{THREE, create, create_with, exists};
@@ -139,40 +139,6 @@ fn expiry_of_3000_sessions_completes_with_fewer_than_1500_proposals_in_the_first
     assert!(c.status(3).proposals_outstanding < 1_500);
     c.run(100);
     assert_eq!((c.status(3).sessions, c.leader()), (0, Some(3)));
-}
-
-#[test]
-fn requests_of_a_congested_client_wait_and_keep_its_session() {
-    let mut c = three(ClientLimits::default());
-    let [conn, other] = [(); 2].map(|()| c.connect(1, None).0);
-    let congestion = |is_congested| (Sid(1), Input::ClientCongestion { conn, is_congested });
-    c.deliver(congestion(true));
-    for xid in 1..=6 {
-        c.send(1, conn, xid, exists("/", false));
-        c.send(1, other, xid, exists("/", false));
-        assert_eq!(c.headers(other), [(xid, 0)]);
-        c.run(5000);
-    }
-    assert_eq!(c.headers(conn), []);
-    c.deliver(congestion(false));
-    c.run(10);
-    assert_eq!(c.headers(conn), Vec::from_iter((1..=6).zip([0; 6])));
-}
-
-#[test]
-fn only_expensive_reads_wait_while_unread_replies_fill_their_budget() {
-    let mut c = three(ClientLimits::default());
-    let [conn, other] = [(); 2].map(|()| c.connect(1, None).0);
-    fill(&mut c, conn, 5_000, 0);
-    c.deliver((Sid(1), Input::RepliesFull(true)));
-    c.send(1, conn, 1, children(false));
-    c.send_all(1, other, [(1, create("/a", 0)), (2, exists("/a", false))]);
-    c.run(10);
-    assert_eq!(c.headers(other), [(1, 0), (2, 0)]);
-    assert_eq!(c.headers(conn), []);
-    c.deliver((Sid(1), Input::RepliesFull(false)));
-    c.run(10);
-    assert_eq!(c.headers(conn), [(1, 0)]);
 }
 
 #[test]

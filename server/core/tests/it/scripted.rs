@@ -241,6 +241,7 @@ impl ScriptedServer {
                     .push(frame.into_bytes()),
                 Output::Event(event) => self.events.push(event),
                 Output::CloseClient { .. }
+                | Output::ClientSocket { .. }
                 | Output::Configs(_)
                 | Output::Discard(_)
                 | Output::Read(_)

@@ -146,7 +146,7 @@ impl Recorder {
         events::record(&self.context.metrics, data_dir, event);
     }
 
-    /// Records a reply or a watch notification to `client`. A reply also releases its request's slot in the throttle.
+    /// Records a reply or a watch notification to `client`.
     pub(super) fn on_frame(&mut self, conn: ConnId, client: &Client, frame: &ReplyFrame) {
         let (len, is_event, frame) = (frame.size() as u64, frame.is_event(), frame.head());
         let metrics = &self.context.metrics;
@@ -156,22 +156,19 @@ impl Recorder {
         client.sent.inc();
         if is_event {
             metrics.stages.watch_bytes.add(len);
-        } else if let Some(since) = client.throttle.answered() {
+        } else if let Some(request) =
+            (client.stats).record_reply(frame, self.time.elapsed, self.zxid_applied)
+        {
             let now = self.time.elapsed;
-            let took = now.saturating_sub(since);
+            let took = now.saturating_sub(request.received_at);
             self.flow.on_reply(metrics, conn, now);
             let rules = &self.context.settings.limits.requests;
             if rules.stale_by_latency && took > client.session_timeout {
                 metrics.processors.stale_replies.inc();
             }
             metrics.latency.observe_ms(took);
-            let [took_ms, now_ms] = [took, now].map(ms);
-            let request = client
-                .stats
-                .record_reply(frame, took_ms, now_ms, self.zxid_applied);
-            let logged = request.as_ref().and_then(|request| request.operation);
-            let logged = logged.map(is_logged);
-            if let Some(traced) = request.and_then(|request| request.traced) {
+            let (took_ms, logged) = (ms(took), request.operation.map(is_logged));
+            if let Some(traced) = request.traced {
                 let session = client.stats.snapshot().session.map(|(id, _)| id);
                 let mut answered =
                     CompletedRequest::new(*traced, session, client.address, frame, now);

@@ -1,6 +1,6 @@
 //! Executes the core's outputs by routing them to client connections, peer links and the disk queue.
 //!
-//! Nothing in this module blocks. If a connection's send queue is full, the router closes the connection and notifies
+//! Nothing in this module blocks. If the send queue to another server is full, the router closes the link and notifies
 //! the core.
 
 use std::collections::VecDeque;
@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use foldhash::HashMap;
-use quorate_observability::metrics::Limit;
 use quorate_observability::protocol_log;
 use tokio::task::spawn_blocking;
 use tracing::{debug, info};
+use zk_core::socket::SocketEvent;
 use zk_core::status::Phase;
 use zk_core::{
     CloseCause, Configs, ConnId, Discarded, Input, LargeRead, LinkId, Output, Outputs, PeerEvent,
@@ -29,7 +29,7 @@ use super::subscribers::Subscribers;
 use crate::context::ServerContext;
 use crate::disk::DiskQueue;
 use crate::migration;
-use crate::net::client_port::{BACKLOG_BYTES, Client, ClientPort, ClientTable, log_closed};
+use crate::net::client_port::{Client, ClientPort, ClientTable, log_closed};
 use crate::net::members;
 use crate::net::outbox::Pushed;
 use crate::net::quorum_port::Dial;
@@ -48,7 +48,7 @@ pub struct Router {
     pub(super) recorder: Recorder,
     pub(super) subscribers: Subscribers,
     pending_flush: PendingFlush,
-    /// Inputs for the core that report the effect of its outputs, such as a congested or closed connection.
+    /// Inputs for the core that report the effect of its outputs, such as a closed link.
     feedback: VecDeque<Input>,
 }
 
@@ -89,11 +89,9 @@ impl Router {
         self.clients.contains_key(&conn)
     }
 
-    /// Ends the congestion of a client connection.
-    pub(super) fn client_drained(&self, conn: ConnId) {
-        if let Some(client) = self.clients.get(&conn) {
-            client.throttle.set_congested(false);
-        }
+    /// Returns the report on a client's send queue.
+    pub(super) fn unsent(&self, conn: ConnId) -> Option<SocketEvent> {
+        Some(self.clients.get(&conn)?.outbox.report())
     }
 
     /// Unregisters a client connection. Returns false if the server had already closed it.
@@ -175,18 +173,16 @@ impl Router {
             }
             Output::CloseLink { link, reason } => self.links.close(link, reason),
             Output::ToClient { conn, frame } => self.send_frame(conn, &frame),
-            Output::CloseClient { conn, cause } => {
-                let why = cause.as_str();
-                self.recorder.flow.on_client_closed(conn);
-                if let Some(client) = self.clients.remove(&conn) {
-                    if cause == CloseCause::SessionEnded {
-                        debug!("closing client {}: {why}", client.address);
-                    } else {
-                        log_closed(client.address, why);
-                    }
-                    client.outbox.finish(why);
+            Output::ClientSocket { conn, command } => {
+                if let Some(client) = self.clients.get(&conn) {
+                    client.obey(command);
                 }
             }
+            Output::CloseClient {
+                conn,
+                cause,
+                is_reset,
+            } => self.close_client(conn, cause, is_reset),
             Output::Read(read) => self.read(read),
             Output::Discard(old) => discard(old),
             Output::Event(event) => self.event(&event),
@@ -254,34 +250,26 @@ impl Router {
             return;
         };
         self.recorder.on_frame(conn, client, frame);
-        let pushed = match frame.is_event() {
-            true => client.outbox.push_event(frame.head()),
-            false => Ok(client
-                .outbox
-                .push_reply(frame.parts(), frame.part_in_tree())),
-        };
-        if let Ok(pushed) = pushed {
-            if pushed == Pushed::First {
-                self.pending_flush.clients.push(client.clone());
-            }
-            if !client.throttle.is_congested() && client.outbox.pending_bytes() > BACKLOG_BYTES {
-                client.throttle.set_congested(true);
-                let is_congested = true;
-                (self.feedback).push_back(Input::ClientCongestion { conn, is_congested });
-            }
-            return;
+        if client.outbox.push_frame(frame) == Pushed::First {
+            self.pending_flush.clients.push(client.clone());
         }
-        log_closed(
-            client.address,
-            "it does not keep up with its watch notifications",
-        );
-        let metrics = &self.context.metrics;
-        metrics.slow_clients_closed.inc();
-        metrics.limits.count(Limit::UnreadReplies);
-        client.outbox.finish("the client does not read its replies");
-        self.clients.remove(&conn);
+    }
+
+    fn close_client(&mut self, conn: ConnId, cause: CloseCause, is_reset: bool) {
+        let why = cause.as_str();
         self.recorder.flow.on_client_closed(conn);
-        self.feedback.push_back(Input::ClientClosed { conn });
+        let Some(client) = self.clients.remove(&conn) else {
+            return;
+        };
+        if cause == CloseCause::SessionEnded {
+            debug!("closing client {}: {why}", client.address);
+        } else {
+            log_closed(client.address, why);
+        }
+        match is_reset {
+            true => client.outbox.discard(why),
+            false => client.outbox.finish(why),
+        }
     }
 }
 

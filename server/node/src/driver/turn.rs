@@ -14,7 +14,6 @@ use zk_core::{Input, Mono, Outputs, Peer};
 use zk_wire::election::ServerState;
 
 use super::pending_flush::PendingFlush;
-use super::reply_budget::ReplyBudget;
 use super::router::Router;
 use crate::core_handle::{Query, ShedResult};
 use crate::net::client_port::ClientMessage;
@@ -47,7 +46,6 @@ pub(super) struct Core {
     /// `None` if the capacity is not enforced.
     memory: Option<MemoryMonitor>,
     is_restarting: bool,
-    replies: ReplyBudget,
     role: (ServerState, Mono),
     served_at_ms: Option<u64>,
     published_at: Mono,
@@ -74,7 +72,6 @@ impl Core {
             role: (peer.status().state, now),
             memory: MemoryMonitor::open().filter(|_| router.context.settings.enforce_capacity),
             is_restarting: false,
-            replies: ReplyBudget::default(),
             peer,
             router,
             out: Outputs::new(),
@@ -170,10 +167,6 @@ impl Core {
         inputs(self);
         let now = self.router.recorder.time.now.mono;
         self.manage_memory(now);
-        let (clients, metrics) = (&self.router.client_table, &self.router.context.metrics);
-        if let Some(input) = self.replies.poll(clients, metrics, now) {
-            self.handle(input);
-        }
         // Deferred work makes the deadline due at the time of the last input, which may be one of those above.
         let now = self.router.recorder.time.now.mono;
         let mut deadline = self.peer.deadline();
@@ -188,6 +181,7 @@ impl Core {
             }
             (deadline, self.has_work) = (self.peer.deadline(), self.peer.has_work());
         }
+        (self.router.client_table).set_saturated(self.peer.is_saturated());
         if now >= self.publish_at() {
             self.publish(now);
             self.router.recorder.read_clock();
@@ -299,8 +293,7 @@ impl Core {
                     | Input::Shed { .. }
                     | Input::ClientConnect { .. }
                     | Input::ClientFrame { .. }
-                    | Input::ClientCongestion { .. }
-                    | Input::RepliesFull(_)
+                    | Input::ClientSocket { .. }
                     | Input::ClientClosed { .. } => true,
                 };
                 if wanted {
@@ -339,10 +332,13 @@ impl Core {
                     self.handle(Input::ClientFrame { conn, frame });
                 }
             }
-            ClientMessage::Drained { conn } => {
-                self.router.client_drained(conn);
-                let is_congested = false;
-                self.handle(Input::ClientCongestion { conn, is_congested });
+            ClientMessage::Socket { conn, event } => {
+                self.handle(Input::ClientSocket { conn, event })
+            }
+            ClientMessage::ReportDue { conn } => {
+                if let Some(event) = self.router.unsent(conn) {
+                    self.handle(Input::ClientSocket { conn, event });
+                }
             }
             ClientMessage::Closed { conn } => {
                 if self.router.client_closed(conn) {

@@ -8,7 +8,7 @@ use zk_core::{KeeperSettings, Peer, PeerConfig, RecoveryBuilder, Status};
 use zk_storage::TXN_LEN_MAX;
 use zk_wire::{Epoch, Sid};
 
-use crate::net::client_port::keeper_request_len_max;
+use crate::net::client_port::{flow_limits, keeper_request_len_max};
 use crate::net::quorum_port::field_len_max;
 
 /// The server id that a standalone server embeds in its session ids.
@@ -73,6 +73,7 @@ pub(crate) fn peer_config(clock: Clock, s: &Settings) -> PeerConfig {
         hold: s.suspension_limits,
         limits: ClientLimits {
             replies_bytes: shares.replies_bytes,
+            flow: flow_limits(&s.limits),
             watches_bytes: shares.watches_bytes,
             sessions: shares.sessions,
             txn_bytes: txn_bytes(&s.limits),

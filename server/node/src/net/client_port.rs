@@ -1,7 +1,6 @@
 //! The client port, which serves ZooKeeper sessions and four-letter words.
 
 mod admission;
-mod backpressure;
 mod client;
 mod close_reason;
 mod connection;
@@ -12,11 +11,10 @@ mod four_letter;
 mod frames;
 mod handshake;
 mod in_process;
-mod large;
+mod limits;
 mod listener;
 mod negotiation;
 mod reply_writer;
-mod request_throttle;
 mod shared_reads;
 mod state;
 mod stats;
@@ -24,7 +22,6 @@ mod superuser;
 mod table;
 mod znode;
 
-pub(crate) use backpressure::BACKLOG_BYTES;
 pub use client::{Client, ClientMessage};
 pub(crate) use close_reason::log_closed;
 pub use four_letter::{FOUR_LETTER_WORDS, FourLetterWordInfo};
@@ -32,10 +29,9 @@ pub(crate) use four_letter::{
     NOT_SERVING, by_path, conf_port, directory_sizes, environment, version,
 };
 pub use in_process::{InProcessError, change_members};
-pub(crate) use large::keeper_request_len_max;
+pub(crate) use limits::{flow_limits, keeper_request_len_max};
 pub use listener::run;
 pub use negotiation::ListenerMode;
-pub use request_throttle::{OutstandingLimits, RequestThrottle};
 pub use state::{ClientPort, SharedPeer};
 pub use stats::{ConnStats, ConnStatsSnapshot};
 pub(crate) use superuser::{CallError, Superuser};

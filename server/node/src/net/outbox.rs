@@ -6,20 +6,21 @@
 
 mod chunks;
 mod direct;
-mod total;
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
-use tokio::time::{Duration, Instant, timeout};
+use tokio::time::{Duration, timeout};
+use zk_core::config::FlowLimits;
+use zk_core::socket::{SendMeter, SocketEvent};
+use zk_core::{ReplyFrame, SharedValue};
 
-use chunks::{Chunk, Chunks, Freed, REFERENCE_BYTES};
+use chunks::{Chunk, Chunks, REFERENCE_BYTES, Written};
 pub use direct::{DirectWriter, PlainWriter};
 use quorate_process::memory::pressure;
-pub use total::QueuedBytes;
 
 /// Payloads of at least this many bytes are queued by reference instead of copied.
 const COPY_MAX_BYTES: usize = 16 * 1024;
@@ -31,13 +32,6 @@ const CHUNK_BYTES: usize = 32 * 1024;
 /// Initial capacity in bytes of the buffer that coalesces small payloads. An idle connection has no such buffer.
 const TAIL_MIN_BYTES: usize = 1024;
 
-/// Size of those buffers while the socket's task is writing. The buffer that is being filled is not in the total of all
-/// clients yet.
-const BLOCKED_CHUNK_BYTES: usize = 4 * 1024;
-
-/// Shorter chunks are left out of the total of all clients, so that small replies never contend on that counter.
-const COUNTED_MIN_BYTES: usize = 2 * 1024;
-
 /// Timeout for writing the last bytes of a closing connection. Long enough for a healthy peer.
 pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -46,8 +40,8 @@ pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Outbox {
     state: Mutex<State>,
     wake: Notify,
-    /// Notified when the socket's task has written bytes.
-    progress: Notify,
+    /// Notified when a pause ends.
+    resumed: Notify,
     limit_bytes: usize,
 }
 
@@ -62,14 +56,13 @@ struct State {
     queued_bytes: usize,
     /// Bytes taken from the queue but not yet written to the socket.
     writing_bytes: usize,
-    /// The lengths of the pending [`Chunk::Value`]s.
-    value_bytes: usize,
-    /// An upper bound on the pending bytes that belong to watch notifications.
-    event_bytes: usize,
-    /// When the write in progress started, or the socket last accepted bytes. `None` if the socket's task is not writing.
-    stuck_since: Option<Instant>,
-    /// The total across client connections that this outbox contributes to, if any.
-    total: Option<Arc<QueuedBytes>>,
+    /// The sources of the pending [`Chunk::Value`]s, oldest first.
+    values: VecDeque<SharedValue>,
+    /// Counts the frames for a client. It stays at zero on a link to another server.
+    meter: SendMeter,
+    /// Whether the driver has been asked to take a report, and has not done so yet.
+    is_report_claimed: bool,
+    is_paused: bool,
     finished: Option<String>,
     /// Whether the queue was discarded, after which nothing more is written.
     discarded: bool,
@@ -101,24 +94,10 @@ impl Outbox {
     /// Creates an empty outbox that holds up to `limit_bytes`.
     #[must_use]
     pub fn new(limit_bytes: usize) -> Self {
-        Self::with_total(limit_bytes, None)
-    }
-
-    /// Creates an empty outbox for a client, which holds up to `limit_bytes` of watch notifications and contributes
-    /// to the shared `total`.
-    #[must_use]
-    pub fn counted(limit_bytes: usize, total: Arc<QueuedBytes>) -> Self {
-        Self::with_total(limit_bytes, Some(total))
-    }
-
-    fn with_total(limit_bytes: usize, total: Option<Arc<QueuedBytes>>) -> Self {
         Self {
-            state: Mutex::new(State {
-                total,
-                ..State::default()
-            }),
+            state: Mutex::default(),
             wake: Notify::new(),
-            progress: Notify::new(),
+            resumed: Notify::new(),
             limit_bytes,
         }
     }
@@ -145,48 +124,48 @@ impl Outbox {
         self.lock().pending_bytes()
     }
 
-    /// Returns the number of bytes that have not reached the socket yet.
-    #[must_use]
-    pub fn unsent_bytes(&self) -> usize {
-        let state = self.lock();
-        state.pending_bytes() + state.value_bytes
-    }
-
-    /// Waits until at most `bytes` are pending.
-    pub async fn wait_for_room(&self, bytes: usize) {
-        loop {
-            let progress = self.progress.notified();
-            if self.pending_bytes() <= bytes {
-                return;
-            }
-            progress.await;
-        }
-    }
-
-    /// Returns the time for which the socket has accepted none of the pending bytes.
-    #[must_use]
-    pub fn stalled_for(&self, now: Instant) -> Duration {
-        let since = self.lock().stuck_since;
-        since.map_or(Duration::ZERO, |since| now.duration_since(since))
-    }
-
-    /// Queues a reply, the concatenation of `parts`, of which the tree may have one. Backpressure on requests limits the
-    /// size of all replies.
-    pub fn push_reply(&self, parts: &[Bytes], in_tree: Option<usize>) -> Pushed {
-        self.lock().push_frame(parts, in_tree)
-    }
-
-    /// Queues a watch notification.
-    ///
-    /// # Errors
-    /// Fails with [`Overflow`], and queues nothing, if the client's unread notifications would exceed their limit.
-    pub fn push_event(&self, event: &Bytes) -> Result<Pushed, Overflow> {
+    /// Queues a frame that the core has output. The core's flow control limits the size of a client's queue.
+    pub fn push_frame(&self, frame: &ReplyFrame) -> Pushed {
         let mut state = self.lock();
-        state.event_bytes = state.event_bytes.min(state.pending_bytes()) + event.len();
-        if state.event_bytes > self.limit_bytes {
-            return Err(Overflow);
-        }
-        Ok(state.push_frame(std::slice::from_ref(event), None))
+        state.meter.queued(frame);
+        state.push_frame(frame)
+    }
+
+    /// Queues the reply to a read that ran under the core's shared lock.
+    pub fn push_shared_read(&self, frame: &ReplyFrame) -> Pushed {
+        let mut state = self.lock();
+        state.meter.queued_shared_read(frame);
+        state.push_frame(frame)
+    }
+
+    /// Whether the queue is short enough for a read under the core's shared lock.
+    #[must_use]
+    pub fn allows_shared_read(&self, limits: &FlowLimits) -> bool {
+        let state = self.lock();
+        (state.meter).allows_shared_read(limits, state.pending_bytes() as u64)
+    }
+
+    /// Returns true, once, if the core needs an [`Outbox::report`].
+    pub fn claim_report(&self) -> bool {
+        let mut state = self.lock();
+        state.meter.is_report_due() && !std::mem::replace(&mut state.is_report_claimed, true)
+    }
+
+    /// Describes the content of the queue for the core.
+    pub fn report(&self) -> SocketEvent {
+        let mut state = self.lock();
+        state.is_report_claimed = false;
+        let (own_bytes, values) = (
+            state.pending_bytes(),
+            state.values.iter().cloned().collect(),
+        );
+        state.meter.report(own_bytes as u64, values)
+    }
+
+    /// Pauses or resumes the writes to the socket. A write that has begun may finish.
+    pub fn pause(&self, is_paused: bool) {
+        self.lock().is_paused = is_paused;
+        self.resumed.notify_waiters();
     }
 
     /// Queues raw bytes without a length prefix.
@@ -241,7 +220,11 @@ impl Outbox {
         if is_free && state.tail.is_empty() {
             return;
         }
-        let Some(socket) = state.direct.socket().filter(|_| is_free) else {
+        let Some(socket) = state
+            .direct
+            .socket()
+            .filter(|_| is_free && !state.is_paused)
+        else {
             drop(state);
             return self.wake.notify_one();
         };
@@ -255,15 +238,16 @@ impl Outbox {
         let mut state = self.lock();
         state.writer = Writer::Nobody;
         state.writing_bytes = 0;
+        state.meter.written(written);
         if written < bytes.len() && !state.discarded {
             let rest = Bytes::from(bytes).slice(written..);
             state.queued_bytes += rest.len();
-            let rest = state.chunk(rest);
-            state.chunks.push_front(rest);
+            state.chunks.push_front(Chunk::Bytes(rest));
         }
-        self.progress.notify_waiters();
-        let has_more =
-            !state.chunks.is_empty() || !state.tail.is_empty() || state.finished.is_some();
+        let has_more = !state.chunks.is_empty()
+            || !state.tail.is_empty()
+            || state.finished.is_some()
+            || state.meter.is_report_due();
         drop(state);
         if has_more {
             self.wake.notify_one();
@@ -273,6 +257,7 @@ impl Outbox {
     /// Closes the outbox gracefully: the queued bytes are written, and then the connection closes.
     pub fn finish(&self, why: impl Into<String>) {
         self.lock().finished.get_or_insert(why.into());
+        self.pause(false);
         self.wake.notify_one();
     }
 
@@ -283,11 +268,17 @@ impl Outbox {
         state.finished.get_or_insert(why.into());
         let left = std::mem::take(&mut state.chunks);
         state.tail = Vec::new();
-        (state.queued_bytes, state.writing_bytes, state.value_bytes) = (0, 0, 0);
-        state.stuck_since = None;
+        (state.queued_bytes, state.writing_bytes) = (0, 0);
+        state.values.clear();
         drop(state);
         drop(left);
         self.wake.notify_one();
+    }
+
+    /// Whether [`Outbox::discard`] was called.
+    #[must_use]
+    pub fn is_discarded(&self) -> bool {
+        self.lock().discarded
     }
 
     /// Waits until [`Outbox::finish`] is called, and returns the reason. For use before the socket is connected.
@@ -330,7 +321,11 @@ impl Outbox {
         let write = async {
             let mut chunks = Chunks::new(chunks);
             while !chunks.is_empty() {
-                self.written(chunks.write_some(socket).await?);
+                let resumed = self.resumed.notified();
+                match self.may_write() {
+                    true => self.written(chunks.write_some(socket).await?),
+                    false => resumed.await,
+                }
             }
             socket.flush().await
         };
@@ -362,18 +357,20 @@ impl Outbox {
             Writer::Task
         };
         state.writing_bytes = std::mem::take(&mut state.queued_bytes);
-        state.stuck_since = (!chunks.is_empty()).then(Instant::now);
-        self.progress.notify_waiters();
         (chunks, state.finished.clone())
     }
 
-    /// Records that the socket has accepted bytes, which complete the `freed` chunks.
-    fn written(&self, freed: Freed) {
+    fn may_write(&self) -> bool {
+        let state = self.lock();
+        !state.is_paused && !state.discarded
+    }
+
+    fn written(&self, written: Written) {
         let mut state = self.lock();
-        state.writing_bytes = state.writing_bytes.saturating_sub(freed.queued_bytes);
-        state.value_bytes = state.value_bytes.saturating_sub(freed.value_bytes);
-        state.stuck_since = Some(Instant::now());
-        self.progress.notify_waiters();
+        state.meter.written(written.bytes);
+        state.writing_bytes = state.writing_bytes.saturating_sub(written.queued_bytes);
+        let values = written.values.min(state.values.len());
+        state.values.drain(..values);
     }
 
     /// Resolves `DRAIN_TIMEOUT` after [`Outbox::finish`], or at once after [`Outbox::discard`], so that a stalled write
@@ -418,20 +415,18 @@ impl State {
         Ok(true)
     }
 
-    /// Queues the concatenation of `parts` with a four-byte length prefix. `in_tree` is the index of a part that the tree has.
-    fn push_frame(&mut self, parts: &[Bytes], in_tree: Option<usize>) -> Pushed {
-        let len: usize = parts.iter().map(Bytes::len).sum();
-        let prefix = i32::try_from(len).expect("the core refuses longer replies");
+    /// Queues a frame with its four-byte length prefix.
+    fn push_frame(&mut self, frame: &ReplyFrame) -> Pushed {
+        let prefix = i32::try_from(frame.size()).expect("the core refuses longer replies");
         if !self.discarded {
             self.queued_bytes += 4;
             self.copy(&prefix.to_be_bytes());
-            for (index, part) in parts.iter().enumerate() {
-                if let Some(total) = self.total.as_ref().filter(|_| in_tree == Some(index)) {
-                    let value = Chunk::Value(total.track(part.clone(), true));
+            for (index, part) in frame.parts().iter().enumerate() {
+                if let Some(value) = frame.shared_value().filter(|_| index == 1) {
                     self.cut_tail();
-                    self.chunks.push_back(value);
+                    self.chunks.push_back(Chunk::Value(part.clone()));
                     self.queued_bytes += REFERENCE_BYTES;
-                    self.value_bytes += part.len();
+                    self.values.push_back(value.clone());
                 } else {
                     self.queued_bytes += part.len();
                     self.append(part);
@@ -439,13 +434,6 @@ impl State {
             }
         }
         self.mark_flush_pending()
-    }
-
-    fn chunk(&self, bytes: Bytes) -> Chunk {
-        Chunk::Bytes(match &self.total {
-            Some(total) if bytes.len() >= COUNTED_MIN_BYTES => total.track(bytes, false),
-            _ => bytes,
-        })
     }
 
     fn mark_flush_pending(&mut self) -> Pushed {
@@ -461,16 +449,12 @@ impl State {
             self.copy(raw);
         } else {
             self.cut_tail();
-            self.chunks.push_back(self.chunk(raw.clone()));
+            self.chunks.push_back(Chunk::Bytes(raw.clone()));
         }
     }
 
     fn copy(&mut self, bytes: &[u8]) {
-        let chunk_bytes = match self.writer == Writer::Task && self.total.is_some() {
-            true => BLOCKED_CHUNK_BYTES,
-            false => CHUNK_BYTES,
-        };
-        if self.tail.len() + bytes.len() > chunk_bytes {
+        if self.tail.len() + bytes.len() > CHUNK_BYTES {
             self.cut_tail();
         }
         if self.tail.is_empty() {
@@ -486,7 +470,7 @@ impl State {
             if tail.capacity() > 2 * tail.len() {
                 tail.shrink_to_fit();
             }
-            self.chunks.push_back(self.chunk(tail.into()));
+            self.chunks.push_back(Chunk::Bytes(tail.into()));
         }
     }
 }

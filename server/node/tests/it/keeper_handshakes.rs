@@ -296,14 +296,14 @@ fn write_over_jute_maxbuffer_gets_bad_arguments_and_keeps_session_in_each_handsh
 }
 
 #[test]
-fn large_multi_read_whose_first_compressed_block_is_not_full_closes_connection() {
+fn large_multi_read_whose_first_compressed_block_is_not_full_is_answered() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::alone(dir.path(), ON);
     let (mut session, _) = keeper_session(&server, variant(false, true));
     session.block_len = 50_000;
     let request = multi_read(&session, 2 << 20);
-    assert!(session.ends_after(|s| s.send_plain(&request)));
-    wait_for_log(&server, "begins with a partial block");
+    session.send_plain(&request).unwrap();
+    session.receive(3);
 }
 
 #[test]

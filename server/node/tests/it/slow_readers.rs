@@ -1,4 +1,4 @@
-//! Tests that clients which read their replies get backpressure, and that only stalled sockets are closed.
+//! Tests that clients which read their replies get backpressure, and that a slow or stalled client costs only itself.
 
 use std::time::Duration;
 
@@ -109,18 +109,69 @@ fn client_that_sends_all_its_large_reads_and_writes_before_it_reads_gets_every_r
 }
 
 #[test]
-fn client_whose_replies_keep_far_too_many_replaced_values_alive_is_closed() {
+fn slow_reader_keeps_only_its_window_of_replaced_values_alive() {
     let (server, _dir) = server(SMALL_BUDGET);
     let mut other = writer(&server, 60);
     let mut behind = connect(&server);
-    let first = request(&mut behind, (0..60).map(get))[0];
-    read(&mut behind, first);
+    let mut xids = request(&mut behind, (0..60).map(get)).into_iter();
+    read(&mut behind, xids.next().unwrap());
+    for n in 0..60 {
+        for request in [set(n), copy(n)] {
+            assert_eq!(other.call(&request).unwrap().error, 0);
+        }
+    }
+    xids.for_each(|xid| read(&mut behind, xid));
+    assert_eq!((reached(&server, "replies_bytes"), closed(&server)), (0, 0));
+}
+
+#[test]
+fn clients_whose_replies_keep_far_too_many_replaced_values_alive_are_closed() {
+    let (server, _dir) = server(SMALL_BUDGET);
+    let mut other = writer(&server, 60);
+    let mut stalled: Vec<Client> = (0..60).map(|_| connect(&server)).collect();
+    for (n, client) in stalled.iter_mut().enumerate() {
+        let first = request(client, [n; 20].map(get))[0];
+        read(client, first);
+    }
     for n in 0..60 {
         assert_eq!(other.call(&set(n)).unwrap().error, 0);
     }
-    wait_for("the end of the client", || {
-        (closed(&server) == 1).then_some(())
+    wait_for("the end of a client", || {
+        (closed(&server) > 0).then_some(())
     });
+    assert!(server.log_text().contains("it has the most unread replies"));
+}
+
+#[test]
+fn client_that_sends_thousands_of_reads_and_then_large_writes_before_it_reads_gets_every_reply() {
+    let (server, _dir) = server("");
+    let mut client = writer(&server, 1);
+    assert_eq!(client.create("/1", &[0; 15_000], 0).unwrap().error, 0);
+    let reads = std::iter::repeat_n(get(1), 2000);
+    for xid in request(
+        &mut client,
+        [set(0)].into_iter().chain(reads).chain([0; 40].map(set)),
+    ) {
+        read(&mut client, xid);
+    }
+}
+
+#[test]
+fn backlog_of_an_expired_session_is_not_delivered() {
+    let (server, _dir) = server("minSessionTimeout=1000\nmaxSessionTimeout=1000\n");
+    let mut holder = writer(&server, 1);
+    assert_eq!(holder.create("/lock", b"", 1).unwrap().error, 0);
+    request(&mut holder, [0; 20].map(get));
+    wait_for("the end of the lock", || {
+        connect(&server)
+            .get("/lock")
+            .unwrap()
+            .is_err()
+            .then_some(())
+    });
+    // The client's own receive buffer holds less than one reply.
+    let error = holder.read().map(|reply| reply.xid).unwrap_err();
+    assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
 }
 
 #[test]
@@ -132,7 +183,7 @@ fn stalled_sockets_are_closed_when_a_reading_client_needs_their_memory() {
         request(client, [n; 20].map(copy));
     }
     wait_for("the end of a stalled client", || {
-        assert_eq!(reader.get("/0").unwrap().unwrap().len(), VALUE_BYTES);
+        assert_eq!(reader.call(&copy(0)).unwrap().error, 0);
         (closed(&server) > 0).then_some(())
     });
     assert!(reached(&server, "replies_bytes") > 0);

@@ -17,7 +17,7 @@ pub enum Limit {
     Handshakes,
     /// A connection has the maximum number of requests in flight, so the server pauses reading from it.
     ConnectionRequests,
-    /// `globalOutstandingLimit` was reached, so the server pauses reading from a connection.
+    /// `globalOutstandingLimit` or the budget for requests was reached, so the server pauses reading from a connection.
     OutstandingRequests,
     /// `request_throttle_max_requests` was reached, so a request waits.
     Throttle,
@@ -33,7 +33,7 @@ pub enum Limit {
     Identities,
     /// `largeRequestMaxBytes` was reached, so the connection that sent a large request is closed.
     LargeRequests,
-    /// A client has stopped reading, or is too far behind its notifications, so its connection is closed.
+    /// A client has read nothing for its session timeout, so its connection is closed.
     UnreadReplies,
     /// `quorate.hold.requestsMax` was reached during a leader change, so a client connection that waits for the new
     /// leader is closed.

@@ -23,7 +23,7 @@ use crate::endpoint::StreamId;
 use crate::oracle::Oracle;
 use crate::queue::Us;
 
-const NAME: &str = "mutual exclusion";
+pub(crate) const NAME: &str = "mutual exclusion";
 
 /// The session and send time of a frame that a client has received.
 #[derive(Debug, Clone, Copy)]

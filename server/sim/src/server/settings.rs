@@ -3,7 +3,7 @@
 use std::io::read_to_string;
 use std::path::Path;
 
-use zk_core::config::{ClientLimits, MultiReadLimits};
+use zk_core::config::ClientLimits;
 use zk_core::{
     AuthSettings, Configs, HoldSettings, KeeperSettings, NodeSettings, PeerConfig,
     ReconfigSettings, SessionModes,
@@ -14,7 +14,7 @@ use zk_wire::Sid;
 use zk_wire::membership::{Membership, Role, ServerSpec};
 
 use crate::context::Context;
-use crate::limits::{MULTI_READ_BYTES, TXN_BYTES};
+use crate::limits::TXN_BYTES;
 use crate::seed::Operation;
 
 const COMMITTED_FILE: &str = "/conf/members";
@@ -90,18 +90,6 @@ fn membership(cx: &Context, sid: u8) -> Membership {
     }
 }
 
-fn client_limits(cx: &Context) -> ClientLimits {
-    ClientLimits {
-        txn_bytes: TXN_BYTES,
-        disk_backlog_bytes: cx.params.disk_backlog_bytes,
-        multi_read: MultiReadLimits {
-            ops: None,
-            bytes: Some(MULTI_READ_BYTES),
-        },
-        ..ClientLimits::default()
-    }
-}
-
 pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -> PeerConfig {
     let has_sites = cx.params.operation == Operation::Sites;
     let mut committed = read_config(fs, COMMITTED_FILE).unwrap_or_else(|| {
@@ -168,7 +156,10 @@ pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -
             waits_if_isolated: cx.params.waits_if_isolated,
             ..HoldSettings::default()
         },
-        limits: client_limits(cx),
+        limits: ClientLimits {
+            disk_backlog_bytes: cx.params.disk_backlog_bytes,
+            ..cx.params.client_limits
+        },
         reconfig: ReconfigSettings {
             versions_initial_config: cx.params.first_version,
             ..ReconfigSettings::default()

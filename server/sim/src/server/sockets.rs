@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
 use bytes::{Bytes, BytesMut};
-use zk_core::{ConnId, Dialect, Input, LinkId, NONCE_LEN, Output};
-use zk_wire::client::ConnectRequest;
+use zk_core::{ConnId, Input, LinkId};
 use zk_wire::quorum::{Packet, PacketSource};
 use zk_wire::{SessionId, Zxid};
 
@@ -18,6 +17,7 @@ use crate::invariants::{CheckResult, Violation, keeper_support};
 use crate::leader_stream::{FIELD_LEN_MAX, LeaderMessage, LeaderStreamDecoder};
 use crate::queue::Us;
 use crate::server::Server;
+use crate::server::client_socket::ClientSocket;
 
 /// Interval at which a link reports the progress of a long transfer to the core, as in the real server.
 const PROGRESS_INTERVAL_US: Us = 200_000;
@@ -25,17 +25,12 @@ const PROGRESS_INTERVAL_US: Us = 200_000;
 /// The kind of connection that a stream carries for a server process, with its decoding state.
 #[derive(Debug)]
 pub(crate) enum SocketState {
-    /// A client connection. `session` is set once the connect request has been answered.
-    Client {
-        conn: ConnId,
-        /// `None` until the connect request has arrived.
-        dialect: Option<Dialect>,
-        session: Option<SessionId>,
-        /// The arrival times of the requests.
-        received_at: Vec<Us>,
-    },
+    Client(Box<ClientSocket>),
     /// An incoming connection from a learner.
-    Learner { link: LinkId, buf: BytesMut },
+    Learner {
+        link: LinkId,
+        buf: BytesMut,
+    },
     /// An outgoing connection to the leader or an observer master.
     Leader {
         link: LinkId,
@@ -55,13 +50,15 @@ pub(crate) struct Sockets {
     pub dialing: BTreeSet<LinkId>,
     /// Sessions whose clients have been active since this server last answered a ping from the leader.
     pub touched_sessions: BTreeSet<SessionId>,
+    /// Whether the next frame for a client is the reply to a shared read.
+    pub is_shared_read: bool,
     /// The time at which each link last passed a packet or a progress report to the core.
     reported_at: BTreeMap<LinkId, Us>,
     next_conn: u64,
     next_link: u64,
 }
 
-fn decode_violation(what: &str, why: &impl std::fmt::Display) -> Violation {
+pub(super) fn decode_violation(what: &str, why: &impl std::fmt::Display) -> Violation {
     Violation {
         invariant: "wire",
         detail: format!("{what} does not decode: {why}"),
@@ -86,12 +83,7 @@ impl Server {
                 ports.next_conn += 1;
                 let conn = ConnId(ports.next_conn);
                 ports.conns.insert(conn, stream);
-                let client = SocketState::Client {
-                    conn,
-                    dialect: None,
-                    session: None,
-                    received_at: Vec::new(),
-                };
+                let client = SocketState::Client(Box::new(ClientSocket::new(conn)));
                 ports.streams.insert(stream, client);
                 Ok(())
             }
@@ -203,7 +195,7 @@ impl Server {
         let sender = match ports.streams.get(&stream) {
             Some(SocketState::Learner { .. }) => cx.net.host(stream, End::Dialer),
             Some(SocketState::Leader { .. }) => cx.net.host(stream, End::Acceptor),
-            Some(SocketState::Client { .. }) | None => return false,
+            Some(SocketState::Client(_)) | None => return false,
         };
         if matches!(sender, Some(Host::Server(from)) if cx.drops_traffic(Port::Quorum, from, self.sid))
         {
@@ -218,9 +210,13 @@ impl Server {
         };
         let ports = &mut process.sockets;
         let (input, end) = match ports.streams.remove(&stream) {
-            Some(SocketState::Client { conn, dialect, .. }) => {
-                ports.conns.remove(&conn);
-                (dialect.map(|_| Input::ClientClosed { conn }), End::Acceptor)
+            Some(SocketState::Client(socket)) => {
+                let conn = socket.conn;
+                let is_known = ports.conns.remove(&conn).and(socket.dialect).is_some();
+                (
+                    is_known.then_some(Input::ClientClosed { conn }),
+                    End::Acceptor,
+                )
             }
             Some(SocketState::Learner { link, .. }) => {
                 ports.links.remove(&link);
@@ -240,73 +236,22 @@ impl Server {
     }
 
     fn bytes(&mut self, cx: &mut Context, stream: StreamId, bytes: Bytes) -> CheckResult {
-        let (sid, now_ms) = (self.sid, cx.clock_ms(self.sid));
-        let serving = cx.checks.serving.contains_key(&sid);
-        let Some(process) = &mut self.process else {
-            return Ok(());
-        };
-        let ports = &mut process.sockets;
-        let input = match ports.streams.get_mut(&stream) {
-            Some(SocketState::Client {
-                conn,
-                dialect: dialect @ None,
-                ..
-            }) => {
-                let request =
-                    ConnectRequest::decode(bytes).map_err(|e| decode_violation("a connect", &e))?;
-                *dialect = Some(Dialect::new(cx.keeper_switches.is_on(sid), &request));
-                let (conn, ip) = (*conn, "10.0.0.1".to_owned());
-                let mut nonce = [0; NONCE_LEN];
-                nonce[..8].copy_from_slice(&conn.0.to_le_bytes());
-                Input::ClientConnect {
-                    conn,
-                    ip,
-                    identities: Vec::new(),
-                    nonce,
-                    request,
-                }
-            }
-            Some(SocketState::Client {
-                conn,
-                dialect: Some(dialect),
-                session,
-                received_at,
-            }) => {
-                received_at.push(cx.q.now());
-                if let Some(session) = *session {
-                    cx.checks.expiry.touch(sid, session, now_ms);
-                    if serving {
-                        ports.touched_sessions.insert(session);
-                    }
-                }
-                let frame = dialect
-                    .decode(bytes, FIELD_LEN_MAX)
-                    .map_err(|e| decode_violation("a client frame", &e))?;
-                let conn = *conn;
-                self.record_coverage(cx, stream, Arrival::from_client(&frame));
-                return self.run(cx, |peer, now, out| {
-                    match peer.read_shared(now.mono, conn, &frame) {
-                        Some(read) => out.push(Output::ToClient {
-                            conn,
-                            frame: read.reply,
-                        }),
-                        None => peer.handle(now, Input::ClientFrame { conn, frame }, out),
-                    }
-                });
+        let process = self.process.as_mut();
+        match process.and_then(|process| process.sockets.streams.get_mut(&stream)) {
+            Some(SocketState::Client(socket)) => {
+                socket.arrived.deliver(bytes);
+                self.serve_socket(cx, stream)
             }
             Some(SocketState::Learner { buf, .. }) => {
                 buf.extend_from_slice(&bytes);
-                return self.learner_packets(cx, stream);
+                self.learner_packets(cx, stream)
             }
-            Some(SocketState::Leader {
-                decoder: intake, ..
-            }) => {
-                intake.feed(&bytes);
-                return self.leader_packets(cx, stream);
+            Some(SocketState::Leader { decoder, .. }) => {
+                decoder.feed(&bytes);
+                self.leader_packets(cx, stream)
             }
-            None => return Ok(()),
-        };
-        self.run(cx, |peer, now, out| peer.handle(now, input, out))
+            None => Ok(()),
+        }
     }
 
     /// Tells the core that a long transfer on `link` has advanced, unless the link has reported recently.

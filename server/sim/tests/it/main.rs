@@ -2,6 +2,7 @@
 
 mod trial;
 
+use clap::ValueEnum;
 use zk_sim::{Counts, Operation, RunConfig, run_seed, search};
 
 fn config(seed: u64, servers: u8) -> RunConfig {
@@ -23,6 +24,10 @@ fn config(seed: u64, servers: u8) -> RunConfig {
 /// Runs one seed and returns its statistics. On a violation, panics with the command that replays it.
 #[track_caller]
 fn check(config: &RunConfig) -> Counts {
+    let operation = config
+        .operation
+        .unwrap_or(Operation::None)
+        .to_possible_value();
     let command = format!(
         "./run replay {} --servers {} --reconfigs {} --drills {} --keeper {} --operation {} --steps {}",
         config.seed,
@@ -30,7 +35,7 @@ fn check(config: &RunConfig) -> Counts {
         config.reconfigs.unwrap_or_default(),
         config.drills.unwrap_or_default(),
         config.keeper.unwrap_or_default(),
-        format!("{:?}", config.operation.unwrap_or(Operation::None)).to_lowercase(),
+        operation.as_ref().map_or("", |value| value.get_name()),
         config.steps
     );
     println!("{command}");
@@ -146,6 +151,21 @@ fn clients_stay_connected_and_make_progress_in_degraded_ensembles() {
         }));
     }
     assert!(counts.healthy_paths > 0, "{counts:?}");
+}
+
+#[test]
+fn slow_and_stalled_clients_cost_only_themselves() {
+    let mut counts = Counts::default();
+    for seed in 1..=6 {
+        counts.add(&check(&RunConfig {
+            operation: Some(Operation::SlowClients),
+            ..config(seed, 3)
+        }));
+    }
+    assert!(
+        counts.slow_frames > 0 && counts.flow_waits > 0 && counts.evictions > 0,
+        "{counts:?}"
+    );
 }
 
 #[test]

@@ -31,6 +31,7 @@ fn ready_frame(head: &PendingRequest) -> Option<FrameKind> {
         | PendingRequest::Error { .. }
         | PendingRequest::MultiReadError { .. }
         | PendingRequest::CloseLocal { .. }
+        | PendingRequest::Refused { .. }
         | PendingRequest::Encoded(_)
         | PendingRequest::Disconnect { .. }
         | PendingRequest::Sync { done: true, .. } => Some(FrameKind::Reply),
@@ -55,14 +56,13 @@ impl Clients {
             let Some(kind) = conn.queue.front().and_then(ready_frame) else {
                 return;
             };
-            // A reply that is followed by a disconnect must stay queued until the session lease (the guarantee that the
-            // session is alive) permits sending. Otherwise `send` would withhold the reply, and the close would drop
-            // it. Likewise, a connection is shed only after its withheld replies.
+            // A close drops a backlog, and the frames that wait for the lease. So a last reply stays queued until neither
+            // exists. Likewise, a connection is shed only after its replies.
             let is_last = matches!(
                 conn.queue.front(),
                 Some(PendingRequest::Disconnect { frame, reason }) if frame.is_some() || *reason == SHED_REASON
             );
-            if is_last && !self.may_send(db, id, kind) {
+            if is_last && (conn.account.is_behind() || !self.may_send(db, id, kind)) {
                 return;
             }
             let Some(conn) = self.conns.get_mut(&id) else {
@@ -86,10 +86,7 @@ impl Clients {
                     Response::Sync(path).encode(xid, zxid).into()
                 }
                 Some(PendingRequest::CloseLocal { xid }) => {
-                    let frame = Response::Empty.encode(xid, zxid).into();
-                    out.push(Output::ToClient { conn: id, frame });
-                    self.close(id, CloseCause::SessionEnded, out);
-                    return;
+                    return self.finish(id, Response::Empty.encode(xid, zxid), out);
                 }
                 Some(PendingRequest::Error {
                     code: ErrorCode::SessionMoved,
@@ -103,6 +100,9 @@ impl Clients {
                 }
                 Some(PendingRequest::MultiReadError { xid, code }) => {
                     encode_multi_read_refusal(xid, zxid, code.to_wire()).into()
+                }
+                Some(PendingRequest::Refused { xid, outcome }) => {
+                    encode_outcome(xid, db.last_applied(), *outcome).into()
                 }
                 Some(PendingRequest::Encoded(frame)) => frame.into(),
                 Some(PendingRequest::Disconnect { frame, reason: why }) => {
@@ -165,7 +165,7 @@ impl Clients {
         let ended = outcome == TxnOutcome::SessionClosed;
         let held = self.reply(db, id, header, (outcome, changes), out);
         if ended && self.conns.contains_key(&id) {
-            self.close(id, CloseCause::SessionEnded, out);
+            self.reset(id, CloseCause::SessionEnded, out);
         }
         held
     }
@@ -228,7 +228,13 @@ impl Clients {
                 if !self.may_notify(cost, out) {
                     self.close(id, "one transaction causes too many notifications", out);
                 } else if may_read {
-                    self.send(db, id, FrameKind::Notification, frame.clone(), out);
+                    self.send(
+                        db,
+                        id,
+                        FrameKind::Notification,
+                        ReplyFrame::event(frame.clone()),
+                        out,
+                    );
                 }
             }
         }
@@ -259,6 +265,7 @@ impl Clients {
                 | PendingRequest::Error { .. }
                 | PendingRequest::MultiReadError { .. }
                 | PendingRequest::CloseLocal { .. }
+                | PendingRequest::Refused { .. }
                 | PendingRequest::Encoded(_)
                 | PendingRequest::Disconnect { .. },
             )
@@ -301,11 +308,7 @@ impl Clients {
             None => encode_outcome(header.xid, header.zxid, outcome),
         };
         if ended {
-            // Send the withheld frames and the reply without checking the session lease. The lease protects lock
-            // holders from an unnoticed session expiry, and a client that has closed its session holds no lock.
-            self.flush(id, out);
-            let frame = frame.into();
-            out.push(Output::ToClient { conn: id, frame });
+            self.finish(id, frame, out);
         } else {
             self.send(db, id, FrameKind::Reply, frame, out);
             self.drain(db, id, out);
@@ -347,13 +350,13 @@ impl Clients {
                 self.report_read(path, bytes, out)
             });
         }
-        let frame = encode(reply, xid, db);
+        let frame = encode(reply, (xid, request), db);
         if self.fits_this_turn(frame.allocated_bytes(), out) {
             Ok(frame)
         } else if self.is_keeper(id) {
             // ClickHouse cannot resume its session on a new connection. A reply without a body is no larger than the
             // refusal, and a refused ping would end the session.
-            let refusal = encode(Err(ErrorCode::BadArguments), xid, db);
+            let refusal = encode(Err(ErrorCode::BadArguments), (xid, request), db);
             Ok(std::cmp::min_by_key(frame, refusal, ReplyFrame::size))
         } else {
             Err("its requests ask for too much data at once")

@@ -134,6 +134,7 @@ mod tests {
             keeper: KeeperUse::None,
             token: None,
             backlog: Backlog::default(),
+            account: Default::default(),
             deferred: Deferred::default(),
             behind_read: None,
             queue: [PendingRequest::Write {

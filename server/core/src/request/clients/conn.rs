@@ -11,7 +11,9 @@ use zk_wire::{Id, SessionId, Xid};
 
 use super::backlog::Backlog;
 use super::deferred::Deferred;
+use super::flow::Account;
 use super::lease::{FrameKind, Lease};
+use crate::db::TxnOutcome;
 use crate::reply_frame::ReplyFrame;
 use crate::request::cost::identities_bytes;
 use crate::sasl::DigestMd5;
@@ -77,7 +79,9 @@ pub(super) enum PendingRequest {
     Error { xid: Xid, code: ErrorCode },
     /// An error reply to a multiRead, whose body is the terminator of an empty result list.
     MultiReadError { xid: Xid, code: ErrorCode },
-    /// A reply that is already encoded, and waits only for the earlier replies.
+    /// A write that has failed without a transaction. Its zxid is filled in when it reaches the head of the queue.
+    Refused { xid: Xid, outcome: Box<TxnOutcome> },
+    /// An encoded reply that carries no zxid, and waits only for the earlier replies.
     Encoded(Bytes),
     /// Closes the connection after all earlier replies, first sending `frame` if there is one.
     Disconnect {
@@ -129,6 +133,7 @@ pub(super) struct Conn {
     pub(super) token: Option<Box<SessionToken>>,
     pub(super) backlog: Backlog,
     pub(super) deferred: Deferred,
+    pub(super) account: Account,
     pub(super) queue: VecDeque<PendingRequest>,
     /// Outgoing frames that must follow the reply to a read that is running outside the core's lock; `None` if there is
     /// no such read. Invariant: `queue` is empty while this is `Some`.

@@ -9,18 +9,19 @@
 //! not yet applied. The window provides backpressure when the leader is slow, and limits the expensive work that can be
 //! queued ahead of a cheap write on any server. Each class has a share that the other cannot use up, so neither starves.
 //!
-//! Replies need room too. No read of a congested connection runs until its client has read earlier replies, and no
-//! expensive read runs while the unread replies of all clients exceed their limit.
+//! Reads also need room for their replies (`flow.rs`).
 
 use std::collections::{BTreeSet, VecDeque};
 
-use zk_wire::client::{OpCode, Request};
+use zk_wire::client::Request;
+use zk_wire::client::keeper::{Batch, KeeperRead, ReadKind};
 use zk_wire::txn::TxnHeader;
 use zk_wire::{SessionId, Xid};
 
 use super::Clients;
 use super::conn::Conn;
-use super::deferred::{Deferred, Lane};
+use super::deferred::{Deferred, Lane, needs_transaction};
+use super::flow::{self, Flow};
 use super::large_read::IN_PROGRESS_MAX;
 use super::lease::Lease;
 use super::submission::{Submission, SubmissionKind};
@@ -68,10 +69,26 @@ fn expensive_part(cost: u64) -> u64 {
     if cost <= CHEAP_MAX { 0 } else { cost }
 }
 
-const LANES: [Lane; 4] = [
+/// Whether a frame reads the data of one znode.
+fn is_get_data(frame: &ClientFrame) -> bool {
+    let ClientFrame::Request { request, .. } = frame else {
+        return false;
+    };
+    matches!(
+        request,
+        Request::GetData { .. }
+            | Request::KeeperRead(Batch::One(KeeperRead {
+                kind: ReadKind::GetData,
+                ..
+            }))
+    )
+}
+
+const LANES: [Lane; 5] = [
     Lane::CheapWrite,
     Lane::ExpensiveWrite,
     Lane::ExpensiveRead,
+    Lane::ValueRead,
     Lane::CheapRead,
 ];
 
@@ -87,13 +104,30 @@ pub(super) struct Scheduler {
 
 impl Scheduler {
     fn lane(&mut self, lane: Lane) -> &mut BTreeSet<(u64, ConnId)> {
-        let [cheap_write, expensive_write, expensive_read, cheap_read] = &mut self.lanes;
+        let [
+            cheap_write,
+            expensive_write,
+            expensive_read,
+            value_read,
+            cheap_read,
+        ] = &mut self.lanes;
         match lane {
             Lane::CheapWrite => cheap_write,
             Lane::ExpensiveWrite => expensive_write,
             Lane::ExpensiveRead => expensive_read,
+            Lane::ValueRead => value_read,
             Lane::CheapRead => cheap_read,
         }
+    }
+
+    /// Returns the connections whose next read waits for room in the reply budget.
+    pub(super) fn waiting_for_memory(&self, flow: &Flow) -> Vec<ConnId> {
+        let lanes = LANES.into_iter().zip(&self.lanes);
+        let closed = lanes.filter(|(lane, _)| !flow.has_room(*lane));
+        closed
+            .flat_map(|(_, waiting)| waiting)
+            .map(|(_, id)| *id)
+            .collect()
     }
 
     /// Removes a connection from its scheduler queue, if it is in one.
@@ -132,12 +166,10 @@ impl Conn {
             | ClientFrame::Oversized { .. }
             | ClientFrame::Throttled { .. } => return (Lane::CheapRead, 0),
         };
-        let lane = match (
-            op.is_write() || op == OpCode::CloseSession,
-            cost <= CHEAP_MAX,
-        ) {
+        let lane = match (needs_transaction(op), cost <= CHEAP_MAX) {
             (true, true) => Lane::CheapWrite,
             (true, false) => Lane::ExpensiveWrite,
+            (false, false) if is_get_data(frame) => Lane::ValueRead,
             (false, false) => Lane::ExpensiveRead,
             (false, true) => Lane::CheapRead,
         };
@@ -147,15 +179,23 @@ impl Conn {
     /// Whether the connection may execute a deferred request of the class `lane`. An expensive read must wait until all
     /// earlier requests are answered: if it were queued behind a write, it would bypass the scheduler and run as soon
     /// as that write is applied.
-    fn is_ready_for(&self, lane: Lane) -> bool {
+    fn is_ready_for(&self, lane: Lane, flow: &Flow) -> bool {
         self.suspended_until.is_none()
             && self.behind_read.is_none()
+            && self.has_room_for_request(lane, flow)
+            && !self.lease.as_ref().is_some_and(Lease::is_withholding)
+            && (!matches!(lane, Lane::ExpensiveRead | Lane::ValueRead) || self.queue.is_empty())
+    }
+
+    /// Whether the connection's own limits allow another request of the class `lane`.
+    fn has_room_for_request(&self, lane: Lane, flow: &Flow) -> bool {
+        (self.queue.len() as u64) < flow::IN_PROGRESS_MAX
             && match lane {
                 Lane::CheapWrite | Lane::ExpensiveWrite => !self.deferred.is_paused,
-                Lane::CheapRead | Lane::ExpensiveRead => !self.deferred.is_congested,
+                Lane::CheapRead | Lane::ExpensiveRead | Lane::ValueRead => {
+                    flow.may_read(&self.account)
+                }
             }
-            && !self.lease.as_ref().is_some_and(Lease::is_withholding)
-            && (lane != Lane::ExpensiveRead || self.queue.is_empty())
     }
 }
 
@@ -170,11 +210,11 @@ impl Clients {
         let conn = self.conns.get_mut(&id)?;
         if conn.deferred.frames.is_empty() && conn.behind_read.is_none() {
             match conn.classify(db, &self.settings, &frame) {
-                (Lane::CheapRead, _) if !conn.deferred.is_congested => return Some(frame),
+                (lane, _) if !conn.has_room_for_request(lane, &self.flow) => {}
+                (Lane::CheapRead, _) => return Some(frame),
                 // Room that has just become free belongs to the writes that wait for it.
                 (Lane::CheapWrite, cost)
                     if self.scheduler.window.has_room(cost)
-                        && !conn.deferred.is_paused
                         && self.scheduler.lane(Lane::CheapWrite).is_empty() =>
                 {
                     return Some(frame);
@@ -184,8 +224,9 @@ impl Clients {
         }
         conn.deferred.frames.push_back(frame);
         self.pending_requests += 1;
-        if conn.deferred.frames.len() == 1 {
-            self.schedule(db, id);
+        match conn.deferred.frames.len() {
+            1 => self.schedule(db, id),
+            _ => self.flow.update(id, conn, self.now),
         }
         None
     }
@@ -193,18 +234,22 @@ impl Clients {
     /// Puts a connection into the scheduler queue for its first deferred request, if it is ready to execute that
     /// request.
     pub(super) fn schedule(&mut self, db: &Database, id: ConnId) {
-        let Some(conn) = self
-            .conns
-            .get_mut(&id)
-            .filter(|conn| conn.deferred.lane.is_none())
+        let Some(conn) = self.conns.get_mut(&id) else {
+            return;
+        };
+        if conn.account.may_be_parked() {
+            self.flow.update(id, conn, self.now);
+        }
+        let Some(frame) = conn
+            .deferred
+            .frames
+            .front()
+            .filter(|_| conn.deferred.lane.is_none())
         else {
             return;
         };
-        let Some(frame) = conn.deferred.frames.front() else {
-            return;
-        };
         let (lane, cost) = conn.classify(db, &self.settings, frame);
-        if conn.is_ready_for(lane) {
+        if conn.is_ready_for(lane, &self.flow) {
             let deferred = &mut conn.deferred;
             deferred.finish = self.scheduler.virtual_time.max(deferred.finish) + cost;
             deferred.lane = Some(lane);
@@ -222,25 +267,15 @@ impl Clients {
             .filter(|(lane, _)| match lane {
                 Lane::CheapWrite => window.has_room(0),
                 Lane::ExpensiveWrite => window.has_room(u64::MAX),
-                Lane::ExpensiveRead => self.large_reads < IN_PROGRESS_MAX && !self.is_replies_full,
+                Lane::ExpensiveRead => {
+                    self.large_reads < IN_PROGRESS_MAX && self.flow.has_room(*lane)
+                }
+                Lane::ValueRead => self.flow.has_room(*lane),
                 Lane::CheapRead => true,
             });
         open.filter_map(|(_, waiting)| waiting.first())
             .min()
             .copied()
-    }
-
-    /// Pauses or resumes the reads of a connection, depending on whether its client keeps up with the replies.
-    pub(crate) fn set_congested(&mut self, db: &Database, id: ConnId, is_congested: bool) {
-        if let Some(conn) = self.conns.get_mut(&id) {
-            conn.deferred.is_congested = is_congested;
-            self.schedule(db, id);
-        }
-    }
-
-    /// Pauses or resumes the expensive reads of all connections.
-    pub(crate) fn set_replies_full(&mut self, is_full: bool) {
-        self.is_replies_full = is_full;
     }
 
     /// Whether the scheduler has a deferred request that can run now.
@@ -267,7 +302,7 @@ impl Clients {
             };
             // Estimate the cost again: the tree may have changed since the request was scheduled.
             let (now_in, cost) = conn.classify(db, &self.settings, frame);
-            if lane != Some(now_in) || !conn.is_ready_for(now_in) {
+            if lane != Some(now_in) || !conn.is_ready_for(now_in, &self.flow) {
                 self.schedule(db, id);
                 continue;
             }

@@ -43,7 +43,8 @@ impl LargeRead {
         Box::new(LargeReply {
             conn: self.conn,
             is_refused: result == Err(ErrorCode::MarshallingError),
-            frame: result.unwrap_or_else(|code| encode(Err(code), self.xid, &self.db)),
+            frame: result
+                .unwrap_or_else(|code| encode(Err(code), (self.xid, &self.request), &self.db)),
             traffic,
         })
     }
@@ -69,7 +70,7 @@ impl LargeRead {
         }
         let reply = read(db, self.read_context(), request).reply?;
         for_each_read(request, &reply, |path, bytes| traffic.add(path, bytes));
-        Ok(encode(Ok(reply), self.xid, db))
+        Ok(encode(Ok(reply), (self.xid, request), db))
     }
 
     /// Encodes the reply to getEphemerals without collecting the paths first.

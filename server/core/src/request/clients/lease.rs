@@ -19,17 +19,20 @@
 //! in the backlog (`backlog.rs`). A session without ephemeral nodes holds no lock, so nothing is withheld from it.
 //! Local sessions have no lease.
 //!
+//! Frames that were sent earlier may still wait for a slow link. Their writes to the socket pause too (`flow.rs`).
+//!
 //! Silence does not stop every client: kazoo's timer restarts whenever it sends, and an idle ClickHouse waits for a
-//! full T. So the server also closes the connection before the margin begins.
+//! full T. So the server also resets the connection before the margin begins, which discards what the kernel holds.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use zk_wire::SessionId;
 use zk_wire::quorum::SESSIONS_PER_PACKET;
 
+use super::conn::Conn;
 use super::{Clients, ReleasedRequests};
 use crate::db::Database;
-use crate::io::{ConnId, Output, Outputs};
+use crate::io::{ConnId, Outputs};
 use crate::reply_frame::ReplyFrame;
 use crate::session::grace_max_ms;
 use crate::status::HoldEndReason;
@@ -230,6 +233,34 @@ impl Renewals {
         self.due = Some(self.due.map_or(at, |due| due.min(at)));
     }
 
+    /// Whether the connection's lease permits sending a frame now. If not, requests a renewal.
+    fn permits(
+        &mut self,
+        db: &Database,
+        (id, conn): (ConnId, &mut Conn),
+        kind: FrameKind,
+        now: Mono,
+    ) -> bool {
+        let Some(lease) = &mut conn.lease else {
+            return true;
+        };
+        let is_allowed = !lease.is_withholding()
+            && (lease.has_left_with_grace(RESERVE, conn.timeout_ms, now)
+                || !holds_lock(db, conn.session));
+        if is_allowed {
+            return true;
+        }
+        if kind != FrameKind::Notification {
+            lease.last_active_at = now;
+        }
+        let delay_ms = match kind == FrameKind::PingReply && conn.queue.is_empty() {
+            true => batch_ms(conn.timeout_ms),
+            false => 0,
+        };
+        self.request(id, delay_ms, now);
+        false
+    }
+
     /// Removes and returns the outgoing frames that wait for the renewal of `lease`, and updates `withheld_bytes`.
     fn take_withheld(&mut self, lease: &mut Lease) -> VecDeque<ReplyFrame> {
         self.withheld_bytes -= lease.withheld.iter().map(weight).sum::<u64>();
@@ -321,13 +352,14 @@ impl Clients {
             let (timeout_ms, lapses_at) = (conn.timeout_ms, lease.lapses_at(conn.timeout_ms));
             let is_cut_off =
                 leader_contact.is_none_or(|at| at.plus(full_timeout_ms(timeout_ms) / 3) <= now);
-            let is_active = !lease.has_left(RENEW_BELOW, timeout_ms, lease.last_active_at);
+            let is_active = !lease.has_left(RENEW_BELOW, timeout_ms, lease.last_active_at)
+                || conn.account.is_behind();
             // The next check is due after a twentieth.
             let is_in_grace = lease.has_left_with_grace(LAPSED + 1, timeout_ms, now);
             if now < lapses_at {
                 self.renewals.schedule_check(id, lease, lapses_at);
             } else if is_cut_off || is_active && !is_in_grace && holds_lock(db, conn.session) {
-                self.close(id, "the leader did not confirm its session in time", out);
+                self.reset(id, "the leader did not confirm its session in time", out);
             } else {
                 self.renewals
                     .schedule_check(id, lease, now.plus(twentieths(1, timeout_ms).max(1)));
@@ -352,28 +384,8 @@ impl Clients {
 
     /// Whether the session lease permits sending a frame now. If not, requests a renewal.
     pub(super) fn may_send(&mut self, db: &Database, id: ConnId, kind: FrameKind) -> bool {
-        let Some(conn) = self.conns.get_mut(&id) else {
-            return true;
-        };
-        let Some(lease) = &mut conn.lease else {
-            return true;
-        };
-        let is_ping = kind == FrameKind::PingReply;
-        let is_allowed = !lease.is_withholding()
-            && (lease.has_left_with_grace(RESERVE, conn.timeout_ms, self.now)
-                || !holds_lock(db, conn.session));
-        if is_allowed {
-            return true;
-        }
-        if kind != FrameKind::Notification {
-            lease.last_active_at = self.now;
-        }
-        let delay_ms = match is_ping && conn.queue.is_empty() {
-            true => batch_ms(conn.timeout_ms),
-            false => 0,
-        };
-        self.renewals.request(id, delay_ms, self.now);
-        false
+        let conn = self.conns.get_mut(&id);
+        conn.is_none_or(|conn| self.renewals.permits(db, (id, conn), kind, self.now))
     }
 
     /// Sends a frame, or withholds it until the lease is renewed.
@@ -391,11 +403,13 @@ impl Clients {
         {
             return behind.push((kind, frame));
         }
-        if self.may_send(db, id, kind) {
-            out.push(Output::ToClient { conn: id, frame });
+        let Some(conn) = self.conns.get_mut(&id) else {
             return;
+        };
+        if self.renewals.permits(db, (id, conn), kind, self.now) {
+            return self.flow.emit(id, conn, frame, self.now, out);
         }
-        if let Some(lease) = self.conns.get_mut(&id).and_then(|c| c.lease.as_mut()) {
+        if let Some(lease) = &mut conn.lease {
             self.renewals.withheld_bytes += weight(&frame);
             lease.withheld.push_back(frame);
         }
@@ -406,9 +420,12 @@ impl Clients {
 
     /// Sends all frames of a connection that were waiting for a lease renewal, without checking the lease.
     pub(super) fn flush(&mut self, id: ConnId, out: &mut Outputs) {
-        if let Some(lease) = self.conns.get_mut(&id).and_then(|c| c.lease.as_mut()) {
-            let frames = self.renewals.take_withheld(lease).into_iter();
-            out.extend(frames.map(|frame| Output::ToClient { conn: id, frame }));
+        if let Some(conn) = self.conns.get_mut(&id)
+            && let Some(lease) = &mut conn.lease
+        {
+            for frame in self.renewals.take_withheld(lease) {
+                self.flow.emit(id, conn, frame, self.now, out);
+            }
         }
     }
 
@@ -498,7 +515,7 @@ impl Clients {
             };
             if !all_alive && !lease.has_left(DRIFT, conn.timeout_ms, now) {
                 if holds_lock(db, conn.session) {
-                    self.close(id, "its session may have expired", out);
+                    self.reset(id, "its session may have expired", out);
                     continue;
                 }
                 if !conn.queue.is_empty() {
@@ -527,6 +544,7 @@ impl Clients {
                 ));
             }
             self.flush(id, out);
+            self.pause_writes_without_lease(db, id, out);
             self.drain(db, id, out);
         }
         released

@@ -11,6 +11,7 @@ use zk_wire::data::perms;
 use super::{Clients, FrameKind};
 use crate::db::Database;
 use crate::io::{ConnId, Output, Outputs};
+use crate::reply_frame::ReplyFrame;
 use crate::request::acl;
 use crate::status::{ClientLimit, PeerEvent};
 use crate::time::Mono;
@@ -99,7 +100,13 @@ impl Clients {
             return false;
         }
         for event in missed {
-            self.send(db, id, FrameKind::Notification, event.encode(None), out);
+            self.send(
+                db,
+                id,
+                FrameKind::Notification,
+                ReplyFrame::event(event.encode(None)),
+                out,
+            );
         }
         true
     }

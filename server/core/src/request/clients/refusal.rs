@@ -6,7 +6,6 @@ use zk_wire::{SessionId, Xid};
 use super::Clients;
 use super::conn::PendingRequest;
 use super::keeper_write::failure_of;
-use super::reply::encode_outcome;
 use crate::db::Database;
 use crate::io::Outputs;
 use crate::time::Mono;
@@ -43,9 +42,9 @@ impl Clients {
             self.auditor
                 .write(conn, write, Some(outcome.clone()), &[], out);
         }
-        let reply = encode_outcome(xid, db.last_applied(), outcome);
         if let Some(request) = conn.queue.get_mut(at) {
-            *request = PendingRequest::Encoded(reply);
+            let outcome = Box::new(outcome);
+            *request = PendingRequest::Refused { xid, outcome };
         }
         // Requests that were sent before this refusal are no retries, and pausing each would stall a pipeline.
         let is_last = at + 1 == conn.queue.len() && conn.deferred.frames.is_empty();

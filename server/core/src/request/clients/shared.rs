@@ -5,6 +5,7 @@ use zk_wire::client::Request;
 
 use super::Clients;
 use super::conn::KeeperUse;
+use super::deferred::Lane;
 use super::traffic::for_each_read;
 use crate::db::Database;
 use crate::io::{ConnId, SharedRead};
@@ -42,6 +43,7 @@ impl Clients {
             && conn.suspended_until.is_none()
             && conn.behind_read.is_none()
             && conn.queue.is_empty()
+            && self.flow.has_room(Lane::ValueRead)
             && conn
                 .lease
                 .as_ref()
@@ -78,7 +80,7 @@ impl Clients {
                 traffic = namespace_of(path).map(|namespace| (namespace, bytes));
             });
         }
-        let reply = encode(outcome.reply, xid, db);
+        let reply = encode(outcome.reply, (xid, request), db);
         Some(SharedRead { reply, traffic })
     }
 }

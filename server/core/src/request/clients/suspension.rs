@@ -290,7 +290,10 @@ impl Clients {
     /// reports the reason as an event.
     pub(super) fn end_suspension(&mut self, id: ConnId, why: HoldEndReason, out: &mut Outputs) {
         out.push(Output::Event(PeerEvent::HoldEnded { reason: why }));
-        self.close(id, why.reason(), out);
+        match why == HoldEndReason::SessionGone {
+            true => self.reset(id, why.reason(), out),
+            false => self.close(id, why.reason(), out),
+        }
     }
 
     /// Whether the connection is suspended, that is, waiting for a leader.
@@ -446,6 +449,7 @@ fn resubmission(id: ConnId, conn: &Conn, waiting: &PendingRequest) -> Option<Sub
         | PendingRequest::Read { .. }
         | PendingRequest::Error { .. }
         | PendingRequest::MultiReadError { .. }
+        | PendingRequest::Refused { .. }
         | PendingRequest::Encoded(_)
         | PendingRequest::Disconnect { .. } => return None,
     };

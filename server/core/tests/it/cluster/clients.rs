@@ -2,7 +2,7 @@
 
 use super::{ClientEvent, Cluster};
 use bytes::Bytes;
-use zk_core::{ClientFrame, ConnId, Input, NONCE_LEN};
+use zk_core::{ClientFrame, ConnId, Input, NONCE_LEN, ReplyFrame};
 use zk_wire::client::{ConnectRequest, ConnectResponse, ReplyHeader, Request};
 use zk_wire::jute::Reader;
 use zk_wire::{Sid, Xid};
@@ -106,6 +106,21 @@ impl Cluster {
         while !self.trace[said..].iter().any(|s| s.contains(until)) {
             let (to, input) = self.queue.pop_front().unwrap();
             self.give(to, input);
+        }
+    }
+
+    /// Writes a whole frame unless the socket is blocked, and reports that as a shell does.
+    pub(super) fn write_to_socket(&mut self, sid: Sid, conn: ConnId, frame: &ReplyFrame) {
+        if self.blocked_sockets.contains(&conn) {
+            return;
+        }
+        let meter = self.send_meters.entry(conn).or_default();
+        meter.queued(frame);
+        meter.written(4 + frame.size());
+        if meter.is_report_due() {
+            let event = meter.report(0, Vec::new());
+            self.queue
+                .push_back((sid, Input::ClientSocket { conn, event }));
         }
     }
 

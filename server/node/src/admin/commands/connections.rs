@@ -52,7 +52,7 @@ fn by_port(table: &ClientTable, show: impl Fn(&Client) -> ResponseFields) -> Res
 }
 
 fn brief_fields(client: &Client) -> ResponseFields {
-    let waiting = client.throttle.unanswered() as u64;
+    let waiting = client.stats.unanswered() as u64;
     vec![
         (
             "remote_socket_address".into(),

@@ -42,7 +42,7 @@ impl TopClient {
             session: p.session.map(|(id, _)| format!("0x{id:x}")),
             received: client.received.value(),
             sent: client.sent.value(),
-            outstanding: client.throttle.unanswered() as u64,
+            outstanding: client.stats.unanswered() as u64,
             last_operation: p.last_operation,
             avg_latency_ms: p.avg_latency_ms,
             max_latency_ms: p.max_latency_ms,

@@ -1,4 +1,4 @@
-//! Admission control: the limits that a client request must pass before it is sent to the core.
+//! Waits until the core's flow control admits a request, and handles requests that go stale meanwhile.
 //!
 //! The `request_throttle_*` settings have the same meaning as in Apache ZooKeeper 3.9, except for
 //! `request_throttle_stall_time`: Apache polls for free capacity at that interval, whereas Quorate wakes the next
@@ -6,16 +6,15 @@
 
 use std::time::Duration;
 
-use quorate_observability::metrics::Limit;
 use tokio::io::AsyncRead;
 use tokio::time::sleep;
-use zk_core::ClientFrame;
+use zk_core::socket::SocketEvent;
+use zk_core::{ClientFrame, ConnId};
 use zk_wire::client::Request;
 
-use crate::net::client_port::client::Client;
+use crate::net::client_port::client::{Client, ClientMessage};
 use crate::net::client_port::close_reason::CloseReason;
 use crate::net::client_port::frames::FrameReader;
-use crate::net::client_port::large::SizePermits;
 
 /// The outcome for a request that passed the request throttle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,26 +25,24 @@ pub(super) enum Admission {
     Late,
 }
 
-/// Waits until the request limits admit a request of `len` bytes. Fails if the request goes stale while it waits, in which case the
-/// caller closes the connection.
+/// Waits until the core admits a complete request that needs `bytes` of memory. Fails if the request goes stale while
+/// it waits, in which case the caller closes the connection.
 pub(super) async fn admit<R: AsyncRead + Unpin>(
     frames: &mut FrameReader<'_, R>,
-    client: &Client,
-    len: usize,
-    large: Option<SizePermits>,
+    (conn, client): (ConnId, &Client),
+    bytes: u64,
+    received_at: Duration,
 ) -> Result<Admission, CloseReason> {
-    let context = &frames.port.context;
-    let (clock, metrics) = (context.clock, &context.metrics);
-    let received_at = clock.elapsed();
-    client
-        .throttle
-        .admit(received_at, len, large, &metrics.limits)
-        .await;
-    if !client.throttle.is_throttled() {
-        return Ok(Admission::InTime);
+    let event = SocketEvent::Received(bytes);
+    frames
+        .port
+        .send(ClientMessage::Socket { conn, event })
+        .await?;
+    tokio::select! {
+        biased;
+        () = client.throttled.notified() => wait_at_throttle(frames, client, received_at).await,
+        () = client.admitted.notified() => Ok(Admission::InTime),
     }
-    // Boxed because throttling is rare, and inlining this future would enlarge the task of every connection.
-    Box::pin(wait_at_throttle(frames, client, received_at)).await
 }
 
 async fn wait_at_throttle<R: AsyncRead + Unpin>(
@@ -56,14 +53,12 @@ async fn wait_at_throttle<R: AsyncRead + Unpin>(
     let context = &frames.port.context;
     let (clock, metrics) = (context.clock, &context.metrics);
     let rules = &context.settings.limits.requests;
-    metrics.request_throttle_wait_count.inc();
-    metrics.limits.count(Limit::Throttle);
     let began = clock.elapsed();
     let too_old = client
         .session_timeout
         .saturating_sub(began.saturating_sub(received_at));
     let stale = tokio::select! {
-        () = client.throttle.pass_throttle() => None,
+        () = client.admitted.notified() => None,
         why = frames.disconnected(), if rules.drop_stale && rules.stale_by_connection => Some(why),
         () = sleep(too_old), if rules.drop_stale && rules.stale_by_latency => {
             let why = "a request waited longer than the session timeout (request_stale_latency_check)";

@@ -5,24 +5,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_observability::metrics::Counter;
+use tokio::sync::Notify;
+use zk_core::socket::{SocketCommand, SocketEvent};
 use zk_core::{ClientFrame, ConnId};
 use zk_wire::Id;
 use zk_wire::client::ConnectRequest;
 
-use super::request_throttle::RequestThrottle;
 use super::stats::ConnStats;
 use crate::net::outbox::Outbox;
-
-/// Maximum bytes of watch notifications queued for one client. A client that falls further behind is disconnected.
-pub(super) const EVENTS_MAX_BYTES: usize = 64 * 1024 * 1024;
 
 /// The state of a client connection, shared between its task and the driver that runs the core.
 #[derive(Debug)]
 pub struct Client {
     /// Replies and watch events waiting to be written to the socket.
     pub outbox: Outbox,
-    /// Tracks and limits the connection's outstanding requests.
-    pub throttle: RequestThrottle,
+    /// Notified by [`SocketCommand::Admit`].
+    pub(super) admitted: Notify,
+    /// Notified by [`SocketCommand::Throttled`].
+    pub(super) throttled: Notify,
     /// The client's remote address.
     pub address: SocketAddr,
     /// Identities authenticated by the transport, such as the subject of a TLS client certificate. Excludes the `ip`
@@ -38,6 +38,17 @@ pub struct Client {
     pub received: Counter,
     /// Number of frames sent to the client.
     pub sent: Counter,
+}
+
+impl Client {
+    /// Carries out an instruction of the core's flow control.
+    pub fn obey(&self, command: SocketCommand) {
+        match command {
+            SocketCommand::Admit => self.admitted.notify_one(),
+            SocketCommand::Throttled => self.throttled.notify_one(),
+            SocketCommand::PauseWrites(is_paused) => self.outbox.pause(is_paused),
+        }
+    }
 }
 
 /// A message from a client connection's task to the driver that runs the core.
@@ -61,9 +72,16 @@ pub enum ClientMessage {
         /// When the frame was admitted for delivery to the driver, as time since process start.
         admitted_at: Duration,
     },
-    /// A congested client has read enough of its replies for its requests to continue.
-    Drained {
-        /// The connection that has room again.
+    /// A report on an incoming frame, for the core's flow control.
+    Socket {
+        /// The connection that receives the frame.
+        conn: ConnId,
+        /// The report.
+        event: SocketEvent,
+    },
+    /// The core needs a report on a send queue. The driver takes it, so that it includes all outputs of the core.
+    ReportDue {
+        /// The connection with that queue.
         conn: ConnId,
     },
     /// A client connection has closed.

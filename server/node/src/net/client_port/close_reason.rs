@@ -27,6 +27,8 @@ pub(super) enum CloseReason {
     Normal(String),
     /// The server closed the connection. Logged at info level.
     ByServer(String),
+    /// Like `Normal`, but the bytes that the kernel still holds for the client must be discarded.
+    Reset(String),
 }
 
 impl CloseReason {
@@ -43,13 +45,14 @@ impl CloseReason {
         match self {
             Self::Normal(why) => Self::Normal(format!("{why}; {what}")),
             Self::ByServer(why) => Self::ByServer(format!("{why}; {what}")),
+            Self::Reset(why) => Self::Reset(format!("{why}; {what}")),
         }
     }
 
     /// Logs the close reason for the client at `address`.
     pub(super) fn log(&self, address: SocketAddr) {
         match self {
-            Self::Normal(why) => debug!("client {address}: {why}"),
+            Self::Normal(why) | Self::Reset(why) => debug!("client {address}: {why}"),
             Self::ByServer(why) => log_closed(address, why),
         }
     }
@@ -57,7 +60,7 @@ impl CloseReason {
 
 impl Display for CloseReason {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let (Self::Normal(why) | Self::ByServer(why)) = self;
+        let (Self::Normal(why) | Self::ByServer(why) | Self::Reset(why)) = self;
         f.write_str(why)
     }
 }

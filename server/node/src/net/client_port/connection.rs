@@ -3,8 +3,10 @@
 //! A task's allocation is as large as its largest state, and most connections are idle. Everything but waiting for a
 //! request or a reply therefore runs in a boxed future.
 
+use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::task::Poll;
 
 use bytes::Bytes;
 use quorate_observability::traces::TracedRequest;
@@ -13,18 +15,17 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::TcpStream;
 use tokio::task::coop::consume_budget;
 use tokio::time::{Duration, Instant, timeout};
+use zk_core::socket::{CREDIT_BYTES, request_bytes};
 use zk_core::{ClientFrame, ConnId, Dialect, SHED_REASON};
 use zk_wire::Id;
-use zk_wire::client::{Request, RequestHeader};
+use zk_wire::client::{OpCode, Request, RequestHeader};
 
 use crate::net::client_port::admission::{Admission, admit, mark_throttled};
-use crate::net::client_port::backpressure;
 use crate::net::client_port::client::{Client, ClientMessage};
 use crate::net::client_port::close_reason::CloseReason;
 use crate::net::client_port::connection_counts::ConnectionPermit;
 use crate::net::client_port::frames::{Frame, FrameReader};
 use crate::net::client_port::handshake::{self, ConnectionInfo, OpenConnection, note_received};
-use crate::net::client_port::large::SizePermits;
 use crate::net::client_port::negotiation::{ClientStream, ListenerMode, negotiate};
 use crate::net::client_port::shared_reads;
 use crate::net::client_port::state::ClientPort;
@@ -33,6 +34,11 @@ use crate::net::outbox::{DRAIN_TIMEOUT, DirectWriter, PlainWriter};
 
 /// Maximum time that a shed connection waits for the client to close its side.
 const LINGER_MAX: Duration = Duration::from_secs(2);
+
+/// The kernel accepts no more bytes for a client while it has this many that it has not sent. It would otherwise take
+/// megabytes, deliver them after the session's lease has ended, and hide the client's progress.
+#[cfg(target_os = "linux")]
+const KERNEL_UNSENT_BYTES: u32 = 32 << 10;
 
 /// Serves a client's TCP connection until it closes, and returns the reason.
 pub(super) async fn serve(
@@ -49,15 +55,27 @@ pub(super) async fn serve(
     match stream {
         ClientStream::Plain(stream) => {
             let (reader, writer) = stream.into_split();
-            let (writer, direct) = PlainWriter::share(writer);
+            let (mut writer, direct) = PlainWriter::share(writer);
             info.direct = direct;
-            serve_stream(port, reader, writer, info).await
+            let why = serve_stream(port, reader, &mut writer, info).await;
+            reset_if_due(writer.stream(), why)
         }
-        ClientStream::Tls(accepted) => {
-            let (reader, writer) = tokio::io::split(accepted.stream);
-            serve_stream(port, reader, writer, info).await
+        ClientStream::Tls(mut accepted) => {
+            let (reader, writer) = tokio::io::split(&mut accepted.stream);
+            let why = serve_stream(port, reader, writer, info).await;
+            reset_if_due(accepted.stream.get_ref().0, why)
         }
     }
+}
+
+/// Makes the close of `socket` a reset, if `why` asks for one.
+fn reset_if_due(socket: &TcpStream, why: CloseReason) -> CloseReason {
+    if matches!(why, CloseReason::Reset(_))
+        && let Err(e) = SockRef::from(socket).set_linger(Some(Duration::ZERO))
+    {
+        return CloseReason::ByServer(format!("{why}; cannot reset the connection: {e}"));
+    }
+    why
 }
 
 /// Sets the socket's options and negotiates its transport.
@@ -73,10 +91,11 @@ async fn establish(
         let settings = &active.settings;
         (settings.tcp_keep_alive, settings.sessionless_timeout)
     };
-    stream
-        .set_nodelay(true)
-        .and_then(|()| SockRef::from(&stream).set_keepalive(keep_alive))
-        .map_err(|e| CloseReason::normal(e.to_string()))?;
+    let socket = SockRef::from(&stream);
+    let options = (stream.set_nodelay(true)).and_then(|()| socket.set_keepalive(keep_alive));
+    #[cfg(target_os = "linux")]
+    let options = options.and_then(|()| socket.set_tcp_notsent_lowat(KERNEL_UNSENT_BYTES));
+    options.map_err(|e| CloseReason::normal(e.to_string()))?;
     let deadline = Instant::now() + sessionless_timeout;
     let negotiated = negotiate(port, mode, stream, address, deadline).await?;
     let secure = matches!(negotiated, ClientStream::Tls(_));
@@ -132,18 +151,35 @@ async fn serve_stream<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
         Err(why) => return why,
     };
     let why = tokio::select! {
+        biased;
+        // The router has logged why it closed the outbox.
+        done = open.client.outbox.drain_to(&mut open.writer) => match done {
+            Ok(why) if !open.client.outbox.is_discarded() => CloseReason::Normal(why),
+            done => CloseReason::Reset(done.unwrap_or_else(|e| e.to_string())),
+        },
+        why = report_unsent(port, open.conn, &open.client) => why,
         why = read_frames(&mut frames, open.conn, &open.client) => why,
-        why = backpressure::report_drained(port, open.conn, &open.client) => why,
-        // Whichever component closed the outbox has already logged the reason.
-        done = open.client.outbox.drain_to(&mut open.writer) => {
-            CloseReason::Normal(done.unwrap_or_else(|e| e.to_string()))
-        }
     };
     if matches!(&why, CloseReason::Normal(reason) if reason == SHED_REASON) {
         Box::pin(linger(&mut frames, &mut open.writer)).await;
     }
     drop(frames);
     Box::pin(close(port, open, why)).await
+}
+
+/// Tells the driver whenever the core needs a report on the send queue. Must be polled after `Outbox::drain_to`, in the
+/// same task: it registers no waker of its own, and a report is due only for bytes that the socket has refused.
+async fn report_unsent(port: &ClientPort, conn: ConnId, client: &Client) -> CloseReason {
+    loop {
+        poll_fn(|_| match client.outbox.claim_report() {
+            true => Poll::Ready(()),
+            false => Poll::Pending,
+        })
+        .await;
+        if let Err(why) = Box::pin(port.send(ClientMessage::ReportDue { conn })).await {
+            return why;
+        }
+    }
 }
 
 /// Ends the stream of replies, and discards requests until the client has closed its side. Closing a socket with unread
@@ -164,20 +200,27 @@ async fn close<W: AsyncWrite + Unpin>(
     mut open: OpenConnection<W>,
     mut why: CloseReason,
 ) -> CloseReason {
+    let is_closed_by_core = open.client.outbox.is_discarded();
     // The core may queue more replies until it learns that the connection has closed. Discard them.
     open.client.outbox.discard(why.to_string());
     drop(open.permit);
     // Shutdown fails if the client has already gone. It needs a timeout because sending the TLS `close_notify` blocks
     // if the client does not read.
-    let shutdown = timeout(DRAIN_TIMEOUT, open.writer.shutdown()).await;
-    if !matches!(shutdown, Ok(Ok(()))) {
+    if !matches!(why, CloseReason::Reset(_))
+        && !matches!(
+            timeout(DRAIN_TIMEOUT, open.writer.shutdown()).await,
+            Ok(Ok(()))
+        )
+    {
         why = why.with_detail("reset");
     }
-    drop(open.writer);
     let conn = open.conn;
     port.clients.remove(conn);
-    // The channel to the driver closes only when the process is exiting.
-    match port.to_core.send(ClientMessage::Closed { conn }).await {
+    // The core has forgotten a connection that it has reset, and the reset must not wait for room in the channel.
+    if is_closed_by_core {
+        return why;
+    }
+    match port.send(ClientMessage::Closed { conn }).await {
         Ok(()) => why,
         Err(_) => why.with_detail("shutting down"),
     }
@@ -185,9 +228,16 @@ async fn close<W: AsyncWrite + Unpin>(
 
 /// A request that must go through the driver.
 struct Unanswered {
-    request: ClientFrame,
     raw: Bytes,
-    permits: Option<SizePermits>,
+    received_at: Duration,
+    /// `None` if decoding needs memory that the core has to admit first.
+    decoded: Option<Decoded>,
+    /// The memory for which the request needs an admission, if it needs one.
+    bytes: Option<u64>,
+}
+
+struct Decoded {
+    request: ClientFrame,
     traced: Option<Box<TracedRequest>>,
 }
 
@@ -226,76 +276,108 @@ async fn read_frames<R: AsyncRead + Unpin>(
     }
 }
 
-/// Decodes a frame. Answers a read that needs no exclusive lock, which sets `has_replies`, and passes a write to the
-/// driver if no limit delays it. Returns any other request, boxed so that the other cases move no large result.
-fn dispatch<R>(
-    frames: &mut FrameReader<'_, R>,
-    conn: ConnId,
-    client: &Client,
-    frame: Frame,
-    has_replies: &mut bool,
-) -> Result<Option<Box<Unanswered>>, CloseReason> {
-    let port = frames.port;
-    let context = &port.context;
+#[inline]
+fn decode<R>(frames: &mut FrameReader<'_, R>, raw: &Bytes) -> Result<Decoded, CloseReason> {
+    let context = &frames.port.context;
     let limits = &context.settings.limits;
     // Limit fields inside a request to `jute.maxbuffer` plus the extra allowance, to accept any value that the server
     // may have stored.
     let field_len_max = limits.jute_maxbuffer.saturating_add(limits.jute_extra);
-    let raw = frame.payload.clone();
     let request = (frames
         .dialect
-        .refuse_if_oversized(&raw, limits.jute_maxbuffer))
-    .map_or_else(|| frames.dialect.decode(frame.payload, field_len_max), Ok)
+        .refuse_if_oversized(raw, limits.jute_maxbuffer))
+    .map_or_else(|| frames.dialect.decode(raw.clone(), field_len_max), Ok)
     .map_err(|e| CloseReason::ByServer(format!("cannot read a request: {e}")))?;
     let traces = &context.telemetry.traces;
     let traced = traces.sample(|| TracedRequest::new(&request, context.clock.elapsed()));
-    let is_write =
-        matches!(&request, ClientFrame::Request { request, .. } if request.op().is_write());
-    if traced.is_none() && !is_write && shared_reads::try_answer(port, conn, client, &request, &raw)
-    {
-        *has_replies = true;
-        return Ok(None);
+    Ok(Decoded { request, traced })
+}
+
+fn is_sasl(frame: &ClientFrame) -> bool {
+    matches!(
+        frame,
+        ClientFrame::Request {
+            request: Request::Sasl { .. },
+            ..
+        }
+    )
+}
+
+/// Answers a read that needs no exclusive lock, which sets `has_replies`, or passes the request to the driver if that
+/// needs no waiting. Otherwise returns it, boxed so that the other cases move no large result.
+fn dispatch<R>(
+    frames: &mut FrameReader<'_, R>,
+    conn: ConnId,
+    client: &Client,
+    Frame {
+        payload: raw,
+        announced,
+    }: Frame,
+    has_replies: &mut bool,
+) -> Result<Option<Box<Unanswered>>, CloseReason> {
+    let port = frames.port;
+    let op = raw.get(4..).and_then(<[u8]>::first_chunk);
+    let op = op.and_then(|op| OpCode::from_wire(i32::from_be_bytes(*op)));
+    let bytes = request_bytes(raw.len(), op);
+    let unreserved = bytes.saturating_sub(announced as u64);
+    let mut decoded = None;
+    if unreserved <= CREDIT_BYTES {
+        let Decoded { request, traced } = decoded.insert(decode(frames, &raw)?);
+        let may_share = announced == 0 && traced.is_none() && !op.is_some_and(OpCode::is_write);
+        if may_share && shared_reads::try_answer(port, conn, client, request, &raw) {
+            *has_replies = true;
+            return Ok(None);
+        }
     }
     note_received(port, client);
-    if is_write
-        && traced.is_none()
-        && frame.permits.is_none()
+    let (is_first, is_saturated) = (client.stats.unanswered() == 0, port.clients.is_saturated());
+    let is_covered = (frames.credit).take(&port.flow_limits, unreserved, is_first, is_saturated);
+    let received_at = port.context.clock.elapsed();
+    if is_covered
         && let Ok(send_permit) = port.to_core.try_reserve()
-        && let admitted_at = context.clock.elapsed()
-        && client.throttle.try_admit(admitted_at, raw.len())
+        && let Some(Decoded { request, .. }) =
+            decoded.take_if(|d| d.traced.is_none() && !is_sasl(&d.request))
     {
-        client.stats.record_request(&raw, None);
+        client.stats.record_request(&raw, received_at, None);
         send_permit.send(ClientMessage::Frame {
             conn,
             frame: request,
-            admitted_at,
+            admitted_at: received_at,
         });
         return Ok(None);
     }
     Ok(Some(Box::new(Unanswered {
-        request,
         raw,
-        permits: frame.permits,
-        traced,
+        received_at,
+        decoded,
+        bytes: (!is_covered).then_some(bytes),
     })))
 }
 
-/// Passes a request to the driver, once the request limits admit it.
+/// Passes a request to the driver, once the core has admitted it.
 async fn forward<R: AsyncRead + Unpin>(
     frames: &mut FrameReader<'_, R>,
     conn: ConnId,
     client: &Client,
     login: &mut KerberosLogin,
-    mut unanswered: Unanswered,
+    unanswered: Unanswered,
 ) -> Result<(), CloseReason> {
     let port = frames.port;
     let context = &port.context;
-    if matches!(&unanswered.request, ClientFrame::Request { request, .. } if !request.op().is_write())
-    {
-        backpressure::pause(port, client).await;
-    }
-    let admission = admit(frames, client, unanswered.raw.len(), unanswered.permits).await?;
-    let mut request = unanswered.request;
+    let Unanswered {
+        raw,
+        received_at,
+        decoded,
+        bytes,
+    } = unanswered;
+    let admission = match bytes {
+        Some(bytes) => admit(frames, (conn, client), bytes, received_at).await?,
+        None => Admission::InTime,
+    };
+    let Decoded {
+        mut request,
+        mut traced,
+    } = decoded.map_or_else(|| decode(frames, &raw), Ok)?;
     // ClickHouse does not know `THROTTLEDOP`, so a connection that may be one of its own is only delayed.
     if admission == Admission::Late && frames.dialect == Dialect::Apache {
         request = mark_throttled(request);
@@ -304,27 +386,18 @@ async fn forward<R: AsyncRead + Unpin>(
         }
     }
     let admitted_at = context.clock.elapsed();
-    if let Some(traced) = &mut unanswered.traced {
+    if let Some(traced) = &mut traced {
         traced.admitted = admitted_at;
     }
-    (client.stats).record_request(&unanswered.raw, unanswered.traced);
-    drop(unanswered.raw);
-    if matches!(
-        request,
-        ClientFrame::Request {
-            request: Request::Sasl { .. },
-            ..
-        }
-    ) {
+    client.stats.record_request(&raw, received_at, traced);
+    drop(raw);
+    if is_sasl(&request) {
         request = Box::pin(login.verify_sasl_frame(request, context, client.address.ip())).await;
     }
-    let Ok(send_permit) = port.to_core.reserve().await else {
-        return Err(CloseReason::normal("shutting down"));
-    };
-    send_permit.send(ClientMessage::Frame {
+    let message = ClientMessage::Frame {
         conn,
         frame: request,
         admitted_at,
-    });
-    Ok(())
+    };
+    port.send(message).await
 }

@@ -3,6 +3,7 @@
 use quorate_observability::metrics::Limit;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, timeout, timeout_at};
+use zk_core::socket::CREDIT_BYTES;
 use zk_wire::client::ConnectResponse;
 use zk_wire::client::variant::{Handshake, Variant};
 
@@ -63,6 +64,15 @@ fn take_first<R: AsyncRead + Unpin>(
     // instead.
     let explain = |why| head.and_then(detect_other_protocol).unwrap_or(why);
     let Some(frame) = frames.take(0).map_err(explain)? else {
+        // The flow control does not know the connection yet.
+        if frames
+            .incoming_len()
+            .is_some_and(|len| len as u64 > CREDIT_BYTES)
+        {
+            return Err(explain(CloseReason::by_server(
+                "its first frame is too long for a connect request",
+            )));
+        }
         return Ok(None);
     };
     frames.switch_to(variant);

@@ -1,4 +1,4 @@
-//! Reads length-prefixed frames from a client's socket, and enforces the limits on request size and memory.
+//! Reads length-prefixed frames from a client's socket. A long frame is read only once the core has admitted it.
 
 mod blocks;
 
@@ -10,12 +10,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::{Buf, Bytes, BytesMut};
 use quorate_observability::metrics::Limit;
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
-use zk_core::Dialect;
+use zk_core::socket::{PROGRESS_BYTES, ReadCredit, SocketEvent};
+use zk_core::{ConnId, Dialect};
 use zk_wire::client::variant::{Handshake, Variant, XidMap};
 use zk_wire::frame::whole_frame_len;
 
+use crate::net::client_port::client::{Client, ClientMessage};
 use crate::net::client_port::close_reason::CloseReason;
-use crate::net::client_port::large::{self, LargeRequestPermit, MemoryPermit, SizePermits};
 use crate::net::client_port::state::ClientPort;
 
 /// Buffer space reserved for one socket read, in bytes.
@@ -34,9 +35,8 @@ const AHEAD_MAX: usize = 64 * 1024;
 /// A frame received from a client, without its length prefix.
 pub(super) struct Frame {
     pub(super) payload: Bytes,
-    /// A large request's reservations against `largeRequestMaxBytes` and in the memory budget. `None` for a small
-    /// request.
-    pub(super) permits: Option<SizePermits>,
+    /// The bytes that the core has reserved for the frame; 0 if it was not announced.
+    pub(super) announced: usize,
 }
 
 /// Buffers the read half of a client connection and splits the bytes into frames.
@@ -50,12 +50,11 @@ pub(super) struct FrameReader<'a, R> {
     /// The received bytes that are not decompressed yet; `None` if the connection is not compressed.
     blocks: Option<Box<BytesMut>>,
     buf: BytesMut,
-    /// The incoming frame's reservation against `largeRequestMaxBytes`.
-    large_permit: Option<LargeRequestPermit>,
-    /// The incoming frame's reservation in the memory budget for requests.
-    memory_permit: Option<MemoryPermit>,
-    /// Whether `memory_permit` is from the budget for decoding frames above `jute.maxbuffer`.
-    may_decode_oversized: bool,
+    /// The connection that the core knows; `None` until the connect request has arrived.
+    pub(super) owner: Option<(ConnId, Arc<Client>)>,
+    pub(super) credit: ReadCredit,
+    /// The bytes that the core has reserved for the incoming frame.
+    announced: usize,
 }
 
 impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
@@ -67,9 +66,9 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
             reader,
             blocks: None,
             buf: BytesMut::new(),
-            large_permit: None,
-            memory_permit: None,
-            may_decode_oversized: false,
+            owner: None,
+            credit: ReadCredit::default(),
+            announced: 0,
         }
     }
 
@@ -111,14 +110,6 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
         }
     }
 
-    /// Returns the memory to reserve while a frame of at most `len_max` bytes arrives.
-    fn arrival_weight(&self, len: usize, op: i32) -> usize {
-        match len > self.port.context.settings.limits.jute_maxbuffer {
-            true => len,
-            false => large::estimated_memory(len, op),
-        }
-    }
-
     /// Counts a request that exceeds [`Self::len_max`], and returns the reason for closing its connection.
     fn too_long(&self, what: std::fmt::Arguments<'_>) -> CloseReason {
         self.port.context.metrics.limits.count(Limit::RequestSize);
@@ -140,19 +131,20 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
         self.blocks.as_deref().unwrap_or(&self.buf)
     }
 
-    /// Returns the length and opcode of the incoming frame, once its header is buffered.
-    fn peek_header(&self) -> Option<(usize, i32)> {
-        let len = i32::from_be_bytes(self.head()?);
-        let op = i32::from_be_bytes(*self.buf.get(8 + self.extra_header_len()..)?.first_chunk()?);
-        Some((usize::try_from(len).ok()?, op))
+    /// Returns the length of the incoming frame, once its prefix is buffered.
+    pub(super) fn incoming_len(&self) -> Option<usize> {
+        usize::try_from(i32::from_be_bytes(self.head()?)).ok()
     }
 
-    /// Whether a complete frame is buffered that is small enough to bypass the memory budget, so that `next` returns
-    /// without waiting.
+    /// Whether the core must admit `len` bytes before they are read.
+    fn needs_announcement(&self, len: usize) -> bool {
+        self.port.flow_limits.needs_announcement(len as u64) && len > self.announced
+    }
+
+    /// Whether `next` returns without waiting.
     pub(super) fn has_short_frame(&self) -> bool {
-        self.peek_header().is_some_and(|(len, op)| {
-            4 + len <= self.buf.len() && large::is_short(large::estimated_memory(len, op))
-        })
+        (self.incoming_len())
+            .is_some_and(|len| 4 + len <= self.buf.len() && !self.needs_announcement(len))
     }
 
     /// Removes the next frame from the buffer if it is complete. Fails if it is shorter than `min` bytes or exceeds a
@@ -162,24 +154,7 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
     /// whole read buffer alive.
     pub(super) fn take(&mut self, min: usize) -> Result<Option<Frame>, CloseReason> {
         let max = self.len_max();
-        let len = self.head().map(i32::from_be_bytes);
-        // ClickHouse would lose its session with the connection, so only the memory budget, which delays, applies to it.
-        if let Some(len) = len.and_then(|len| usize::try_from(len).ok())
-            && len <= max
-            && self.dialect != Dialect::Keeper
-            && self.large_permit.is_none()
-        {
-            self.large_permit = self.port.large.try_acquire(len as u64).map_err(|_| {
-                let metrics = &self.port.context.metrics;
-                metrics.large_requests_rejected.inc();
-                metrics.limits.count(Limit::LargeRequests);
-                CloseReason::ByServer(format!(
-                    "a request of {len} bytes would exceed largeRequestMaxBytes, together with those in \
-                     progress"
-                ))
-            })?;
-        }
-        if let Some(len) = len.and_then(|len| usize::try_from(len).ok())
+        if let Some(len) = self.incoming_len()
             && len > max
         {
             return Err(self.too_long(format_args!("a request of {len} bytes")));
@@ -206,49 +181,55 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
         if len >= KEPT_BUFFER_BYTES {
             self.buf = BytesMut::from(self.buf.as_ref());
         }
-        self.may_decode_oversized = false;
         Ok(Some(Frame {
             payload,
-            permits: SizePermits::combine(self.large_permit.take(), self.memory_permit.take()),
+            announced: std::mem::take(&mut self.announced),
         }))
     }
 
-    /// Waits for a memory permit if the incoming frame needs one. Returns the number of bytes to read next.
-    async fn reserve_memory(&mut self) -> usize {
-        let context = &self.port.context;
-        let Some((len, op)) = self.peek_header() else {
-            return READ_CHUNK;
-        };
-        // A frame that is too long gets no permit, because `take` rejects it.
-        let limits = &context.metrics.limits;
-        if self.memory_permit.is_none() && !self.may_decode_oversized && len <= self.len_max() {
-            let weight = self.arrival_weight(len, op);
-            self.memory_permit = self.port.request_memory.acquire(weight, limits).await;
+    /// Waits until the core has reserved `len` bytes for the incoming frame.
+    async fn announce(&mut self, len: usize) -> Result<(), CloseReason> {
+        if let Some((conn, client)) = &self.owner {
+            let (conn, event) = (*conn, SocketEvent::Announced(len as u64));
+            self.port
+                .send(ClientMessage::Socket { conn, event })
+                .await?;
+            client.admitted.notified().await;
+            self.announced = len;
         }
-        let missing = (4 + len).saturating_sub(self.buf.len());
-        let is_oversized = len > context.settings.limits.jute_maxbuffer && len <= self.len_max();
-        if missing == 0 && is_oversized && !self.may_decode_oversized {
-            // The holders of this budget wait for no other permit and no sender, which rules out a deadlock.
-            let weight = len.saturating_mul(large::KEEPER_EXPANSION_FACTOR);
-            self.memory_permit = self.port.oversized_memory.acquire(weight, limits).await;
-            self.may_decode_oversized = true;
-        }
-        // Once a frame has a memory permit, grow the buffer to the frame's full size in one allocation.
-        if self.memory_permit.is_some() && missing > 0 {
-            missing
-        } else {
-            READ_CHUNK
-        }
+        Ok(())
     }
 
     /// Reads more bytes into the buffer. Fails on EOF, an I/O error or corrupt compressed data.
     pub(super) async fn read_more(&mut self) -> Result<(), CloseReason> {
-        let wanted = self.reserve_memory().await;
+        // Boxed so that the tasks of idle connections do not include the size of these futures.
         if self.blocks.is_some() {
-            // Boxed so that the tasks of uncompressed connections do not include the size of this future.
             return Box::pin(self.read_block()).await;
         }
-        self.read_socket(wanted).await
+        if self.announced > 0 {
+            return Box::pin(self.read_until(4 + self.announced)).await;
+        }
+        self.read_socket(READ_CHUNK).await
+    }
+
+    /// Reads until `len` bytes from the socket are buffered, in one allocation, and reports the progress to the core.
+    async fn read_until(&mut self, len: usize) -> Result<(), CloseReason> {
+        let mut reported = self.unread().len();
+        while let buffered = self.unread().len()
+            && buffered < len
+        {
+            if let Some((conn, _)) = self.owner
+                && buffered >= reported + PROGRESS_BYTES
+            {
+                let event = SocketEvent::Receiving;
+                self.port
+                    .send(ClientMessage::Socket { conn, event })
+                    .await?;
+                reported = buffered;
+            }
+            self.read_socket(len - buffered).await?;
+        }
+        Ok(())
     }
 
     /// Reads from the socket once, with room for at least `wanted` bytes if a frame is incomplete.
@@ -281,7 +262,13 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
     pub(super) async fn next(&mut self, min: usize) -> Result<Frame, CloseReason> {
         loop {
             if !self.buf.is_empty() {
-                self.reserve_memory().await;
+                // `take` rejects a frame that is too long.
+                if let Some(len) = self.incoming_len()
+                    && self.needs_announcement(len)
+                    && len <= self.len_max()
+                {
+                    Box::pin(self.announce(len)).await?;
+                }
                 if let Some(frame) = self.take(min)? {
                     return Ok(frame);
                 }
@@ -301,11 +288,7 @@ impl<'a, R: AsyncRead + Unpin> FrameReader<'a, R> {
     /// are buffered.
     pub(super) async fn disconnected(&mut self) -> CloseReason {
         while self.unread().len() < AHEAD_MAX {
-            let read = match self.blocks {
-                Some(_) => self.read_socket(READ_CHUNK).await,
-                None => self.read_more().await,
-            };
-            if let Err(why) = read {
+            if let Err(why) = self.read_socket(READ_CHUNK).await {
                 return why;
             }
         }

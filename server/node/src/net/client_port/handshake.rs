@@ -6,22 +6,20 @@ use std::time::Duration;
 
 use quorate_observability::metrics::Counter;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::sync::Notify;
 use tokio::time::{Instant, timeout, timeout_at};
 use zk_core::{ConnId, Dialect};
 use zk_wire::Id;
 use zk_wire::client::ConnectRequest;
 use zk_wire::client::variant::Variant;
 
-use crate::net::client_port::admission::admit;
-use crate::net::client_port::client::{Client, ClientMessage, EVENTS_MAX_BYTES};
+use crate::net::client_port::client::{Client, ClientMessage};
 use crate::net::client_port::close_reason::CloseReason;
 use crate::net::client_port::connection_counts::ConnectionPermit;
 use crate::net::client_port::first_frame::{FirstFrame, first_frame, refuse_tracing};
 use crate::net::client_port::four_letter::{self, SET_TRACE_MASK, WordRequest};
 use crate::net::client_port::frames::FrameReader;
-use crate::net::client_port::large::SizePermits;
 use crate::net::client_port::reply_writer::ReplyWriter;
-use crate::net::client_port::request_throttle::RequestThrottle;
 use crate::net::client_port::state::ClientPort;
 use crate::net::client_port::stats::ConnStats;
 use crate::net::outbox::{DRAIN_TIMEOUT, DirectWriter, Outbox};
@@ -81,8 +79,10 @@ pub(super) async fn open<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
         .clamp(sessions.timeout_min_ms, sessions.timeout_max_ms);
     let conn = port.next_conn();
     let client = Arc::new(Client {
-        outbox: Outbox::counted(EVENTS_MAX_BYTES, port.clients.unread.clone()),
-        throttle: RequestThrottle::new(port.request_limits.clone()),
+        // The core's flow control limits the queue.
+        outbox: Outbox::new(usize::MAX),
+        admitted: Notify::new(),
+        throttled: Notify::new(),
         address: info.address,
         identities: info.identities,
         session_timeout: Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0)),
@@ -100,7 +100,8 @@ pub(super) async fn open<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     let may_be_keeper = port.context.settings.keeper_extensions && info.permit.is_some();
     frames.dialect = Dialect::new(may_be_keeper, &request);
     port.clients.insert(conn, client.clone());
-    if let Err(why) = submit(frames, conn, &client, request, first.permits).await {
+    frames.owner = Some((conn, client.clone()));
+    if let Err(why) = submit(port, conn, &client, request).await {
         port.clients.remove(conn);
         return Err(why);
     }
@@ -112,25 +113,23 @@ pub(super) async fn open<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     })
 }
 
-/// Passes the connect request to the driver, once the request limits admit it.
-async fn submit<R: AsyncRead + Unpin>(
-    frames: &mut FrameReader<'_, R>,
+/// Passes the connect request to the driver.
+async fn submit(
+    port: &ClientPort,
     conn: ConnId,
     client: &Arc<Client>,
     request: ConnectRequest,
-    large: Option<SizePermits>,
 ) -> Result<(), CloseReason> {
-    let port = frames.port;
     note_received(port, client);
-    admit(frames, client, 0, large).await?;
-    client.stats.record_connect(request.session.is_some());
+    client
+        .stats
+        .record_connect(request.session.is_some(), port.context.clock.elapsed());
     let connect = ClientMessage::Connect {
         conn,
         client: client.clone(),
         request,
     };
-    let sent = port.to_core.send(connect).await;
-    sent.map_err(|_| CloseReason::normal("shutting down"))
+    port.send(connect).await
 }
 
 /// Counts a frame that goes to the driver.

@@ -7,10 +7,6 @@ use zk_core::{ClientFrame, ConnId, Mono};
 use crate::net::client_port::client::Client;
 use crate::net::client_port::state::ClientPort;
 
-/// If more than this many reply bytes are queued for a client, its connection task stops answering reads itself and
-/// forwards them to the driver. This leaves the task time to write the queued replies.
-const UNREAD_MAX_BYTES: usize = 32 * 1024;
-
 /// Tries to answer a read under the core's shared lock, and queues the reply. `raw` is the encoded request. Returns
 /// false if the request must go through the driver.
 pub(super) fn try_answer(
@@ -21,22 +17,19 @@ pub(super) fn try_answer(
     raw: &[u8],
 ) -> bool {
     let context = &port.context;
-    let is_throttled = context.settings.limits.requests.max.is_some();
     // A read must not overtake earlier requests of its connection. Check that here, because the core cannot see
     // requests that are still in its input channel.
-    if is_throttled
-        || client.throttle.unanswered() > 0
-        || client.outbox.pending_bytes() > UNREAD_MAX_BYTES
-        || port.clients.is_full_of_replies()
+    let limits = &port.flow_limits;
+    if limits.throttle.is_some()
+        || client.stats.unanswered() > 0
+        || !client.outbox.allows_shared_read(limits)
     {
         return false;
     }
     let began_ms = context.clock.elapsed_ms();
     let answered = port.shared_peer.try_read(&mut |peer| {
         let read = peer.read_shared(Mono::from_ms(began_ms), conn, request)?;
-        client
-            .outbox
-            .push_reply(read.reply.parts(), read.reply.part_in_tree());
+        client.outbox.push_shared_read(&read.reply);
         let now_ms = context.clock.elapsed_ms();
         let took_ms = now_ms.saturating_sub(began_ms);
         client.received.inc();

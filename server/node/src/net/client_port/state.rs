@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate_observability::metrics::{Limit, Scrape};
-use quorate_process::memory::MemoryBudgets;
 use quorate_process::nonce;
 use tokio::sync::mpsc;
+use zk_core::config::FlowLimits;
 use zk_core::{ConnId, Peer};
 use zk_wire::client::ConnectRequest;
 
@@ -14,8 +14,7 @@ use super::client::ClientMessage;
 use super::close_reason::CloseReason;
 use super::connection_counts::ConnectionPermit;
 use super::connection_rate::{ConnectKind, ConnectRateLimiter};
-use super::large::{LargeRequestTracker, RequestMemoryBudget, keeper_request_len_max};
-use super::request_throttle::OutstandingLimits;
+use super::limits::{flow_limits, keeper_request_len_max};
 use super::table::ClientTable;
 use crate::context::ServerContext;
 use crate::core_handle::CoreHandle;
@@ -43,14 +42,7 @@ pub struct ClientPort {
     pub(super) to_core: mpsc::Sender<ClientMessage>,
     /// Direct access to the core, for reads that a connection's task answers under the shared lock.
     pub(super) shared_peer: Arc<dyn SharedPeer>,
-    /// The server-wide limits on outstanding requests.
-    pub(super) request_limits: OutstandingLimits,
-    /// Tracks the bytes of large requests in flight, for `largeRequestMaxBytes`.
-    pub(super) large: Arc<LargeRequestTracker>,
-    /// The memory budget for large client requests that are being received or processed.
-    pub(super) request_memory: RequestMemoryBudget,
-    /// The memory budget for complete requests in Keeper's dialect that exceed `jute.maxbuffer`.
-    pub(super) oversized_memory: RequestMemoryBudget,
+    pub(super) flow_limits: FlowLimits,
     /// The maximum length of a frame in Keeper's dialect.
     pub(super) keeper_request_len_max: usize,
     /// The rate limiter for connect requests.
@@ -70,15 +62,11 @@ impl ClientPort {
         to_core: mpsc::Sender<ClientMessage>,
     ) -> Self {
         let limits = &context.settings.limits;
-        let budgets = MemoryBudgets::for_process(&limits.memory);
         let rate = ConnectRateLimiter::new(&limits.connections, context.clock.elapsed_ms());
         Self {
-            request_limits: OutstandingLimits::new(limits.outstanding_max, limits.requests.max),
-            large: LargeRequestTracker::new(&limits.large_requests),
-            request_memory: RequestMemoryBudget::new(budgets.requests_bytes),
-            oversized_memory: RequestMemoryBudget::new(budgets.requests_bytes),
+            flow_limits: flow_limits(limits),
             keeper_request_len_max: keeper_request_len_max(limits),
-            clients: Arc::new(ClientTable::new(budgets.replies_bytes)),
+            clients: Arc::default(),
             rate: Mutex::new(rate),
             trace_mask: AtomicI64::new(TRACE_MASK),
             limiter: ConnectionLimiter::for_clients(context.metrics.limits.clone()),
@@ -112,6 +100,12 @@ impl ClientPort {
     /// Stores the trace mask (the `stmk` command).
     pub fn set_trace_mask(&self, mask: i64) {
         self.trace_mask.store(mask, Ordering::Relaxed);
+    }
+
+    /// Sends a message to the driver. Fails only when the process is exiting.
+    pub(super) async fn send(&self, message: ClientMessage) -> Result<(), CloseReason> {
+        let sent = self.to_core.send(message).await;
+        sent.map_err(|_| CloseReason::normal("shutting down"))
     }
 
     /// Allocates a unique connection id.

@@ -4,8 +4,10 @@
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use quorate_observability::traces::TracedRequest;
+use quorate_process::clock::ms;
 use zk_wire::client::{ConnectResponse, OpCode};
 
 /// Request and latency statistics of one client connection.
@@ -17,7 +19,7 @@ pub struct ConnStats {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The outstanding requests, oldest first. The request throttle limits their number.
+    /// The outstanding requests, oldest first. The core's flow control limits their number.
     outstanding: VecDeque<RequestRecord>,
     session: Option<(i64, i32)>,
     last: LastReply,
@@ -33,16 +35,19 @@ pub struct RequestRecord {
     /// The request's opcode. `None` for an unknown opcode or a session renewal.
     pub operation: Option<OpCode>,
     xid: i64,
+    /// When the frame was complete, as time since process start.
+    pub received_at: Duration,
     /// The request's trace data, if it was sampled for tracing.
     pub traced: Option<Box<TracedRequest>>,
 }
 
 impl RequestRecord {
-    fn from_frame(frame: &[u8], traced: Option<Box<TracedRequest>>) -> Self {
+    fn from_frame(frame: &[u8], received_at: Duration, traced: Option<Box<TracedRequest>>) -> Self {
         let number = |at: usize| Some(i32::from_be_bytes(*frame.get(at..)?.first_chunk()?));
         Self {
             operation: number(4).and_then(OpCode::from_wire),
             xid: i64::from(number(0).unwrap_or(-1)),
+            received_at,
             traced,
         }
     }
@@ -123,7 +128,11 @@ impl ConnStats {
     pub fn new(established_ms: i64) -> Self {
         Self {
             established_ms,
-            state: Mutex::default(),
+            state: Mutex::new(State {
+                // An idle connection has one request at a time. The first push would allocate room for four.
+                outstanding: VecDeque::with_capacity(1),
+                ..State::default()
+            }),
         }
     }
 
@@ -133,27 +142,33 @@ impl ConnStats {
     }
 
     /// Records a connect request. `renewal` is true if the client resumes an existing session.
-    pub fn record_connect(&self, renewal: bool) {
+    pub fn record_connect(&self, renewal: bool, received_at: Duration) {
         // A session renewal does not pass through the request pipeline, so it is not recorded as an operation.
         let operation = (!renewal).then_some(OpCode::CreateSession);
         self.lock().outstanding.push_back(RequestRecord {
             operation,
             xid: 0,
+            received_at,
             traced: None,
         });
     }
 
     /// Records an incoming request frame, with its trace data if it is traced.
-    pub fn record_request(&self, frame: &[u8], traced: Option<Box<TracedRequest>>) {
+    pub fn record_request(
+        &self,
+        frame: &[u8],
+        received_at: Duration,
+        traced: Option<Box<TracedRequest>>,
+    ) {
         self.lock()
             .outstanding
-            .push_back(RequestRecord::from_frame(frame, traced));
+            .push_back(RequestRecord::from_frame(frame, received_at, traced));
     }
 
     /// Records both the request and the reply of a read that was answered immediately, without going through the
     /// driver.
     pub fn record_shared_read(&self, request: &[u8], reply: &[u8], latency_ms: u64, now_ms: u64) {
-        let asked = RequestRecord::from_frame(request, None);
+        let asked = RequestRecord::from_frame(request, Duration::ZERO, None);
         let zxid = zxid_of(reply).unwrap_or(-1);
         self.lock().count(&asked, zxid, latency_ms, now_ms);
     }
@@ -164,8 +179,7 @@ impl ConnStats {
     pub fn record_reply(
         &self,
         frame: &bytes::Bytes,
-        latency_ms: u64,
-        now_ms: u64,
+        now: Duration,
         zxid_applied: i64,
     ) -> Option<RequestRecord> {
         let mut state = self.lock();
@@ -175,8 +189,15 @@ impl ConnStats {
             state.session = Some((answer.session.0, answer.timeout_ms));
         }
         let zxid = zxid_of(frame).filter(|_| !is_connect);
-        state.count(&asked, zxid.unwrap_or(zxid_applied), latency_ms, now_ms);
+        let latency_ms = ms(now.saturating_sub(asked.received_at));
+        state.count(&asked, zxid.unwrap_or(zxid_applied), latency_ms, ms(now));
         Some(asked)
+    }
+
+    /// Returns the number of requests that went to the driver and have no reply yet.
+    #[must_use]
+    pub fn unanswered(&self) -> usize {
+        self.lock().outstanding.len()
     }
 
     /// Resets the latency and last-operation statistics, for the `crst` command.
@@ -225,19 +246,20 @@ mod tests {
     #[test]
     fn connection_stats_report_last_operation_xid_zxid_and_latency_until_reset() {
         let stats = ConnStats::new(77);
-        stats.record_connect(false);
+        let at = Duration::from_millis;
+        stats.record_connect(false, at(7));
         let answer = ConnectResponse {
             timeout_ms: 4000,
             session: SessionId(5),
             password: [0; 16],
             read_only: Some(false),
         };
-        stats.record_reply(&answer.encode(), 3, 10, 9);
+        stats.record_reply(&answer.encode(), at(10), 9);
         let first = stats.snapshot();
         assert_eq!((first.session, first.last_zxid), (Some((5, 4000)), 9));
         assert_eq!((first.last_operation, first.last_cxid), ("SESS", 0));
-        stats.record_request(&[0, 0, 0, 7, 0, 0, 0, 4, 0], None);
-        stats.record_reply(&reply(7, 11), 1, 20, 0);
+        stats.record_request(&[0, 0, 0, 7, 0, 0, 0, 4, 0], at(19), None);
+        stats.record_reply(&reply(7, 11), at(20), 0);
         let p = stats.snapshot();
         assert_eq!(
             (p.last_operation, p.last_cxid, p.last_zxid),

@@ -19,13 +19,15 @@ const SLICES_MAX: usize = 16;
 /// The memory that a reply needs besides a value that it shares with the tree.
 pub(super) const REFERENCE_BYTES: usize = 512;
 
-/// The size of the chunks that a write has completed.
+/// The effect of one write.
 #[derive(Debug, Default, Clone, Copy)]
-pub(super) struct Freed {
-    /// The bytes that they counted for in their queue.
+pub(super) struct Written {
+    /// The bytes that the socket has accepted.
+    pub(super) bytes: usize,
+    /// The bytes that the completed chunks counted for in their queue.
     pub(super) queued_bytes: usize,
-    /// The lengths of the values among them.
-    pub(super) value_bytes: usize,
+    /// The number of values among those chunks.
+    pub(super) values: usize,
 }
 
 /// One entry of the send queue.
@@ -76,11 +78,11 @@ impl Chunks {
     pub(super) async fn write_some<W: AsyncWrite + Unpin>(
         &mut self,
         socket: &mut W,
-    ) -> io::Result<Freed> {
+    ) -> io::Result<Written> {
         let is_stream = |chunk: &mut Chunk| matches!(chunk, Chunk::Stream(_));
         if let Some(Chunk::Stream(pieces)) = self.queue.pop_front_if(is_stream) {
             return tokio::select! {
-                written = write_stream(pieces, socket) => written.map(|()| Freed::default()),
+                written = write_stream(pieces, socket) => written.map(|()| Written::default()),
                 () = pressure::exhaustion() => Err(io::Error::other("too little memory is free to finish the snapshot")),
             };
         }
@@ -93,23 +95,27 @@ impl Chunks {
             *slice = IoSlice::new(bytes.get(skip..).unwrap_or_default());
             (count, skip) = (count + 1, 0);
         }
-        match socket.write_vectored(slices.split_at(count).0).await? {
-            0 => return Err(io::ErrorKind::WriteZero.into()),
-            written => self.sent += written,
+        let bytes = socket.write_vectored(slices.split_at(count).0).await?;
+        if bytes == 0 {
+            return Err(io::ErrorKind::WriteZero.into());
         }
-        let mut freed = Freed::default();
+        self.sent += bytes;
+        let mut written = Written {
+            bytes,
+            ..Written::default()
+        };
         while let Some(len) = self.queue.front().and_then(Chunk::bytes).map(<[u8]>::len)
             && len <= self.sent
         {
             self.sent -= len;
             if let Some(Chunk::Value(_)) = self.queue.pop_front() {
-                freed.queued_bytes += REFERENCE_BYTES;
-                freed.value_bytes += len;
+                written.queued_bytes += REFERENCE_BYTES;
+                written.values += 1;
             } else {
-                freed.queued_bytes += len;
+                written.queued_bytes += len;
             }
         }
-        Ok(freed)
+        Ok(written)
     }
 }
 

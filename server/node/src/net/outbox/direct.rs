@@ -30,7 +30,9 @@ impl PlainWriter {
         (Self(half), direct)
     }
 
-    fn stream(&self) -> &TcpStream {
+    /// The socket itself.
+    #[must_use]
+    pub fn stream(&self) -> &TcpStream {
         OwnedWriteHalf::as_ref(&self.0)
     }
 

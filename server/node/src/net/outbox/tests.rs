@@ -1,5 +1,8 @@
-//! Tests a connection's send queue: write order, overflow, and the accounting of queued bytes.
+//! Tests a connection's send queue: write order, overflow, pauses, and the reports for the core.
 
+use std::sync::Arc;
+
+use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
@@ -9,7 +12,7 @@ use super::*;
 async fn frames_leave_in_order_and_then_the_connection_closes() {
     let outbox = Outbox::new(1 << 20);
     let large = Bytes::from(vec![7; COPY_MAX_BYTES]);
-    outbox.push_reply(&[&b"a"[..], b"", b"b"].map(Bytes::from_static), None);
+    outbox.push_frame(&Bytes::from_static(b"ab").into());
     outbox.push(large.clone()).unwrap();
     outbox.push(Bytes::from_static(b"c")).unwrap();
     outbox.finish("done");
@@ -55,107 +58,56 @@ fn frame(len: usize) -> Bytes {
     Bytes::from(vec![7; len])
 }
 
+/// Polls the writer of `outbox` once, and returns whether it has ended.
+fn has_ended<F: Future>(writer: std::pin::Pin<&mut F>) -> bool {
+    futures::FutureExt::now_or_never(writer).is_some()
+}
+
 #[tokio::test]
-async fn in_flight_bytes_count_against_limits_until_peer_reads_them() {
-    let unread = QueuedBytes::new(100_000);
-    let outbox = Arc::new(Outbox::counted(200_000, unread.clone()));
-    let (mut near, mut far) = tokio::io::duplex(1000);
+async fn bytes_in_flight_count_against_the_limit_until_the_socket_accepts_them() {
+    let outbox = Outbox::new(200_000);
+    let (mut near, _far) = tokio::io::duplex(1000);
     outbox.push(frame(120_000)).unwrap();
-    assert!(unread.is_over_limit());
-    let writer = {
-        let outbox = outbox.clone();
-        tokio::spawn(async move { outbox.drain_to(&mut near).await })
-    };
-    let mut first = [0; 5000];
-    tokio::io::AsyncReadExt::read_exact(&mut far, &mut first)
-        .await
-        .unwrap();
-    assert!(unread.is_over_limit(), "it is on its way, and not read");
+    assert!(!has_ended(std::pin::pin!(outbox.drain_to(&mut near))));
     assert_eq!(outbox.push(frame(90_000)), Err(Overflow));
     outbox.push(frame(70_000)).unwrap();
-    outbox.finish("done");
-    let mut rest = Vec::new();
-    tokio::io::AsyncReadExt::read_to_end(&mut far, &mut rest)
-        .await
-        .unwrap();
-    assert_eq!(rest.len(), 185_000);
-    assert_eq!(writer.await.unwrap().unwrap(), "done");
-    assert_eq!(unread.bytes(), 0);
 }
 
 #[tokio::test]
-async fn discard_releases_queued_bytes_and_stops_writer() {
-    let unread = QueuedBytes::new(100_000);
-    let outbox = Arc::new(Outbox::counted(1 << 20, unread.clone()));
-    let (mut near, _far) = tokio::io::duplex(1000);
-    let writer = {
-        let outbox = outbox.clone();
-        tokio::spawn(async move { outbox.drain_to(&mut near).await })
-    };
-    outbox.push(frame(120_000)).unwrap();
-    outbox.flush();
-    while outbox.lock().writing_bytes == 0 {
-        tokio::task::yield_now().await;
+async fn report_is_due_once_for_a_refused_shared_read_and_again_after_its_last_byte() {
+    let outbox = Outbox::new(usize::MAX);
+    let (mut near, mut far) = tokio::io::duplex(50_000);
+    let mut writer = std::pin::pin!(outbox.drain_to(&mut near));
+    outbox.push_shared_read(&frame(120_000).into());
+    for (bytes, own_bytes) in [(70_004, 120_000), (20_004, 120_000), (0, 0)] {
+        assert!(!has_ended(writer.as_mut()));
+        assert_eq!([(); 2].map(|()| outbox.claim_report()), [true, false]);
+        let SocketEvent::Unsent(unsent) = outbox.report() else {
+            panic!("not a report on the queue");
+        };
+        assert_eq!((unsent.bytes, unsent.own_bytes), (bytes, own_bytes));
+        far.read_buf(&mut Vec::with_capacity(50_000)).await.unwrap();
     }
-    outbox.push(frame(50_000)).unwrap();
-    outbox.discard("not read");
-    assert!(writer.await.unwrap().is_err());
-    assert_eq!(unread.bytes(), 0);
-    outbox.push_reply(&[frame(50_000)], None);
-    assert_eq!(unread.bytes(), 0, "nothing is added any more");
-}
-
-#[test]
-fn value_counts_once_from_when_the_tree_replaces_it_until_the_last_queue_releases_it() {
-    let unread = QueuedBytes::new(1 << 20);
-    let in_tree = [frame(100_000)];
-    let [first, second] = [(); 2].map(|()| Outbox::counted(1 << 20, unread.clone()));
-    for outbox in [&first, &second, &second] {
-        outbox.push_reply(&in_tree, Some(0));
-    }
-    unread.count_replaced_values();
-    assert_eq!(
-        (unread.bytes(), first.pending_bytes()),
-        (0, 4 + REFERENCE_BYTES)
-    );
-    drop(in_tree);
-    unread.count_replaced_values();
-    assert_eq!(unread.bytes(), 100_000);
-    drop(second);
-    assert_eq!(unread.bytes(), 100_000);
-    drop(first);
-    assert_eq!(unread.bytes(), 0);
-}
-
-#[test]
-fn small_replies_count_only_once_they_queue_behind_a_blocked_write() {
-    let unread = QueuedBytes::new(1 << 20);
-    let outbox = Outbox::counted(1 << 20, unread.clone());
-    outbox.push_reply(&[frame(500)], None);
-    let _in_flight = outbox.take();
-    assert_eq!(unread.bytes(), 0);
-    for _ in 0..100 {
-        outbox.push_reply(&[frame(500)], None);
-    }
-    let uncounted = (100 * 504) - unread.bytes();
-    assert!(uncounted <= BLOCKED_CHUNK_BYTES as u64, "{uncounted}");
 }
 
 #[tokio::test]
-async fn socket_that_accepts_part_of_a_reply_is_not_stalled() {
-    let outbox = Arc::new(Outbox::new(1 << 20));
-    let (mut near, mut far) = tokio::io::duplex(1000);
-    outbox.push_reply(&[frame(100_000)], None);
-    let writer = outbox.clone();
-    tokio::spawn(async move { writer.drain_to(&mut near).await });
-    tokio::task::yield_now().await;
-    let second = Duration::from_secs(1);
-    let later = Instant::now() + second;
-    assert!(outbox.stalled_for(later) >= second);
-    tokio::io::AsyncReadExt::read_exact(&mut far, &mut [0; 2000])
-        .await
-        .unwrap();
-    assert!(outbox.stalled_for(later) < second);
+async fn pause_holds_the_queue_back_and_discard_drops_it() {
+    let outbox = Outbox::new(usize::MAX);
+    let (mut near, mut far) = tokio::io::duplex(1 << 20);
+    {
+        let mut writer = std::pin::pin!(outbox.drain_to(&mut near));
+        for (is_paused, pending) in [(true, 104), (false, 0), (true, 104)] {
+            outbox.pause(is_paused);
+            outbox.push_frame(&frame(100).into());
+            outbox.flush();
+            assert!(!has_ended(writer.as_mut()));
+            assert_eq!(outbox.pending_bytes(), pending);
+        }
+        outbox.discard("the lease has ended");
+        assert!(has_ended(writer));
+    }
+    drop(near);
+    assert_eq!(far.read_to_end(&mut Vec::new()).await.unwrap(), 2 * 104);
 }
 
 #[tokio::test]
@@ -239,14 +191,4 @@ async fn bytes_stay_in_order_whichever_thread_writes_them() {
     assert!(read == expected);
     pushing.await.unwrap().finish("done");
     assert_eq!(task.await.unwrap().unwrap(), "done");
-}
-
-#[test]
-fn notifications_overflow_and_replies_do_not() {
-    let outbox = Outbox::counted(3 << 20, QueuedBytes::new(1 << 30));
-    outbox.push_reply(&[frame(4 << 20)], None);
-    for _ in 0..4 {
-        outbox.push_event(&frame(700_000)).unwrap();
-    }
-    assert_eq!(outbox.push_event(&frame(700_000)), Err(Overflow));
 }

@@ -54,7 +54,7 @@ fn client_line(client: &Client, full: bool) -> String {
     let mut line = format!(
         " /{}[1](queued={},recved={},sent={}",
         client.address,
-        client.throttle.unanswered(),
+        client.stats.unanswered(),
         client.received.value(),
         client.sent.value()
     );

@@ -1,0 +1,180 @@
+//! The requests of the applications on slow links. Sizes are scaled down like the budgets.
+
+use bytes::Bytes;
+use zk_wire::client::request::CreateRequest;
+use zk_wire::client::{MultiOp, ReadOp, Request};
+
+use super::{EPHEMERAL, Library};
+use crate::dice::Dice;
+use crate::queue::Us;
+use crate::workload::create_persistent;
+
+/// The number of large znodes. Together they exceed the reply budget.
+const VALUES: usize = 64;
+
+/// A read of a large znode is expensive, and its reply shares the value with the tree.
+const VALUE_BYTES: usize = 80_000;
+
+/// The size of a znode whose value is copied into each reply.
+const ITEM_BYTES: usize = 4_000;
+
+/// The size of a stalled upload.
+const UPLOAD_BYTES: usize = 140_000;
+
+/// The most values that a stalled reader requests in one multiRead.
+const COPIES_MAX: usize = 8;
+
+/// The mode of addWatch for a persistent recursive watch.
+const RECURSIVE: i32 = 1;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Behavior {
+    /// Creates the znodes that the others use.
+    Setup,
+    /// Replaces all large values once, and causes a burst of notifications.
+    Owner,
+    /// Takes turns with the read of a large value and a pipeline of small requests.
+    Light,
+    /// Takes turns with a large multiRead and a large write.
+    Heavy,
+    /// Reads a znode for each event, like `CuratorCache`.
+    Cache,
+    /// Requests all large values at once.
+    Export,
+    /// Sends many reads and then large writes before it reads anything, like kazoo.
+    Batch,
+    /// Requests copies of large values, and only pings from then on.
+    StalledReader,
+    /// Sends a part of a large write.
+    StalledUpload,
+}
+
+fn value(n: usize) -> String {
+    format!("/value-{}", n % VALUES)
+}
+
+/// The path of the znode whose changes the caches follow. Its length is that of a notification.
+fn service() -> String {
+    format!("/services/{}", "x".repeat(450))
+}
+
+fn get(path: String) -> Request {
+    Request::GetData { path, watch: false }
+}
+
+fn set(path: String, len: usize) -> Request {
+    let (data, version) = (Some(Bytes::from(vec![b'x'; len])), -1);
+    Request::SetData {
+        path,
+        data,
+        version,
+    }
+}
+
+pub(super) fn take_lock(id: u8) -> Request {
+    let mut request = create_persistent(&format!("/lock-{id}"));
+    if let Request::Create {
+        create: CreateRequest { flags, .. },
+        ..
+    } = &mut request
+    {
+        *flags = EPHEMERAL;
+    }
+    request
+}
+
+impl Behavior {
+    pub(super) fn library(self) -> Library {
+        match self.blocks_in_writes() {
+            true => Library::Kazoo,
+            false => Library::Java,
+        }
+    }
+
+    pub(super) fn blocks_in_writes(self) -> bool {
+        self == Self::Batch
+    }
+
+    pub(super) fn stalls(self) -> bool {
+        matches!(self, Self::StalledReader | Self::StalledUpload)
+    }
+
+    /// The most memory that the client takes with one request and then never frees.
+    pub(crate) fn stalled_bytes(self) -> u64 {
+        let uploads = u64::from(self == Self::StalledUpload) * UPLOAD_BYTES as u64;
+        uploads + u64::from(self == Self::StalledReader) * (COPIES_MAX * VALUE_BYTES) as u64
+    }
+
+    /// Returns the request with which each connection begins.
+    pub(super) fn subscription(self) -> Option<Request> {
+        (self == Self::Cache).then(|| Request::AddWatch {
+            path: "/services".into(),
+            mode: RECURSIVE,
+        })
+    }
+
+    /// Returns the requests of a round, which begins when the last one is answered, and the least time until the next.
+    pub(super) fn act(self, round: u64, dice: &mut Dice) -> (Vec<Request>, Us) {
+        let values = (0..VALUES).map(value);
+        let any = value(dice.below(VALUES));
+        let item = || "/item".to_owned();
+        match self {
+            Self::Setup => {
+                let paths = ["/services".to_owned(), service(), item()]
+                    .into_iter()
+                    .chain(values.clone());
+                let fill = values
+                    .map(|path| set(path, VALUE_BYTES))
+                    .chain([set(item(), ITEM_BYTES)]);
+                (
+                    paths
+                        .map(|path| create_persistent(&path))
+                        .chain(fill)
+                        .collect(),
+                    Us::MAX,
+                )
+            }
+            Self::Owner if round == 0 => {
+                let change = MultiOp::SetData {
+                    path: service(),
+                    data: None,
+                    version: -1,
+                };
+                (
+                    vec![Request::Multi(vec![change; 100]); 10 + dice.below(8)],
+                    0,
+                )
+            }
+            Self::Owner => (values.map(|path| set(path, VALUE_BYTES)).collect(), Us::MAX),
+            Self::Light | Self::Heavy => {
+                let requests = match (self == Self::Heavy, round.is_multiple_of(2)) {
+                    (false, true) => vec![get(any)],
+                    (false, false) => (0..20)
+                        .flat_map(|_| [set(item(), ITEM_BYTES), get(item())])
+                        .collect(),
+                    (true, true) => {
+                        vec![Request::MultiRead(vec![ReadOp::GetData { path: any }; 2])]
+                    }
+                    (true, false) => vec![set(any, VALUE_BYTES)],
+                };
+                (requests, dice.between(200_000, 1_000_000))
+            }
+            Self::Cache => (Vec::new(), Us::MAX),
+            Self::Export => (values.map(get).collect(), Us::MAX),
+            Self::Batch => {
+                let mut requests = vec![set(item(), ITEM_BYTES)];
+                requests.resize(300 + dice.below(150), get(item()));
+                requests.extend(vec![set(any, VALUE_BYTES); 4 + dice.below(40)]);
+                (requests, Us::MAX)
+            }
+            Self::StalledReader => {
+                let copies = Request::MultiRead(vec![
+                    ReadOp::GetData { path: any };
+                    1 + dice.below(COPIES_MAX)
+                ]);
+                (vec![copies; 20], 0)
+            }
+            Self::StalledUpload => (vec![set(any, UPLOAD_BYTES)], 0),
+        }
+    }
+}
