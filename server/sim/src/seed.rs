@@ -248,30 +248,21 @@ impl Parameters {
             _ => Operation::None,
         };
         let operation = config.operation.unwrap_or(drawn);
-        if operation == Operation::None {
-            return self.with_request_limits(&mut dice);
+        match operation {
+            Operation::None => self.with_request_limits(&mut dice),
+            Operation::SlowClients => self.for_slow_clients(&mut dice),
+            Operation::Mistakes => self.for_mistakes(),
+            Operation::Disasters => self.for_disasters(&mut dice),
+            Operation::Exhaustion => self.for_exhaustion(&mut dice),
+            Operation::Sites => self.for_sites(),
+            Operation::Runbooks => self.for_runbooks(),
+            Operation::Degradation => self.for_degradation(&mut dice),
+            Operation::Migration | Operation::Restore => self.for_move(operation, &mut dice),
         }
-        if operation == Operation::SlowClients {
-            return self.for_slow_clients(&mut dice);
-        }
-        if operation == Operation::Mistakes {
-            return self.for_mistakes();
-        }
-        if operation == Operation::Disasters {
-            return self.for_disasters(&mut dice);
-        }
-        if operation == Operation::Exhaustion {
-            return self.for_exhaustion(&mut dice);
-        }
-        if operation == Operation::Sites {
-            return self.for_sites();
-        }
-        if operation == Operation::Runbooks {
-            return self.for_runbooks();
-        }
-        if operation == Operation::Degradation {
-            return self.for_degradation(&mut dice);
-        }
+    }
+
+    /// Adjusts the parameters for a migration or a restore.
+    fn for_move(self, operation: Operation, dice: &mut Dice) -> Self {
         let migrates = operation == Operation::Migration;
         let without_transfer = match migrates && dice.percent(50) {
             true => (1..=self.servers).collect(),
@@ -433,6 +424,18 @@ impl Parameters {
             like_apache: BTreeSet::new(),
             ..self.for_degradation(dice)
         }
+    }
+
+    /// Whether servers may crash at random file system calls.
+    pub(crate) fn has_crash_points(&self) -> bool {
+        !self.drills
+            && !matches!(
+                self.operation,
+                Operation::Degradation
+                    | Operation::SlowClients
+                    | Operation::Sites
+                    | Operation::Runbooks
+            )
     }
 
     /// Returns the number of server machines: voters, observers and spares.

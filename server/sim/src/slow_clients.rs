@@ -164,12 +164,7 @@ impl World {
             Plan {
                 behavior: *behavior,
                 server,
-                timeout_ms: match behavior {
-                    _ if is_slow => 6_000,
-                    // Its pings wait behind its request.
-                    Behavior::Heavy => 40_000,
-                    _ => 15_000,
-                },
+                timeout_ms: behavior.timeout_ms(),
                 bandwidth: if is_slow { slow } else { FAST },
                 // A busy kazoo client depends on the reset, which a frozen server cannot send.
                 holds_lock: match behavior {

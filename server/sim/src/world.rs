@@ -103,14 +103,7 @@ impl World {
             disk_dice: Parameters::disk_dice(config.seed),
             keeper_dice: Parameters::keeper_dice(config.seed),
             keeper_switches: KeeperSwitches::new(params.keeper),
-            has_crash_points: !params.drills
-                && !matches!(
-                    params.operation,
-                    Operation::Degradation
-                        | Operation::SlowClients
-                        | Operation::Sites
-                        | Operation::Runbooks
-                ),
+            has_crash_points: params.has_crash_points(),
             params,
             up: BTreeSet::new(),
             open_quorum_ports: BTreeSet::new(),

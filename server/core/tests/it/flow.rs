@@ -193,7 +193,9 @@ fn stalled_clients_pay_before_a_larger_one_that_reads() {
 fn value_counts_once_and_only_after_the_tree_has_replaced_it() {
     for (distinct, must_pay) in [(4, false), (20, true)] {
         let (mut c, healthy) = ensemble();
-        (0..40).for_each(|n| drop(slow(&mut c, [get(1 + n % distinct)])));
+        for n in 0..40 {
+            slow(&mut c, [get(1 + n % distinct)]);
+        }
         c.run(3000);
         c.send_all(1, healthy, [copies(1)]);
         c.run(0);

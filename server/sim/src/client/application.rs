@@ -197,7 +197,8 @@ impl Application {
         };
         let has_started = now >= self.plan.starts_at
             && self.connection.as_ref().is_some_and(|c| c.is_established);
-        let reads = !self.is_blocked() && !(has_started && behavior.stalls());
+        let is_stalled = has_started && behavior.stalls();
+        let reads = !is_stalled && !self.is_blocked();
         while reads
             && let Some(frame) = cx
                 .slow_links

@@ -91,6 +91,20 @@ impl Behavior {
         }
     }
 
+    pub(crate) fn timeout_ms(self) -> i32 {
+        match self {
+            Self::Cache | Self::Export => 6_000,
+            // Its pings wait behind its request, which stalled neighbours can delay for several rounds.
+            Self::Heavy => 40_000,
+            Self::Setup
+            | Self::Owner
+            | Self::Light
+            | Self::Batch
+            | Self::StalledReader
+            | Self::StalledUpload => 15_000,
+        }
+    }
+
     pub(super) fn blocks_in_writes(self) -> bool {
         self == Self::Batch
     }

@@ -90,6 +90,13 @@ fn membership(cx: &Context, sid: u8) -> Membership {
     }
 }
 
+fn client_limits(cx: &Context) -> ClientLimits {
+    ClientLimits {
+        disk_backlog_bytes: cx.params.disk_backlog_bytes,
+        ..cx.params.client_limits
+    }
+}
+
 pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -> PeerConfig {
     let has_sites = cx.params.operation == Operation::Sites;
     let mut committed = read_config(fs, COMMITTED_FILE).unwrap_or_else(|| {
@@ -156,10 +163,7 @@ pub(super) fn peer_config(cx: &Context, sid: u8, incarnation: u64, fs: &MemFs) -
             waits_if_isolated: cx.params.waits_if_isolated,
             ..HoldSettings::default()
         },
-        limits: ClientLimits {
-            disk_backlog_bytes: cx.params.disk_backlog_bytes,
-            ..cx.params.client_limits
-        },
+        limits: client_limits(cx),
         reconfig: ReconfigSettings {
             versions_initial_config: cx.params.first_version,
             ..ReconfigSettings::default()
