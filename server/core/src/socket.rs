@@ -17,7 +17,7 @@ pub const CREDIT_BYTES: u64 = 32 << 10;
 pub(crate) const ENTRY_BYTES: u64 = 512;
 
 /// The progress of an upload after which a shell reports [`SocketEvent::Receiving`].
-pub const PROGRESS_BYTES: usize = 64 << 10;
+pub const PROGRESS_BYTES: usize = 32 << 10;
 
 /// A connection with at least this many unsent bytes is *behind*. Less than that goes unreported.
 pub(crate) const BEHIND_BYTES: u64 = SHARED_MIN_BYTES as u64;

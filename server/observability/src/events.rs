@@ -343,10 +343,8 @@ fn log_keeper_writes(state: KeeperWrites) {
 /// Counts a decision of the flow control. The log line of a closed connection names the reason.
 fn record_flow(metrics: &Metrics, event: FlowEvent) {
     let limit = match event {
-        FlowEvent::Waits(Wait::Connection) => Limit::ConnectionRequests,
-        FlowEvent::Waits(Wait::Outstanding | Wait::Memory | Wait::Parked) => {
-            Limit::OutstandingRequests
-        }
+        FlowEvent::Waits(Wait::Connection | Wait::Parked) => Limit::ConnectionRequests,
+        FlowEvent::Waits(Wait::Outstanding | Wait::Memory) => Limit::OutstandingRequests,
         FlowEvent::Waits(Wait::Throttle) => {
             metrics.request_throttle_wait_count.inc();
             Limit::Throttle

@@ -161,6 +161,12 @@ impl World {
                 Behavior::Cache | Behavior::Export | Behavior::Batch => Guarantee::KeepsSession,
                 Behavior::StalledReader | Behavior::StalledUpload => Guarantee::None,
             };
+            // A light client needs no memory that a stalled one can take.
+            let stalled_bytes = stalled_bytes * u64::from(*behavior != Behavior::Light);
+            // A batch that exceeds both budgets looks like a paused client, and lasts until its session timeout.
+            let overflows = *behavior == Behavior::Batch && budget < AMPLE_BYTES;
+            let overflow_us =
+                u64::from(overflows) * u64::from(behavior.timeout_ms().unsigned_abs()) * 1_000;
             Plan {
                 behavior: *behavior,
                 server,
@@ -176,11 +182,7 @@ impl World {
                     | Behavior::StalledUpload => false,
                 },
                 guarantee,
-                // A light client needs no memory that a stalled one can take.
-                wait_max_us: wait_max_us(
-                    stalled_bytes * u64::from(*behavior != Behavior::Light),
-                    budget,
-                ),
+                wait_max_us: wait_max_us(stalled_bytes, budget) + overflow_us,
                 starts_at: now + LEAD_US + dice.between(0, 1_000_000),
             }
         };

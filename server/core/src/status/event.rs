@@ -118,7 +118,7 @@ pub enum FlowEvent {
     RepliesFull,
     /// A connection is closed for `largeRequestMaxBytes`.
     LargeRequestRejected,
-    /// A connection is closed because its client has read nothing for its session timeout.
+    /// A connection is closed because its client has stopped reading.
     Stalled,
     /// A connection is closed because it holds the largest part of a full budget.
     Evicted,
@@ -127,7 +127,7 @@ pub enum FlowEvent {
 /// The limit for which the server does not read a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wait {
-    /// The memory of requests that wait behind unread replies.
+    /// The memory of the connection's requests that wait behind unread replies.
     Parked,
     /// The memory of all requests.
     Memory,

@@ -2,7 +2,7 @@
 
 use zk_core::config::{ClientLimits, FlowLimits};
 use zk_core::socket::{SocketCommand, SocketEvent, Unsent};
-use zk_core::{ConnId, Input};
+use zk_core::{ConnId, Input, SHED_REASON, ShedScope};
 use zk_wire::Sid;
 use zk_wire::client::{ReadOp, Request};
 
@@ -105,13 +105,58 @@ fn reads_beyond_the_window_wait_for_the_client_and_do_not_count_as_in_progress()
 }
 
 #[test]
-fn connection_that_is_not_read_for_lack_of_memory_has_no_window() {
+fn parked_requests_get_backpressure_and_run_beyond_the_window_only_once_their_client_stalls() {
     let (mut c, _) = ensemble();
-    let conn = slow(&mut c, (1..=1500).map(get));
-    assert_eq!(c.headers(conn).len(), 2);
+    let conn = slow(&mut c, (1..=600).map(get));
     report(&mut c, conn, SocketEvent::Received(600));
+    c.run(900);
+    assert_eq!((c.headers(conn).len(), commands(&mut c, conn)), (2, vec![]));
+    c.run(300);
     assert!(c.headers(conn).len() > 50);
     assert_eq!(commands(&mut c, conn), [SocketCommand::Admit]);
+}
+
+#[test]
+fn paused_client_with_all_the_room_it_may_take_stays_connected_until_its_session_expires() {
+    let (mut c, writer) = ensemble();
+    c.leave(1, writer);
+    let conn = slow(&mut c, (0..1500).map(|_| copies(1)));
+    report(&mut c, conn, SocketEvent::Received(600));
+    c.run(TIMEOUT_MS - 1000);
+    assert_eq!((commands(&mut c, conn), &c.resets[..]), (vec![], &[][..]));
+    c.run(4000);
+    assert_eq!((c.status(1).sessions, &c.resets[..]), (0, &[conn][..]));
+}
+
+#[test]
+fn herd_that_reads_gets_more_time_than_one_client_with_the_same_memory() {
+    for (clients, count, must_pay) in [(11, 1, false), (1, 11, true)] {
+        let (mut c, healthy) = ensemble();
+        let herd: Vec<_> = (0..clients)
+            .map(|_| slow(&mut c, [copies(count.min(6))]))
+            .collect();
+        let own_bytes = (count * VALUE_BYTES) as u64;
+        for left in (1..=8).rev() {
+            for conn in &herd {
+                report(&mut c, *conn, unsent(left * 10_000, own_bytes));
+            }
+            c.send_all(1, healthy, [copies(1)]);
+            c.run(500);
+        }
+        assert_eq!(!c.resets.is_empty(), must_pay, "{clients} clients");
+    }
+}
+
+#[test]
+fn client_with_a_backlog_is_shed_after_it_unless_it_holds_a_lock() {
+    for flags in [0, EPHEMERAL] {
+        let (mut c, _) = ensemble();
+        let conn = slow(&mut c, [(2, create("/a", flags)), copies(1)]);
+        let scope = ShedScope::All;
+        c.deliver((Sid(1), Input::Shed { conn, scope }));
+        let is_shed = c.take(conn).pop() == Some(ClientEvent::Closed(SHED_REASON));
+        assert_eq!((is_shed, c.resets.len()), (flags == 0, 0));
+    }
 }
 
 #[test]
@@ -142,16 +187,16 @@ fn reading_replies_keeps_a_session_alive_and_reading_nothing_ends_it() {
 }
 
 #[test]
-fn client_that_pings_and_reads_nothing_is_reset_after_its_session_timeout() {
+fn client_that_pings_and_reads_nothing_is_reset_after_three_session_timeouts() {
     let (mut c, writer) = ensemble();
     c.leave(1, writer);
     let conn = slow(&mut c, [copies(2)]);
-    for _ in 0..4 {
+    for _ in 0..12 {
         assert_eq!(c.resets, []);
         c.send(1, conn, -2, Request::Ping);
-        c.run(TIMEOUT_MS / 4 + 100);
+        c.run(TIMEOUT_MS / 4 + 20);
     }
-    let why = "it has not read its replies for its session timeout";
+    let why = "it has not read its replies for three session timeouts";
     assert_eq!(c.take(conn).pop(), Some(ClientEvent::Closed(why)));
     assert_eq!(c.resets, [conn]);
 }

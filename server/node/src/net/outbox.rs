@@ -43,6 +43,8 @@ pub struct Outbox {
     /// Notified when a pause ends.
     resumed: Notify,
     limit_bytes: usize,
+    /// The time for writing the last bytes after [`Outbox::finish`].
+    drain_timeout: Duration,
 }
 
 #[derive(Debug, Default)]
@@ -99,6 +101,17 @@ impl Outbox {
             wake: Notify::new(),
             resumed: Notify::new(),
             limit_bytes,
+            drain_timeout: DRAIN_TIMEOUT,
+        }
+    }
+
+    /// Creates an empty outbox for a client, whose size the core's flow control limits. The kernel takes little of it,
+    /// so a slow link gets the `session_timeout` for the last replies.
+    #[must_use]
+    pub fn for_client(session_timeout: Duration) -> Self {
+        Self {
+            drain_timeout: DRAIN_TIMEOUT.max(session_timeout),
+            ..Self::new(usize::MAX)
         }
     }
 
@@ -311,7 +324,7 @@ impl Outbox {
         }
     }
 
-    /// Writes `chunks` to the socket. Once the outbox is finished, the write is limited to `DRAIN_TIMEOUT`.
+    /// Writes `chunks` to the socket. Once the outbox is finished, the write is limited to `drain_timeout`.
     async fn write<W: AsyncWrite + Unpin>(
         &self,
         chunks: VecDeque<Chunk>,
@@ -330,7 +343,7 @@ impl Outbox {
             socket.flush().await
         };
         if is_last {
-            return timeout(DRAIN_TIMEOUT, write)
+            return timeout(self.drain_timeout, write)
                 .await
                 .map_err(|_| std::io::ErrorKind::TimedOut)?;
         }
@@ -373,7 +386,7 @@ impl Outbox {
         state.values.drain(..values);
     }
 
-    /// Resolves `DRAIN_TIMEOUT` after [`Outbox::finish`], or at once after [`Outbox::discard`], so that a stalled write
+    /// Resolves `drain_timeout` after [`Outbox::finish`], or at once after [`Outbox::discard`], so that a stalled write
     /// cannot keep the socket open.
     async fn drain_deadline(&self) {
         loop {
@@ -386,7 +399,7 @@ impl Outbox {
                 return;
             }
             if finished {
-                tokio::time::sleep(DRAIN_TIMEOUT).await;
+                tokio::time::sleep(self.drain_timeout).await;
                 // Restore the notification consumed above, which the write loop may be waiting for.
                 self.wake.notify_one();
                 return;

@@ -105,7 +105,11 @@ fn client_that_sends_all_its_large_reads_and_writes_before_it_reads_gets_every_r
     for xid in request(&mut client, requests) {
         read(&mut client, xid);
     }
-    assert_eq!(reached(&server, "connection_requests") + closed(&server), 0);
+    assert_eq!(closed(&server), 0);
+    assert!(
+        reached(&server, "connection_requests") > 0,
+        "the writes waited behind the reads"
+    );
 }
 
 #[test]
@@ -190,9 +194,9 @@ fn stalled_sockets_are_closed_when_a_reading_client_needs_their_memory() {
 }
 
 #[test]
-fn stalled_client_holds_no_shared_permits_and_is_closed_after_its_session_timeout() {
+fn stalled_client_holds_no_shared_permits_and_is_closed_in_the_end() {
     let (server, _dir) =
-        server("globalOutstandingLimit=10\nminSessionTimeout=1000\nmaxSessionTimeout=3000\n");
+        server("globalOutstandingLimit=10\nminSessionTimeout=1000\nmaxSessionTimeout=2000\n");
     let mut other = writer(&server, 1);
     let mut stalled = connect(&server);
     request(&mut stalled, [0; 100].map(copy));

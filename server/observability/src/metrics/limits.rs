@@ -15,7 +15,7 @@ pub enum Limit {
     SessionlessTime,
     /// `netty.server.outstandingHandshake.limit` was reached, so a TLS handshake is refused.
     Handshakes,
-    /// A connection has the maximum number of requests in flight, so the server pauses reading from it.
+    /// A connection has the maximum of requests in progress or behind unread replies, so the server pauses reading from it.
     ConnectionRequests,
     /// `globalOutstandingLimit` or the budget for requests was reached, so the server pauses reading from a connection.
     OutstandingRequests,
@@ -33,7 +33,7 @@ pub enum Limit {
     Identities,
     /// `largeRequestMaxBytes` was reached, so the connection that sent a large request is closed.
     LargeRequests,
-    /// A client has read nothing for its session timeout, so its connection is closed.
+    /// A client has stopped reading, so its connection is closed.
     UnreadReplies,
     /// `quorate.hold.requestsMax` was reached during a leader change, so a client connection that waits for the new
     /// leader is closed.

@@ -178,7 +178,7 @@ impl Behavior {
             Self::Batch => {
                 let mut requests = vec![set(item(), ITEM_BYTES)];
                 requests.resize(300 + dice.below(150), get(item()));
-                requests.extend(vec![set(any, VALUE_BYTES); 4 + dice.below(40)]);
+                requests.extend(vec![set(any, VALUE_BYTES); 4 + dice.below(28)]);
                 (requests, Us::MAX)
             }
             Self::StalledReader => {

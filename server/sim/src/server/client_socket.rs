@@ -23,8 +23,8 @@ use crate::leader_stream::FIELD_LEN_MAX;
 use crate::queue::Us;
 use crate::slow_link::{Pipe, ServerEnd};
 
-/// The time for which a closed connection may still flush its queue, as in the real server.
-const DRAIN_US: Us = 5_000_000;
+/// The time for which a closed connection may still flush its queue: the longest session timeout.
+const DRAIN_US: Us = 40_000_000;
 
 #[derive(Debug)]
 pub(crate) struct ClientSocket {

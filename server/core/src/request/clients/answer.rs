@@ -56,13 +56,14 @@ impl Clients {
             let Some(kind) = conn.queue.front().and_then(ready_frame) else {
                 return;
             };
-            // A close drops a backlog, and the frames that wait for the lease. So a last reply stays queued until neither
-            // exists. Likewise, a connection is shed only after its replies.
+            // A reply that is followed by a disconnect must stay queued until the session lease (the guarantee that the
+            // session is alive) permits sending. Otherwise `send` would withhold the reply, and the close would drop
+            // it. Likewise, a connection is shed only after its withheld replies.
             let is_last = matches!(
                 conn.queue.front(),
                 Some(PendingRequest::Disconnect { frame, reason }) if frame.is_some() || *reason == SHED_REASON
             );
-            if is_last && (conn.account.is_behind() || !self.may_send(db, id, kind)) {
+            if is_last && !self.may_send(db, id, kind) {
                 return;
             }
             let Some(conn) = self.conns.get_mut(&id) else {
@@ -106,9 +107,10 @@ impl Clients {
                 }
                 Some(PendingRequest::Encoded(frame)) => frame.into(),
                 Some(PendingRequest::Disconnect { frame, reason: why }) => {
+                    let is_reset = conn.has_backlog_under_lease(db);
                     let frame = frame.map(|frame| self.in_dialect(id, frame.into()));
                     out.extend(frame.map(|frame| Output::ToClient { conn: id, frame }));
-                    self.close(id, why, out);
+                    self.disconnect(id, why.into(), is_reset, out);
                     return;
                 }
                 Some(

@@ -6,12 +6,12 @@
 //!
 //! - **Reads run** while the connection's unsent bytes are within its window, and expensive ones while the reply budget has
 //!   room. Otherwise its requests are *parked*: they wait for a client to read, and do not count as in progress.
-//! - **The socket is read** unless too many requests are in progress, or their memory is short
-//!   (`flow/admission.rs`). Parked requests may take three quarters of the budget, so the rest always turns over. Some
-//!   clients read nothing while they send, so a connection that is not read for lack of memory has no window, within
-//!   three quarters of the reply budget.
+//! - **The socket is read** unless too many requests are in progress or parked, or their memory is short
+//!   (`flow/admission.rs`).
+//! - **A stalled client gets more room,** because some clients read nothing while they send. If its socket is not read for
+//!   memory, its window opens, and then it may park more requests, each up to three quarters of the budget.
 //! - **The largest charge pays** if a budget stays full and a request needs it (`flow/eviction.rs`).
-//! - **The session stays alive** while the socket is not read, and while the client reads its replies.
+//! - **The session stays alive** while the socket waits for the server, and while the client reads its replies.
 //! - **Writes to the socket pause** while the session's lease does not permit sending (`lease.rs`).
 //!
 //! Not covered: the order among requests that may run (`fairness.rs`), and the time without a leader (`backlog.rs`).
@@ -42,8 +42,14 @@ pub(super) const IN_PROGRESS_MAX: u64 = 256;
 /// Interval of the check of all connections that wait, for the server or for their clients.
 const CHECK_MS: u64 = 50;
 
-/// The part of a budget that connections may hold while they wait for their clients.
-fn parked_share(budget: u64) -> u64 {
+/// A client that has made no progress for this long is *stalled*.
+const STALL_MS: u64 = 1000;
+
+/// Maximum number of shared values in the queue of a stalled client. Each report and each check visits all of them.
+const VALUES_MAX: usize = 4096;
+
+/// The part of a budget that stalled clients may take, so that the rest still turns over.
+fn stalled_share(budget: u64) -> u64 {
     budget / 4 * 3
 }
 
@@ -115,7 +121,17 @@ impl Flow {
         let wait = account.ask.and_then(|ask| ask.wait);
         !self.is_window_full(account)
             || matches!(wait, Some(Wait::Parked | Wait::Memory))
-                && self.total.reply_bytes < parked_share(self.replies_max)
+                && self.is_stalled(account)
+                && self.may_exceed_window(account)
+    }
+
+    fn is_stalled(&self, account: &Account) -> bool {
+        self.clock_ms - account.progress_at_ms > STALL_MS
+    }
+
+    fn may_exceed_window(&self, account: &Account) -> bool {
+        self.total.reply_bytes < stalled_share(self.replies_max)
+            && account.unsent.values.len() < VALUES_MAX
     }
 
     /// Brings the sums up to date after a change of the connection.
@@ -242,8 +258,8 @@ impl Clients {
         true
     }
 
-    /// Replaces the estimate of a send queue by the shell's report. Returns true if the client has read a reply.
-    /// Notifications are no sign of life, because the kernel of a frozen client accepts megabytes of them.
+    /// Replaces the estimate of a send queue by the shell's report. Returns true if that counts as a ping.
+    /// Reading notifications counts only while no ping can arrive, because the kernel of a frozen client accepts megabytes.
     fn replace_unsent(
         &mut self,
         db: &Database,
@@ -256,7 +272,8 @@ impl Clients {
         };
         let account = &mut conn.account;
         let has_progressed = unsent.bytes < account.unsent.bytes;
-        let has_read_reply = has_progressed && account.unsent.bytes > account.trailing_event_bytes;
+        let is_alive = has_progressed
+            && (account.ask.is_some() || account.unsent.bytes > account.trailing_event_bytes);
         if has_progressed || !account.is_behind() {
             account.progress_at_ms = self.flow.clock_ms;
         }
@@ -268,7 +285,7 @@ impl Clients {
         self.flow.update(id, conn, self.now);
         self.pause_writes_without_lease(db, id, out);
         self.drain(db, id, out);
-        has_read_reply
+        is_alive
     }
 
     /// Pauses the writes of a backlog to its socket while the lease does not permit sending, and resumes them otherwise.
@@ -296,7 +313,7 @@ impl Clients {
         self.flow.check_at
     }
 
-    /// Runs the periodic check if it is due. Returns the connections whose sockets the server does not read: the caller
+    /// Runs the periodic check if it is due. Returns the connections whose sockets wait for the server: the caller
     /// keeps their sessions alive.
     pub(crate) fn check_flow(&mut self, db: &Database, out: &mut Outputs) -> Vec<ConnId> {
         if self.flow.check_at.take_if(|at| *at <= self.now).is_none() {
@@ -314,7 +331,10 @@ impl Clients {
             let Some(conn) = self.conns.get_mut(&id) else {
                 continue;
             };
-            unread.extend(conn.account.ask.map(|_| id));
+            // A client that is behind must show progress to have more of its parked requests read.
+            let waits_for_client = |wait| wait == Some(Wait::Parked) && conn.account.is_behind();
+            let ask = conn.account.ask.filter(|ask| !waits_for_client(ask.wait));
+            unread.extend(ask.map(|_| id));
             if conn.account.are_writes_paused {
                 conn.account.progress_at_ms = self.flow.clock_ms;
                 self.pause_writes_without_lease(db, id, out);

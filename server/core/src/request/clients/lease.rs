@@ -287,6 +287,13 @@ impl Renewals {
     }
 }
 
+impl Conn {
+    /// Whether the connection has unsent frames that may not be delivered after its close.
+    pub(super) fn has_backlog_under_lease(&self, db: &Database) -> bool {
+        self.account.is_behind() && holds_lock(db, self.session)
+    }
+}
+
 fn batch_ms(timeout_ms: i32) -> u64 {
     BATCH_MAX_MS.min(full_timeout_ms(timeout_ms) / 40)
 }
@@ -352,14 +359,15 @@ impl Clients {
             let (timeout_ms, lapses_at) = (conn.timeout_ms, lease.lapses_at(conn.timeout_ms));
             let is_cut_off =
                 leader_contact.is_none_or(|at| at.plus(full_timeout_ms(timeout_ms) / 3) <= now);
-            let is_active = !lease.has_left(RENEW_BELOW, timeout_ms, lease.last_active_at)
-                || conn.account.is_behind();
+            let is_active = !lease.has_left(RENEW_BELOW, timeout_ms, lease.last_active_at);
             // The next check is due after a twentieth.
             let is_in_grace = lease.has_left_with_grace(LAPSED + 1, timeout_ms, now);
             if now < lapses_at {
                 self.renewals.schedule_check(id, lease, lapses_at);
             } else if is_cut_off || is_active && !is_in_grace && holds_lock(db, conn.session) {
                 self.reset(id, "the leader did not confirm its session in time", out);
+            } else if !is_in_grace && conn.account.is_behind() && holds_lock(db, conn.session) {
+                self.reset(id, "it has unread replies or notifications, and has been silent for most of its session timeout", out);
             } else {
                 self.renewals
                     .schedule_check(id, lease, now.plus(twentieths(1, timeout_ms).max(1)));

@@ -59,7 +59,7 @@ impl Clients {
     pub(crate) fn may_shed(&self, db: &Database, id: ConnId, scope: ShedScope) -> Option<bool> {
         let conn = self.conns.get(&id).filter(|c| c.is_open_to_client())?;
         let is_in_scope = scope == ShedScope::All || !conn.is_sensitive(db);
-        Some(is_in_scope && conn.has_only_queued_requests())
+        Some(is_in_scope && conn.has_only_queued_requests() && !conn.has_backlog_under_lease(db))
     }
 
     /// Closes a connection after the replies to its queued requests, if it may be shed now.

@@ -77,15 +77,15 @@ pub(super) async fn open<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     let timeout_ms = request
         .timeout_ms
         .clamp(sessions.timeout_min_ms, sessions.timeout_max_ms);
+    let session_timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     let conn = port.next_conn();
     let client = Arc::new(Client {
-        // The core's flow control limits the queue.
-        outbox: Outbox::new(usize::MAX),
+        outbox: Outbox::for_client(session_timeout),
         admitted: Notify::new(),
         throttled: Notify::new(),
         address: info.address,
         identities: info.identities,
-        session_timeout: Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0)),
+        session_timeout,
         secure: info.secure,
         stats: ConnStats::new(port.context.clock.wall_ms()),
         received: Counter::default(),

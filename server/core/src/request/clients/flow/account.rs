@@ -101,7 +101,6 @@ impl Account {
             in_progress: in_progress.min(in_progress_max) + u64::from(self.reserved.is_complete),
             parked,
             request_bytes,
-            parked_bytes: if parked > 0 { request_bytes } else { 0 },
             large_bytes: self.sums.1 + self.reserved.large_bytes,
             reply_bytes: match self.is_behind() {
                 true => self.unsent.own_bytes + self.replaced_bytes,
@@ -120,8 +119,6 @@ pub(super) struct Usage {
     /// The requests that wait for a client to read earlier replies.
     pub(super) parked: u64,
     pub(super) request_bytes: u64,
-    /// The `request_bytes` of connections with parked requests.
-    pub(super) parked_bytes: u64,
     /// The bytes that count against `largeRequestMaxBytes`.
     pub(super) large_bytes: u64,
     /// The memory of unread replies and notifications, and of the replaced values that they keep alive.
@@ -136,7 +133,6 @@ impl Usage {
         self.in_progress = self.in_progress + new.in_progress - old.in_progress;
         self.parked = self.parked + new.parked - old.parked;
         self.request_bytes = self.request_bytes + new.request_bytes - old.request_bytes;
-        self.parked_bytes = self.parked_bytes + new.parked_bytes - old.parked_bytes;
         self.large_bytes = self.large_bytes + new.large_bytes - old.large_bytes;
         self.reply_bytes = self.reply_bytes + new.reply_bytes - old.reply_bytes;
         self.replaced_bytes = self.replaced_bytes + new.replaced_bytes - old.replaced_bytes;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::account::{Account, Ask, Reservation};
-use super::{Flow, IN_PROGRESS_MAX, parked_share, report};
+use super::{Flow, IN_PROGRESS_MAX, report, stalled_share};
 use crate::db::Database;
 use crate::io::{ConnId, Output, Outputs};
 use crate::request::clients::Clients;
@@ -14,7 +14,18 @@ use crate::status::{FlowEvent, Wait};
 /// The most requests that one admission lets the shell pass on.
 const CREDIT_REQUESTS: u64 = CREDIT_BYTES / ENTRY_BYTES;
 
+/// The memory of parked requests at which a client that reads gets backpressure.
+const PARKED_MAX_BYTES: u64 = 16 << 20;
+
 impl Flow {
+    /// Returns the memory that a connection with parked requests may take.
+    fn parked_max(&self, account: &Account) -> u64 {
+        match self.is_stalled(account) && !self.may_exceed_window(account) {
+            true => stalled_share(self.requests_max),
+            false => PARKED_MAX_BYTES.min(self.requests_max / 4),
+        }
+    }
+
     /// Returns the limit that keeps `ask` from being admitted.
     fn wait_of(&self, account: &Account, ask: Ask) -> Option<Wait> {
         let (total, own) = (&self.total, &account.usage);
@@ -23,7 +34,7 @@ impl Flow {
         let is_long = ask.bytes > account.reserved.bytes + CREDIT_BYTES;
         let is_pipelined = ask.is_complete && account.unanswered() > 0;
         let is_throttled = |max| ask.is_complete && total.in_progress >= max;
-        if own.parked > 0 && total.parked_bytes >= parked_share(self.requests_max) {
+        if own.parked > 0 && own.request_bytes >= self.parked_max(account) {
             Some(Wait::Parked)
         } else if (is_long || own.parked > 0) && others_bytes >= self.requests_max {
             Some(Wait::Memory)

@@ -2,15 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use super::{Account, parked_share, report};
+use super::{Account, report, stalled_share};
 use crate::db::Database;
 use crate::io::{ConnId, Outputs};
 use crate::request::clients::Clients;
+use crate::request::clients::conn::Conn;
 use crate::status::{FlowEvent, Wait};
 
-/// How long a budget may stay full, or a client and the server may wait for each other. A shorter time would close
-/// clients of a herd that all finish soon, or whose link loses a few packets.
+/// How long a budget may stay full before a connection pays. A shorter time would close clients whose link loses a few
+/// packets.
 const PATIENCE_MS: u64 = 2000;
+
+/// A client whose reads wait is closed after this many session timeouts without progress. One timeout is not enough,
+/// because a proxy or a slow application takes about 100 KiB at a time.
+const STALLED_TIMEOUTS: u64 = 3;
 
 /// Nothing can delay notifications, or the replacement of a value. At this multiple of the reply budget, there is no
 /// patience.
@@ -19,8 +24,8 @@ const CEILING_FACTOR: u64 = 3;
 const REPLIES: &str = "it has the most unread replies and notifications, and those of all clients exceed \
                        quorate.replies.bytesMax";
 
-const REQUESTS: &str = "it has the most requests that are incomplete or wait behind unread replies, and the memory \
-                        for requests is full; raise the memory limit, or send less before reading";
+const REQUESTS: &str = "it has the most requests that are incomplete or wait behind unread replies, and other clients \
+                        need that memory; check its network, or raise the memory limit";
 
 fn reply_charge(account: &Account) -> u64 {
     account.usage.reply_bytes
@@ -28,9 +33,12 @@ fn reply_charge(account: &Account) -> u64 {
 
 /// The memory of requests that only the client can free.
 fn request_charge(account: &Account) -> u64 {
-    match account.is_uploading() {
-        true => account.usage.parked_bytes.max(account.reserved.bytes),
-        false => account.usage.parked_bytes,
+    if account.usage.parked > 0 {
+        account.usage.request_bytes
+    } else if account.is_uploading() {
+        account.reserved.bytes
+    } else {
+        0
     }
 }
 
@@ -38,10 +46,6 @@ impl Clients {
     fn attended(&self) -> impl Iterator<Item = (ConnId, &Account)> {
         let account = |id: &ConnId| Some((*id, &self.conns.get(id)?.account));
         self.flow.attended.iter().filter_map(account)
-    }
-
-    fn has_lasted(&self, since_ms: u64, duration_ms: u64) -> bool {
-        self.flow.clock_ms - since_ms > duration_ms
     }
 
     /// Divides each value that the tree no longer has among the replies that keep it alive. The caller updates the sums.
@@ -68,69 +72,80 @@ impl Clients {
         }
     }
 
-    /// Closes the connections that have read nothing for their session timeout, and the largest holders of a budget that
-    /// others wait for.
+    /// Closes the connections that have stopped reading, and the largest holders of a budget that others wait for.
     pub(super) fn evict(&mut self, out: &mut Outputs) {
-        let is_stalled = |id: &ConnId| {
-            self.conns.get(id).is_some_and(|conn| {
-                let timeout_ms = conn.timeout_ms.unsigned_abs().into();
-                conn.account.is_behind() && self.has_lasted(conn.account.progress_at_ms, timeout_ms)
-            })
+        let clock_ms = self.flow.clock_ms;
+        let has_stopped = |id: &ConnId| {
+            self.conns.get(id).is_some_and(
+                |Conn {
+                     account,
+                     timeout_ms,
+                     ..
+                 }| {
+                    let max_ms = STALLED_TIMEOUTS * u64::from(timeout_ms.unsigned_abs());
+                    account.is_behind()
+                        && account.usage.parked > 0
+                        && clock_ms - account.progress_at_ms > max_ms
+                },
+            )
         };
-        for id in Vec::from_iter(self.flow.attended.iter().copied().filter(is_stalled)) {
+        for id in Vec::from_iter(self.flow.attended.iter().copied().filter(has_stopped)) {
             report(FlowEvent::Stalled, out);
             self.reset(
                 id,
-                "it has not read its replies for its session timeout",
+                "it has not read its replies for three session timeouts",
                 out,
             );
         }
 
-        let is_overdue =
-            |since: Option<u64>| since.is_some_and(|since| self.has_lasted(since, PATIENCE_MS));
-        let waits = |account: &Account, wait| account.ask.is_some_and(|ask| ask.wait == Some(wait));
-        let are_requests_stuck = self.attended().any(|(_, account)| {
-            waits(account, Wait::Memory) && is_overdue(self.flow.requests_full_since)
-                || waits(account, Wait::Parked) && is_overdue(Some(account.progress_at_ms))
-        });
-        let is_caught_up = |id| {
+        let overdue_ms =
+            |since: Option<u64>| Some(clock_ms - since?).filter(|ms| *ms > PATIENCE_MS);
+        let needs_memory = |(_, account): (_, &Account)| {
+            account
+                .ask
+                .is_some_and(|ask| ask.wait == Some(Wait::Memory))
+        };
+        if let Some(full_ms) = overdue_ms(self.flow.requests_full_since)
+            && self.attended().any(needs_memory)
+        {
+            let limit = stalled_share(self.flow.requests_max);
+            self.close_largest(request_charge, (limit, full_ms), REQUESTS, out);
+        }
+
+        let budget = self.flow.replies_max;
+        let ceiling = budget.saturating_mul(CEILING_FACTOR);
+        let is_caught_up = |id: &ConnId| {
             self.conns
-                .get(&id)
+                .get(id)
                 .is_some_and(|conn| !conn.account.is_behind())
         };
-        let are_replies_stuck = is_overdue(self.flow.replies_full_since)
-            && self
-                .scheduler
-                .waiting_for_memory(&self.flow)
-                .into_iter()
-                .any(is_caught_up);
-        if are_requests_stuck {
-            self.close_largest(
-                request_charge,
-                parked_share(self.flow.requests_max),
-                REQUESTS,
-                out,
-            );
-        }
-        let factor = if are_replies_stuck { 1 } else { CEILING_FACTOR };
-        let limit = self.flow.replies_max.saturating_mul(factor);
-        if self.flow.total.reply_bytes >= limit {
-            self.close_largest(reply_charge, limit, REPLIES, out);
+        if self.flow.total.reply_bytes >= ceiling {
+            self.close_largest(reply_charge, (ceiling, u64::MAX), REPLIES, out);
+        } else if let Some(full_ms) = overdue_ms(self.flow.replies_full_since)
+            && (self.scheduler.waiting_for_memory(&self.flow).iter()).any(is_caught_up)
+        {
+            self.close_largest(reply_charge, (budget, full_ms), REPLIES, out);
         }
     }
 
-    /// Closes connections in the order of their charges, if the sum is not below `limit`. Stalled clients pay first, until
-    /// they hold at most a quarter of it. The rest protects a small holder whose link is down from a large one that reads.
+    /// Closes connections in the order of their charges, whose sum has not been below `limit` for `full_ms`.
+    ///
+    /// Stalled clients pay first, until they hold at most a quarter, which spares a small holder whose link is down. A
+    /// client that makes progress gets the more time the smaller its share is, so that a herd can finish.
     fn close_largest(
         &mut self,
         charge: fn(&Account) -> u64,
-        limit: u64,
+        (limit, full_ms): (u64, u64),
         why: &'static str,
         out: &mut Outputs,
     ) {
         let entry = |(id, account): (ConnId, &Account)| {
-            let is_stalled = self.has_lasted(account.progress_at_ms, PATIENCE_MS / 2);
-            (charge(account), account.unsent.bytes, id, is_stalled)
+            (
+                charge(account),
+                account.unsent.bytes,
+                id,
+                self.flow.is_stalled(account),
+            )
         };
         let mut holders: Vec<_> = self.attended().map(entry).collect();
         let mut held: u64 = holders.iter().map(|(charge, ..)| charge).sum();
@@ -150,7 +165,8 @@ impl Clients {
             !pays
         });
         for (charge, _, id, _) in holders {
-            if held >= limit {
+            let is_due = charge.saturating_mul(full_ms) >= limit.saturating_mul(PATIENCE_MS / 2);
+            if held >= limit && is_due {
                 held -= charge;
                 victims.push(id);
             }
