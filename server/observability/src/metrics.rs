@@ -132,7 +132,7 @@ pub struct Metrics {
     pub connection_token_deficit: Summary,
     /// Probability that the connection throttle drops a connection, in millionths.
     pub connection_drop_millionths: Gauge,
-    /// Client connections closed because the client did not read its replies.
+    /// Client connections closed because the client did not read its replies or finish its request.
     pub slow_clients_closed: Counter,
     /// Non-TLS client connections from a loopback address.
     pub plain_local: Counter,

@@ -82,7 +82,7 @@ pub fn history_limits(s: &Settings) -> HistoryLimits {
 pub struct MemoryBudgets {
     /// Maximum bytes of replies and watch events that clients have not yet read.
     pub replies_bytes: u64,
-    /// Maximum bytes of large requests that are being received or processed.
+    /// Maximum bytes of requests that are being received or processed.
     pub requests_bytes: u64,
     /// Maximum bytes used by watches.
     pub watches_bytes: u64,

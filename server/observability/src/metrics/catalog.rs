@@ -117,7 +117,7 @@ pub(super) const CATALOG: &[MetricInfo] = &[
     metric(Counter, "zk_audit_lines_lost_total", &[], "", "Lines of the audit log that were lost because its queue was full or its file could not be written"),
     metric(Counter, "zk_traced_requests_total", &[], "", "Requests whose traces were sent"),
     metric(Counter, "zk_traced_requests_lost_total", &[], "", "Requests whose traces were lost because the queue was full"),
-    metric(Counter, "zk_slow_clients_closed_total", &[], "", "Client connections closed because the client did not read its replies"),
+    metric(Counter, "zk_slow_clients_closed_total", &[], "", "Client connections closed because the client did not read its replies or finish its request"),
     metric(Gauge, "zk_tls_certificate_not_before_seconds", &["listener"], "seconds since 1970", "Begin of the validity of the certificate in use for clients (client) and other servers (quorum)"),
     metric(Gauge, "zk_tls_certificate_not_after_seconds", &["listener"], "seconds since 1970", "End of the validity of this certificate"),
     metric(Counter, "zk_tls_reloads_total", &[], "", "Renewed certificates put into use"),
