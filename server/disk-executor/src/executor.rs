@@ -164,7 +164,7 @@ impl<F: Fs> Executor<F> {
         if !self.admit_snapshot(state, host)? {
             return Ok(());
         }
-        self.storage.roll()?;
+        self.storage.roll_and_stage()?;
         host.start_snapshot(&self.storage, state)
     }
 

@@ -231,8 +231,21 @@ impl<F: Fs> Storage<F> {
     /// # Errors
     /// Fails on an I/O error, like [`Storage::flush`].
     pub fn roll(&mut self) -> Result<(), StorageError> {
+        self.close_log(false)
+    }
+
+    /// Like [`Storage::roll`], but prepares the next file in the same round of fsyncs, which saves the next append one.
+    /// Needs a free block.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, like [`Storage::flush`].
+    pub fn roll_and_stage(&mut self) -> Result<(), StorageError> {
+        self.close_log(true)
+    }
+
+    fn close_log(&mut self, stages_next: bool) -> Result<(), StorageError> {
         self.check_not_poisoned()?;
-        let result = match self.writer.roll(&mut self.round) {
+        let result = match self.writer.roll(&mut self.round, stages_next) {
             Ok(true) => self.record_flush(),
             other => other.and_then(|_| self.sync_deferred()),
         };

@@ -89,6 +89,21 @@ fn restart_within_an_epoch_takes_two_fsync_rounds() {
 }
 
 #[test]
+fn roll_for_a_snapshot_delays_the_next_flush_by_one_fsync_round() {
+    for config in layouts() {
+        let fs = killed(&config);
+        let mut storage = restart(&fs, &config).unwrap();
+        log(&mut storage, &[z(1, 3)]);
+        let before = fs.sync_rounds();
+        storage.roll_and_stage().unwrap();
+        log(&mut storage, &[z(1, 4)]);
+        assert_eq!(fs.sync_rounds() - before, 2);
+        fs.lose_power_keeping(|_| false);
+        assert_eq!(start(&fs, config).unwrap().2, [1, 2, 3, 4].map(|n| z(1, n)));
+    }
+}
+
+#[test]
 fn writing_accepted_or_current_epoch_makes_the_recovered_log_survive_a_power_loss() {
     for write in [Storage::write_accepted_epoch, Storage::write_current_epoch] {
         let [config, _] = layouts();

@@ -199,10 +199,19 @@ impl<F: Fs> LogWriter<F> {
     }
 
     /// Syncs and closes the current log file, trimming its preallocated space. The next append starts a new file.
-    /// Returns true if records became durable.
-    pub(crate) fn roll(&mut self, round: &mut SyncRound) -> Result<bool, StorageError> {
+    /// Returns true if records became durable. If `stages_next` is true, `round` also gets the next file's header, and the
+    /// caller must sync what is left of it.
+    pub(crate) fn roll(
+        &mut self,
+        round: &mut SyncRound,
+        stages_next: bool,
+    ) -> Result<bool, StorageError> {
         self.write_batch()?;
-        if let Some(mut open) = self.open.take() {
+        let open = self.open.take();
+        if stages_next {
+            self.stage(round)?;
+        }
+        if let Some(mut open) = open {
             open.file.set_len(open.end).on("cut", &open.path)?;
             round.sync_with(&self.fs, &mut open.file, &open.path)?;
         }
