@@ -142,12 +142,11 @@ mod tests {
 
     #[test]
     fn docs_table_has_row_for_each_limit() {
-        let label = |line: &str| {
-            let last = line.strip_suffix(" |")?.rsplit(" | ").next()?;
-            Some(last.trim_matches('`').to_owned())
-        };
         let rows = PAGE.lines().filter(|line| line.starts_with("| "));
-        let listed: std::collections::BTreeSet<String> = rows.filter_map(label).collect();
+        let last_cells = rows.filter_map(|row| row.strip_suffix(" |")?.rsplit(" | ").next());
+        let labels = last_cells.flat_map(|cell| cell.split(", "));
+        let listed: std::collections::BTreeSet<&str> =
+            labels.map(|label| label.trim_matches('`')).collect();
         for limit in Limit::ALL {
             assert!(listed.contains(limit.name()), "{limit:?}");
         }
