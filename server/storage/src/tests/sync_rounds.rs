@@ -98,6 +98,7 @@ fn roll_for_a_snapshot_delays_the_next_flush_by_one_fsync_round() {
         storage.roll_and_stage().unwrap();
         log(&mut storage, &[z(1, 4)]);
         assert_eq!(fs.sync_rounds() - before, 2);
+        drop(storage);
         fs.lose_power_keeping(|_| false);
         assert_eq!(start(&fs, config).unwrap().2, [1, 2, 3, 4].map(|n| z(1, n)));
     }
