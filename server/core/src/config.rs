@@ -6,8 +6,6 @@ pub use zk_wire::Secret;
 use zk_wire::Sid;
 use zk_wire::membership::{Membership, Role};
 
-use crate::socket::CREDIT_BYTES;
-
 /// The settings of one server.
 #[derive(Debug, Clone)]
 pub struct PeerConfig {
@@ -217,12 +215,6 @@ pub struct FlowLimits {
 impl FlowLimits {
     /// The `window_bytes` of a server. It keeps a fast link busy while the shell's report travels to the core.
     pub const WINDOW_BYTES: u64 = 1 << 20;
-
-    /// Whether a shell must report [`crate::socket::SocketEvent::Announced`] before it reads a frame of `len` bytes.
-    #[must_use]
-    pub fn needs_announcement(&self, len: u64) -> bool {
-        len > CREDIT_BYTES || self.large.is_some_and(|(threshold, _)| len > threshold)
-    }
 }
 
 impl Default for FlowLimits {

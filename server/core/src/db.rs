@@ -66,6 +66,8 @@ use quota::QuotaPaths;
 use session_table::SessionTable;
 use tree::Tree;
 
+use crate::reply_frame::SharedValue;
+
 /// Path of the znode that exposes the ensemble's membership to clients.
 pub const CONFIG_PATH: &str = "/zookeeper/config";
 
@@ -171,6 +173,19 @@ impl Database {
     /// The encoded names of the children of `path`, if they are cached.
     pub(crate) fn cached_child_list(&self, path: &str) -> Option<ChildList> {
         self.tree.cached_child_list(path)
+    }
+
+    /// Whether the tree still has the allocation of `value`.
+    #[must_use]
+    pub fn holds(&self, value: &SharedValue) -> bool {
+        let (path, is_it) = (value.path(), |bytes: &[u8]| {
+            bytes.as_ptr().addr() == value.address()
+        });
+        self.node(path)
+            .is_some_and(|node| node.data().is_some_and(is_it))
+            || self
+                .cached_child_list(path)
+                .is_some_and(|list| is_it(&list.encoded))
     }
 
     /// The children of `path` with their names, in byte order.

@@ -8,8 +8,6 @@ use zk_wire::client::ReplyHeader;
 use zk_wire::jute::Writer;
 use zk_wire::{Stat, Xid};
 
-use crate::db::Database;
-
 /// A value of at least this many bytes is shared. Copying a shorter one is cheaper than sending it as a separate part.
 pub(crate) const SHARED_MIN_BYTES: usize = 16 << 10;
 
@@ -55,17 +53,9 @@ impl SharedValue {
         self.bytes().as_ptr().addr()
     }
 
-    /// Whether `db` still holds this allocation.
-    #[must_use]
-    pub fn is_in(&self, db: &Database) -> bool {
-        let (path, is_it) = (&self.0.1, |bytes: &[u8]| {
-            bytes.as_ptr().addr() == self.address()
-        });
-        db.node(path)
-            .is_some_and(|node| node.data().is_some_and(is_it))
-            || db
-                .cached_child_list(path)
-                .is_some_and(|list| is_it(&list.encoded))
+    /// The path of the znode.
+    pub(crate) fn path(&self) -> &str {
+        &self.0.1
     }
 }
 

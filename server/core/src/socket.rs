@@ -37,6 +37,14 @@ pub fn request_bytes(len: usize, op: Option<OpCode>) -> u64 {
 /// The ratio of decoded size to wire size for a multiRead with the shortest paths.
 pub const MULTI_READ_EXPANSION: u64 = 12;
 
+impl FlowLimits {
+    /// Whether a shell must report [`SocketEvent::Announced`] before it reads a frame of `len` bytes.
+    #[must_use]
+    pub fn needs_announcement(&self, len: u64) -> bool {
+        len > CREDIT_BYTES || self.large.is_some_and(|(threshold, _)| len > threshold)
+    }
+}
+
 /// A shell's report on a client's socket.
 #[derive(Debug)]
 pub enum SocketEvent {

@@ -9,10 +9,9 @@ use zk_core::config::{ClientLimits, FlowLimits, MultiReadLimits};
 
 use crate::dice::Dice;
 use crate::keeper_rollout::Rollout;
-use crate::limits::{MULTI_READ_BYTES, TXN_BYTES};
+use crate::limits::{AMPLE_BYTES, MULTI_READ_BYTES, TXN_BYTES};
 use crate::link_faults::LinkFaults;
 use crate::sim_bug::SimBug;
-use crate::slow_clients::AMPLE_BYTES;
 use crate::storage_options::StorageOptions;
 
 /// An administrative operation that is performed on the ensemble while faults are injected.

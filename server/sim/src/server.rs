@@ -4,6 +4,7 @@
 //! `zk_core::io` defines the contract between shell and core. A paused server (SIGSTOP) handles no events; they are
 //! buffered until it resumes, as the kernel would buffer its input.
 
+mod client_port;
 pub(crate) mod client_socket;
 pub(crate) mod disk;
 pub(crate) mod settings;

@@ -10,6 +10,7 @@ use crate::event::Event;
 use crate::fault_injection::links_between;
 use crate::invariants::flow_control::{DEADLOCK, wait_max_us};
 use crate::invariants::{CheckResult, ensure};
+use crate::limits::AMPLE_BYTES;
 use crate::queue::Us;
 use crate::server::disk::Crash;
 use crate::slow_link::{Bandwidth, ServerEnd};
@@ -28,9 +29,6 @@ const SETUP_MAX_US: Us = 30_000_000;
 
 /// The length of a server's failure: longer than the sessions of the slow clients.
 const FAILURE_US: Us = 10_000_000;
-
-/// The size of each budget at which the applications that read all fit together.
-pub(crate) const AMPLE_BYTES: u64 = 4 << 20;
 
 const FAST: Bandwidth = Bandwidth {
     bytes_per_s: 2_000_000,

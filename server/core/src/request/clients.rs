@@ -5,6 +5,7 @@
 //! server applies its transaction. The reads queued behind a write run right after it, before any newer transaction is
 //! applied. Mirrors Apache's `CommitProcessor` and `FinalRequestProcessor`.
 
+mod account;
 mod answer;
 mod audit;
 mod backlog;
@@ -34,13 +35,14 @@ use bytes::Bytes;
 use zk_wire::client::ConnectResponse;
 use zk_wire::{Id, SessionId};
 
+use account::Account;
 use audit::Auditor;
 use backlog::{Backlog, BacklogTotals};
 use conn::{Conn, KeeperUse, PendingRequest};
 use deferred::Deferred;
 use fairness::Scheduler;
 pub(crate) use fairness::WINDOW_EXPENSIVE;
-use flow::{Account, Flow};
+use flow::Flow;
 use lease::{FrameKind, Renewals};
 pub(crate) use submission::{ReleasedRequests, Submission, SubmissionKind};
 pub(crate) use suspension::{HandshakeRetry, ResumeGuarantees};

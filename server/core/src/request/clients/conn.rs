@@ -9,11 +9,11 @@ use zk_wire::client::{ErrorCode, OpCode, Request};
 use zk_wire::quorum::{MoveId, SessionToken};
 use zk_wire::{Id, SessionId, Xid};
 
+use super::account::Account;
 use super::backlog::Backlog;
 use super::deferred::Deferred;
-use super::flow::Account;
 use super::lease::{FrameKind, Lease};
-use crate::db::TxnOutcome;
+use crate::db::{Database, TxnOutcome};
 use crate::reply_frame::ReplyFrame;
 use crate::request::cost::identities_bytes;
 use crate::sasl::DigestMd5;
@@ -144,6 +144,11 @@ impl Conn {
     /// Whether the connection speaks Keeper's dialect.
     pub(super) fn is_keeper(&self) -> bool {
         self.keeper > KeeperUse::None
+    }
+
+    /// Whether a lock holder has unsent frames, which may not be delivered after the connection's close.
+    pub(super) fn has_backlog_under_lease(&self, db: &Database) -> bool {
+        self.account.is_behind() && db.ephemerals_of(self.session).next().is_some()
     }
 
     /// Whether adding `ids` keeps the connection's identities within `IDENTITIES_MAX` and `bytes_max`.

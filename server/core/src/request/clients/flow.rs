@@ -1,7 +1,7 @@
 //! Flow control: decides for each client connection when its socket is read, when its reads run, and when it is closed
 //! for its use of memory. `socket.rs` is the contract with the shell.
 //!
-//! Each connection is charged for the bytes that it keeps alive (`flow/account.rs`). Requests and replies have separate
+//! Each connection is charged for the bytes that it keeps alive (`account.rs`). Requests and replies have separate
 //! budgets, because answering a request frees the one and needs the other.
 //!
 //! - **Reads run** while the connection's unsent bytes are within its window, and expensive ones while the reply budget has
@@ -16,15 +16,12 @@
 //!
 //! Not covered: the order among requests that may run (`fairness.rs`), and the time without a leader (`backlog.rs`).
 
-mod account;
 mod admission;
 mod eviction;
 
 use std::collections::BTreeSet;
 
-pub(super) use account::Account;
-use account::Usage;
-
+use super::account::{Account, Usage};
 use super::conn::Conn;
 use super::deferred::Lane;
 use super::{Clients, FrameKind};

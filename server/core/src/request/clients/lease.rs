@@ -29,7 +29,6 @@ use std::collections::{BTreeSet, VecDeque};
 use zk_wire::SessionId;
 use zk_wire::quorum::SESSIONS_PER_PACKET;
 
-use super::conn::Conn;
 use super::{Clients, ReleasedRequests};
 use crate::db::Database;
 use crate::io::{ConnId, Outputs};
@@ -233,34 +232,6 @@ impl Renewals {
         self.due = Some(self.due.map_or(at, |due| due.min(at)));
     }
 
-    /// Whether the connection's lease permits sending a frame now. If not, requests a renewal.
-    fn permits(
-        &mut self,
-        db: &Database,
-        (id, conn): (ConnId, &mut Conn),
-        kind: FrameKind,
-        now: Mono,
-    ) -> bool {
-        let Some(lease) = &mut conn.lease else {
-            return true;
-        };
-        let is_allowed = !lease.is_withholding()
-            && (lease.has_left_with_grace(RESERVE, conn.timeout_ms, now)
-                || !holds_lock(db, conn.session));
-        if is_allowed {
-            return true;
-        }
-        if kind != FrameKind::Notification {
-            lease.last_active_at = now;
-        }
-        let delay_ms = match kind == FrameKind::PingReply && conn.queue.is_empty() {
-            true => batch_ms(conn.timeout_ms),
-            false => 0,
-        };
-        self.request(id, delay_ms, now);
-        false
-    }
-
     /// Removes and returns the outgoing frames that wait for the renewal of `lease`, and updates `withheld_bytes`.
     fn take_withheld(&mut self, lease: &mut Lease) -> VecDeque<ReplyFrame> {
         self.withheld_bytes -= lease.withheld.iter().map(weight).sum::<u64>();
@@ -284,13 +255,6 @@ impl Renewals {
     pub(super) fn shorten(&mut self, id: ConnId, lease: &mut Lease, by_ms: u64, timeout_ms: i32) {
         lease.valid_until = lease.valid_until.minus(by_ms);
         self.schedule_check(id, lease, lease.lapses_at(timeout_ms));
-    }
-}
-
-impl Conn {
-    /// Whether the connection has unsent frames that may not be delivered after its close.
-    pub(super) fn has_backlog_under_lease(&self, db: &Database) -> bool {
-        self.account.is_behind() && holds_lock(db, self.session)
     }
 }
 
@@ -392,8 +356,28 @@ impl Clients {
 
     /// Whether the session lease permits sending a frame now. If not, requests a renewal.
     pub(super) fn may_send(&mut self, db: &Database, id: ConnId, kind: FrameKind) -> bool {
-        let conn = self.conns.get_mut(&id);
-        conn.is_none_or(|conn| self.renewals.permits(db, (id, conn), kind, self.now))
+        let Some(conn) = self.conns.get_mut(&id) else {
+            return true;
+        };
+        let Some(lease) = &mut conn.lease else {
+            return true;
+        };
+        let is_ping = kind == FrameKind::PingReply;
+        let is_allowed = !lease.is_withholding()
+            && (lease.has_left_with_grace(RESERVE, conn.timeout_ms, self.now)
+                || !holds_lock(db, conn.session));
+        if is_allowed {
+            return true;
+        }
+        if kind != FrameKind::Notification {
+            lease.last_active_at = self.now;
+        }
+        let delay_ms = match is_ping && conn.queue.is_empty() {
+            true => batch_ms(conn.timeout_ms),
+            false => 0,
+        };
+        self.renewals.request(id, delay_ms, self.now);
+        false
     }
 
     /// Sends a frame, or withholds it until the lease is renewed.
@@ -411,10 +395,11 @@ impl Clients {
         {
             return behind.push((kind, frame));
         }
+        let may_send = self.may_send(db, id, kind);
         let Some(conn) = self.conns.get_mut(&id) else {
             return;
         };
-        if self.renewals.permits(db, (id, conn), kind, self.now) {
+        if may_send {
             return self.flow.emit(id, conn, frame, self.now, out);
         }
         if let Some(lease) = &mut conn.lease {

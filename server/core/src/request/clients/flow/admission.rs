@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::account::{Account, Ask, Reservation};
 use super::{Flow, IN_PROGRESS_MAX, report, stalled_share};
 use crate::db::Database;
 use crate::io::{ConnId, Output, Outputs};
 use crate::request::clients::Clients;
+use crate::request::clients::account::{Account, Ask, Reservation};
 use crate::request::clients::conn::KeeperUse;
 use crate::socket::{CREDIT_BYTES, ENTRY_BYTES, SocketCommand};
 use crate::status::{FlowEvent, Wait};

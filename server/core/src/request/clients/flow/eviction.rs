@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{Account, report, stalled_share};
+use super::{report, stalled_share};
 use crate::db::Database;
 use crate::io::{ConnId, Outputs};
 use crate::request::clients::Clients;
+use crate::request::clients::account::Account;
 use crate::request::clients::conn::Conn;
 use crate::status::{FlowEvent, Wait};
 
@@ -57,7 +58,7 @@ impl Clients {
             .flat_map(|(_, account)| &account.unsent.values)
         {
             let entry = holders.entry(value.address());
-            entry.or_insert_with(|| (0, value.is_in(db))).0 += 1;
+            entry.or_insert_with(|| (0, db.holds(value))).0 += 1;
         }
         for id in &self.flow.attended {
             if let Some(conn) = self.conns.get_mut(id) {

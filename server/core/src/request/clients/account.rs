@@ -30,7 +30,7 @@ pub(super) struct Reservation {
 
 /// The flow control state of one connection.
 #[derive(Debug, Default)]
-pub(in crate::request::clients) struct Account {
+pub(super) struct Account {
     /// The memory of each unanswered request, and its part in `largeRequestMaxBytes`, oldest first.
     requests: VecDeque<(u64, u64)>,
     /// Invariant: the sums over `requests`.
@@ -54,12 +54,12 @@ pub(in crate::request::clients) struct Account {
 
 impl Account {
     /// Whether the client has a backlog of unread replies or notifications.
-    pub(in crate::request::clients) fn is_behind(&self) -> bool {
+    pub(super) fn is_behind(&self) -> bool {
         self.unsent.is_behind()
     }
 
     /// Whether a change of the connection's deferred requests can change its usage.
-    pub(in crate::request::clients) fn may_be_parked(&self) -> bool {
+    pub(super) fn may_be_parked(&self) -> bool {
         self.is_attended
     }
 
