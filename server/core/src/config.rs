@@ -202,7 +202,7 @@ pub struct ClientLimits {
 pub struct FlowLimits {
     /// The budget for the requests of all clients.
     pub requests_bytes: u64,
-    /// The unsent bytes of one connection at which its reads wait.
+    /// The send window: a connection's read requests wait while this many bytes or more are queued for its socket.
     pub window_bytes: u64,
     /// This server's share of `globalOutstandingLimit`, from which the first request of each connection is exempt.
     pub outstanding: u64,

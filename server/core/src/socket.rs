@@ -132,7 +132,7 @@ impl ReadCredit {
     }
 }
 
-/// Compares a connection's send queue with the core's view of it.
+/// Counts a connection's unsent bytes in the shell, and decides when the core's estimate of them needs an update.
 #[derive(Debug, Default)]
 pub struct SendMeter {
     unsent: u64,

@@ -43,7 +43,7 @@ pub struct Outbox {
     /// Notified when a pause ends.
     resumed: Notify,
     limit_bytes: usize,
-    /// The time for writing the last bytes after [`Outbox::finish`].
+    /// How long the writer may take to send the remaining bytes after [`Outbox::finish`] before it gives up.
     drain_timeout: Duration,
 }
 
@@ -62,7 +62,7 @@ struct State {
     values: VecDeque<SharedValue>,
     /// Counts the frames for a client. It stays at zero on a link to another server.
     meter: SendMeter,
-    /// Whether the driver has been asked to take a report, and has not done so yet.
+    /// Whether the driver has a pending request to report this queue's size to the core. Prevents duplicate requests.
     is_report_claimed: bool,
     is_paused: bool,
     finished: Option<String>,

@@ -37,7 +37,7 @@ pub(super) struct Account {
     sums: (u64, u64),
     pub(super) ask: Option<Ask>,
     pub(super) reserved: Reservation,
-    /// The last report of the send queue, plus the frames that were output since.
+    /// The core's estimate of the send queue: what the shell last reported, plus the frames output since then.
     pub(super) unsent: Unsent,
     /// The bytes of the notifications that are queued after the last reply.
     pub(super) trailing_event_bytes: u64,

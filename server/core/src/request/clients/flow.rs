@@ -58,7 +58,7 @@ pub(super) struct Flow {
     requests_max: u64,
     replies_max: u64,
     total: Usage,
-    /// The asks that wait for memory, and those that wait for a request to finish, by their tickets.
+    /// The connections that wait for memory, and those that wait for a request to finish, each in order of arrival.
     queues: [BTreeSet<(u64, ConnId)>; 2],
     next_ticket: u64,
     /// The connections with an ask whose usage has changed during the current input.

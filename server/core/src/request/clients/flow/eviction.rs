@@ -10,16 +10,16 @@ use crate::request::clients::account::Account;
 use crate::request::clients::conn::Conn;
 use crate::status::{FlowEvent, Wait};
 
-/// How long a budget may stay full before a connection pays. A shorter time would close clients whose link loses a few
-/// packets.
+/// How long a budget may stay full before a connection is reset. A shorter time would close clients whose link loses a
+/// few packets.
 const PATIENCE_MS: u64 = 2000;
 
 /// A client whose reads wait is closed after this many session timeouts without progress. One timeout is not enough,
 /// because a proxy or a slow application takes about 100 KiB at a time.
 const STALLED_TIMEOUTS: u64 = 3;
 
-/// Nothing can delay notifications, or the replacement of a value. At this multiple of the reply budget, there is no
-/// patience.
+/// Nothing can delay notifications, or the replacement of a value. At this multiple of the reply budget, connections
+/// are reset without a grace period.
 const CEILING_FACTOR: u64 = 3;
 
 const REPLIES: &str = "it has the most unread replies and notifications, and those of all clients exceed \
@@ -129,10 +129,10 @@ impl Clients {
         }
     }
 
-    /// Closes connections in the order of their charges, whose sum has not been below `limit` for `full_ms`.
+    /// Resets the connections that use the most of a memory budget of `limit` bytes, which has been full for `full_ms`.
     ///
-    /// Stalled clients pay first, until they hold at most a quarter, which spares a small holder whose link is down. A
-    /// client that makes progress gets the more time the smaller its share is, so that a herd can finish.
+    /// Stalled clients go first, until they use at most a quarter of it, which spares a small client whose link is down.
+    /// The others get a grace period inversely proportional to their share, so that many small readers can all finish.
     fn close_largest(
         &mut self,
         charge: fn(&Account) -> u64,
