@@ -14,7 +14,7 @@ use crate::reply_frame::{ReplyFrame, SHARED_MIN_BYTES, SharedValue};
 pub const CREDIT_BYTES: u64 = 32 << 10;
 
 /// The memory of a request besides its body, and of a reference to a shared value.
-pub(crate) const ENTRY_BYTES: u64 = 512;
+pub const ENTRY_BYTES: u64 = 512;
 
 /// The progress of an upload after which a shell reports [`SocketEvent::Receiving`].
 pub const PROGRESS_BYTES: usize = 32 << 10;

@@ -43,7 +43,8 @@ pub(super) struct Account {
     pub(super) trailing_event_bytes: u64,
     /// This connection's share of the values that the tree no longer has, as of the last check.
     pub(super) replaced_bytes: u64,
-    /// When the client last read or sent a part of a backlog, or the server began to wait for that, by `Flow::clock_ms`.
+    /// The start of the current wait for the client, on `Flow::clock_ms`. It restarts whenever the client reads a part of
+    /// its backlog, or sends a part of a frame.
     pub(super) progress_at_ms: u64,
     pub(super) are_writes_paused: bool,
     /// Invariant: this connection's part of `Flow::total`.
@@ -58,9 +59,11 @@ impl Account {
         self.unsent.is_behind()
     }
 
-    /// Whether a change of the connection's deferred requests can change its usage.
-    pub(super) fn may_be_parked(&self) -> bool {
-        self.is_attended
+    /// Starts the wait for the client's progress at `clock_ms`, unless a backlog has started it already.
+    pub(super) fn begin_wait(&mut self, clock_ms: u64) {
+        if !self.is_behind() {
+            self.progress_at_ms = clock_ms;
+        }
     }
 
     pub(super) fn is_uploading(&self) -> bool {

@@ -237,7 +237,7 @@ impl Clients {
         let Some(conn) = self.conns.get_mut(&id) else {
             return;
         };
-        if conn.account.may_be_parked() {
+        if conn.account.is_attended {
             self.flow.update(id, conn, self.now);
         }
         let Some(frame) = conn

@@ -185,9 +185,7 @@ impl Flow {
         out: &mut Outputs,
     ) {
         let account = &mut conn.account;
-        if !account.is_behind() {
-            account.progress_at_ms = self.clock_ms;
-        }
+        account.begin_wait(self.clock_ms);
         account.unsent.add(&frame);
         if frame.is_event() {
             account.trailing_event_bytes += frame.wire_bytes();

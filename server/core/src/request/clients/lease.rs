@@ -29,6 +29,7 @@ use std::collections::{BTreeSet, VecDeque};
 use zk_wire::SessionId;
 use zk_wire::quorum::SESSIONS_PER_PACKET;
 
+use super::conn::holds_lock;
 use super::{Clients, ReleasedRequests};
 use crate::db::Database;
 use crate::io::{ConnId, Outputs};
@@ -91,10 +92,6 @@ fn logged_grace_ms(db: &Database, session: SessionId, timeout_ms: i32) -> u64 {
     logged_ms
         .saturating_sub(full_timeout_ms(timeout_ms))
         .min(grace_max_ms(timeout_ms))
-}
-
-fn holds_lock(db: &Database, session: SessionId) -> bool {
-    db.ephemerals_of(session).next().is_some()
 }
 
 fn weight(frame: &ReplyFrame) -> u64 {
@@ -317,6 +314,7 @@ impl Clients {
             let Some(conn) = self.conns.get_mut(&id) else {
                 continue;
             };
+            let has_backlog = conn.has_backlog_under_lease(db);
             let Some(lease) = &mut conn.lease else {
                 continue;
             };
@@ -330,7 +328,7 @@ impl Clients {
                 self.renewals.schedule_check(id, lease, lapses_at);
             } else if is_cut_off || is_active && !is_in_grace && holds_lock(db, conn.session) {
                 self.reset(id, "the leader did not confirm its session in time", out);
-            } else if !is_in_grace && conn.account.is_behind() && holds_lock(db, conn.session) {
+            } else if !is_in_grace && has_backlog {
                 self.reset(id, "it has unread replies or notifications, and has been silent for most of its session timeout", out);
             } else {
                 self.renewals

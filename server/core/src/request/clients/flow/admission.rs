@@ -90,9 +90,7 @@ impl Clients {
             wait: None,
             was_throttled: false,
         });
-        if !account.is_behind() {
-            account.progress_at_ms = flow.clock_ms;
-        }
+        account.begin_wait(flow.clock_ms);
         flow.update(id, conn, self.now);
     }
 
@@ -132,9 +130,7 @@ impl Clients {
                 is_complete: ask.is_complete,
                 ..account.reserved
             };
-            if !account.is_behind() {
-                account.progress_at_ms = flow.clock_ms;
-            }
+            account.begin_wait(flow.clock_ms);
             let command = SocketCommand::Admit;
             out.push(Output::ClientSocket { conn: id, command });
         }
