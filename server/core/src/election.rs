@@ -8,18 +8,20 @@
 //! A server that already has a leader replies with that leader. A looking server joins an existing leader only if a
 //! quorum reports following it and the leader itself reports that it is leading.
 //!
-//! The vote of a server that may have lost data counts only under the conditions of `suffrage.rs`.
+//! `eligibility.rs` has the rules of who may vote and lead, and `memory.rs` the state that outlives an election.
 //!
 //! During a reconfiguration, votes go to the voters of both the committed and the proposed config, and a quorum of each
 //! must agree.
 //!
 //! Not implemented: Apache's oracle for two-server ensembles (`oraclePath`).
 
+pub(crate) mod eligibility;
 mod looking;
+mod memory;
 mod suffrage;
 mod tally;
 mod vote;
 
-pub(crate) use looking::{Looking, Outcome};
-pub(crate) use suffrage::{Right, Suffrage, shows_history};
+pub(crate) use looking::{Entrant, Looking, Outcome};
+pub(crate) use memory::{ElectionMemory, NextRole, Successor};
 pub(crate) use vote::Vote;

@@ -99,6 +99,14 @@ impl Ensemble {
         }
     }
 
+    pub(crate) fn check_invariants(&self) {
+        let (proposed, committed) = (self.proposed().map(|next| next.version), self.version());
+        assert!(
+            proposed.is_none_or(|proposed| proposed > committed),
+            "the proposed config {proposed:x?} is not newer than {committed:x}"
+        );
+    }
+
     /// Records `next` as the proposed config. If `next` is not newer than the committed config, clears the proposed
     /// config instead. Returns true if anything changed.
     pub(crate) fn propose(&mut self, next: Membership) -> bool {

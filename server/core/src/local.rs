@@ -12,7 +12,6 @@
 //! Roles read them directly. A change that also needs a disk write, or spans several owners, is a method of [`Local`].
 
 mod apply;
-pub(crate) mod ballot;
 mod configs;
 pub(crate) mod custody;
 pub(crate) mod disk;
@@ -21,6 +20,7 @@ mod epochs;
 pub(crate) mod failover;
 pub(crate) mod history;
 mod integrity;
+mod invariants;
 mod keeper_support;
 pub(crate) mod log;
 mod memory;
@@ -44,6 +44,7 @@ use zk_wire::{Epoch, SessionId, Sid, Xid, Zxid};
 use crate::capacity::Capacity;
 use crate::config::{PeerConfig, disk_stall_ms};
 use crate::db::{CONFIG_PATH, Change, Database, HistoryState, LogEntry, Recovery, VoteAfterLoss};
+use crate::election::ElectionMemory;
 use crate::ensemble::Ensemble;
 use crate::heartbeat::LivenessClock;
 use crate::io::{ConnId, Discarded, DiskOp, DiskSeq, LinkId, MemoryPressure, Output, Outputs};
@@ -55,7 +56,6 @@ use crate::time::{Mono, Now};
 
 use apply::ApplySource;
 pub(crate) use apply::ends_session;
-use ballot::ElectionMemory;
 use configs::is_in_history;
 use custody::{Custody, Offer, Refusal};
 use disk::{DiskTracker, OnDurable};
@@ -85,7 +85,7 @@ pub(crate) struct Local {
     pub(crate) epochs: Epochs,
     pub(crate) integrity: DataIntegrity,
     pub(crate) custody: Custody,
-    pub(crate) ballot: ElectionMemory,
+    pub(crate) election: ElectionMemory,
     pub(crate) clients: Clients,
     pub(crate) resuming: Resuming,
     pub(crate) moves: MoveTable,
@@ -162,7 +162,7 @@ impl Local {
                 recovery.vote_after_loss,
                 restored,
             ),
-            ballot: ElectionMemory::default(),
+            election: ElectionMemory::default(),
             clients: Clients::new(&cfg, now.mono),
             resuming: Resuming::default(),
             session_ids: SessionIds::new(cfg.sid, now.wall_ms),
@@ -355,12 +355,12 @@ impl Local {
         let current = self.epochs.current();
         assert_eq!(epoch, current, "epoch {epoch} is served in epoch {current}");
         assert!(!self.is_unloaded, "an unloaded tree is served");
-        assert!(self.has_vote(), "an incomplete history is served");
+        assert!(self.has_whole_history(), "an incomplete history is served");
         self.custody.commit_history(self.log.last());
         self.serving = true;
         self.fence.has_served = true;
         self.duplicate = DuplicateRefusal::default();
-        self.ballot.failed_attempts = 0;
+        self.election.begin_serving();
         for entry in self.log.take_tail() {
             self.apply(&entry, ApplySource::Tail, out);
         }

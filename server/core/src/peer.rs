@@ -153,6 +153,20 @@ impl Peer {
         self.renew_leases(now, out);
         self.handle_released(now, out);
         self.local.clients.admit_waiting(&self.local.db, out);
+        if cfg!(debug_assertions) {
+            self.check_invariants();
+        }
+    }
+
+    fn check_invariants(&self) {
+        self.local.check_invariants();
+        match &self.role {
+            Role::Leading(leading) => leading.check_invariants(&self.local),
+            Role::Learner(learner) => learner.check_invariants(&self.local),
+            Role::Draining | Role::Looking(_) => {
+                assert!(!self.local.serving, "a server without a role is serving");
+            }
+        }
     }
 
     #[expect(clippy::too_many_lines, reason = "one arm per input")]
@@ -466,29 +480,20 @@ impl Peer {
         if self.local.serving && state == ServerState::Leading {
             self.local.resuming.sealed = true;
         }
-        if self.local.ballot.successor.is_none() {
-            self.local.ballot.cause = match state {
-                ServerState::Leading => ElectionCause::QuorumLost,
-                ServerState::Looking | ServerState::Following | ServerState::Observing => {
-                    ElectionCause::LeaderLost
-                }
-            };
-        }
-        match &self.role {
-            Role::Leading(leading) => self
-                .local
-                .ballot
-                .last_contact
-                .extend(leading.last_contacts()),
+        let contacts: Vec<(Sid, Mono)> = match &self.role {
+            Role::Leading(leading) => leading.last_contacts().collect(),
             Role::Learner(learner) => {
                 // If no observer master was available, dial the leader next time: observer masters serve only after the
                 // leader does, and a pending reconfiguration may need this observer's vote.
-                self.local.ballot.bypass_masters |= learner.found_no_master();
-                let leader = learner.last_contact_at.map(|at| (learner.leader, at));
-                self.local.ballot.last_contact.extend(leader);
+                if learner.found_no_master() {
+                    self.local.election.bypass_masters();
+                }
+                Vec::from_iter(learner.last_contact_at.map(|at| (learner.leader, at)))
             }
-            Role::Draining | Role::Looking(_) => {}
-        }
+            Role::Draining | Role::Looking(_) => Vec::new(),
+        };
+        let has_served = self.local.serving;
+        self.local.election.end_role(state, has_served, contacts);
         let tail: VecDeque<LogEntry> = match std::mem::replace(&mut self.role, Role::Draining) {
             Role::Leading(leading) => leading.end(out).into(),
             Role::Learner(learner) => learner.end(reason, link_is_open, out),
@@ -497,11 +502,9 @@ impl Peer {
         out.push(Output::Event(PeerEvent::RoleLost {
             state,
             reason: reason.to_owned(),
-            is_planned: self.local.ballot.successor.is_some(),
+            is_planned: self.local.election.is_transferring(),
         }));
         self.local.role_generation += 1;
-        let failed = &mut self.local.ballot.failed_attempts;
-        *failed = failed.saturating_add(u32::from(!self.local.serving));
         self.local.serving = false;
         self.local.clients.abort_renewal();
         self.local.clients.reset_window();

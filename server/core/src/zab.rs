@@ -54,7 +54,7 @@
 //!   links and acknowledgements before it synchronizes that follower again (`leader/admission.rs`).
 //! - A server that may have lost acknowledged data counts towards an election, and towards the ACKEPOCH quorum, only
 //!   if all voters take part, or if it is new and the witnesses overlap every quorum. It begins an epoch only after
-//!   those witnesses (`election/suffrage.rs`, `leader/witnesses.rs`).
+//!   those witnesses (`election/eligibility.rs`).
 //! - A learner refuses a leader that lacks one of its committed transactions (`local/custody.rs`).
 //! - Timeouts and election results affect only the liveness of Zab. A prospective leader that lacks a committed
 //!   transaction fails in discovery.
@@ -88,6 +88,7 @@
 //! - IO. The shell carries out sends and disk writes, and reports durability as an input (`io.rs`). Preparing
 //!   transactions is in `request/`, and applying them is in `db/`.
 
+mod capabilities;
 pub(crate) mod leader;
 pub(crate) mod learner;
 mod serve_learners;

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use zk_wire::election::{Notification, SenderHistory, ServerState};
 use zk_wire::{Epoch, Round, Sid, Zxid};
 
-use super::suffrage::{Right, Suffrage};
+use super::eligibility::{Right, may_support};
+use super::suffrage::Suffrage;
 use super::tally::{CastVote, Tally};
 use super::vote::Vote;
 use crate::ensemble::Ensemble;
@@ -58,6 +59,20 @@ fn initial_vote(round: Round, own: Vote, votes_now: bool) -> Vote {
     }
 }
 
+/// The inputs with which a server enters an election.
+#[derive(Debug)]
+pub(crate) struct Entrant {
+    pub(crate) sid: Sid,
+    /// The vote with which the server starts each round, normally for itself.
+    pub(crate) vote: Vote,
+    pub(crate) right: Right,
+    /// The description of the server in its notifications; `None` if it imitates Apache.
+    pub(crate) history: Option<SenderHistory>,
+    /// The epoch that a restore from backup assigned to the server's data, if any.
+    pub(crate) restored: Option<Epoch>,
+    pub(crate) new_voters: BTreeSet<Sid>,
+}
+
 /// The state of one election on this server, which may span several rounds.
 #[derive(Debug)]
 pub(crate) struct Looking {
@@ -76,18 +91,16 @@ pub(crate) struct Looking {
     /// voters.
     next_round_at: Mono,
     next_round_ms: u64,
-    pub(crate) since: Mono,
+    since: Mono,
     suffrage: Suffrage,
     /// The history of each other server, from its latest notification.
     senders: BTreeMap<Sid, Option<SenderHistory>>,
-    /// The epoch that a restore from backup assigned to this server's data, if any. A restored server has forgotten
-    /// which transactions it acknowledged, so it supports only candidates that were also restored from a backup.
-    pub(crate) restored: Option<Epoch>,
+    restored: Option<Epoch>,
     /// True if this server is a voter only according to its own config file: the other voters' committed config lacks
     /// it.
-    pub(crate) is_joining: bool,
+    is_joining: bool,
     /// The members that ran Apache ZooKeeper before this election.
-    pub(crate) members_on_apache: BTreeSet<Sid>,
+    members_on_apache: BTreeSet<Sid>,
     /// The leader that this server has just lost. The election does not wait for that server's vote.
     lost_leader: Option<Sid>,
     /// The voters whose latest notification came from another ensemble's history.
@@ -96,17 +109,17 @@ pub(crate) struct Looking {
 }
 
 impl Looking {
-    /// Starts an election in the round after `last`. `own` is this server's initial vote, normally for itself.
-    pub(crate) fn new(
-        me: Sid,
-        own: Vote,
-        suffrage: Suffrage,
-        last: Round,
+    /// Starts an election in `round`, and broadcasts the first vote.
+    pub(super) fn new(
+        entrant: Entrant,
+        round: Round,
+        lost_leader: Option<Sid>,
+        members_on_apache: BTreeSet<Sid>,
         ensemble: &Ensemble,
         now: Mono,
         out: &mut Outputs,
     ) -> Self {
-        let round = Round(last.0.max(0) + 1);
+        let (me, own) = (entrant.sid, entrant.vote);
         let mut looking = Self {
             me,
             own,
@@ -120,12 +133,12 @@ impl Looking {
             next_round_at: now.plus(NEXT_ROUND_MIN_MS),
             next_round_ms: NEXT_ROUND_MIN_MS,
             since: now,
-            suffrage,
+            suffrage: Suffrage::new(entrant.right, entrant.history, entrant.new_voters, now),
             senders: BTreeMap::new(),
-            restored: None,
+            restored: entrant.restored,
             is_joining: false,
-            members_on_apache: BTreeSet::new(),
-            lost_leader: None,
+            members_on_apache,
+            lost_leader,
             foreign: BTreeSet::new(),
             report: Report::new(now),
         };
@@ -133,9 +146,9 @@ impl Looking {
         looking
     }
 
-    /// Records the leader that this server has just lost, so that the election does not wait for its vote.
-    pub(crate) fn set_lost_leader(&mut self, leader: Option<Sid>) {
-        self.lost_leader = leader;
+    /// Records that the other voters' committed config lacks this server.
+    pub(crate) fn mark_joining(&mut self) {
+        self.is_joining = true;
     }
 
     /// Whether this server's vote counts towards `outcome`, so that it may lead or help to establish that leader.
@@ -490,9 +503,7 @@ impl Looking {
         if round < self.round {
             return None;
         }
-        let may_adopt = self
-            .restored
-            .is_none_or(|epoch| vote.is_for_restored(epoch));
+        let may_adopt = may_support(self.restored, vote);
         if round > self.round {
             let own = self.initial_vote(round, ensemble);
             let better = may_adopt && vote.beats(&own);

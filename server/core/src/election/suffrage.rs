@@ -1,18 +1,15 @@
-//! The conditions under which a server's vote counts.
+//! Withholds a server's vote until the other voters' notifications satisfy its [`Right`].
 //!
-//! A quorum elects a complete history because it overlaps every quorum that has committed a transaction. The overlap
-//! may be a single server, so each voter is a *witness* that the candidate has all that it acknowledged. A server that
-//! may have lost data cannot testify to that. It supports a candidate only if all voters do, because no absent voter
-//! can then have a better history.
-//!
-//! There are two exceptions. A majority of empty servers founds a new ensemble, unless they hear of a history. And a voter
-//! that was just added completes a quorum whose witnesses overlap every other quorum, if each of them knows it to be new.
+//! Apache servers count every vote, so a server that is no witness shows its vote only when all voters are present, or
+//! when witnesses in every quorum know it to be a new voter. A majority of empty servers founds a new ensemble, unless
+//! they hear of a history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::election::{Notification, SenderHistory, ServerState};
 use zk_wire::{Epoch, Round, Sid, Zxid};
 
+use super::eligibility::Right;
 use super::vote::Vote;
 use crate::ensemble::Ensemble;
 use crate::time::Mono;
@@ -20,22 +17,8 @@ use crate::time::Mono;
 /// Time in ms for which empty servers try to reach all voters before a majority founds a new ensemble.
 const FOUNDING_DELAY_MS: u64 = 2_000;
 
-/// A server's right to vote in one election.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Right {
-    /// The server is a witness.
-    Full,
-    /// The server is empty, and counts as a witness as long as it knows of no history.
-    Founding,
-    /// The server is no witness. It supports a candidate whose history reaches `floor`, once it has heard every voter
-    /// that could have a better one.
-    Conditional { floor: Zxid },
-    /// The server only joins an elected leader, like an Apache server whose last zxid is -1.
-    None,
-}
-
 /// Whether the sender of `n`, or its candidate, has or had data.
-pub(crate) fn shows_history(n: &Notification) -> bool {
+pub(super) fn shows_history(n: &Notification) -> bool {
     let withholds_vote = n.vote.leader.is_none();
     n.vote.zxid > Some(Zxid::ZERO)
         || n.vote.epoch > Some(Epoch(0))
@@ -44,7 +27,7 @@ pub(crate) fn shows_history(n: &Notification) -> bool {
 
 /// Decides whether this server reveals its vote, and whether it counts as a witness.
 #[derive(Debug)]
-pub(crate) struct Suffrage {
+pub(super) struct Suffrage {
     right: Right,
     /// The description of this server in its notifications; `None` if it imitates Apache.
     sender: Option<SenderHistory>,
@@ -67,20 +50,21 @@ struct Participant {
 }
 
 impl Suffrage {
-    pub(crate) fn new(right: Right, sender: Option<SenderHistory>, now: Mono) -> Self {
+    pub(super) fn new(
+        right: Right,
+        sender: Option<SenderHistory>,
+        new_voters: BTreeSet<Sid>,
+        now: Mono,
+    ) -> Self {
         Self {
             right,
             sender,
-            new_voters: BTreeSet::new(),
+            new_voters,
             founds_at: (right == Right::Founding && sender.is_some())
                 .then(|| now.plus(FOUNDING_DELAY_MS)),
             present: BTreeMap::new(),
             has_heard_enough: false,
         }
-    }
-
-    pub(crate) fn with_new_voters(self, new_voters: BTreeSet<Sid>) -> Self {
-        Self { new_voters, ..self }
     }
 
     pub(super) fn right(&self) -> Right {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zk_wire::election::ServerState;
 use zk_wire::{Round, Sid};
 
+use super::eligibility::{Answer, is_conclusive};
 use super::vote::Vote;
 use crate::ensemble::Ensemble;
 
@@ -67,10 +68,13 @@ impl Tally {
 
     /// Whether every voter agrees with the vote `with`, or a quorum whose witnesses overlap every other quorum.
     pub(super) fn has_quorum(&self, ensemble: &Ensemble, with: CastVote) -> bool {
-        let testifies = |cast: &CastVote| cast.is_witness && cast.agrees(&with);
-        ensemble.is_quorum_of(|sid| self.has(sid, with))
-            && ensemble.overlaps_every_quorum(|sid| self.casts.get(&sid).is_some_and(testifies))
-            || ensemble.voters().next().is_some() && self.is_unanimous(ensemble, with, None)
+        // A server that is no witness shows its vote only if all voters are present, or if it is new.
+        let answer = |sid| match self.casts.get(&sid).filter(|cast| cast.agrees(&with)) {
+            Some(cast) if cast.is_witness => Answer::Witness,
+            Some(_) => Answer::NewVoter,
+            None => Answer::Missing,
+        };
+        ensemble.voters().next().is_some() && is_conclusive(ensemble, answer)
     }
 
     /// Whether every voter other than `except` agrees with the vote `with`.

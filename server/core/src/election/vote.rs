@@ -25,14 +25,6 @@ impl Vote {
         (self.epoch, self.zxid, self.leader) > (other.epoch, other.zxid, other.leader)
     }
 
-    /// Whether the candidate's data was restored from a backup. `restored` is the epoch that this server's own restore
-    /// assigned. True if the candidate's last zxid is in that epoch too, or if the vote has epoch 0 although its zxid
-    /// has a higher epoch, which is how restored servers vote.
-    pub(crate) fn is_for_restored(&self, restored: Epoch) -> bool {
-        let history = self.zxid.map(Zxid::epoch);
-        history == Some(restored) || self.epoch == Some(Epoch(0)) && history > self.epoch
-    }
-
     pub(crate) fn from_wire(vote: WireVote) -> Self {
         Self {
             leader: vote.leader,

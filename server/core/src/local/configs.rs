@@ -2,10 +2,9 @@
 //! `QuorumPeer.setLastSeenQuorumVerifier` and `QuorumPeer.processReconfig`.
 
 use zk_wire::membership::{Membership, ServerSpec};
-use zk_wire::{Round, Sid, Zxid};
+use zk_wire::{Sid, Zxid};
 
 use super::Local;
-use crate::election::Vote;
 use crate::ensemble::Configs;
 use crate::io::{DiskOp, Output, Outputs};
 use crate::status::PeerEvent;
@@ -103,25 +102,19 @@ impl Local {
         }
         let role_changes = observed != self.ensemble.is_observer();
         let Some((leader, zxid)) = designated else {
-            self.ballot.reconfig_leader = None;
+            self.election.cancel_designation();
             return role_changes || self.leader_is_gone(&before);
         };
-        if self.ballot.vote.leader == Some(leader) {
+        if self.election.vote().leader == Some(leader) {
             return role_changes;
         }
-        self.ballot.vote = Vote {
-            leader: Some(leader),
-            zxid: Some(zxid),
-            epoch: None,
-        };
-        self.ballot.round = Round(-1);
-        self.ballot.reconfig_leader = Some(leader);
+        self.election.designate_leader(leader, zxid);
         true
     }
 
     /// Whether the new config removed the leader, left it without a vote, or changed its quorum address.
     fn leader_is_gone(&self, before: &Membership) -> bool {
-        let Some(leader) = self.ballot.vote.leader else {
+        let Some(leader) = self.election.vote().leader else {
             return false;
         };
         let now = self.ensemble.committed();

@@ -17,7 +17,6 @@ use zk_wire::timeline::{ForkKind, LeaderHistory, LineageClaim, Presence, Timelin
 use zk_wire::{Epoch, Sid, Zxid};
 
 use super::Local;
-use super::ballot::Abstention;
 use crate::db::Database;
 use crate::io::{DiskOp, Output, Outputs};
 use crate::status::{Blocker, PeerEvent};
@@ -78,6 +77,25 @@ impl Custody {
             needs_proof: false,
             knows_tail: false,
         }
+    }
+
+    pub(super) fn check_invariants(&self) {
+        let terms = &self.timeline.terms;
+        assert!(
+            terms.is_sorted_by(|a, b| a.base < b.base),
+            "the terms are out of order: {terms:?}"
+        );
+        assert!(
+            terms
+                .last()
+                .is_none_or(|term| term.epoch <= self.timeline.epoch),
+            "the timeline of epoch {} has a later term: {terms:?}",
+            self.timeline.epoch
+        );
+        assert!(
+            self.refused.is_none() || self.needs_proof,
+            "a refused leader could be admitted without a proof"
+        );
     }
 
     pub(crate) fn timeline(&self) -> &Timeline {
@@ -183,7 +201,7 @@ impl Local {
 
     /// Whether this server has a whole history, in which no client has written.
     pub(crate) fn has_unused_history(&self) -> bool {
-        self.has_vote() && !self.is_unloaded() && self.database_with_tail().is_unused()
+        self.has_whole_history() && !self.is_unloaded() && self.database_with_tail().is_unused()
     }
 
     /// Refuses the leader of `offer`, and reports the conflict if it is new. A history in which no client has written is
@@ -195,7 +213,7 @@ impl Local {
         }
         let leader = offer.leader;
         // Let the others elect their next leader first: they would refuse this server in turn.
-        self.ballot.abstention = Some(Abstention::Waiting);
+        self.election.abstain();
         let custody = &mut self.custody;
         let before = custody
             .refused
@@ -242,7 +260,7 @@ impl Local {
     ) -> Result<(), Refusal> {
         let custody = &self.custody;
         let has_diverged = offer.history.is_some_and(|leader| {
-            let is_further = self.ballot.vote.epoch > Some(self.epochs.current())
+            let is_further = self.election.vote().epoch > Some(self.epochs.current())
                 || leader.last.counter() > 0 && leader.last >= custody.committed;
             is_further && custody.presence(offer, custody.committed, None) == Presence::Absent
         });
@@ -266,7 +284,7 @@ impl Local {
             && self.custody.timeline.terms.is_empty()
             && !self.shares_lineage(offer)
             && self.integrity.restored().is_none()
-            && self.has_vote()
+            && self.has_whole_history()
             && top_level_nodes(&self.db).next().is_some()
     }
 
@@ -299,7 +317,7 @@ impl Local {
     fn is_tail_abandoned(&self, offer: Offer<'_>) -> bool {
         let last = self.custody.timeline.last_txn(self.log.last());
         let is_intact =
-            self.has_vote() && self.integrity.restored().is_none() && last.counter() > 0;
+            self.has_whole_history() && self.integrity.restored().is_none() && last.counter() > 0;
         is_intact
             && offer
                 .history

@@ -34,7 +34,7 @@ impl DuplicateRefusal {
 impl Local {
     /// Records that `leader` has refused this server as a duplicate. The caller must end the role.
     pub(crate) fn mark_duplicate(&mut self, leader: Sid, out: &mut Outputs) {
-        let is_locked_out = self.has_vote() && self.ensemble.is_voter(self.cfg.sid);
+        let is_locked_out = self.has_whole_history() && self.ensemble.is_voter(self.cfg.sid);
         self.duplicate = DuplicateRefusal {
             leader: Some(leader),
             is_locked_out,

@@ -24,6 +24,14 @@ impl Epochs {
         }
     }
 
+    pub(super) fn check_invariants(&self) {
+        let (accepted, current) = (self.accepted, self.current);
+        assert!(
+            current <= accepted,
+            "epoch {current} has begun, but only {accepted} is accepted"
+        );
+    }
+
     /// `acceptedEpoch`: this server follows no leader of an earlier epoch.
     pub(crate) fn accepted(&self) -> Epoch {
         self.accepted

@@ -9,9 +9,8 @@ pub(crate) const ISOLATION_MS: u64 = 1_000;
 impl Local {
     /// Whether this server and the voters that have looked for a leader since `at` are a quorum.
     pub(crate) fn is_quorum_looking_since(&self, at: Mono) -> bool {
-        self.ensemble.is_quorum_of(|sid| {
-            sid == self.cfg.sid || self.ballot.last_looking.get(&sid) >= Some(&at)
-        })
+        self.ensemble
+            .is_quorum_of(|sid| sid == self.cfg.sid || self.election.has_looked_since(sid, at))
     }
 
     /// Records that the role ends because of missing heartbeats. The clients may wait for the rest of `syncLimit`, as

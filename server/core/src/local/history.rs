@@ -46,6 +46,25 @@ impl History {
         history
     }
 
+    /// Checks the ends of the history, which a log that ends at `last` must include. `push` checks each entry.
+    pub(super) fn check_invariants(&self, last: Zxid) {
+        let newest = self.recent.back().map(RecentTxn::zxid);
+        assert!(
+            newest <= Some(last),
+            "{newest:?} is in memory, beyond the log's end {last}"
+        );
+        assert_eq!(
+            self.recent.is_empty(),
+            self.bytes == 0,
+            "the size of the recent transactions is miscounted"
+        );
+        assert!(
+            self.recent.len() <= 1
+                || self.recent.len() <= self.max.len && self.bytes <= self.max.bytes,
+            "the recent transactions exceed their limits"
+        );
+    }
+
     /// Appends a copy of a transaction, and evicts the oldest ones that exceed the limits.
     pub(super) fn record(&mut self, entry: &LogEntry) {
         let entry = RecentTxn::in_block(entry.zxid(), &entry.raw, &mut self.block);
@@ -53,6 +72,8 @@ impl History {
     }
 
     fn push(&mut self, entry: RecentTxn) {
+        let (zxid, previous) = (entry.zxid(), self.recent.back().map(RecentTxn::zxid));
+        debug_assert!(previous < Some(zxid), "{zxid} follows {previous:?}");
         keep_recent(&mut self.recent, &mut self.bytes, entry, self.max);
     }
 

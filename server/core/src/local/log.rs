@@ -38,6 +38,22 @@ impl Log {
         }
     }
 
+    pub(super) fn check_invariants(&self) {
+        let zxids = || self.tail.iter().map(LogEntry::zxid);
+        assert!(
+            zxids().is_sorted_by(|a, b| a < b),
+            "the tail is out of order"
+        );
+        let (end, last) = (zxids().next_back(), self.last);
+        assert!(
+            end <= Some(last),
+            "the tail ends with {end:?}, beyond the log's end {last}"
+        );
+        let bytes: u64 = self.tail.iter().map(|entry| entry.raw.len() as u64).sum();
+        assert_eq!(bytes, self.tail_bytes, "the tail's size is miscounted");
+        self.recent.check_invariants(last);
+    }
+
     /// The last zxid submitted to the disk, durable or not.
     pub(crate) fn last(&self) -> Zxid {
         self.last

@@ -40,7 +40,9 @@ impl Local {
             .forks
             .iter()
             .any(|fork| fork.kind == ForkKind::ForcedRecovery);
-        let is_intact_member = self.has_vote() && self.has_history() && timeline.lineage.is_some();
+        let is_intact_member = self.has_whole_history()
+            && self.voter_state().has_history()
+            && timeline.lineage.is_some();
         let is_survivor = is_intact_member && (is_forced || was_forced);
         let is_founding = base == Zxid::ZERO && !is_survivor;
         let mut lineage = match (timeline.lineage, inherited) {

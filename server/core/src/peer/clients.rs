@@ -340,7 +340,11 @@ impl Peer {
             return refused.then_some((xid, ErrorCode::NotReadOnly));
         }
         if let Role::Learner(learner) = &self.role
-            && self.local.ballot.members_on_3_4.contains(&learner.leader)
+            && self
+                .local
+                .election
+                .members_on_3_4()
+                .contains(&learner.leader)
         {
             let is_unknown = if let ClientFrame::Request { request, .. } = frame {
                 needs_3_5(request)

@@ -38,7 +38,7 @@ impl Peer {
     }
 
     fn is_in_contact(&self, sid: Sid) -> bool {
-        let last = self.local.ballot.last_contact.get(&sid);
+        let last = self.local.election.last_contacts().get(&sid);
         last.is_some_and(|at| at.plus(ABSENT_MS) > self.local.awake.now())
             || matches!(&self.role, Role::Looking(looking) if looking.has_apache_vote_from(sid))
     }
@@ -68,7 +68,7 @@ impl Peer {
                 .filter(|sid| is_witness(*sid) == state)
                 .collect()
         };
-        let is_blocked = (local.has_history() || local.ballot.knows_of_history)
+        let is_blocked = (local.voter_state().has_history() || local.election.knows_of_history())
             && looking.is_overdue(local.awake.now())
             && ensemble.is_quorum_of(|sid| is_witness(sid).is_some())
             && !ensemble.is_quorum(voters(Some(true)));
@@ -86,7 +86,7 @@ impl Peer {
             return None;
         };
         if sid == local.cfg.sid {
-            return Some(local.is_witness());
+            return Some(local.voter_state().is_witness());
         }
         looking.is_witness(sid).filter(|_| self.is_in_contact(sid))
     }
@@ -120,16 +120,16 @@ impl Peer {
             Err("another running server has this server's id; stop one of them instead")
         } else if !is_looking {
             Err("this server has a leader, so there is no loss to accept")
-        } else if self.local.has_vote() && self.local.conflict().is_some() {
+        } else if self.local.has_whole_history() && self.local.conflict().is_some() {
             Err(
                 "the leader that this server has refused does not answer at present, so this may be the only copy",
             )
-        } else if self.local.has_vote() && self.missing_witness().is_none() {
+        } else if self.local.has_whole_history() && self.missing_witness().is_none() {
             Err(
                 "this server has all its data, and waits for a quorum; start the other voters, and in place of each \
                  lost one an empty server with its id and address, which then copies the data",
             )
-        } else if self.local.has_vote() {
+        } else if self.local.has_whole_history() {
             Err(
                 "this server has all its data; its log names the servers on which to run this command",
             )

@@ -31,10 +31,14 @@ impl Peer {
         // A server whose history is lost or damaged must not serve reads, because its state may be one that no other
         // server ever had.
         let wanted = cfg.session_modes.read_only_mode
-            && self.local.has_vote()
+            && self.local.has_whole_history()
             && self.local.conflict().is_none()
             && !self.local.clients.is_read_only();
-        wanted.then(|| looking.since.plus(cfg.tick_ms.max(READ_ONLY_DELAY_MIN_MS)))
+        wanted.then(|| {
+            looking
+                .since()
+                .plus(cfg.tick_ms.max(READ_ONLY_DELAY_MIN_MS))
+        })
     }
 
     pub(super) fn serve_read_only_if_due(&mut self, now: Now, out: &mut Outputs) {

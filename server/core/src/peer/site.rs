@@ -63,11 +63,11 @@ impl Peer {
             if !matches!(self.role, Role::Draining) {
                 self.end_role("another side of a fork has precedence", true, now, out);
             }
-            self.local.ballot.successor = None;
+            self.local.election.cancel_transfer();
             self.local.clients.state_replaced(out);
         }
         // Without its whole history, a server cannot make a side live, so it need not remember a yield.
-        if had_yielded != has_yielded && self.local.has_vote() {
+        if had_yielded != has_yielded && self.local.has_whole_history() {
             let timeline = Timeline {
                 yielded: has_yielded.then(|| Zxid::from_wire(self.local.ensemble.version())),
                 ..self.local.custody.timeline().clone()
@@ -75,8 +75,7 @@ impl Peer {
             self.local.store_timeline(timeline, out);
         }
         if is_open && !was_open {
-            // The votes that arrived in the meantime no longer show which voters are present.
-            self.local.ballot.early_votes.clear();
+            self.local.election.discard_early_votes();
             self.elect_when_drained(now, out);
         }
     }

@@ -18,6 +18,7 @@ mod discovery;
 mod early_commit;
 mod epoch_acks;
 mod heartbeats;
+mod invariants;
 mod lag;
 mod late_promise;
 mod lease_links;
@@ -177,7 +178,7 @@ impl Leading {
     pub(crate) fn new(local: &mut Local, timeout_ms: u64, now: Now, out: &mut Outputs) -> Self {
         out.push(Output::QuorumPort { open: true });
         let mut leading = Self::with_stage(local, now, Self::first_stage(local, now));
-        let timeout_ms = timeout_ms.min(local.ballot.backoff_ms(DISCOVERY_MS));
+        let timeout_ms = timeout_ms.min(local.election.backoff_ms(DISCOVERY_MS));
         leading.stage_deadline = now.mono.plus(timeout_ms);
         leading.count_for_epoch(local, None, out);
         leading
@@ -203,7 +204,7 @@ impl Leading {
             links: BTreeMap::new(),
             lease_links: BTreeMap::new(),
             last_serving_links: BTreeMap::new(),
-            history_at_start: (local.history_epoch(), local.log.last()),
+            history_at_start: (local.voter_state().history_epoch(), local.log.last()),
             witnesses: Witnesses::new(local),
             timeline: Timeline::default(),
             confirms_late: false,
@@ -359,7 +360,7 @@ impl Leading {
             self.lease_link_packet(id, &packet, local, now, out);
             return Ok(());
         };
-        let (state, reports_progress) = (link.state, link.supports_lease_link);
+        let (state, reports_progress) = (link.state, link.capabilities.lease_link);
         let synced_to = link.synced_to;
         if let (LinkState::ExpectInfo, Packet::FollowerInfo(info) | Packet::ObserverInfo(info)) =
             (state, &packet)
@@ -518,7 +519,7 @@ impl Leading {
                 if let (LinkState::Serving, Some((last, committed))) = (link.state, sent) {
                     let behind = if link.observer { committed } else { last };
                     link.lag.pinged(zxid, behind, now.mono);
-                    if !link.has_extensions() {
+                    if !link.capabilities.sessions {
                         self.touch_reports.record_ping(*id, local, now.mono);
                     }
                 }
@@ -572,7 +573,7 @@ impl Leading {
     pub(crate) fn end(self, out: &mut Outputs) -> Vec<crate::db::LogEntry> {
         out.push(Output::QuorumPort { open: false });
         for (id, link) in &self.links {
-            if link.is_serving() && link.has_extensions() {
+            if link.is_serving() && link.capabilities.sessions {
                 send_sessions(*id, SessionPacket::EpochSealed, out);
             }
         }

@@ -178,7 +178,7 @@ impl Learner {
     ) -> Self {
         let link = local.new_link();
         let observer = local.ensemble.is_observer();
-        let bypass = std::mem::take(&mut local.ballot.bypass_masters);
+        let bypass = local.election.take_bypass_masters();
         let is_listed = observer && local.ensemble.is_member(local.cfg.sid);
         let via_master = is_listed && local.cfg.observer_masters && !bypass;
         out.push(Output::DialLeader {
@@ -220,6 +220,22 @@ impl Learner {
             redials: 0,
             redial_at: None,
         }
+    }
+
+    /// Checks the invariants of this role. Debug builds and the simulator call this after each input.
+    pub(crate) fn check_invariants(&self, local: &Local) {
+        assert_eq!(
+            local.serving,
+            matches!(self.stage, Stage::Serving),
+            "a learner serves exactly after UPTODATE"
+        );
+        let zxids = || self.pending.iter().map(LogEntry::zxid);
+        let (applied, last) = (local.db.last_applied(), local.log.last());
+        assert!(
+            zxids().next().is_none_or(|first| first > applied)
+                && zxids().next_back().is_none_or(|end| end == last),
+            "the pending proposals are not those after {applied} up to {last}"
+        );
     }
 
     pub(crate) fn phase(&self) -> Phase {
@@ -310,7 +326,7 @@ impl Learner {
     /// Lets the next election end without the leader's vote. An observer master can fail while the leader is fine.
     pub(crate) fn record_lost_leader(&self, local: &mut Local) {
         if local.serving && !self.via_master {
-            local.ballot.lost_leader = Some(self.leader);
+            local.election.lose_leader(self.leader);
         }
     }
 

@@ -6,7 +6,7 @@ use zk_wire::election::{Notification, ServerState};
 use zk_wire::{Round, Sid};
 
 use super::Looking;
-use crate::election::suffrage::Right;
+use crate::election::eligibility::Right;
 use crate::election::vote::Vote;
 use crate::ensemble::Ensemble;
 use crate::status::{ElectionStatus, VoteStatus, VoterStatus};
@@ -69,6 +69,11 @@ impl Looking {
     /// Whether `sid` is an Apache server that has voted in this election. It may stay silent although it is running.
     pub(crate) fn has_apache_vote_from(&self, sid: Sid) -> bool {
         (self.report.last_votes.get(&sid)).is_some_and(|vote| vote.is_from_apache)
+    }
+
+    /// The time at which this election began.
+    pub(crate) fn since(&self) -> Mono {
+        self.since
     }
 
     /// Whether the election has taken long enough to be reported.

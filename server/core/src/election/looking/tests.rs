@@ -30,12 +30,19 @@ impl Fixture {
     fn new(voters: i64, own: Vote) -> Self {
         let ensemble = ensemble(voters);
         let mut out = Outputs::new();
-        let me = Sid(1);
+        let entrant = Entrant {
+            sid: Sid(1),
+            vote: own,
+            right: Right::Full,
+            history: None,
+            restored: None,
+            new_voters: BTreeSet::new(),
+        };
         let looking = Looking::new(
-            me,
-            own,
-            Suffrage::new(Right::Full, None, Mono::from_ms(0)),
-            Round(0),
+            entrant,
+            Round(1),
+            None,
+            BTreeSet::new(),
             &ensemble,
             Mono::from_ms(0),
             &mut out,
@@ -156,7 +163,7 @@ fn unanswered_vote_is_resent_with_backoff_capped_at_800_ms() {
 #[test]
 fn election_does_not_wait_for_the_vote_of_the_disconnected_leader() {
     let mut b = Fixture::new(3, vote(1, 5, 1));
-    b.looking.set_lost_leader(Some(Sid(3)));
+    b.looking.lost_leader = Some(Sid(3));
     let elected = b.hear(2, ServerState::Looking, vote(1, 5, 1), 1);
     assert_eq!(Fixture::leader(elected), Some(1));
 }

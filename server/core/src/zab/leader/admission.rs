@@ -19,6 +19,7 @@ use crate::local::Local;
 use crate::local::log::Log;
 use crate::status::{PeerEvent, Phase};
 use crate::time::Now;
+use crate::zab::capabilities::Capabilities;
 
 /// Returns the zxid for a PING that tests whether the process on an older link with the same server id is still
 /// running. The counter identifies the `newer` link. Epoch 0 sets it apart from normal pings, because no leader serves
@@ -71,7 +72,11 @@ impl Leading {
             if let Some(sid) = self.links.get(&id).and_then(|link| link.sid) {
                 out.push(Output::Event(PeerEvent::DuplicateRefused { sid }));
             }
-            if self.links.get(&id).is_some_and(Link::has_extensions) {
+            if self
+                .links
+                .get(&id)
+                .is_some_and(|link| link.capabilities.sessions)
+            {
                 let (link, packet) = (id, Packet::DuplicateId);
                 out.push(Output::ToLink { link, packet });
             }
@@ -97,7 +102,8 @@ impl Leading {
         out: &mut Outputs,
     ) {
         if let Some(link) = self.links.get_mut(&id) {
-            link.has_timeline = info.has_timeline() && !local.cfg.like_apache;
+            // The other capabilities apply only once the learner is admitted.
+            link.capabilities.timeline = Capabilities::negotiate(info, false, &local.cfg).timeline;
             link.lineage = info.instance.and_then(|instance| instance.lineage);
         }
         if self.epoch().is_some() {
@@ -107,7 +113,11 @@ impl Leading {
 
     /// Describes this leader's history to a learner that supports timelines.
     pub(super) fn send_history(&self, link: LinkId, log: &Log, out: &mut Outputs) {
-        if self.links.get(&link).is_some_and(|link| link.has_timeline) {
+        if self
+            .links
+            .get(&link)
+            .is_some_and(|link| link.capabilities.timeline)
+        {
             let packet = Packet::History(Box::new(LeaderHistory {
                 timeline: self.timeline.clone(),
                 last: log.last(),
@@ -125,7 +135,8 @@ impl Leading {
         local: &mut Local,
         out: &mut Outputs,
     ) {
-        let mut learners = self.links_where(|_, link| link.has_timeline && link.is_serving());
+        let mut learners =
+            self.links_where(|_, link| link.capabilities.timeline && link.is_serving());
         let sids = learners.iter().filter_map(|id| self.links.get(id)?.sid);
         let Some(lineage) = self
             .timeline
@@ -153,7 +164,8 @@ impl Leading {
     pub(super) fn choose_timeline(&self, epoch: Epoch, local: &Local) -> Timeline {
         let voters = || {
             self.links.values().filter(|link| {
-                link.has_timeline && link.sid.is_some_and(|sid| local.ensemble.is_voter(sid))
+                link.capabilities.timeline
+                    && link.sid.is_some_and(|sid| local.ensemble.is_voter(sid))
             })
         };
         let inherited = voters()
@@ -181,7 +193,10 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), String> {
-        let link = self.links.get_mut(&id).filter(|link| link.has_timeline);
+        let link = self
+            .links
+            .get_mut(&id)
+            .filter(|link| link.capabilities.timeline);
         let (Some(link), Stage::Broadcast(_)) = (link, &self.stage) else {
             return Err("its data is from a later epoch than this server's".to_owned());
         };

@@ -116,6 +116,46 @@ impl Broadcast {
         }
     }
 
+    pub(super) fn check_invariants(&self, local: &Local) {
+        let (committed, last) = (self.committed, self.last);
+        assert_eq!(
+            committed,
+            local.db.last_applied(),
+            "the commits and the tree differ"
+        );
+        assert_eq!(
+            last,
+            local.log.last().max(committed),
+            "the proposals and the log differ"
+        );
+        let zxids = || self.proposals.iter().map(LogEntry::zxid);
+        assert!(
+            zxids().next().is_none_or(|first| first > committed)
+                && zxids().next_back().unwrap_or(committed) == last,
+            "the proposals are not those after {committed} up to {last}"
+        );
+        assert_eq!(
+            self.proposals.is_empty(),
+            self.proposed_bytes == 0,
+            "the size of the proposals is miscounted"
+        );
+        assert!(
+            self.acked.values().all(|acked| *acked <= last),
+            "the acknowledgements {:?} go beyond the last proposal {last}",
+            self.acked
+        );
+        assert!(
+            self.syncs.iter().is_sorted_by_key(|(after, _)| after),
+            "the syncs are out of order"
+        );
+        assert!(
+            self.syncs
+                .front()
+                .is_none_or(|(after, _)| *after > committed),
+            "a sync still waits for a committed transaction"
+        );
+    }
+
     /// Starts tracking the session of a createSession before it commits, because its next request may follow
     /// immediately. Ignores other writes.
     pub(super) fn begin_session(&mut self, request: &WriteRequest, now: Now) {
@@ -235,7 +275,7 @@ impl Broadcast {
         } else {
             assert!(
                 after <= self.last,
-                "a sync waits for {after}, behind {}",
+                "a sync waits for {after}, beyond the last proposal {}",
                 self.last
             );
             let at = self.syncs.partition_point(|(other, _)| *other <= after);
@@ -331,7 +371,7 @@ impl Leading {
             ensemble: &local.ensemble,
             synced: &synced,
             room,
-            has_member_on_3_4: !local.ballot.members_on_3_4.is_empty(),
+            has_member_on_3_4: !local.election.members_on_3_4().is_empty(),
         };
         let before = b.outstanding.len();
         let body = match prepare(&local.db, &mut b.outstanding, asker, &write) {
@@ -420,7 +460,7 @@ impl Leading {
         };
         assert!(
             zxid <= b.last,
-            "server {sid} acknowledges {zxid}, behind {}",
+            "server {sid} acknowledges {zxid}, beyond the last proposal {}",
             b.last
         );
         b.record_ack(sid, zxid);

@@ -65,7 +65,7 @@ impl Leading {
             return;
         }
         for (id, link) in &self.links {
-            if link.state == LinkState::Serving && link.supports_transfer {
+            if link.state == LinkState::Serving && link.capabilities.transfer {
                 let packet = Packet::Comparison(Step::Ask);
                 out.push(Output::ToLink { link: *id, packet });
             }

@@ -15,6 +15,7 @@ use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::local::disk::OnDurable;
 use crate::time::Now;
+use crate::zab::capabilities::Capabilities;
 use crate::zab::serve_learners::check_info;
 use crate::zab::sessions::send_sessions;
 
@@ -39,17 +40,12 @@ impl Leading {
         if let Some(link) = self.links.get_mut(&id) {
             link.sid = Some(info.sid);
             link.observer = observer;
-            let instance = info.instance.filter(|_| !local.cfg.like_apache);
+            link.capabilities = Capabilities::negotiate(info, observer, &local.cfg);
+            let instance = info.instance.filter(|_| link.capabilities.sessions);
             link.instance = instance.map(|instance| instance.id);
-            link.supports_transfer = info.supports_transfer;
-            link.heartbeats = info.supports_heartbeats;
-            link.supports_lease_link = info.supports_lease_link && instance.is_some();
-            link.accepts_no_room = info.accepts_no_room;
-            link.commits_early = info.commits_early && local.cfg.early_commit && !observer;
-            link.shares_keeper = info.supports_keeper && local.cfg.keeper.is_some();
             link.state = LinkState::AwaitEpoch;
             link.precedes_epoch = matches!(self.stage, Stage::Discovery { .. });
-            if link.has_timeline
+            if link.capabilities.timeline
                 && instance.is_some_and(|instance| instance.current_epoch.is_none())
             {
                 link.may_have_lost_data = !observer;
@@ -69,7 +65,10 @@ impl Leading {
     /// Records whether the learner `sid` supports Keeper's writes, and tells the other learners if that is news. Only
     /// an admitted link counts, because a rejected process with the same server id says nothing about that server.
     fn record_keeper_support(&self, id: LinkId, sid: Sid, local: &mut Local, out: &mut Outputs) {
-        let supports = self.links.get(&id).is_some_and(|link| link.shares_keeper);
+        let supports = self
+            .links
+            .get(&id)
+            .is_some_and(|link| link.capabilities.keeper);
         let ensemble = &local.ensemble;
         let is_relevant =
             |sid| ensemble.is_voter(sid) || self.links.values().any(|link| link.sid == Some(sid));
@@ -78,7 +77,7 @@ impl Leading {
             return;
         }
         for (id, link) in &self.links {
-            if link.shares_keeper && link.stream_open() {
+            if link.capabilities.keeper && link.stream_open() {
                 local.keeper_support.send(*id, out);
             }
         }
@@ -188,7 +187,7 @@ impl Leading {
 
     pub(super) fn send_leader_info(&mut self, id: LinkId, epoch: Epoch, out: &mut Outputs) {
         if let Some(link) = self.links.get_mut(&id) {
-            if link.has_extensions() && matches!(self.stage, Stage::EpochAcks(_)) {
+            if link.capabilities.sessions && matches!(self.stage, Stage::EpochAcks(_)) {
                 send_sessions(id, SessionPacket::ReportMoves, out);
             }
             link.state = LinkState::ExpectAckEpoch;
@@ -274,7 +273,7 @@ impl Leading {
             acked: BTreeSet::new(),
         };
         self.stage_deadline = now.mono.plus(local.ticks(local.cfg.init_limit));
-        if local.is_witness() {
+        if local.voter_state().is_witness() {
             self.begin_own_epoch(local, out);
         }
         let waiting: Vec<(LinkId, Zxid)> = self

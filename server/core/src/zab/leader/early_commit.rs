@@ -40,7 +40,7 @@ impl Leading {
         }
         for (id, link) in &self.links {
             if let Some(sid) = link.sid
-                && link.commits_early
+                && link.capabilities.early_commit
                 && link.is_serving()
                 && local
                     .ensemble

@@ -11,6 +11,7 @@ use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::status::{SyncKind, Synchronization};
 use crate::time::Mono;
+use crate::zab::capabilities::Capabilities;
 
 /// The protocol state of a learner link. `Expect*` states wait for a packet from the learner; `Await*` states wait for
 /// the leader.
@@ -65,8 +66,7 @@ pub(crate) struct Link {
     /// The id that distinguishes the learner's process from others with the same server id; `None` for Apache servers
     /// and earlier Quorate releases.
     pub(crate) instance: Option<u64>,
-    /// Whether the learner checks and stores the leader's timeline.
-    pub(crate) has_timeline: bool,
+    pub(crate) capabilities: Capabilities,
     pub(crate) lineage: Option<LineageClaim>,
     /// Whether the learner is a follower that may have lost data.
     pub(crate) may_have_lost_data: bool,
@@ -74,24 +74,13 @@ pub(crate) struct Link {
     pub(crate) precedes_epoch: bool,
     /// The epoch since which the learner's table of session reconnects has no gaps, as reported during discovery.
     pub(crate) moves_since: Option<Epoch>,
-    /// Whether the learner supports leadership transfer and digest comparison.
-    pub(crate) supports_transfer: bool,
     /// Whether the learner has announced that it is about to shut down.
     pub(crate) is_leaving: bool,
     /// Whether the leader has told the learner that it may shut down (`Transfer::MayLeave`).
     pub(crate) may_leave_sent: bool,
     pub(crate) state: LinkState,
-    /// Whether the learner supports heartbeats.
-    pub(crate) heartbeats: bool,
-    pub(crate) supports_lease_link: bool,
-    /// Whether both the leader and the follower have early commits enabled.
-    pub(crate) commits_early: bool,
-    /// Whether a write of this learner can be refused without a transaction.
-    pub(crate) accepts_no_room: bool,
     /// The learner's last report of its limits.
     pub(crate) capacity: Option<Capacity>,
-    /// Whether both the leader and the learner have Keeper's extensions enabled.
-    pub(crate) shares_keeper: bool,
     /// The time at which the link is dropped unless the learner sends something first.
     pub(crate) timeout_at: Mono,
     /// Detects the learner's failure from missing heartbeats.
@@ -123,28 +112,21 @@ impl Link {
             sid: None,
             observer: false,
             instance: None,
-            has_timeline: false,
+            capabilities: Capabilities::default(),
             lineage: None,
             may_have_lost_data: false,
             precedes_epoch: false,
             moves_since: None,
-            supports_transfer: false,
             is_leaving: false,
             may_leave_sent: false,
             state: LinkState::ExpectInfo,
-            heartbeats: false,
-            supports_lease_link: false,
-            commits_early: false,
-            accepts_no_room: false,
             capacity: None,
-            shares_keeper: false,
             timeout_at,
             detector,
             is_suspected: false,
             answered_round: 0,
             answered_lease_round: 0,
             oldest_unacked: None,
-
             synced_to: Zxid::ZERO,
             sync: None,
             sync_stats: None,
@@ -161,7 +143,7 @@ impl Link {
         local: &Local,
         out: &mut Outputs,
     ) {
-        if self.heartbeats && local.awake.has_heartbeats() {
+        if self.capabilities.heartbeats && local.awake.has_heartbeats() {
             let mut beat = local.heartbeat(local.awake.now().as_ms());
             if !hears_quorum {
                 beat.timeout_ms = NO_QUORUM;
@@ -177,7 +159,10 @@ impl Link {
         self.state = LinkState::Serving;
         self.detector.record_activity(&local.awake);
         // A learner that reports its progress is not silent while it catches up, so its first heartbeat is not awaited.
-        if self.heartbeats && self.supports_lease_link && local.awake.has_heartbeats() {
+        if self.capabilities.heartbeats
+            && self.capabilities.lease_link
+            && local.awake.has_heartbeats()
+        {
             self.detector.record_heartbeat(local.heartbeat(0));
         }
     }
@@ -187,11 +172,6 @@ impl Link {
         if let Some((_, since)) = &mut self.oldest_unacked {
             *since = now;
         }
-    }
-
-    /// Whether the learner supports the packets `Sessions`, `DuplicateId` and `ForeignHistory`.
-    pub(crate) fn has_extensions(&self) -> bool {
-        self.instance.is_some()
     }
 
     pub(crate) fn has_acked_epoch(&self) -> bool {

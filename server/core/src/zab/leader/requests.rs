@@ -318,7 +318,7 @@ impl Leading {
         if self
             .links
             .get(&id)
-            .is_some_and(|link| !link.supports_transfer)
+            .is_some_and(|link| !link.capabilities.transfer)
         {
             replace_create2_in_multi(&mut request);
         }

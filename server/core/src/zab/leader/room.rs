@@ -22,7 +22,11 @@ pub(super) fn refuse_unlogged(
 ) -> bool {
     match owner {
         Owner::Leader => (local.clients).refuse_for_capacity(&local.db, (session, xid), out),
-        Owner::Learner(link) if links.get(&link).is_some_and(|link| link.accepts_no_room) => {
+        Owner::Learner(link)
+            if links
+                .get(&link)
+                .is_some_and(|link| link.capabilities.unlogged_refusals) =>
+        {
             let packet = Packet::Sessions(SessionPacket::NoRoom { session, xid });
             out.push(Output::ToLink { link, packet });
         }
@@ -39,7 +43,7 @@ impl Leading {
             .filter(|link| link.is_serving() && !link.observer);
         let capacities = followers.filter_map(|link| {
             // The report of a follower with a lease link is on its way. Other servers never send one.
-            let assumed = if link.supports_lease_link {
+            let assumed = if link.capabilities.lease_link {
                 local.capacity
             } else {
                 Capacity::UNLIMITED

@@ -65,9 +65,9 @@ impl Leading {
         };
         local.record_move(session, id);
         for (to, link) in self.links.iter().filter(|(_, link)| link.stream_open()) {
-            if link.has_extensions() {
+            if link.capabilities.sessions {
                 send_sessions(*to, SessionPacket::Moves(vec![(session, id)]), out);
-            } else if link.supports_transfer && owner != Owner::Learner(*to) {
+            } else if link.capabilities.transfer && owner != Owner::Learner(*to) {
                 let packet = Packet::Transfer(TransferPacket::Moved(session));
                 out.push(Output::ToLink { link: *to, packet });
             }

@@ -6,7 +6,6 @@ use super::link::{Link, LinkState};
 use super::{Leading, RoleOver, Stage};
 use crate::io::{Output, Outputs};
 use crate::local::Local;
-use crate::local::ballot::Abstention;
 use crate::status::{ElectionCause, PeerEvent};
 use crate::time::{Mono, Now};
 
@@ -18,7 +17,7 @@ const TRANSFER_MAX_MS: u64 = 1_000;
 pub(crate) fn fail(why: String, local: &mut Local, out: &mut Outputs) -> RoleOver {
     let me = local.cfg.sid;
     if local.ensemble.is_quorum_of(|sid| sid != me) {
-        local.ballot.abstention = Some(Abstention::Waiting);
+        local.election.abstain();
         out.push(Output::Event(PeerEvent::Abstains));
     }
     RoleOver(why)
@@ -33,7 +32,7 @@ impl Leading {
         now: Now,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
-        let step_ms = local.ballot.backoff_ms(local.ticks(local.cfg.init_limit));
+        let step_ms = local.election.backoff_ms(local.ticks(local.cfg.init_limit));
         let is_recent = |at: Mono| now.mono < at.plus(step_ms);
         // Followers that hear nothing from this server keep connecting again, which is no progress.
         let is_first_attempt = |link: &Link| {
@@ -80,7 +79,7 @@ impl Leading {
             self.is_stepping_down = false;
             return Ok(());
         }
-        let lead_ms = local.ballot.backoff_ms(local.disk_stall_ms());
+        let lead_ms = local.election.backoff_ms(local.disk_stall_ms());
         let is_far_behind = self
             .outpaced_since
             .is_some_and(|at| at.plus(lead_ms) <= now.mono);

@@ -111,7 +111,7 @@ impl Leading {
         let can_truncate_across_epochs = self
             .links
             .get(&id)
-            .is_some_and(|link| link.supports_transfer);
+            .is_some_and(|link| link.capabilities.transfer);
         let end = local.history_last();
         local
             .log
@@ -159,7 +159,7 @@ impl Leading {
                 .all(|(a, b)| a.epoch() == b.epoch() || self.timeline.txn_between(a, b).is_none());
         if whole && common == last_zxid {
             self.send_sync(id, last_zxid, SyncPlan::Diff, &from_disk, local, out);
-        } else if whole && link.supports_transfer {
+        } else if whole && link.capabilities.transfer {
             let plan = SyncPlan::Trunc { keep: common };
             self.send_sync(id, last_zxid, plan, &from_disk, local, out);
         } else {
@@ -182,6 +182,10 @@ impl Leading {
         out: &mut Outputs,
     ) {
         let Some(epoch) = self.epoch() else { return };
+        assert!(
+            self.has_passed_discovery(),
+            "a learner is synchronized before a quorum has accepted epoch {epoch}"
+        );
         if plan == SyncPlan::Snap && self.await_snapshot_slot(id, last_zxid, local) {
             return;
         }
@@ -191,11 +195,11 @@ impl Leading {
             return;
         };
         link.state = LinkState::ExpectNewLeaderAck;
-        if link.supports_lease_link {
+        if link.capabilities.lease_link {
             let token = Self::lease_token(local);
             send_sessions(id, SessionPacket::LeaseLinkOffer { token }, out);
         }
-        let (sid, observer, has_extensions) = (link.sid, link.observer, link.has_extensions());
+        let (sid, observer, has_extensions) = (link.sid, link.observer, link.capabilities.sessions);
         let proposed = self.stage.broadcast().filter(|_| !observer);
         let through = proposed.map_or_else(|| local.history_last(), Broadcast::last);
         link.lag.sync_sent(last_zxid, through);
@@ -220,7 +224,11 @@ impl Leading {
         if has_extensions {
             send_moves(id, &local.moves, out);
         }
-        if self.links.get(&id).is_some_and(|link| link.shares_keeper) {
+        if self
+            .links
+            .get(&id)
+            .is_some_and(|link| link.capabilities.keeper)
+        {
             local.keeper_support.send(id, out);
         }
         // During broadcast, send an observer only the committed config. Followers also get a proposed one, because they
@@ -310,7 +318,7 @@ impl Leading {
                 packet: Packet::UpToDate,
             });
             self.confirmations.probe(id, link, out);
-            if link.supports_transfer && !link.has_extensions() {
+            if link.capabilities.transfer && !link.capabilities.sessions {
                 // Tell this learner which sessions moved to other servers while it was disconnected, because it still
                 // has those sessions' old connections.
                 for session in b.sessions.reconnected_elsewhere(Owner::Learner(id)) {
@@ -365,7 +373,7 @@ impl Leading {
         let mut of_config = Outputs::new();
         let deposed = complete_config(local, now, &mut of_config);
         local.update_config_node(now);
-        local.ballot.vote.epoch = Some(epoch);
+        local.election.record_epoch(epoch);
         let mut broadcast = Broadcast::new(local, epoch, now);
         if deposed {
             broadcast.depose(now.mono.plus(local.ticks(local.cfg.sync_limit)));

@@ -21,11 +21,10 @@ use zk_wire::quorum::{Packet, TransferPacket as Step};
 use zk_wire::{Sid, Zxid};
 
 use super::{Leading, RoleOver, Stage};
+use crate::election::{ElectionMemory, Successor};
 use crate::ensemble::Ensemble;
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
-use crate::local::ballot::ElectionMemory;
-use crate::local::ballot::Successor;
 use crate::status::{ElectionCause, PeerEvent};
 use crate::time::{Mono, Now};
 
@@ -119,7 +118,7 @@ impl Leading {
                     // Prefer followers that support transfers, then the highest acknowledged zxid.
                     .map(|link| {
                         (
-                            link.supports_transfer,
+                            link.capabilities.transfer,
                             link.sid.map(|sid| b.acked_by(sid)),
                             link.sid,
                         )
@@ -162,17 +161,19 @@ impl Leading {
         let supporting = self
             .links
             .values()
-            .filter(|link| link.is_responsive() && link.supports_transfer && !link.observer)
+            .filter(|link| link.is_responsive() && link.capabilities.transfer && !link.observer)
             .filter_map(|link| link.sid)
             .chain([me]);
         let directly = local.ensemble.is_quorum(supporting);
         if to == me && directly {
-            return self.complete_transfer(&mut local.ballot, out);
+            return self.complete_transfer(&mut local.election, out);
         }
         let link = self
             .links
             .iter()
-            .find(|(_, link)| link.sid == Some(to) && link.supports_transfer && link.is_serving())
+            .find(|(_, link)| {
+                link.sid == Some(to) && link.capabilities.transfer && link.is_serving()
+            })
             .map(|(id, _)| *id);
         match link.filter(|_| directly) {
             Some(link) => {
@@ -184,7 +185,7 @@ impl Leading {
             }
             None => {
                 let cause = transfer.cause;
-                local.ballot.successor = Some(Successor::VoteFor { to, cause });
+                local.election.transfer(Successor::VoteFor { to, cause });
                 out.push(Output::Event(PeerEvent::Transferred { to }));
                 Err(RoleOver(format!("server {to} is to win the next election")))
             }
@@ -205,7 +206,7 @@ impl Leading {
             .as_ref()
             .is_some_and(|h| h.progress == Progress::Offered(id));
         match step {
-            Step::Accepted if was_offered => self.complete_transfer(&mut local.ballot, out),
+            Step::Accepted if was_offered => self.complete_transfer(&mut local.election, out),
             Step::Refused if was_offered => {
                 self.abort_transfer("the chosen server refused", local, now, out)
             }
@@ -248,7 +249,7 @@ impl Leading {
     /// Completes a leadership transfer: tells the learners that support it to follow the successor, and ends this role.
     fn complete_transfer(
         &mut self,
-        ballot: &mut ElectionMemory,
+        election: &mut ElectionMemory,
         out: &mut Outputs,
     ) -> Result<(), RoleOver> {
         let Some(transfer) = self.transfer.take() else {
@@ -256,13 +257,13 @@ impl Leading {
         };
         let (to, cause) = (transfer.to, transfer.cause);
         for (id, link) in &self.links {
-            if link.supports_transfer && link.stream_open() && link.sid != Some(to) {
+            if link.capabilities.transfer && link.stream_open() && link.sid != Some(to) {
                 let packet = Packet::Transfer(Step::Follow(to));
                 out.push(Output::ToLink { link: *id, packet });
             }
         }
         out.push(Output::Event(PeerEvent::Transferred { to }));
-        ballot.successor = Some(Successor::Direct { leader: to, cause });
+        election.transfer(Successor::Direct { leader: to, cause });
         Err(RoleOver(format!("leadership transferred to server {to}")))
     }
 

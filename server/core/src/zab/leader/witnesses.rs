@@ -1,4 +1,4 @@
-//! The leader's rules for servers that may have lost data. See "Witnesses" in `docs/internals/safety.md`.
+//! Applies the rules of `election/eligibility.rs` to the servers that may have lost data.
 //!
 //! Such a server has forgotten its acknowledgements, so discovery needs witnesses in every quorum that it could have been
 //! part of. It has also forgotten its promises, and another candidate may still count one. It therefore begins this
@@ -13,6 +13,7 @@ use zk_wire::{SessionId, Sid};
 use super::link::LinkState;
 use super::write_request::WriteRequest;
 use super::{Leading, RoleOver, Stage};
+use crate::election::eligibility::{Answer, are_witnesses_represented, is_conclusive};
 use crate::ensemble::Ensemble;
 use crate::io::Outputs;
 use crate::local::Local;
@@ -31,7 +32,9 @@ pub(super) struct Witnesses {
 impl Witnesses {
     pub(super) fn new(local: &Local) -> Self {
         Self {
-            others: BTreeSet::from_iter((!local.is_witness()).then_some(local.cfg.sid)),
+            others: BTreeSet::from_iter(
+                (!local.voter_state().is_witness()).then_some(local.cfg.sid),
+            ),
             new_voters: local.new_voters(),
         }
     }
@@ -41,23 +44,19 @@ impl Witnesses {
         self.others.insert(sid);
     }
 
-    /// Whether the replies of `sids` reveal every accepted epoch and committed transaction that still exists. The
-    /// election cannot ensure that, because its votes may be stale.
-    ///
-    /// A former voter does not complete a quorum. After a change of the static member list, it may have been the only
-    /// server that this quorum shared with one of the old list.
+    /// Whether the replies of `sids` suffice for discovery. The election cannot ensure that, because its votes may be stale.
     pub(super) fn is_conclusive(&self, sids: &BTreeSet<Sid>, ensemble: &Ensemble) -> bool {
-        let testifies = |sid| sids.contains(&sid) && !self.others.contains(&sid);
-        let is_new = |sid| sids.contains(&sid) && self.new_voters.contains(&sid);
-        ensemble.is_quorum_of(|sid| testifies(sid) || is_new(sid))
-            && ensemble.overlaps_every_quorum(testifies)
-            || ensemble.all_voters(|sid| sids.contains(&sid))
+        is_conclusive(ensemble, |sid| match sids.contains(&sid) {
+            false => Answer::Missing,
+            true if !self.others.contains(&sid) => Answer::Witness,
+            true if self.new_voters.contains(&sid) => Answer::NewVoter,
+            true => Answer::AfterLoss,
+        })
     }
 
-    /// Whether every quorum has a witness among `sids`, or else `sids` are all the witnesses that are left.
-    fn are_represented(&self, sids: &BTreeSet<Sid>, ensemble: &Ensemble) -> bool {
-        ensemble.overlaps_every_quorum(|sid| sids.contains(&sid) && !self.others.contains(&sid))
-            || ensemble.all_voters(|sid| sids.contains(&sid) || self.others.contains(&sid))
+    fn are_represented(&self, have_begun: &BTreeSet<Sid>, ensemble: &Ensemble) -> bool {
+        let has_lost_data = |sid| self.others.contains(&sid);
+        are_witnesses_represented(ensemble, |sid| have_begun.contains(&sid), has_lost_data)
     }
 }
 

@@ -26,10 +26,7 @@ impl Learner {
         }
         let instance = Instance {
             id: local.cfg.seed,
-            current_epoch: match local.has_vote() {
-                true => Some(local.epochs.current()),
-                false => local.is_witness().then_some(Epoch(0)),
-            },
+            current_epoch: local.voter_state().announced_epoch(),
             has_timeline: true,
             lineage: local.custody.lineage(),
         };
@@ -93,7 +90,9 @@ impl Learner {
                 let (epoch, is_elected) = (history.timeline.epoch, history.is_elected);
                 self.leader_history = Some(history);
                 // Only the leader can start a later epoch, or reject this server's history.
-                local.ballot.bypass_masters |= self.via_master && epoch < local.epochs.accepted();
+                if self.via_master && epoch < local.epochs.accepted() {
+                    local.election.bypass_masters();
+                }
                 if is_elected {
                     local.admit_lineage(self.offer(epoch), out)?;
                 }
@@ -140,7 +139,8 @@ impl Learner {
             self.send_ack_epoch(local.reported_zxid(), out);
             return Ok(());
         }
-        let reply = local.epoch_for_leader();
+        let (winner, has_counted) = (local.election.vote(), local.election.has_counted());
+        let reply = local.voter_state().promised_epoch(winner, has_counted);
         self.stage = Stage::Promising { epoch, reply };
         self.last_zxid = local.reported_zxid();
         let expected = Some(local.timeline_under(self.offer(epoch)));
@@ -324,7 +324,7 @@ impl Learner {
         if let Some(config) = incoming.config.take() {
             complete_config(config, designated, local, now, out)?;
         }
-        local.ballot.vote.epoch = Some(epoch);
+        local.election.record_epoch(epoch);
         while let Some(entry) = incoming.staged.pop_front() {
             self.log_proposal(entry, local, out)?;
         }

@@ -29,7 +29,7 @@ impl Learner {
             // This observer master cannot renew session leases. It relays session activity only on the leader's next
             // PING, so even a committed write would not prove that the leader has extended the sessions. Connect
             // directly to the leader instead.
-            local.ballot.bypass_masters = true;
+            local.election.bypass_masters();
             let why = "its observer master cannot renew session leases, so it connects to the leader instead";
             return Err(RoleOver(why.into()));
         }

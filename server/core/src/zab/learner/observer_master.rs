@@ -23,6 +23,7 @@ use crate::request::older_releases::replace_create2_in_multi;
 use crate::status::{LearnerStatus, PeerEvent};
 use crate::time::{Mono, Now};
 use crate::zab::Renewer;
+use crate::zab::capabilities::Capabilities;
 use crate::zab::serve_learners::commit_packet;
 use crate::zab::sessions::send_sessions;
 
@@ -46,15 +47,7 @@ enum ObserverLinkState {
 #[derive(Debug)]
 struct ObserverLink {
     sid: Option<Sid>,
-    /// Whether the observer supports [`Packet::Sessions`].
-    has_extensions: bool,
-    /// Whether the observer supports leadership transfer, which implies support for [`Packet::Comparison`].
-    supports_transfer: bool,
-    /// Whether the observer supports heartbeats.
-    heartbeats: bool,
-    /// Whether the observer has Keeper's extensions enabled.
-    supports_keeper: bool,
-    supports_lease_link: bool,
+    capabilities: Capabilities,
     /// Whether the observer is being synchronized by a snapshot.
     receives_snapshot: bool,
     state: ObserverLinkState,
@@ -200,11 +193,7 @@ impl Learner {
         let limit = local.ticks(local.cfg.init_limit + local.cfg.sync_limit);
         let observer = ObserverLink {
             sid: None,
-            has_extensions: false,
-            supports_transfer: false,
-            heartbeats: false,
-            supports_keeper: false,
-            supports_lease_link: false,
+            capabilities: Capabilities::default(),
             receives_snapshot: false,
             state: ObserverLinkState::ExpectInfo,
             timeout_at: now.mono.plus(limit),
@@ -243,7 +232,7 @@ impl Learner {
             .iter()
             .flat_map(|observer_master| &observer_master.observers);
         let hear = |observer: &ObserverLink| {
-            observer.heartbeats && observer.state == ObserverLinkState::Serving
+            observer.capabilities.heartbeats && observer.state == ObserverLinkState::Serving
         };
         // Backdate the stamp, so that the observers' delay includes this server's.
         let now = local.awake.now();
@@ -293,7 +282,7 @@ impl Learner {
                 }
             }
             (ObserverLinkState::ExpectNewLeaderAck, Packet::PingReply { .. })
-                if observer.supports_lease_link =>
+                if observer.capabilities.lease_link =>
             {
                 Ok(())
             }
@@ -366,7 +355,7 @@ impl Learner {
         };
         observer_master.reference_digest = observer_master.verified_digest;
         for (link, observer) in &observer_master.observers {
-            if observer.supports_transfer && observer.state == ObserverLinkState::Serving {
+            if observer.capabilities.transfer && observer.state == ObserverLinkState::Serving {
                 let (link, packet) = (*link, Packet::Comparison(ComparisonPacket::Ask));
                 out.push(Output::ToLink { link, packet });
             }
@@ -422,7 +411,7 @@ impl Learner {
             return;
         };
         let observer = observer_master.observers.get(&link);
-        if observer.is_some_and(|observer| !observer.supports_transfer) {
+        if observer.is_some_and(|observer| !observer.capabilities.transfer) {
             replace_create2_in_multi(&mut request);
         }
         match OpCode::from_wire(request.op) {
@@ -535,7 +524,7 @@ impl Learner {
     pub(super) fn relay_to_observers(&self, packet: &SessionPacket, out: &mut Outputs) {
         let observers = self.observer_master.iter().flat_map(|m| &m.observers);
         for (link, observer) in observers {
-            if observer.has_extensions && observer.stream_open() {
+            if observer.capabilities.sessions && observer.stream_open() {
                 send_sessions(*link, packet.clone(), out);
             }
         }
@@ -544,7 +533,7 @@ impl Learner {
     /// Tells the observers with Keeper's extensions which servers support them.
     pub(super) fn relay_keeper_support(&self, local: &Local, out: &mut Outputs) {
         let observers = self.observer_master.iter().flat_map(|m| &m.observers);
-        for (link, _) in observers.filter(|(_, o)| o.supports_keeper && o.stream_open()) {
+        for (link, _) in observers.filter(|(_, o)| o.capabilities.keeper && o.stream_open()) {
             local.keeper_support.send(*link, out);
         }
     }

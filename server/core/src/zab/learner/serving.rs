@@ -15,9 +15,9 @@ use super::revalidations::RevalidationOrigin;
 use super::{Learner, Stage, SyncWaiter};
 use crate::db::LogEntry;
 use crate::db::config_from_txn;
+use crate::election::Successor;
 use crate::io::{Output, Outputs};
 use crate::local::Local;
-use crate::local::ballot::Successor;
 use crate::local::disk::OnDurable;
 use crate::local::role_change::RoleChange;
 use crate::request::clients::{ReconnectingClient, Submission, SubmissionKind};
@@ -211,7 +211,7 @@ impl Learner {
         } else {
             ElectionCause::Transfer
         };
-        local.ballot.successor = Some(Successor::Direct { leader, cause });
+        local.election.transfer(Successor::Direct { leader, cause });
         Err(RoleOver(why))
     }
 
@@ -331,8 +331,8 @@ impl Learner {
         if let Some((next, leader)) = next
             && local.activate_config(next, Some((leader, zxid)), now, out)
         {
-            // #[gamma::skip(logical.and_to_or, reason = "reconfig_leader is set exactly if the leader changes")]
-            let stays = leader == self.leader && local.ballot.reconfig_leader.is_none();
+            // #[gamma::skip(logical.and_to_or, reason = "a leader is designated exactly if the leader changes")]
+            let stays = leader == self.leader && !local.election.has_designated_leader();
             if !stays || !local.clients.can_suspend() || local.role_change.is_some() {
                 return Err(RoleOver("the members changed".into()));
             }

@@ -33,7 +33,7 @@ impl Learner {
             sender: local.sender_history(),
             ..Vote::NOBODY.to_notification(
                 ServerState::Looking,
-                local.ballot.round,
+                local.election.round(),
                 local.ensemble.text(),
             )
         };

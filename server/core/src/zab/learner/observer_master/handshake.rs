@@ -8,6 +8,7 @@ use super::{ObserverLink, ObserverLinkState, ObserverMaster};
 use crate::io::{LinkId, Output, Outputs};
 use crate::local::Local;
 use crate::local::history::SyncPlan;
+use crate::zab::capabilities::Capabilities;
 use crate::zab::serve_learners::check_info;
 use crate::zab::sessions::{send_moves, send_sessions};
 use crate::zab::synchronize::{self, HistorySync};
@@ -21,7 +22,8 @@ pub(super) fn observer_info(
     out: &mut Outputs,
 ) -> Result<(), String> {
     let epoch = local.epochs.current();
-    if info.has_timeline() && !local.cfg.like_apache {
+    let capabilities = Capabilities::negotiate(info, true, &local.cfg);
+    if capabilities.timeline {
         // The observer may be ahead in this epoch, and then waits for this server to catch up.
         let history = LeaderHistory {
             timeline: local.custody.timeline().clone(),
@@ -39,11 +41,7 @@ pub(super) fn observer_info(
         ));
     }
     observer.sid = Some(info.sid);
-    observer.has_extensions = info.instance.is_some() && !local.cfg.like_apache;
-    observer.supports_transfer = info.supports_transfer;
-    observer.heartbeats = info.supports_heartbeats;
-    observer.supports_keeper = info.supports_keeper;
-    observer.supports_lease_link = info.supports_lease_link;
+    observer.capabilities = capabilities;
     observer.state = ObserverLinkState::ExpectAckEpoch;
     let packet = Packet::LeaderInfo(epoch);
     out.push(Output::ToLink { link, packet });
@@ -82,7 +80,7 @@ pub(super) fn sync_observers(
         }
         if let Some(token) = observer_master
             .lease_token
-            .filter(|_| observer.supports_lease_link)
+            .filter(|_| observer.capabilities.lease_link)
         {
             send_sessions(*link, SessionPacket::LeaseLinkOffer { token }, out);
         }
@@ -94,10 +92,10 @@ pub(super) fn sync_observers(
             offered: &[],
         };
         let sync = committed.send(local, out);
-        if observer.has_extensions {
+        if observer.capabilities.sessions {
             send_moves(*link, &local.moves, out);
         }
-        if leader_supports_keeper && observer.supports_keeper {
+        if leader_supports_keeper && observer.capabilities.keeper {
             local.keeper_support.send(*link, out);
         }
         let config = local.ensemble.text();
